@@ -6,9 +6,11 @@
 mod compare;
 mod destination;
 mod earlier;
+mod kept;
 mod layout;
 mod link_target;
 mod listing;
+mod resemblance;
 mod rules;
 mod scan;
 mod selection;
@@ -20,12 +22,12 @@ mod staging;
 mod tree;
 mod update;
 
-pub use destination::destination;
+pub use destination::{destination, overwriting, updating};
+#[cfg(feature = "net")]
+pub(crate) use scan::{Details, scan_all};
 pub use scan::{Scanned, scan};
 pub use selection::Selection;
 pub use skipped::{SkipReason, Skipped};
-#[cfg(feature = "net")]
-pub(crate) use {destination::updating, scan::scan_all};
 
 #[cfg(test)]
 #[cfg(unix)]

@@ -97,6 +97,21 @@ pub enum FetchError {
         path: PathBuf,
         /// What it lacks.
         missing: Paths,
+        /// The files and symbolic links that an update has replaced.
+        replaced: Box<Paths>,
+        /// What no share contains, such as symbolic links that lead outside.
+        skipped: Box<Paths>,
+        /// What the copy has as the link names it, and the sharer has changed since.
+        outdated: Box<Paths>,
+    },
+    /// The folder to update does not resemble the share. Nothing was written.
+    #[error("{path:?} does not look like a copy of this share, and an update could replace {} of its files, such as {:?}: give the path of the earlier copy", .files.count, .files.first)]
+    #[non_exhaustive]
+    Unrelated {
+        /// The folder.
+        path: PathBuf,
+        /// Its files that have the names of shared ones.
+        files: Paths,
     },
     /// The sharer of a temporary share has stopped.
     #[error("the share has ended: ask for a new link, whose fetch resumes this one")]

@@ -21,13 +21,15 @@ pub enum FilesEvent {
         /// The copy, or the error.
         result: Result<Fetched, FetchError>,
     },
-    /// A peer reports that it has all of something that this node holds.
+    /// A peer reports that it has finished its fetch of something that this node holds.
     #[non_exhaustive]
     Sent {
         /// The peer.
         peer: NodeId,
         /// What it has fetched.
         path: PathBuf,
+        /// The files that it has left out because they have changed, by its own account.
+        missing: Paths,
     },
     /// The node has stopped serving something, because it has changed on the disk.
     #[non_exhaustive]
@@ -65,6 +67,12 @@ pub struct Fetched {
     pub missing: Paths,
     /// What an updated copy has besides the shared entries. An update deletes nothing.
     pub extra: Paths,
+    /// The files and symbolic links that an update has replaced.
+    pub replaced: Paths,
+    /// What no share contains, such as pipes and symbolic links that lead outside.
+    pub skipped: Paths,
+    /// What the copy has as the link names it, and the sharer has changed or removed since.
+    pub outdated: Paths,
 }
 
 /// Something that a node serves, because it has shared or fetched it.
@@ -75,6 +83,8 @@ pub struct Held {
     pub link: Link,
     /// Where it is.
     pub path: PathBuf,
+    /// The further paths of a share of several.
+    pub others: Vec<PathBuf>,
     /// The size of its files in bytes, with their holes.
     pub size: u64,
     /// The number of its regular files.

@@ -3,6 +3,7 @@
 mod download;
 mod holder;
 mod plan;
+mod review;
 mod search;
 mod step;
 mod transfer;
@@ -23,9 +24,9 @@ use crate::config::FilesConfig;
 use crate::context::{Host, keep_ticking};
 use crate::error::FetchError;
 use crate::event::FilesEvent;
+use crate::layout::Area;
 use crate::link::{Secret, Topic};
-use crate::message::{Access, Message, Refusal, Want};
-use crate::paths::Paths;
+use crate::message::{Access, Message, Offer, Refusal, Want};
 use crate::storage::{Destination, Progress};
 
 #[derive(Default)]
@@ -53,7 +54,7 @@ impl Fetches {
         destination: Box<dyn Destination>,
     ) -> RequestId {
         let (request, mut download) =
-            (cx.request_id(), Download::new(cx.id(), secret, destination));
+            (cx.request_id(), Download::new(cx.id(), secret, destination, self.is_direct));
         // A holder can still owe answers to an earlier run of this node.
         self.number = self.number.max(cx.now().as_millis().saturating_mul(1 << 10));
         seek(cx, &mut download);
@@ -80,9 +81,9 @@ impl Fetches {
         self.downloads.get(&request).map(Download::progress)
     }
 
-    pub(crate) fn on_have(&mut self, peer: NodeId, topic: &Topic, head: &[u8], missing: &Paths) {
-        for download in self.downloads.values_mut().filter(|it| it.access().topic == *topic) {
-            if download.on_have(peer, head, missing) {
+    pub(crate) fn on_have(&mut self, peer: NodeId, offer: &Offer) {
+        for download in self.downloads.values_mut().filter(|it| it.access().topic == offer.topic) {
+            if download.on_have(peer, offer) {
                 self.holders.entry(peer).or_insert_with(|| Holder::new(self.is_direct));
             }
         }
@@ -123,6 +124,9 @@ impl Fetches {
         match answer {
             Ok(bytes) => download.on_data(peer, &want, bytes),
             Err(Refusal::Unknown) => download.lose(peer),
+            Err(Refusal::Unreadable) if want.area == Area::States => {
+                self.fail(cx, fetch, FetchError::Changed);
+            }
             Err(Refusal::Unreadable) => download.exclude(peer),
         }
     }
@@ -139,7 +143,7 @@ impl Fetches {
         let complete = self.downloads.get_mut(&request)?.on_step(outcome)?;
         let download = self.downloads.remove(&request)?;
         for holder in download.search().holders() {
-            Message::Done(download.access()).send(cx, holder);
+            Message::Done(download.access(), complete.left_out.clone()).send(cx, holder);
         }
         Some(complete)
     }

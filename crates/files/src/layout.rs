@@ -11,9 +11,9 @@ use bytes::Bytes;
 use rs2p_base::NodeId;
 
 use crate::link::Secret;
-use crate::manifest::Manifest;
+use crate::manifest::{FileHashes, Manifest};
 
-/// A salt, the length of a manifest, and the hashes of its parts.
+/// A salt, the length of a manifest or of its [`FileHashes`], and the hashes of its parts.
 #[derive(Clone)]
 pub(crate) struct Head {
     bytes: Bytes,
@@ -25,13 +25,13 @@ impl Head {
     const HASHES: usize = Self::SALT + 4;
     const PART: usize = 256 << 10;
     pub(crate) const MAX_BYTES: usize =
-        Self::HASHES + 32 * Manifest::MAX_BYTES.div_ceil(Self::PART);
+        Self::HASHES + 32 * FileHashes::MAX_BYTES.div_ceil(Self::PART);
 
-    /// A head whose salt is zeros. It hashes the whole manifest.
-    pub(crate) fn of(manifest: &Manifest) -> Self {
-        let length = manifest.as_bytes().len() as u32;
+    /// A head whose salt is zeros. It hashes all of `content`.
+    pub(crate) fn of(content: &[u8]) -> Self {
+        let length = content.len() as u32;
         let mut bytes = [&[0; Self::SALT][..], &length.to_be_bytes()].concat();
-        for part in manifest.as_bytes().chunks(Self::PART) {
+        for part in content.chunks(Self::PART) {
             bytes.extend(blake3::hash(part).as_bytes());
         }
         Self { bytes: bytes.into(), length }
@@ -46,9 +46,18 @@ impl Head {
         Self { bytes: bytes.into(), length: self.length }
     }
 
-    /// Names the sharer in the second half of the salt, so that the link proves who that is.
-    pub(crate) fn by(&self, sharer: NodeId) -> Self {
-        let nonce = &self.bytes[..Self::SALT / 2];
+    /// Names the salted head of the file hashes in the first half of the salt, and the sharer in the second. So the
+    /// link proves both, and the head keeps the form that all receivers read.
+    pub(crate) fn naming(&self, hashes: &Self, sharer: NodeId) -> Self {
+        self.by(&blake3::derive_key("rs2p files 1 hashes", &hashes.bytes), sharer)
+    }
+
+    pub(crate) fn names(&self, hashes: &Self, sharer: NodeId) -> bool {
+        self.naming(hashes, sharer).bytes == self.bytes
+    }
+
+    fn by(&self, salt: &[u8], sharer: NodeId) -> Self {
+        let nonce = &salt[..Self::SALT / 2];
         let mark = blake3::derive_key("rs2p files 1 sharer", &[nonce, &sharer.to_bytes()].concat());
         Self {
             bytes: [nonce, &mark[..Self::SALT / 2], self.content()].concat().into(),
@@ -57,7 +66,7 @@ impl Head {
     }
 
     pub(crate) fn is_by(&self, node: NodeId) -> bool {
-        self.by(node).bytes == self.bytes
+        self.by(&self.bytes, node).bytes == self.bytes
     }
 
     /// All but the salt, which identifies the manifest.
@@ -65,12 +74,12 @@ impl Head {
         &self.bytes[Self::SALT..]
     }
 
-    /// `None` if it is invalid, or its manifest exceeds the limit.
-    pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
+    /// `None` if it is invalid, or its content exceeds `limit` bytes.
+    pub(crate) fn parse(bytes: &[u8], limit: usize) -> Option<Self> {
         let (length, hashes) = bytes.get(Self::SALT..)?.split_first_chunk()?;
         let length = u32::from_be_bytes(*length);
-        let is_valid = length as usize <= Manifest::MAX_BYTES
-            && hashes.len() == 32 * (length as usize).div_ceil(Self::PART);
+        let is_valid =
+            length as usize <= limit && hashes.len() == 32 * (length as usize).div_ceil(Self::PART);
         is_valid.then(|| Self { bytes: Bytes::copy_from_slice(bytes), length })
     }
 
@@ -88,6 +97,9 @@ impl Head {
 pub(crate) enum Area {
     Manifest = 0,
     Stream = 1,
+    Hashes = 2,
+    /// One byte for each entry: its present [`State`](crate::storage::State) on the sharer's disk.
+    States = 3,
 }
 
 /// The parts of an area.
@@ -95,6 +107,7 @@ pub(crate) enum Area {
 pub(crate) enum Layout {
     Manifest(Head),
     Stream(Arc<Manifest>),
+    Hashes(Head),
 }
 
 impl Layout {
@@ -102,26 +115,27 @@ impl Layout {
         match self {
             Self::Manifest(_) => Area::Manifest,
             Self::Stream(_) => Area::Stream,
+            Self::Hashes(_) => Area::Hashes,
         }
     }
 
     pub(crate) fn len(&self) -> u64 {
         match self {
-            Self::Manifest(head) => head.length.into(),
+            Self::Manifest(head) | Self::Hashes(head) => head.length.into(),
             Self::Stream(manifest) => manifest.stream_len(),
         }
     }
 
     pub(crate) fn part_size(&self) -> usize {
         match self {
-            Self::Manifest(_) => Head::PART,
+            Self::Manifest(_) | Self::Hashes(_) => Head::PART,
             Self::Stream(manifest) => manifest.part_size() as usize,
         }
     }
 
     pub(crate) fn hashes(&self) -> &[[u8; 32]] {
         match self {
-            Self::Manifest(head) => head.bytes[Head::HASHES..].as_chunks().0,
+            Self::Manifest(head) | Self::Hashes(head) => head.bytes[Head::HASHES..].as_chunks().0,
             Self::Stream(manifest) => manifest.hashes(),
         }
     }

@@ -32,7 +32,7 @@
 //! # Limits
 //!
 //! - The network needs a key. Its members can see that a node fetches something, but not what.
-//! - A share ends with its node, and when its files change.
+//! - A share ends with its node. A file that changes is no longer sent.
 //! - A link cannot be revoked from nodes that have fetched it.
 //!
 //! # Features

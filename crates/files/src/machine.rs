@@ -70,21 +70,16 @@ impl Files {
         source: Arc<dyn Source>,
         path: PathBuf,
     ) -> Result<Link, ShareError> {
-        self.share_hashed(&Head::of(&manifest), None, manifest, source, path)
+        self.share_item(Item::new(Head::of(manifest.as_bytes()), manifest, source, path), None)
     }
 
-    /// As [`share`](Self::share), for a caller that has hashed the manifest outside the node's lock.
-    pub(crate) fn share_hashed(
+    /// As [`share`](Self::share), for a caller that has made the unsalted heads outside the node's lock.
+    pub(crate) fn share_item(
         &mut self,
-        head: &Head,
+        item: Item,
         sharer: Option<NodeId>,
-        manifest: Arc<Manifest>,
-        source: Arc<dyn Source>,
-        path: PathBuf,
     ) -> Result<Link, ShareError> {
-        let head = head.salted(self.salting.as_ref().ok_or(ShareError::NoKey)?, &path);
-        let head = sharer.map(|it| head.by(it)).unwrap_or(head);
-        Ok(self.shelf.share(Item::new(head, manifest, source, path)))
+        Ok(self.shelf.share(item, self.salting.as_ref().ok_or(ShareError::NoKey)?, sharer))
     }
 
     /// Stops serving what was shared at or fetched to a path. Returns whether there was anything.
@@ -120,7 +115,7 @@ impl Files {
         let secret = link.secret();
         let request = self.fetches.begin(cx, secret, to);
         if let Some(item) = self.shelf.get(&secret.topic()) {
-            self.fetches.on_have(cx.id(), &secret.topic(), item.head.as_bytes(), &item.missing);
+            self.fetches.on_have(cx.id(), &item.offer());
         }
         Ok(request)
     }
@@ -147,17 +142,24 @@ impl Files {
             Finished::Read(read) => self.uploads.on_read(cx, &mut self.shelf, read),
             Finished::Step(request, outcome) => {
                 let Some(complete) = self.fetches.on_step(cx, request, outcome) else { return };
-                let Complete { fetched, head, manifest, stored, is_whole } = complete;
-                if !is_whole {
+                let Complete { fetched, head, manifest, stored, left_out } = complete;
+                if fetched.replaced.count > 0 {
+                    self.shelf.outdate(&stored.real_path);
+                }
+                if left_out.count > 0 {
                     let result = Err(FetchError::Incomplete {
                         path: fetched.path,
                         missing: fetched.missing,
+                        replaced: fetched.replaced.into(),
+                        skipped: fetched.skipped.into(),
+                        outdated: fetched.outdated.into(),
                     });
                     return cx.emit(FilesEvent::Fetched { request, result });
                 }
                 if self.config.serves_fetched {
                     let mut item = Item::new(head, manifest, stored.source, stored.real_path);
                     item.missing = fetched.missing.clone();
+                    item.skipped = fetched.skipped.clone();
                     self.shelf.keep(item);
                 }
                 cx.emit(FilesEvent::Fetched { request, result: Ok(fetched) });
@@ -170,15 +172,13 @@ impl Files {
         match message {
             Message::Seek { access, odds } => offers.on_seek(cx, shelf, from, &access, odds),
             Message::Call(access) => fetches.on_call(cx, from, &access),
-            Message::Have { topic, head, missing } => {
-                fetches.on_have(from, &topic, &head, &missing)
-            }
+            Message::Have(offer) => fetches.on_have(from, &offer),
             Message::Lacks { topic, entries } => fetches.on_lacks(from, &topic, &entries),
             Message::Ended => fetches.on_ended(),
             Message::Want(want) => uploads.on_want(cx, shelf, from, want),
             Message::Data { number, bytes } => fetches.on_answer(cx, from, number, Ok(bytes)),
             Message::Refused { number, reason } => fetches.on_answer(cx, from, number, Err(reason)),
-            Message::Done(access) => uploads.on_done(cx, shelf, from, &access),
+            Message::Done(access, missing) => uploads.on_done(cx, shelf, from, &access, missing),
         }
     }
 

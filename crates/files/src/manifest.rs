@@ -3,6 +3,7 @@
 mod builder;
 mod entry;
 mod error;
+mod file_hashes;
 #[cfg(test)]
 mod fuzzed;
 mod parser;
@@ -16,6 +17,7 @@ pub(crate) use self::builder::Builder;
 pub(crate) use self::entry::Header;
 pub use self::entry::{Entry, EntryKind};
 pub use self::error::ManifestError;
+pub(crate) use self::file_hashes::FileHashes;
 
 /// The description of a shared file or folder.
 ///
@@ -188,6 +190,19 @@ impl Manifest {
                 range: (from - offset) as usize..(to - offset) as usize,
             })
         }))
+    }
+
+    /// The entries that have data in a part, each with its range there.
+    pub(crate) fn files_in(&self, part: usize) -> Vec<(usize, Range<usize>)> {
+        let (offset, length) = self.part(part);
+        let mut files = Vec::<(usize, Range<usize>)>::new();
+        for span in self.spans(offset, length).into_iter().flatten() {
+            match files.last_mut() {
+                Some((entry, range)) if *entry == span.entry => range.end = span.range.end,
+                _ => files.push((span.entry, span.range)),
+            }
+        }
+        files
     }
 
     /// Sets the hashes, which [`Builder::finish`] leaves blank.

@@ -1,5 +1,7 @@
 //! The messages of the protocol: see `docs/protocol/files.md`.
 
+use std::iter::Peekable;
+
 use bytes::Bytes;
 use rs2p_base::NodeId;
 use rs2p_mesh::{Context, Protocol, Received};
@@ -7,6 +9,7 @@ use rs2p_wire::{Element, Limits, MessageWriter, Value};
 
 use crate::layout::{Area, Head};
 use crate::link::{Token, Topic};
+use crate::manifest::FileHashes;
 use crate::paths::Paths;
 use crate::storage::Progress;
 
@@ -14,6 +17,8 @@ use crate::storage::Progress;
 pub(crate) const MAX_PIECE: usize = 128 << 10;
 /// The most unanswered requests from one node to another.
 pub(crate) const MAX_REQUESTS: usize = 128;
+/// The most entries whose states one request can ask for. Each costs an access to the disk.
+pub(crate) const MAX_STATES: usize = 2_048;
 
 pub(crate) enum Message {
     /// Asks for holders. One in 2^`odds` answers, and each that is a peer.
@@ -22,11 +27,7 @@ pub(crate) enum Message {
         odds: u8,
     },
     /// Answers `Seek`. The head proves that the sender knows the link.
-    Have {
-        topic: Topic,
-        head: Bytes,
-        missing: Paths,
-    },
+    Have(Offer),
     /// Asks those who seek to connect to this holder, which cannot reach them.
     Call(Access),
     Want(Want),
@@ -39,8 +40,8 @@ pub(crate) enum Message {
         number: u64,
         reason: Refusal,
     },
-    /// The sender has stored all of a share.
-    Done(Access),
+    /// The sender has stored all of a share but these files.
+    Done(Access, Paths),
     /// Precedes `Data` that has zeros for the files of these entries, of four bytes each.
     Lacks {
         topic: Topic,
@@ -48,6 +49,16 @@ pub(crate) enum Message {
     },
     /// The sharer of a temporary share stops.
     Ended,
+}
+
+/// What a holder reports about a share.
+pub(crate) struct Offer {
+    pub(crate) topic: Topic,
+    pub(crate) head: Bytes,
+    pub(crate) missing: Paths,
+    pub(crate) skipped: Paths,
+    /// The head of the file hashes. A sharer that sends it answers requests for all areas.
+    pub(crate) hashes: Option<Head>,
 }
 
 /// A share, and the proof that the sender knows its link.
@@ -98,20 +109,28 @@ impl Message {
         };
         Some(match number(packets)? {
             SEEK => Self::Seek { access: access(packets)?, odds: number(packets)? },
-            HAVE => Self::Have {
-                topic: array(packets)?,
-                head: shared(bytes(packets, Head::MAX_BYTES)?),
-                missing: paths(packets),
-            },
+            HAVE => {
+                let (topic, head) = (array(packets)?, shared(bytes(packets, Head::MAX_BYTES)?));
+                let rest = &mut packets.peekable();
+                let (missing, skipped) = (paths(rest), paths(rest));
+                let hashes = number::<u64>(rest).filter(|format| *format == HASHES_FORMAT);
+                let hashes = hashes.and_then(|_| {
+                    Head::parse(bytes(rest, Head::MAX_BYTES)?, FileHashes::MAX_BYTES)
+                });
+                Self::Have(Offer { topic, head, missing, skipped, hashes })
+            }
             CALL => Self::Call(access(packets)?),
-            WANT => Self::Want(Want {
-                access: access(packets)?,
-                number: number(packets)?,
-                area: *[Area::Manifest, Area::Stream].get(number::<usize>(packets)?)?,
-                offset: number(packets)?,
-                length: number(packets).filter(|length| *length <= MAX_PIECE)?,
-                done: number(packets)?,
-            }),
+            WANT => {
+                Self::Want(Want {
+                    access: access(packets)?,
+                    number: number(packets)?,
+                    area: *[Area::Manifest, Area::Stream, Area::Hashes, Area::States]
+                        .get(number::<usize>(packets)?)?,
+                    offset: number(packets)?,
+                    length: number(packets).filter(|length| *length <= MAX_PIECE)?,
+                    done: number(packets)?,
+                })
+            }
             DATA => {
                 Self::Data { number: number(packets)?, bytes: shared(bytes(packets, MAX_PIECE)?) }
             }
@@ -122,7 +141,7 @@ impl Message {
                     _ => Refusal::Unknown,
                 },
             },
-            DONE => Self::Done(access(packets)?),
+            DONE => Self::Done(access(packets)?, paths(&mut packets.peekable())),
             LACKS => Self::Lacks {
                 topic: array(packets)?,
                 entries: bytes(packets, 4 * MAX_PIECE)?.to_vec(),
@@ -163,14 +182,15 @@ impl Message {
             Self::Seek { access: Access { topic, token }, odds } => {
                 vec![Number(SEEK), Binary(topic), Binary(token), Number((*odds).into())]
             }
-            Self::Have { topic, head, missing } => {
-                let count = (missing.count > 0).then_some(Number(missing.count));
-                let paths = missing.first.iter().map(|it| Binary(it.as_bytes()));
-                [Number(HAVE), Binary(topic), Binary(head)]
-                    .into_iter()
-                    .chain(count)
-                    .chain(paths)
-                    .collect()
+            Self::Have(Offer { topic, head, missing, skipped, hashes }) => {
+                let mut packets = vec![Number(HAVE), Binary(topic), Binary(head)];
+                if missing.count > 0 || skipped.count > 0 || hashes.is_some() {
+                    packets.extend(list(missing).chain(list(skipped)));
+                }
+                if let Some(hashes) = hashes {
+                    packets.extend([Number(HASHES_FORMAT), Binary(hashes.as_bytes())]);
+                }
+                packets
             }
             Self::Lacks { topic, entries } => vec![Number(LACKS), Binary(topic), Binary(entries)],
             Self::Ended => vec![Number(ENDED)],
@@ -184,7 +204,13 @@ impl Message {
             Self::Refused { number, reason } => {
                 vec![Number(REFUSED), Number(*number), Number(*reason as u64)]
             }
-            Self::Done(Access { topic, token }) => vec![Number(DONE), Binary(topic), Binary(token)],
+            Self::Done(Access { topic, token }, missing) => {
+                let mut packets = vec![Number(DONE), Binary(topic), Binary(token)];
+                if missing.count > 0 {
+                    packets.extend(list(missing));
+                }
+                packets
+            }
         }
     }
 }
@@ -234,16 +260,25 @@ fn access(packets: &mut dyn Iterator<Item = Element<'_>>) -> Option<Access> {
     Some(Access { topic: array(packets)?, token: array(packets)? })
 }
 
-fn paths(packets: &mut dyn Iterator<Item = Element<'_>>) -> Paths {
+fn list(paths: &Paths) -> impl Iterator<Item = Packet<'_>> {
+    let names = paths.first.iter().map(|it| Packet::Binary(it.as_bytes()));
+    [Packet::Number(paths.count)].into_iter().chain(names)
+}
+
+/// Reads a [`list`], which ends before the next number.
+fn paths<'a>(packets: &mut Peekable<impl Iterator<Item = Element<'a>>>) -> Paths {
     let (count, mut paths) = (number(packets).unwrap_or(0), Paths::default());
-    std::iter::from_fn(|| bytes(packets, Paths::LONGEST))
+    std::iter::from_fn(|| packets.next_if(|it| it.as_u64().is_none())?.text_bytes())
         .take(Paths::NAMED)
+        .filter(|it| it.len() <= Paths::LONGEST)
         .for_each(|it| paths.add(it));
     Paths { count: paths.count.max(count), ..paths }
 }
 
 /// Bytes of a frame besides its data, up to which the data is not copied.
 const MAX_OVERHEAD: usize = 256;
+
+const HASHES_FORMAT: u64 = 1;
 
 const SEEK: u64 = 0;
 const HAVE: u64 = 1;

@@ -13,7 +13,7 @@ use rs2p_base::net::{EventStream, StopCause, Stopped, on_runtime};
 use rs2p_mesh::{Handle, MeshSocket};
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::disk::{self, Scanned, Selection, Skipped};
+use crate::disk::{self, Details, Scanned, Selection, Skipped};
 use crate::error::{FetchError, ShareError};
 use crate::event::{Fetched, FilesEvent, Held, Upload};
 use crate::fs::real_path;
@@ -21,6 +21,7 @@ use crate::job::Job;
 use crate::layout::Head;
 use crate::link::Link;
 use crate::machine::Files;
+use crate::serve::Item;
 use crate::storage::{Destination, Progress};
 
 pub use direct::{TemporaryBuilder, TemporaryNode};
@@ -47,6 +48,8 @@ pub struct Shared {
     pub files: u64,
     /// The entries that the link lacks.
     pub skipped: Skipped,
+    /// Likely mistakes in the [`Selection`], such as a pattern that excludes nothing. They are also logged.
+    pub warnings: Vec<String>,
 }
 
 impl FilesSocket {
@@ -95,7 +98,21 @@ impl FilesSocket {
         self.serve(Selection::new([path.as_ref()]), false, progress).await
     }
 
-    /// With `is_tolerant`, files fail alone, and the link names this node as the one that may report that.
+    /// As [`share`](Self::share), but a file of a folder that changes, vanishes or cannot be read fails alone. This node
+    /// then emits [`FilesEvent::LeftOut`], and receivers get [`FetchError::Incomplete`] unless another holder has the
+    /// file. [`unshare`](Self::unshare) of any of the paths ends the share.
+    ///
+    /// # Errors
+    /// The network has no key, a path does not exist, two have the same name, or the content exceeds a limit.
+    pub async fn share_all(
+        &self,
+        selection: Selection,
+        progress: impl FnMut(Progress) + Send + 'static,
+    ) -> Result<Shared, ShareError> {
+        self.serve(selection, true, progress).await
+    }
+
+    /// With `is_tolerant`, files fail alone.
     async fn serve(
         &self,
         selection: Selection,
@@ -105,26 +122,28 @@ impl FilesSocket {
         if !self.handle.read(Files::has_key)? {
             return Err(ShareError::NoKey);
         }
-        let (sharer, is_dropped) =
-            (is_tolerant.then(|| self.mesh().id()), Arc::new(AtomicBool::new(false)));
+        let (sharer, is_dropped) = (self.mesh().id(), Arc::new(AtomicBool::new(false)));
         let flag = is_dropped.clone();
         let _guard = OnDrop(move || flag.store(true, Relaxed));
         let scan = move || {
-            let scanned = disk::scan_all(&selection, is_tolerant, &mut |at| {
+            let (scanned, details) = disk::scan_all(&selection, is_tolerant, &mut |at| {
                 if is_dropped.load(Relaxed) {
                     return ControlFlow::Break(());
                 }
                 progress(at);
                 ControlFlow::Continue(())
-            });
-            scanned.map(|scanned| (Head::of(&scanned.manifest), scanned))
+            })?;
+            let Scanned { path, manifest, source, skipped } = scanned;
+            let Details { file_hashes, others, warnings } = details;
+            let mut item = Item::new(Head::of(manifest.as_bytes()), manifest, source, path);
+            item.hashes = Some((Head::of(&file_hashes.0), file_hashes));
+            (item.others, item.is_once) = (others, selection.is_once);
+            Ok::<_, ShareError>((item, skipped, warnings))
         };
-        let (head, Scanned { path, manifest, source, skipped }) = self.blocking(scan).await??;
-        let (size, files) = (manifest.size(), manifest.files());
-        let link = self
-            .handle
-            .with(|it, _| it.share_hashed(&head, sharer, manifest, source, path.clone()))??;
-        Ok(Shared { link, path, size, files, skipped })
+        let (item, skipped, warnings) = self.blocking(scan).await??;
+        let (path, size, files) = (item.path.clone(), item.manifest.size(), item.manifest.files());
+        let link = self.handle.with(|it, _| it.share_item(item, Some(sharer)))??;
+        Ok(Shared { link, path, size, files, skipped, warnings })
     }
 
     /// Stops serving what was shared at or fetched to a path. Returns whether there was anything. Nodes that have
@@ -180,10 +199,24 @@ impl FilesSocket {
         to: impl AsRef<Path>,
         progress: impl FnMut(Progress) + Send,
     ) -> Result<Fetched, FetchError> {
+        let to = disk::destination(to.as_ref());
+        self.fetch_into(link, to, progress).await
+    }
+
+    /// As [`fetch`](Self::fetch), into any destination, such as [`disk::updating`].
+    ///
+    /// # Errors
+    /// As [`fetch`](Self::fetch).
+    pub async fn fetch_into(
+        &self,
+        link: &Link,
+        to: Box<dyn Destination>,
+        progress: impl FnMut(Progress) + Send,
+    ) -> Result<Fetched, FetchError> {
         let fetch = async {
             match link.invitation() {
-                Some(_) => TemporaryNode::builder().fetch(link, to, progress).await,
-                None => self.fetch_in_network(link, disk::destination(to.as_ref()), progress).await,
+                Some(_) => TemporaryNode::builder().fetch_into(link, to, progress).await,
+                None => self.fetch_in_network(link, to, progress).await,
             }
         };
         on_runtime(self.mesh().node().runtime(), fetch).await
@@ -258,3 +291,7 @@ impl From<Stopped> for FetchError {
         Self::Stopped
     }
 }
+
+#[cfg(test)]
+#[cfg(unix)]
+mod tests;

@@ -34,6 +34,26 @@ pub trait Source: Debug + Send + Sync {
     fn missing(&self) -> Paths {
         Paths::default()
     }
+
+    /// What no manifest can contain.
+    #[doc(hidden)]
+    fn skipped(&self) -> Paths {
+        Paths::default()
+    }
+
+    /// Sets the byte of each entry from `first` on that has changed. Errors are those of `read`.
+    #[doc(hidden)]
+    fn states(&self, _first: usize, _into: &mut [u8]) -> Result<(), ShareError> {
+        Ok(())
+    }
+}
+
+/// What has become of an entry since its scan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum State {
+    Same = 0,
+    Changed = 1,
+    Gone = 2,
 }
 
 /// Where a fetch stores its result.
@@ -98,13 +118,22 @@ pub struct Stored {
     pub renamed: u64,
     /// What an updated copy has besides the shared entries.
     pub(crate) extra: Paths,
+    /// What an update has replaced.
+    pub(crate) replaced: Paths,
 }
 
 impl Stored {
     /// A copy at a real path, in which all entries have their names.
     #[must_use]
     pub fn new(path: PathBuf, source: Arc<dyn Source>) -> Self {
-        Self { real_path: path.clone(), path, source, renamed: 0, extra: Paths::default() }
+        Self {
+            real_path: path.clone(),
+            path,
+            source,
+            renamed: 0,
+            extra: Paths::default(),
+            replaced: Paths::default(),
+        }
     }
 }
 

@@ -23,10 +23,10 @@ pub(super) fn equal_copy(path: &Path, manifest: &Arc<Manifest>) -> Option<(DiskS
     let stamps = stamps.collect::<Option<_>>()?;
     let renamed = layout.renamed();
     let source = DiskSource::new(path.to_owned(), layout, stamps);
-    let mut hashes = manifest.hashes().iter();
-    let compare =
-        |hash, _| (hashes.next() == Some(&hash)).then_some(()).ok_or(ShareError::Cancelled);
-    source.hash_parts(compare).ok()?;
+    let compare = |manifest: &Manifest, index: usize, bytes: &[u8]| {
+        (blake3::hash(bytes) == manifest.hashes()[index]).then_some(()).ok_or(ShareError::Cancelled)
+    };
+    source.read_parts(compare).ok()?;
     Some((source, renamed))
 }
 

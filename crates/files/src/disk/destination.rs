@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::compare::equal_copy;
 use super::earlier::{Earlier, Origin};
+use super::kept::Kept;
 use super::layout::Layout;
 use super::rules::{Rules, substitute};
 use super::sink::{DiskSink, is_occupied, settle};
@@ -28,31 +29,53 @@ use crate::storage::{Destination, Opened, Stored};
 /// follows no link except those in `to`.
 #[must_use]
 pub fn destination(to: &Path) -> Box<dyn Destination> {
-    Box::new(DiskDestination { to: to.to_owned(), updates: false })
+    Box::new(DiskDestination { to: to.to_owned(), mode: Mode::New })
 }
 
-/// A destination that replaces the files of the copy at `to`.
-#[cfg(feature = "net")]
-pub(crate) fn updating(to: &Path) -> Box<dyn Destination> {
-    Box::new(DiskDestination { to: to.to_owned(), updates: true })
+/// Returns a destination that updates the earlier copy at `to`, or creates it.
+///
+/// The fetch receives what differs, and **replaces** files with the same names. It deletes nothing else, and needs
+/// room for the changed files beside the copy. It fails with [`FetchError::Unrelated`] if it could replace files of a
+/// folder that does not resemble the share.
+#[must_use]
+pub fn updating(to: &Path) -> Box<dyn Destination> {
+    Box::new(DiskDestination { to: to.to_owned(), mode: Mode::Update })
+}
+
+/// As [`updating`], also for a folder that does not resemble the share.
+#[must_use]
+pub fn overwriting(to: &Path) -> Box<dyn Destination> {
+    Box::new(DiskDestination { to: to.to_owned(), mode: Mode::Overwrite })
 }
 
 #[derive(Debug)]
 struct DiskDestination {
     to: PathBuf,
-    updates: bool,
+    mode: Mode,
+}
+
+#[derive(Debug, PartialEq)]
+enum Mode {
+    New,
+    Update,
+    Overwrite,
 }
 
 impl Destination for DiskDestination {
     fn open(self: Box<Self>, manifest: Arc<Manifest>) -> Result<Opened, FetchError> {
         let to = self.to.as_path();
-        if self.updates {
+        if self.mode != Mode::New {
             let to = real_path(to).map_err(|error| cannot_write(to, error))?;
-            super::update::check(&to, &manifest)?;
+            let resemblance = super::update::check(&to, &manifest)?;
             return match existing(&to, &to, &manifest) {
                 Ok(Some(stored)) => Ok(Opened::Complete(stored)),
                 Err(error) if !is_occupied(&error) => Err(error),
-                found => stage(&to, vec![to.clone()], manifest, found.is_err()),
+                found => {
+                    if self.mode == Mode::Update {
+                        resemblance.check(&to, &manifest)?;
+                    }
+                    stage(&to, vec![to.clone()], manifest, found.is_err())
+                }
             };
         }
         let places = places(to, &manifest, Rules::USUAL);
@@ -88,7 +111,10 @@ fn stage(
 ) -> Result<Opened, FetchError> {
     let first = resolved(&places[0])?;
     let abandoned = Staging::abandoned(&Staging::path_for(&first, &manifest));
-    if abandoned.is_empty() && Status::unfollowed(&Staging::path_for(&first, &manifest)).is_err() {
+    if !updates
+        && abandoned.is_empty()
+        && Status::unfollowed(&Staging::path_for(&first, &manifest)).is_err()
+    {
         let directory = first.parent().unwrap_or(&first);
         let space = directory.ancestors().find_map(Space::of);
         check_space((directory, space), &manifest, Rules::USUAL.has_holes, Usage::default())?;
@@ -113,8 +139,9 @@ fn stage(
         }
         earlier.extend(newest.filter(|_| updates).and_then(|it| Earlier::open(&it, Origin::Named)));
     }
-    let mut sink = Box::new(DiskSink::new(staging, layout, directory, places)?);
-    sink.updates = updates;
+    let kept =
+        updates.then(|| Kept::new(to)).transpose().map_err(|error| cannot_write(to, error))?;
+    let mut sink = Box::new(DiskSink::new(staging, layout, directory, places, kept)?);
     let is_resumed = sink.fill_from(&mut earlier) || is_resumed;
     drop(earlier);
     abandoned.into_iter().for_each(Staging::remove);

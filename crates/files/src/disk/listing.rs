@@ -11,7 +11,9 @@ use super::selection::Selection;
 use super::skipped::{SkipReason, Skipped};
 use super::source::{Stamp, cannot_read};
 use crate::error::ShareError;
-use crate::fs::{Found, Kind, Order, Skip, Status, Visitor, Walk, next_data, open_unfollowed};
+use crate::fs::{
+    Found, Kind, Order, Skip, Status, Visitor, Walk, next_data, open_unfollowed, read_at,
+};
 use crate::manifest::{Builder, Header, Manifest, ManifestError};
 use crate::paths::Paths;
 
@@ -28,6 +30,8 @@ pub(super) struct Lister<'a> {
     pub(super) skipped: Skipped,
     /// Those of the skipped paths that a receiver would expect.
     pub(super) missing: Paths,
+    /// The others, which no share contains.
+    pub(super) special: Paths,
     pub(super) report: &'a mut dyn FnMut(u64, u64) -> Result<(), ShareError>,
 }
 
@@ -48,9 +52,13 @@ impl Lister<'_> {
 
     pub(super) fn skip(&mut self, path: &Path, in_share: &Path, reason: SkipReason) {
         self.skipped.add(path, reason);
-        if !matches!(reason, SkipReason::Outside | SkipReason::NotAFile | SkipReason::Incomplete) {
-            self.missing.add(in_share.as_os_str().as_encoded_bytes());
-        }
+        let paths = match reason {
+            SkipReason::Outside | SkipReason::NotAFile | SkipReason::Incomplete => {
+                &mut self.special
+            }
+            _ => &mut self.missing,
+        };
+        paths.add(in_share.as_os_str().as_encoded_bytes());
     }
 }
 
@@ -73,12 +81,17 @@ impl Listing<'_, '_> {
         let header = header(0, self.name.as_bytes(), &status);
         self.stamps.push(Stamp::of(&status));
         match status.kind {
-            Kind::File => self.file(header, root, &open(root).map_err(failed)?, &status).map(drop),
+            Kind::File => {
+                self.file(header, root, &open(root, &status).map_err(failed)?, &status).map(drop)
+            }
             Kind::Directory => {
                 self.builder.directory(header)?;
                 WALK.run(root, root, self)
             }
-            _ => Err(failed(io::Error::other("it is neither a file nor a directory"))),
+            _ => Err(failed(io::Error::new(
+                io::ErrorKind::NotSeekable,
+                "it is neither a file nor a directory",
+            ))),
         }
     }
 
@@ -141,7 +154,7 @@ impl Listing<'_, '_> {
         }
         Ok(match status.kind {
             Kind::Directory => Ok(self.builder.directory(header)?),
-            Kind::File => match open(path) {
+            Kind::File => match open(path, &status) {
                 Ok(file) => Ok(self.file(header, path, &file, &status)?),
                 Err(error) if error.kind() == io::ErrorKind::InvalidFilename => {
                     Err(SkipReason::TooLong)
@@ -203,8 +216,21 @@ const fn header<'a>(parent: usize, name: &'a [u8], status: &Status) -> Header<'a
 }
 
 /// Opens a file as its source will, so that one unreadable file does not fail the whole scan.
-fn open(path: &Path) -> io::Result<File> {
-    open_unfollowed(path, File::options().read(true))
+fn open(path: &Path, status: &Status) -> io::Result<File> {
+    let file = open_unfollowed(path, File::options().read(true))?;
+    // The files of /proc and /sys take no room, and their sizes are made up.
+    if status.allocated == 0 {
+        let ends_at = |offset| {
+            read_at(&file, offset, &mut [0])
+                .is_err_and(|it| it.kind() == io::ErrorKind::UnexpectedEof)
+        };
+        let has_size = ends_at(status.size) && !status.size.checked_sub(1).is_some_and(ends_at);
+        if !has_size && Status::of(&file)?.size == status.size {
+            let text = "its content does not have the size that the system reports";
+            return Err(io::Error::new(io::ErrorKind::NotSeekable, text));
+        }
+    }
+    Ok(file)
 }
 
 /// The first `limit` holes of a file, shrunk to the units of a manifest.

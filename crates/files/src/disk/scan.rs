@@ -13,7 +13,7 @@ use super::skipped::{SkipReason, Skipped};
 use super::source::{DiskSource, Stamp, cannot_read};
 use crate::error::ShareError;
 use crate::fs::real_path;
-use crate::manifest::{Builder, Header, Manifest};
+use crate::manifest::{Builder, FileHashes, Header, Manifest};
 use crate::paths::Paths;
 use crate::storage::{Progress, Source};
 
@@ -31,6 +31,15 @@ pub struct Scanned {
     pub skipped: Skipped,
 }
 
+/// What a node needs of a scan besides [`Scanned`].
+#[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only the handle reads it"))]
+pub(crate) struct Details {
+    pub(crate) file_hashes: FileHashes,
+    /// The real paths after the first.
+    pub(crate) others: Vec<PathBuf>,
+    pub(crate) warnings: Vec<String>,
+}
+
 /// Lists a file or folder, with its hidden files, and hashes its data.
 ///
 /// Links in `path` are followed, and the share has the name in `path`.
@@ -46,7 +55,7 @@ pub fn scan(
     path: &Path,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Result<Scanned, ShareError> {
-    scan_all(&Selection::new([path]), false, progress)
+    scan_all(&Selection::new([path]), false, progress).map(|it| it.0)
 }
 
 /// With `is_tolerant`, a file of a folder that changes after the scan fails alone.
@@ -54,7 +63,7 @@ pub(crate) fn scan_all(
     selection: &Selection,
     is_tolerant: bool,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
-) -> Result<Scanned, ShareError> {
+) -> Result<(Scanned, Details), ShareError> {
     let roots = roots(selection)?;
     let mut report = |done, total| match progress(Progress { done, total }) {
         ControlFlow::Continue(()) => Ok(()),
@@ -66,6 +75,7 @@ pub(crate) fn scan_all(
         unused: selection.patterns.iter().collect(),
         skipped: Skipped::default(),
         missing: Paths::default(),
+        special: Paths::default(),
         report: &mut report,
     };
     // Parts run across files, so the scan begins again without those that have failed.
@@ -108,8 +118,8 @@ fn attempt(
     lister: &mut Lister<'_>,
     roots: &[(String, PathBuf)],
     is_tolerant: bool,
-) -> Result<Scanned, ShareError> {
-    (lister.skipped, lister.missing) = Default::default();
+) -> Result<(Scanned, Details), ShareError> {
+    (lister.skipped, lister.missing, lister.special) = Default::default();
     let (path, mut tops) = (roots[0].1.clone(), Vec::new());
     let (blank, stamps) = if let [(name, root)] = roots {
         lister.list(name, root)?
@@ -127,25 +137,36 @@ fn attempt(
     };
     let (total, mut hashes) = (blank.stream_len(), Vec::with_capacity(blank.hashes().len()));
     let is_folder = blank.entries().len() > 1;
+    let mut table = vec![0; FileHashes::length_for(&blank)];
 
     // Hashing reads as serving does, with the same checks.
     let mut source = DiskSource::new(path.clone(), Layout::unchanged(blank.into()), stamps);
     (source.tops, source.is_tolerant, source.missing) =
         (tops, is_tolerant && is_folder, lister.missing.clone());
     (lister.report)(0, total)?;
-    let hashed = source.hash_parts(|hash, done| {
-        hashes.push(hash);
-        (lister.report)(done, total)
+    let hashed = source.read_parts(|manifest, index, bytes| {
+        hashes.push(blake3::hash(bytes).into());
+        FileHashes::record(&mut table, manifest, index, bytes);
+        (lister.report)(manifest.part(index).0 + bytes.len() as u64, total)
     });
     if let Err(ShareError::Changed { .. }) = hashed {
         lister.failed.extend(source.changed().map(|it| (it, SkipReason::Changed)));
     }
     hashed?;
+    let mut warnings = lister.selection.warnings();
     for pattern in &lister.unused {
-        tracing::warn!("the pattern {pattern:?} excludes nothing; its only wildcard is *");
+        warnings.push(format!("the pattern {pattern:?} excludes nothing; its only wildcard is *"));
     }
+    for warning in &warnings {
+        tracing::warn!("{warning}");
+    }
+    let file_hashes = FileHashes(table.into());
+    (source.file_hashes, source.skipped) = (file_hashes.clone(), lister.special.clone());
     let (manifest, source) = source.with_hashes(&hashes);
-    Ok(Scanned { path, manifest, source: Arc::new(source), skipped: lister.skipped.clone() })
+    let others = roots[1..].iter().map(|it| it.1.clone()).collect();
+    let scanned =
+        Scanned { path, manifest, source: Arc::new(source), skipped: lister.skipped.clone() };
+    Ok((scanned, Details { file_hashes, others, warnings }))
 }
 
 /// Puts several listings into one folder.

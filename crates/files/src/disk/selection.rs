@@ -1,18 +1,27 @@
 //! Which files a share contains.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+
+use crate::fs::real_path;
 
 /// Files and folders to share under one link. Several arrive side by side, in a folder named `files`.
 #[derive(Clone, Debug)]
 pub struct Selection {
     pub(super) paths: Vec<PathBuf>,
     pub(super) patterns: Vec<String>,
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only the handle reads it"))]
+    pub(crate) is_once: bool,
 }
 
 impl Selection {
     /// Selects these paths. Their last names have to differ.
     pub fn new(paths: impl IntoIterator<Item = impl Into<PathBuf>>) -> Self {
-        Self { paths: paths.into_iter().map(Into::into).collect(), patterns: Vec::new() }
+        Self {
+            paths: paths.into_iter().map(Into::into).collect(),
+            patterns: Vec::new(),
+            is_once: false,
+        }
     }
 
     /// Leaves out what is in a selected folder, and whose path ends with these names: `.git`, `*.log` or
@@ -21,6 +30,41 @@ impl Selection {
     pub fn exclude(mut self, pattern: impl Into<String>) -> Self {
         self.patterns.push(pattern.into().trim().to_owned());
         self
+    }
+
+    /// Ends the share when one receiver has its copy. Within a network, that receiver can still serve the link.
+    #[must_use]
+    pub fn once(self, is_once: bool) -> Self {
+        Self { is_once, ..self }
+    }
+
+    /// The paths that are inside another selected one, each with that one. A shell produces them from a pattern
+    /// without quotes. It reads the disk.
+    #[must_use]
+    pub fn nested(&self) -> Vec<(&Path, &Path)> {
+        let paths = || self.paths.iter().map(PathBuf::as_path);
+        let real = BTreeMap::from_iter(paths().filter_map(|it| Some((real_path(it).ok()?, it))));
+        let outer = |path: &Path| {
+            // A symbolic link counts where it is, and not where it leads.
+            let directory = match path.components().as_path().is_symlink() {
+                true => real_path(&Path::new(".").join(path.parent()?)).ok()?,
+                false => real_path(path).ok()?.parent()?.to_owned(),
+            };
+            directory.ancestors().find_map(|it| real.get(it).copied().filter(|it| *it != path))
+        };
+        paths().filter_map(|path| Some((path, outer(path)?))).collect()
+    }
+
+    /// Describes the selected paths that the user has probably meant to leave out.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let nested = self.nested().into_iter().map(|(inner, outer)| {
+            format!("{inner:?} is shared by itself, although it is inside {outer:?}; a pattern to exclude needs quotes")
+        });
+        let matched = self.paths.iter().filter_map(|path| {
+            let pattern = self.matching(path).next()?;
+            Some(format!("{path:?} is shared, because the pattern {pattern:?} applies only inside the given paths"))
+        });
+        nested.chain(matched).collect()
     }
 
     /// The patterns that exclude a path.

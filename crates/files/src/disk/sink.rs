@@ -3,26 +3,25 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io;
-use std::ops::Range;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::compare::holes_are_zero;
 use super::earlier::Earlier;
+use super::kept::Kept;
 use super::layout::Layout;
 use super::source::{DiskSource, Stamp};
-use super::space::{Usage, check_space};
+use super::space::{Usage, block_of, check_space};
 use super::staging::{Staging, cannot_write};
 use super::tree::Tree;
-use super::update::merge;
+use super::update::{Merged, merge};
 use crate::error::FetchError;
 use crate::fs::{Access, Dir, Kind, Space, Status, first_free, read_at, rename_new, write_at};
-use crate::manifest::{Entry, EntryKind, Manifest};
-use crate::paths::Paths;
+use crate::manifest::{Entry, EntryKind, Manifest, Span};
 use crate::storage::{Sink, Stored};
 
-/// An incomplete copy, in which all directories and files exist, and no links.
+/// An incomplete copy, in which all directories exist, all files that are not kept, and no links.
 #[derive(Debug)]
 pub(super) struct DiskSink {
     staging: Staging,
@@ -34,8 +33,8 @@ pub(super) struct DiskSink {
     directory: PathBuf,
     /// The paths in that directory that it can get, as the user should see them.
     places: Vec<PathBuf>,
-    /// Whether the result goes into what is at its first place.
-    pub(super) updates: bool,
+    /// In an update, whose result goes into what is at its first place.
+    kept: Option<Kept>,
     omitted: BTreeSet<usize>,
 }
 
@@ -46,6 +45,7 @@ impl DiskSink {
         layout: Layout,
         directory: PathBuf,
         places: Vec<PathBuf>,
+        kept: Option<Kept>,
     ) -> Result<Self, FetchError> {
         let tree = staging.tree()?;
         let mut sink = Self {
@@ -55,7 +55,7 @@ impl DiskSink {
             open: None,
             directory,
             places,
-            updates: false,
+            kept,
             omitted: BTreeSet::new(),
         };
         match sink.prepare() {
@@ -72,19 +72,32 @@ impl DiskSink {
         let manifest = Arc::clone(self.layout.manifest());
         let is_resumed = self.staging.is_ready();
         let mut staged = self.staging.inherited;
-        if is_resumed {
-            for entry in manifest.entries() {
-                if let Ok(status) = self.with(&entry, |dir, name, _| dir.status(name)) {
-                    staged =
-                        Usage { bytes: staged.bytes + status.allocated, inodes: staged.inodes + 1 };
-                }
-            }
-        } else {
+        if !is_resumed {
             self.staging.clear()?;
         }
-        let disk = (self.directory.as_path(), Space::of(&self.directory));
-        check_space(disk, &manifest, self.layout.rules().has_holes, staged)?;
+        let space = Space::of(&self.directory);
+        let block = space.as_ref().map_or(1, block_of);
+        // An abandoned fetch has better data for a file with another time.
+        let needs_time = staged.bytes > 0;
         for entry in manifest.entries() {
+            let bytes = if is_resumed
+                && let Ok(status) = self.with(&entry, |dir, name, _| dir.status(name))
+            {
+                status.allocated
+            } else if let (Some(kept), EntryKind::File { size }) = (&mut self.kept, entry.kind())
+                && kept.try_keep(&self.layout, &entry, needs_time)
+            {
+                size.next_multiple_of(block)
+            } else {
+                continue;
+            };
+            staged = Usage { bytes: staged.bytes + bytes, inodes: staged.inodes + 1 };
+        }
+        check_space((&self.directory, space), &manifest, self.layout.rules().has_holes, staged)?;
+        for entry in manifest.entries() {
+            if self.kept_stamp(entry.index()).is_some() {
+                continue;
+            }
             // The first time, each entry is created under an unused name. So two names that the
             // file system confuses in a way that its rules miss are an error, and never one file.
             self.with(&entry, |dir, name, layout| match is_resumed && reuse(dir, name, &entry)? {
@@ -97,8 +110,11 @@ impl DiskSink {
 
     /// Fills each file from the first earlier copy that has it. Returns whether there was any.
     pub(super) fn fill_from(&mut self, earlier: &mut [Earlier]) -> bool {
-        let Self { layout, tree, staging, .. } = self;
+        let Self { layout, tree, staging, kept, .. } = self;
         let filled = layout.manifest().entries().filter_map(|entry| {
+            if kept.as_ref().is_some_and(|it| it.stamps().contains_key(&entry.index())) {
+                return Some(());
+            }
             let mut open = || {
                 let (dir, name) = tree.place(layout, &entry).ok()?;
                 Some((
@@ -147,27 +163,58 @@ impl DiskSink {
         done.map_err(|error| self.failure(entry.index(), error))
     }
 
-    /// Calls `action` for each file in a range of the stream, with the offset in the file and its
-    /// share of the range.
-    fn each_span(
+    fn kept_stamp(&self, entry: usize) -> Option<Stamp> {
+        self.kept.as_ref()?.stamps().get(&entry).copied()
+    }
+
+    /// Reads from a kept file. Returns `false` if it cannot.
+    fn read_kept(&mut self, span: &Span, into: &mut [u8]) -> bool {
+        let entry = self.layout.manifest().entry(span.entry);
+        let file = self.kept.as_mut().and_then(|it| it.open(&self.layout, &entry).ok());
+        file.is_some_and(|file| read_at(&file, span.offset, into).is_ok())
+    }
+
+    /// Copies a kept file into the staging directory. Some of its parts are verified, so it must be as it was.
+    fn stage(&mut self, index: usize) -> Result<(), FetchError> {
+        let (manifest, stamp) = (Arc::clone(self.layout.manifest()), self.kept_stamp(index));
+        let (Some(kept), entry) = (&mut self.kept, manifest.entry(index)) else { return Ok(()) };
+        let old = kept.open(&self.layout, &entry);
+        kept.remove(index);
+        self.with(&entry, |dir, name, layout| {
+            create(dir, name, &entry, layout)?;
+            let (old, mut new) = (old?, dir.file(name, Access::Write)?);
+            io::copy(&mut (&old).take(new.metadata()?.len()), &mut new)?;
+            if Some(Stamp::of(&Status::of(&old)?)) != stamp {
+                return Err(io::Error::other(
+                    "its earlier copy has changed meanwhile: fetch again",
+                ));
+            }
+            Ok(())
+        })
+    }
+
+    /// Where a range of the stream is in the files.
+    fn spans(&self, offset: u64, length: usize) -> Result<Vec<Span>, FetchError> {
+        let spans = self.layout.manifest().spans(offset, length).map(Vec::from_iter);
+        spans.ok_or_else(|| self.failure(0, io::ErrorKind::InvalidInput.into()))
+    }
+
+    /// Does something with the staged file of an entry.
+    fn with_file(
         &mut self,
-        offset: u64,
-        length: usize,
-        mut action: impl FnMut(&File, u64, Range<usize>) -> io::Result<()>,
+        entry: usize,
+        action: impl FnOnce(&File) -> io::Result<()>,
     ) -> Result<(), FetchError> {
-        let manifest = Arc::clone(self.layout.manifest());
-        let spans = manifest.spans(offset, length);
-        for span in spans.ok_or_else(|| self.failure(0, io::ErrorKind::InvalidInput.into()))? {
-            let file = match self.open.take() {
-                Some((index, file)) if index == span.entry => file,
-                _ => self.with(&manifest.entry(span.entry), |dir, name, _| {
-                    dir.file(name, Access::Write)
-                })?,
-            };
-            action(&file, span.offset, span.range)
-                .map_err(|error| self.failure(span.entry, error))?;
-            self.open = Some((span.entry, file));
+        if self.kept_stamp(entry).is_some() {
+            self.stage(entry)?;
         }
+        let manifest = Arc::clone(self.layout.manifest());
+        let file = match self.open.take() {
+            Some((index, file)) if index == entry => file,
+            _ => self.with(&manifest.entry(entry), |dir, name, _| dir.file(name, Access::Write))?,
+        };
+        action(&file).map_err(|error| self.failure(entry, error))?;
+        self.open = Some((entry, file));
         Ok(())
     }
 
@@ -178,11 +225,27 @@ impl DiskSink {
 
 impl Sink for DiskSink {
     fn read(&mut self, offset: u64, into: &mut [u8]) -> Result<(), FetchError> {
-        self.each_span(offset, into.len(), |file, at, range| read_at(file, at, &mut into[range]))
+        for span in self.spans(offset, into.len())? {
+            let into = &mut into[span.range.clone()];
+            if !(self.kept_stamp(span.entry).is_some() && self.read_kept(&span, into)) {
+                self.with_file(span.entry, |file| read_at(file, span.offset, into))?;
+            }
+        }
+        Ok(())
     }
 
     fn write(&mut self, offset: u64, bytes: &[u8]) -> Result<(), FetchError> {
-        self.each_span(offset, bytes.len(), |file, at, range| write_at(file, at, &bytes[range]))
+        for span in self.spans(offset, bytes.len())? {
+            let bytes = &bytes[span.range.clone()];
+            if self.kept_stamp(span.entry).is_some() {
+                let mut found = vec![0; bytes.len()];
+                if self.read_kept(&span, &mut found) && found == bytes {
+                    continue;
+                }
+            }
+            self.with_file(span.entry, |file| write_at(file, span.offset, bytes))?;
+        }
+        Ok(())
     }
 
     fn omit(&mut self, entry: u32) -> bool {
@@ -195,8 +258,12 @@ impl Sink for DiskSink {
         let manifest = Arc::clone(self.layout.manifest());
         let syncs_all = Dir::SYNCS_ALL && manifest.entries().len() > MAX_SYNCS;
         let mut stamps = vec![Stamp::default(); manifest.entries().len()];
+        let mut merged = Merged::default();
         for entry in manifest.entries().rev() {
-            if self.omitted.contains(&entry.index()) {
+            if let Some(stamp) = self.kept_stamp(entry.index()) {
+                stamps[entry.index()] = stamp;
+                merged.unstaged.insert(self.layout.path("".as_ref(), entry.index()));
+            } else if self.omitted.contains(&entry.index()) {
                 self.with(&entry, |dir, name, _| dir.remove(name))?;
             } else {
                 stamps[entry.index()] = self.seal(&entry, !syncs_all)?;
@@ -204,12 +271,11 @@ impl Sink for DiskSink {
         }
         self.staging.sync(syncs_all)?;
 
-        let Self { staging, layout, directory, places, updates, .. } = *self;
-        let mut extra = Paths::default();
+        let Self { staging, layout, directory, places, kept, .. } = *self;
         let (path, real_path) = first_free(&places, is_occupied, |path| {
             let real = directory.join(path.file_name().unwrap_or_default());
-            if updates {
-                merge(&staging.content(), &real, "".as_ref(), &mut extra)?;
+            if kept.is_some() {
+                merge(&staging.content(), &real, "".as_ref(), &mut merged)?;
                 staging.sync(Dir::SYNCS_ALL)?;
             } else {
                 rename_new(&staging.content(), &real)?;
@@ -220,9 +286,24 @@ impl Sink for DiskSink {
         if let Ok(status) = Status::unfollowed(&real_path) {
             stamps[0].renew(&status);
         }
+        // An update has moved each file by itself, or has left an equal one.
+        if let Some(kept) = kept {
+            for index in (0..stamps.len()).filter(|it| !kept.stamps().contains_key(it)) {
+                if let Ok(status) = Status::unfollowed(&layout.path(&real_path, index)) {
+                    stamps[index] = Stamp::of(&status);
+                }
+            }
+        }
         let renamed = layout.renamed();
         let source = Arc::new(DiskSource::new(real_path.clone(), layout, stamps));
-        Ok(Stored { path, real_path, source, renamed, extra })
+        Ok(Stored {
+            path,
+            real_path,
+            source,
+            renamed,
+            extra: merged.extra,
+            replaced: merged.replaced,
+        })
     }
 }
 

@@ -1,5 +1,6 @@
 //! Reads the stream of a manifest from its files.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io;
@@ -9,9 +10,9 @@ use std::sync::Arc;
 use super::layout::Layout;
 use crate::error::ShareError;
 use crate::fs::{Kind, Status, UnixTime, open_unfollowed, read_at};
-use crate::manifest::{EntryKind, Manifest, Span};
+use crate::manifest::{EntryKind, FileHashes, Manifest, Span};
 use crate::paths::Paths;
-use crate::storage::Source;
+use crate::storage::{Source, State};
 
 /// The files of a manifest at a path. It keeps none open, and needs no lock.
 pub(super) struct DiskSource {
@@ -24,6 +25,8 @@ pub(super) struct DiskSource {
     /// Whether a file fails alone.
     pub(super) is_tolerant: bool,
     pub(super) missing: Paths,
+    pub(super) skipped: Paths,
+    pub(super) file_hashes: FileHashes,
 }
 
 /// The state in which a file had the content of the manifest.
@@ -63,6 +66,8 @@ impl DiskSource {
             tops: Vec::new(),
             is_tolerant: false,
             missing: Paths::default(),
+            skipped: Paths::default(),
+            file_hashes: FileHashes::default(),
         }
     }
 
@@ -98,10 +103,10 @@ impl DiskSource {
         path
     }
 
-    /// Hashes the parts in order. `each` gets the hash, and the bytes that are read so far.
-    pub(super) fn hash_parts(
+    /// Reads the parts in order. `each` gets the manifest, and the index and bytes of a part.
+    pub(super) fn read_parts(
         &self,
-        mut each: impl FnMut([u8; 32], u64) -> Result<(), ShareError>,
+        mut each: impl FnMut(&Manifest, usize, &[u8]) -> Result<(), ShareError>,
     ) -> Result<(), ShareError> {
         let manifest = self.layout.manifest();
         let mut buffer = vec![0; manifest.part(0).1];
@@ -110,7 +115,7 @@ impl DiskSource {
             if let Some(path) = self.read_files(offset, &mut buffer[..length])? {
                 return Err(ShareError::Changed { path });
             }
-            each(blake3::hash(&buffer[..length]).into(), offset + length as u64)?;
+            each(manifest, index, &buffer[..length])?;
         }
         Ok(())
     }
@@ -149,6 +154,45 @@ impl DiskSource {
         Ok(stamp == before)
     }
 
+    /// Reads a part, with zeros for the files that do not have their own hash. Returns why they have failed.
+    fn read_each(&self, index: usize) -> (Vec<u8>, BTreeMap<usize, ShareError>) {
+        let manifest = self.layout.manifest();
+        let (offset, length) = manifest.part(index);
+        let (mut part, mut failed) = (vec![0; length], BTreeMap::new());
+        for span in manifest.spans(offset, length).into_iter().flatten() {
+            if let Err(error) =
+                self.read_file(&self.path(span.entry), &span, &mut part[span.range.clone()])
+            {
+                failed.insert(span.entry, error);
+            }
+        }
+        for (entry, range, is_right) in self.file_hashes.verify(manifest, index, &part) {
+            if !is_right || failed.contains_key(&entry) {
+                part[range].fill(0);
+                failed
+                    .entry(entry)
+                    .or_insert_with(|| ShareError::Changed { path: self.path(entry) });
+            }
+        }
+        (part, failed)
+    }
+
+    fn state(&self, index: usize) -> State {
+        let kind = self.layout.manifest().entry(index).kind();
+        if kind == EntryKind::Directory {
+            return State::Same;
+        }
+        let Ok(status) = Status::unfollowed(&self.path(index)) else { return State::Gone };
+        let has_time = Stamp::of(&status).modified == self.stamps[index].modified;
+        let is_same = match kind {
+            EntryKind::File { size } => {
+                (status.kind, status.size) == (Kind::File, size) && (has_time || size == 0)
+            }
+            _ => status.kind == Kind::Link && has_time,
+        };
+        if is_same { State::Same } else { State::Changed }
+    }
+
     /// Reads the whole parts around a range, and compares their hashes.
     fn read_verified(
         &self,
@@ -180,24 +224,49 @@ impl Source for DiskSource {
         self.missing.clone()
     }
 
+    fn skipped(&self) -> Paths {
+        self.skipped.clone()
+    }
+
+    fn states(&self, first: usize, into: &mut [u8]) -> Result<(), ShareError> {
+        for (index, byte) in (first..).zip(into) {
+            let (state, entry) = (self.state(index), self.layout.manifest().entry(index));
+            // No read would ever end the share for such a file.
+            let is_blank =
+                matches!(entry.kind(), EntryKind::File { .. }) && entry.data().next().is_none();
+            if state == State::Changed && is_blank && !self.is_tolerant {
+                return Err(ShareError::Changed { path: self.path(index) });
+            }
+            *byte = state as u8;
+        }
+        Ok(())
+    }
+
     fn read_rest(
         &self,
         offset: u64,
         into: &mut [u8],
     ) -> Result<Vec<(u32, ShareError)>, ShareError> {
-        let Err(error) = self.read(offset, into) else { return Ok(Vec::new()) };
-        let spans = self.layout.manifest().spans(offset, into.len());
-        let failed = spans.filter(|_| self.is_tolerant).ok_or(error)?.filter_map(|span| {
-            let (path, bytes) = (self.path(span.entry), &mut into[span.range.clone()]);
-            let error = match self.read_file(&path, &span, bytes) {
-                Ok(true) => return None,
-                Ok(false) => ShareError::Changed { path },
-                Err(error) => error,
-            };
-            bytes.fill(0);
-            Some((span.entry as u32, error))
-        });
-        Ok(failed.collect())
+        let manifest = self.layout.manifest();
+        if !self.is_tolerant || manifest.spans(offset, into.len()).is_none() {
+            return self.read(offset, into).map(|()| Vec::new());
+        }
+        if matches!(self.read_files(offset, into), Ok(None)) {
+            return Ok(Vec::new());
+        }
+        let (size, mut failed, mut done) = (u64::from(manifest.part_size()), Vec::new(), 0);
+        while done < into.len() {
+            let at = offset + done as u64;
+            let (part, mut errors) = self.read_each((at / size) as usize);
+            let wanted = &part[(at % size) as usize..];
+            let length = wanted.len().min(into.len() - done);
+            into[done..][..length].copy_from_slice(&wanted[..length]);
+            let spans = manifest.spans(at, length).into_iter().flatten();
+            failed
+                .extend(spans.filter_map(|it| Some((it.entry as u32, errors.remove(&it.entry)?))));
+            done += length;
+        }
+        Ok(failed)
     }
 
     fn read(&self, offset: u64, into: &mut [u8]) -> Result<(), ShareError> {

@@ -13,6 +13,12 @@ pub(super) struct Usage {
     pub(super) inodes: u64,
 }
 
+/// The unit in which files take room.
+pub(super) fn block_of(space: &Space) -> u64 {
+    // Network file systems report the size of their requests as that of a block.
+    space.block.clamp(512, 64 << 10)
+}
+
 /// Fails if the rest of a copy exceeds the free `space` of `directory`. A file system that reports
 /// no size passes.
 pub(super) fn check_space(
@@ -26,8 +32,7 @@ pub(super) fn check_space(
         true => Ok(()),
         false => Err(FetchError::NoSpace { path: directory.to_owned(), needed, free, unit }),
     };
-    // Network file systems report the size of their requests as that of a block.
-    let block = space.block.clamp(512, 64 << 10);
+    let block = block_of(&space);
     let mut needed = bytes_of(manifest, block, has_holes).saturating_sub(staged.bytes);
     if needed > space.free && has_holes {
         needed = needed.saturating_sub(unwritten(manifest, block));

@@ -1,11 +1,13 @@
 //! Moves a verified copy into an earlier one, file by file.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::layout::Layout;
+use super::resemblance::Resemblance;
 use super::staging::cannot_write;
 use crate::error::FetchError;
 use crate::fs::{Dir, Kind, Status};
@@ -13,7 +15,7 @@ use crate::manifest::{EntryKind, Manifest};
 use crate::paths::Paths;
 
 /// Fails before the transfer if `copy` cannot be updated, or is more likely the directory around the copy.
-pub(super) fn check(copy: &Path, manifest: &Arc<Manifest>) -> Result<(), FetchError> {
+pub(super) fn check(copy: &Path, manifest: &Arc<Manifest>) -> Result<Resemblance, FetchError> {
     let refuse = |path: &Path, text| Err(cannot_write(path, io::Error::other(text)));
     let name = manifest.name();
     if manifest.child(0, name.as_bytes()).is_none()
@@ -24,6 +26,7 @@ pub(super) fn check(copy: &Path, manifest: &Arc<Manifest>) -> Result<(), FetchEr
     }
     let (layout, beside) =
         (Layout::unchanged(Arc::clone(manifest)), copy.parent().and_then(|it| Status::at(it).ok()));
+    let mut resemblance = Resemblance::default();
     for entry in manifest.entries() {
         let path = layout.path(copy, entry.index());
         let Ok(status) = Status::unfollowed(&path) else { continue };
@@ -35,16 +38,27 @@ pub(super) fn check(copy: &Path, manifest: &Arc<Manifest>) -> Result<(), FetchEr
         {
             return refuse(&path, "an update cannot cross a mount point: fetch a new copy");
         }
+        resemblance.add(&entry, &status);
     }
-    Ok(())
+    Ok(resemblance)
 }
 
-/// Replaces what differs and has the same name, and follows no link. `extra` gets what only `old` has, which stays.
+/// The paths of a [`merge`], below the root.
+#[derive(Default)]
+pub(super) struct Merged {
+    /// Shared files that are not staged.
+    pub(super) unstaged: BTreeSet<PathBuf>,
+    /// What only the earlier copy has, which stays.
+    pub(super) extra: Paths,
+    pub(super) replaced: Paths,
+}
+
+/// Replaces what differs and has the same name, and follows no link.
 pub(super) fn merge(
     new: &Path,
     old: &Path,
     below: &Path,
-    extra: &mut Paths,
+    merged: &mut Merged,
 ) -> Result<(), FetchError> {
     let failed = |error| cannot_write(old, error);
     let wanted = new.symlink_metadata().map_err(failed)?;
@@ -68,6 +82,12 @@ pub(super) fn merge(
         keep_group(new, found).map_err(failed)?;
     }
     if !wanted.is_dir() {
+        let is_same_link =
+            wanted.is_symlink() && fs::read_link(new).ok() == fs::read_link(old).ok();
+        if found.is_some() && !is_same_link {
+            let path = Some(below.as_os_str()).filter(|it| !it.is_empty()).or(old.file_name());
+            merged.replaced.add(path.unwrap_or_default().as_encoded_bytes());
+        }
         return fs::rename(new, old).map_err(failed);
     }
     if found.is_none() {
@@ -76,15 +96,16 @@ pub(super) fn merge(
     set_mode(old);
     let [new_names, old_names] = [new, old].map(|directory| {
         make_writable(directory)?;
-        fs::read_dir(directory)?.map(|it| Ok(it?.file_name())).collect::<io::Result<Vec<_>>>()
+        fs::read_dir(directory)?.map(|it| Ok(it?.file_name())).collect::<io::Result<BTreeSet<_>>>()
     });
     for name in old_names.map_err(failed)? {
-        if new.join(&name).symlink_metadata().is_err() {
-            extra.add(below.join(name).as_os_str().as_encoded_bytes());
+        let path = below.join(&name);
+        if !merged.unstaged.contains(&path) && new.join(&name).symlink_metadata().is_err() {
+            merged.extra.add(path.as_os_str().as_encoded_bytes());
         }
     }
     for name in new_names.map_err(failed)? {
-        merge(&new.join(&name), &old.join(&name), &below.join(&name), extra)?;
+        merge(&new.join(&name), &old.join(&name), &below.join(&name), merged)?;
     }
     set_mode(old);
     Ok(())
@@ -140,7 +161,7 @@ mod tests {
         // Root can choose any group, and other users one of theirs.
         let own = old.metadata().unwrap().gid();
         let other = (0..2_000).find(|it| *it != own && chown(&old, None, Some(*it)).is_ok());
-        merge(&new, &old, Path::new(""), &mut Paths::default()).unwrap();
+        merge(&new, &old, Path::new(""), &mut Merged::default()).unwrap();
         assert_eq!(fs::read(&old).unwrap(), b"new");
         assert_eq!(old.metadata().unwrap().gid(), other.unwrap_or(own));
     }

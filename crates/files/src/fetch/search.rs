@@ -34,7 +34,7 @@ impl Search {
     /// The time between searches without a holder, and with too few.
     const REPEAT: u64 = ticks(Duration::from_secs(2));
     const RESTART: u64 = ticks(Duration::from_secs(30));
-    /// How long other holders have to answer after the only one was excluded.
+    /// How long other holders have to answer after the only one was excluded, or has lacked a file.
     const GRACE: u64 = ticks(Duration::from_secs(3));
     /// After more losses, only a verified part counts as data. A holder could otherwise begin parts for ever.
     const MAX_LOSSES: u32 = 16;
@@ -47,6 +47,15 @@ impl Search {
 
     pub(super) fn has(&self, node: NodeId) -> bool {
         self.holders.contains(&node)
+    }
+
+    pub(super) fn has_other_than(&self, node: NodeId) -> bool {
+        self.holders().any(|it| it != node)
+    }
+
+    /// Whether further holders have had time to answer since the last data.
+    pub(super) const fn has_waited(&self) -> bool {
+        self.idle >= Self::GRACE
     }
 
     pub(super) fn wants(&self, node: NodeId) -> bool {

@@ -10,7 +10,7 @@ use rs2p_base::NodeId;
 use super::plan::Plan;
 use crate::error::FetchError;
 use crate::layout::Layout;
-use crate::manifest::Manifest;
+use crate::manifest::{FileHashes, Manifest};
 use crate::storage::{Destination, Opened, Sink, Stored};
 
 /// A step returns after about this many bytes, so that a fetch can report progress, and be cancelled.
@@ -24,6 +24,8 @@ pub(crate) enum Step {
     Write(Layout, Box<dyn Sink>, Vec<Part>),
     /// With the entries to leave out.
     Finish(Arc<Manifest>, Box<dyn Sink>, Vec<u32>),
+    /// Reports a copy that was found complete.
+    Keep(Arc<Manifest>, Stored),
 }
 
 pub(crate) enum Outcome {
@@ -31,6 +33,8 @@ pub(crate) enum Outcome {
     Checking(Check),
     Planned(Layout, Box<dyn Sink>, Plan),
     Written(Written),
+    /// The destination has the content already.
+    Found(Arc<Manifest>, Stored),
     Stored(Arc<Manifest>, Stored),
 }
 
@@ -41,8 +45,8 @@ pub(crate) struct Part {
     pub(super) pieces: Vec<Bytes>,
     /// The equal parts that it has not been written to.
     pub(super) places: Vec<u32>,
-    /// Whether the sharer has sent it with zeros for a failed file.
-    pub(super) is_partial: bool,
+    /// With these, each of its files is verified and written alone. It then has one place.
+    pub(super) hashes: Option<FileHashes>,
 }
 
 pub(crate) struct Written {
@@ -51,6 +55,8 @@ pub(crate) struct Written {
     pub(super) unfinished: Vec<Part>,
     /// Parts with another hash than the layout names.
     pub(super) wrong: Vec<Part>,
+    /// The entries of files with another hash than their own.
+    pub(super) failed: Vec<u32>,
 }
 
 /// Finds the parts that an earlier fetch has not written. Comparing hashes needs no journal, and also holds after
@@ -69,8 +75,9 @@ impl Step {
             Self::Open(manifest, destination) => open(manifest, destination),
             Self::Check(check) => check.run(),
             Self::Write(layout, sink, parts) => write(&layout, sink, parts).map(Outcome::Written),
+            Self::Keep(manifest, stored) => Ok(Outcome::Stored(manifest, stored)),
             Self::Finish(manifest, mut sink, failed) => {
-                if !failed.into_iter().all(|entry| sink.omit(entry)) {
+                if !failed.into_iter().all(|entry| entry > 0 && sink.omit(entry)) {
                     return Err(FetchError::Changed);
                 }
                 Ok(Outcome::Stored(manifest, sink.finish()?))
@@ -90,18 +97,31 @@ fn open(manifest: Bytes, destination: Box<dyn Destination>) -> Result<Outcome, F
         Opened::Resumed(sink) => {
             Outcome::Checking(Check { layout, sink, next: 0, missing: Vec::new(), found: 0 })
         }
-        Opened::Complete(stored) => Outcome::Stored(manifest, stored),
+        Opened::Complete(stored) => Outcome::Found(manifest, stored),
     })
 }
 
 fn write(layout: &Layout, sink: Box<dyn Sink>, parts: Vec<Part>) -> Result<Written, FetchError> {
-    let mut written = Written { sink, bytes: 0, unfinished: Vec::new(), wrong: Vec::new() };
+    let mut written =
+        Written { sink, bytes: 0, unfinished: Vec::new(), wrong: Vec::new(), failed: Vec::new() };
     for mut part in parts {
+        if let (Some(hashes), Layout::Stream(manifest)) = (&part.hashes, layout) {
+            let (bytes, offset) = (part.pieces.concat(), layout.offset(part.index));
+            for (entry, range, is_right) in hashes.verify(manifest, part.index as usize, &bytes) {
+                if is_right {
+                    written.sink.write(offset + range.start as u64, &bytes[range])?;
+                } else {
+                    written.failed.push(entry as u32);
+                }
+            }
+            written.bytes += bytes.len() as u64;
+            continue;
+        }
         let mut hasher = blake3::Hasher::new();
         for piece in &part.pieces {
             hasher.update(piece);
         }
-        if !part.is_partial && hasher.finalize() != *layout.hash(part.index) {
+        if hasher.finalize() != *layout.hash(part.index) {
             written.wrong.push(part);
             continue;
         }

@@ -1,6 +1,9 @@
 //! The parts of one area on their way from the holders to a sink.
 //!
 //! All pieces of a part come from one holder, so a wrong hash shows who is to blame.
+//!
+//! A part that the sharer of a folder no longer has is *deferred* to other holders. If there are none, it is *salvaged*:
+//! the sharer sends it again, and its files are verified one by one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +13,7 @@ use rs2p_base::NodeId;
 use super::plan::Plan;
 use super::step::{Part, Step, Written};
 use crate::layout::Layout;
-use crate::manifest::EntryKind;
+use crate::manifest::FileHashes;
 use crate::storage::{Progress, Sink};
 
 pub(super) struct Transfer {
@@ -26,9 +29,17 @@ pub(super) struct Transfer {
     writing: Vec<u32>,
     /// Bytes that are in the sink.
     stored: u64,
-    /// The entries whose files the sharer lacks, and its id.
-    failed: BTreeSet<u32>,
+    /// Known only for the stream of a folder.
     sharer: Option<NodeId>,
+    /// The entries whose files the sharer reports as lacking.
+    lacking: BTreeSet<u32>,
+    deferred: Vec<u32>,
+    /// From the start of the salvage on.
+    hashes: Option<FileHashes>,
+    /// The entries whose files cannot be completed.
+    failed: BTreeSet<u32>,
+    /// For each part, whether a holder has sent all of it.
+    sent: Vec<bool>,
 }
 
 struct Assembly {
@@ -47,6 +58,7 @@ impl Transfer {
     pub(super) fn new(layout: Layout, sink: Box<dyn Sink>, plan: Plan) -> Self {
         Self {
             stored: layout.len() - plan.bytes(),
+            sent: vec![false; layout.hashes().len()],
             layout,
             plan,
             sink: Some(sink),
@@ -56,6 +68,9 @@ impl Transfer {
             writing: Vec::new(),
             failed: BTreeSet::new(),
             sharer: None,
+            lacking: BTreeSet::new(),
+            deferred: Vec::new(),
+            hashes: None,
         }
     }
 
@@ -106,16 +121,32 @@ impl Transfer {
         if parts * self.layout.part_size() >= Self::MAX_BYTES {
             return None;
         }
-        let mut part = self.plan.take()?;
-        while matches!(self.files_in(part), (1.., 0)) {
-            self.stored += self.layout.length(part) as u64;
-            self.plan.detach(part);
-            part = self.plan.take()?;
-        }
+        let part = self.next_part(holder)?;
         let assembly = Assembly { holder, first, requested: 0, received: 0, pieces: Vec::new() };
         self.assembling.insert(part, assembly);
         self.begun.insert(holder, part);
         Some(part)
+    }
+
+    fn next_part(&mut self, holder: NodeId) -> Option<u32> {
+        if self.sharer != Some(holder) {
+            return self.plan.take().or_else(|| self.deferred.pop());
+        }
+        loop {
+            let part = self.plan.take()?;
+            if self.hashes.is_some()
+                || self.lacking.is_empty()
+                || !self.lacks_all(&self.files_in(part))
+            {
+                return Some(part);
+            }
+            self.defer(part);
+        }
+    }
+
+    fn defer(&mut self, part: u32) {
+        self.plan.detach(part);
+        self.deferred.push(part);
     }
 
     /// `bytes` have the requested length.
@@ -130,46 +161,75 @@ impl Transfer {
         if assembly.received == self.layout.length(index)
             && let Some(Assembly { pieces, .. }) = self.assembling.remove(&index)
         {
-            let is_partial = self.sharer == Some(holder) && self.files_in(index).0 > 0;
-            if is_partial {
-                self.plan.detach(index);
-            }
+            let hashes = self.hashes.clone().filter(|_| self.sharer == Some(holder));
+            // The zeros in place of a lacking file can have the right hash.
+            self.sent[index as usize] = self.sharer != Some(holder)
+                || self.lacking.is_empty()
+                || !self.files_in(index).iter().any(|it| self.lacking.contains(it));
             self.arrived.push(Part {
                 index,
                 holder,
                 pieces,
                 places: self.plan.places(index),
-                is_partial,
+                hashes,
             });
         }
     }
 
-    pub(super) fn leave_out(&mut self, sharer: NodeId, entries: impl Iterator<Item = u32>) {
-        let Layout::Stream(manifest) = &self.layout else { return };
-        let is_file = |index| {
-            (1..manifest.entries().len()).contains(&index)
-                && matches!(manifest.entry(index).kind(), EntryKind::File { .. })
-        };
-        self.failed.extend(entries.filter(|it| is_file(*it as usize)));
-        self.sharer = Some(sharer);
+    /// The sharer of a single file has nothing to salvage, and is a holder like any other.
+    pub(super) fn set_sharer(&mut self, sharer: NodeId) {
+        if matches!(&self.layout, Layout::Stream(manifest) if manifest.entries().len() > 1) {
+            self.sharer = Some(sharer);
+        }
     }
 
-    pub(super) fn failed(&self) -> Vec<u32> {
-        self.failed.iter().copied().collect()
+    pub(super) fn on_lacks(&mut self, holder: NodeId, entries: impl Iterator<Item = u32>) {
+        if let Layout::Stream(manifest) = &self.layout
+            && self.sharer == Some(holder)
+        {
+            self.lacking.extend(entries.filter(|it| (*it as usize) < manifest.entries().len()));
+        }
     }
 
-    /// The spans of failed files in a part, and those of others. It counts none until a file has failed.
-    fn files_in(&self, part: u32) -> (usize, usize) {
-        let (Layout::Stream(manifest), false) = (&self.layout, self.failed.is_empty()) else {
-            return (0, 0);
-        };
-        let spans = manifest.spans(self.layout.offset(part), self.layout.length(part));
-        spans.into_iter().flatten().fold((0, 0), |(failed, others), span| {
-            match self.failed.contains(&(span.entry as u32)) {
-                true => (failed + 1, others),
-                false => (failed, others + 1),
+    /// Whether only deferred parts are left.
+    pub(super) fn is_stuck(&self) -> bool {
+        self.is_idle() && !self.deferred.is_empty()
+    }
+
+    /// Requests the deferred parts again in which a file can still be right. The files of the others fail.
+    pub(super) fn salvage(&mut self, hashes: FileHashes) {
+        for part in std::mem::take(&mut self.deferred) {
+            let files = self.files_in(part);
+            if hashes.0.is_empty() || files.len() == 1 || self.lacks_all(&files) {
+                self.stored += self.layout.length(part) as u64;
+                self.failed.extend(files);
+            } else {
+                self.plan.put_back(part);
             }
-        })
+        }
+        self.hashes = Some(hashes);
+    }
+
+    pub(super) const fn lacking(&self) -> &BTreeSet<u32> {
+        &self.lacking
+    }
+
+    pub(super) const fn failed(&self) -> &BTreeSet<u32> {
+        &self.failed
+    }
+
+    /// The entries for whose files a holder has sent data.
+    pub(super) fn sent(&self) -> impl Iterator<Item = u32> {
+        self.layout.parts().filter(|it| self.sent[*it as usize]).flat_map(|it| self.files_in(it))
+    }
+
+    fn files_in(&self, part: u32) -> Vec<u32> {
+        let Layout::Stream(manifest) = &self.layout else { return Vec::new() };
+        manifest.files_in(part as usize).iter().map(|it| it.0 as u32).collect()
+    }
+
+    fn lacks_all(&self, files: &[u32]) -> bool {
+        files.iter().all(|it| self.lacking.contains(it))
     }
 
     /// Leaves the incomplete parts of a holder to the others.
@@ -189,18 +249,32 @@ impl Transfer {
 
     /// Returns the holders that have sent wrong parts.
     pub(super) fn on_written(&mut self, written: Written) -> Vec<NodeId> {
-        let Written { sink, bytes, unfinished, wrong } = written;
+        let Written { sink, bytes, unfinished, wrong, failed } = written;
         (self.sink, self.writing) = (Some(sink), Vec::new());
         self.stored += bytes;
         self.arrived.splice(..0, unfinished);
-        wrong.iter().for_each(|part| self.plan.put_back(part.index));
-        wrong.iter().map(|part| part.holder).collect()
+        self.failed.extend(failed);
+        let mut blamed = Vec::new();
+        for part in wrong {
+            if self.sharer == Some(part.holder) {
+                self.defer(part.index);
+            } else {
+                self.plan.put_back(part.index);
+                blamed.push(part.holder);
+            }
+        }
+        blamed
     }
 
     /// The sink, once it has all parts.
     pub(super) fn take_complete(&mut self) -> Option<Box<dyn Sink>> {
-        let is_complete =
-            self.plan.is_empty() && self.assembling.is_empty() && self.arrived.is_empty();
-        self.sink.take_if(|_| is_complete)
+        if self.is_idle() && self.deferred.is_empty() { self.sink.take() } else { None }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.sink.is_some()
+            && self.plan.is_empty()
+            && self.assembling.is_empty()
+            && self.arrived.is_empty()
     }
 }

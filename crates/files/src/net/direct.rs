@@ -20,7 +20,7 @@ use crate::error::{FetchError, ShareError};
 use crate::event::Fetched;
 use crate::link::{Invitation, Link};
 use crate::machine::Files;
-use crate::storage::Progress;
+use crate::storage::{Destination, Progress};
 
 /// A node with a fresh key and without a store, whose links contain its key and its addresses.
 ///
@@ -76,8 +76,7 @@ impl TemporaryNode {
         self.invite(self.files.share(path, progress).await?)
     }
 
-    /// As [`share`](Self::share), but a file of a folder that changes, vanishes or cannot be read fails alone. This node
-    /// then emits [`LeftOut`](crate::FilesEvent::LeftOut), and receivers get [`FetchError::Incomplete`].
+    /// As [`FilesSocket::share_all`], but the link has an [`Invitation`].
     ///
     /// # Errors
     /// A path does not exist, two have the same name, or the content exceeds a limit.
@@ -86,7 +85,7 @@ impl TemporaryNode {
         selection: Selection,
         progress: impl FnMut(Progress) + Send + 'static,
     ) -> Result<Shared, ShareError> {
-        self.invite(self.files.serve(selection, true, progress).await?)
+        self.invite(self.files.share_all(selection, progress).await?)
     }
 
     fn invite(&self, shared: Shared) -> Result<Shared, ShareError> {
@@ -145,7 +144,7 @@ impl TemporaryBuilder {
     }
 
     /// Makes a [fetch](Self::fetch) update the earlier copy at its path: it receives what differs, and **replaces** files
-    /// with the same names. It deletes nothing else, and needs room for a second copy meanwhile.
+    /// with the same names. See [`disk::updating`].
     #[must_use]
     pub const fn update(mut self, updates: bool) -> Self {
         self.updates = updates;
@@ -189,6 +188,20 @@ impl TemporaryBuilder {
         to: impl AsRef<Path>,
         progress: impl FnMut(Progress) + Send,
     ) -> Result<Fetched, FetchError> {
+        let to = if self.updates { disk::updating } else { disk::destination }(to.as_ref());
+        self.fetch_into(link, to, progress).await
+    }
+
+    /// As [`fetch`](Self::fetch), into any destination. [`update`](Self::update) does not apply.
+    ///
+    /// # Errors
+    /// As [`fetch`](Self::fetch).
+    pub async fn fetch_into(
+        self,
+        link: &Link,
+        to: Box<dyn Destination>,
+        progress: impl FnMut(Progress) + Send,
+    ) -> Result<Fetched, FetchError> {
         let invitation = link.invitation().ok_or(FetchError::NoInvitation)?;
         let addresses = invitation.addresses();
         if !self.has_transport && addresses.iter().any(|it| it.key().is_some()) {
@@ -202,7 +215,6 @@ impl TemporaryBuilder {
         let files = files.map_err(|error| FetchError::Start(error.into()))?;
         let mesh = files.mesh();
         let reached = dial(mesh, addresses, &mut |_| {}).await?;
-        let to = if self.updates { disk::updating } else { disk::destination }(to.as_ref());
         let fetched = tokio::select! {
             fetched = files.fetch_in_network(link, to, progress) => fetched,
             () = redial(&files, addresses, reached) => Err(FetchError::Stopped),

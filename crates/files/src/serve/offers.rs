@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use rs2p_base::{NodeId, RequestId};
 use rs2p_mesh::Context;
 
@@ -47,8 +46,7 @@ impl Offers {
             return;
         }
         keep_ticking(cx);
-        let head = Bytes::copy_from_slice(item.head.as_bytes());
-        let have = Message::Have { topic: access.topic, head, missing: item.missing.clone() };
+        let have = Message::Have(item.offer());
         if is_peer {
             have.send(cx, seeker);
         } else if let Ok(request) = cx.send_to(seeker, have.to_values()) {

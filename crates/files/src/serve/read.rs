@@ -9,7 +9,7 @@ use super::shelf::Item;
 use crate::error::ShareError;
 use crate::layout::Area;
 use crate::link::Topic;
-use crate::message::{Message, Refusal, Want};
+use crate::message::{MAX_STATES, Message, Refusal, Want};
 use crate::storage::Source;
 
 /// The next requests of one peer.
@@ -36,13 +36,28 @@ impl Piece {
     pub(super) fn new(want: Want, item: Option<&Item>) -> Self {
         let Want { number, area, offset, length, .. } = want;
         let is_within = |len: u64| offset.checked_add(length as u64).is_some_and(|end| end <= len);
+        let slice = |all: &Bytes| {
+            Self::Known(Message::Data {
+                number,
+                bytes: all.slice(offset as usize..).split_to(length),
+            })
+        };
         match (item, area) {
             (Some(item), Area::Stream) if is_within(item.manifest.stream_len()) => {
                 Self::Unread(want, item.source.clone())
             }
+            (Some(item), Area::States)
+                if length <= MAX_STATES && is_within(item.manifest.entries().len() as u64) =>
+            {
+                Self::Unread(want, item.source.clone())
+            }
             (Some(item), Area::Manifest) if is_within(item.manifest.as_bytes().len() as u64) => {
-                let bytes = item.manifest.as_bytes().slice(offset as usize..).split_to(length);
-                Self::Known(Message::Data { number, bytes })
+                slice(item.manifest.as_bytes())
+            }
+            (Some(Item { hashes: Some((_, table)), .. }), Area::Hashes)
+                if is_within(table.0.len() as u64) =>
+            {
+                slice(&table.0)
             }
             _ => Self::Known(Message::Refused { number, reason: Refusal::Unknown }),
         }
@@ -55,9 +70,15 @@ impl Read {
         for piece in self.pieces {
             let answer = match piece {
                 Piece::Known(answer) => answer,
-                Piece::Unread(Want { access, number, offset, length, .. }, source) => {
+                Piece::Unread(Want { access, number, area, offset, length, .. }, source) => {
                     let (topic, mut bytes) = (access.topic, vec![0; length]);
-                    match source.read_rest(offset, &mut bytes) {
+                    let read = match area {
+                        Area::States => {
+                            source.states(offset as usize, &mut bytes).map(|()| Vec::new())
+                        }
+                        _ => source.read_rest(offset, &mut bytes),
+                    };
+                    match read {
                         Ok(failed) => {
                             let entries = failed.iter().flat_map(|it| it.0.to_be_bytes()).collect();
                             answers.extend(

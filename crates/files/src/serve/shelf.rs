@@ -4,16 +4,18 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use rs2p_base::NodeId;
 
 use crate::event::Held;
 use crate::layout::Head;
 use crate::link::{Link, Secret, Topic};
-use crate::manifest::Manifest;
-use crate::message::Access;
+use crate::manifest::{FileHashes, Manifest};
+use crate::message::{Access, Offer};
 use crate::paths::Paths;
 use crate::storage::Source;
 
+#[derive(Clone)]
 pub(crate) struct Item {
     secret: Secret,
     pub(crate) head: Head,
@@ -21,6 +23,15 @@ pub(crate) struct Item {
     pub(crate) source: Arc<dyn Source>,
     pub(crate) path: PathBuf,
     pub(crate) missing: Paths,
+    pub(crate) skipped: Paths,
+    /// The further paths of a share of several.
+    pub(crate) others: Vec<PathBuf>,
+    /// Only the node that has scanned the files has them.
+    pub(crate) hashes: Option<(Head, FileHashes)>,
+    /// Whether the share ends with its first copy.
+    pub(crate) is_once: bool,
+    /// Whether it is a second link to another item.
+    is_alias: bool,
     /// The entries whose files have failed since the scan.
     failed: BTreeSet<u32>,
 }
@@ -35,6 +46,11 @@ impl Item {
         Self {
             secret: head.secret(),
             missing: source.missing(),
+            skipped: source.skipped(),
+            others: Vec::new(),
+            hashes: None,
+            is_once: false,
+            is_alias: false,
             failed: BTreeSet::new(),
             head,
             manifest,
@@ -45,6 +61,24 @@ impl Item {
 
     pub(crate) const fn secret(&self) -> Secret {
         self.secret
+    }
+
+    pub(crate) fn offer(&self) -> Offer {
+        Offer {
+            topic: self.secret.topic(),
+            head: Bytes::copy_from_slice(self.head.as_bytes()),
+            missing: self.missing.clone(),
+            skipped: self.skipped.clone(),
+            hashes: self.hashes.as_ref().map(|it| it.0.clone()),
+        }
+    }
+
+    fn with_head(self, head: Head) -> Self {
+        Self { secret: head.secret(), head, ..self }
+    }
+
+    fn has_paths_of(&self, other: &Self) -> bool {
+        self.path == other.path && self.others == other.others
     }
 }
 
@@ -60,20 +94,37 @@ impl Shelf {
     const MAX_FETCHED: usize = 256;
     const MAX_FETCHED_BYTES: usize = Manifest::MAX_BYTES;
 
-    /// Replaces an earlier share of the path. Content that the node has fetched keeps its link.
-    pub(crate) fn share(&mut self, mut item: Item) -> Link {
+    /// Replaces an earlier share of the paths. Content that the node has fetched keeps its link.
+    pub(crate) fn share(&mut self, mut item: Item, key: &[u8; 32], sharer: Option<NodeId>) -> Link {
         let is_equal = |(topic, it): &(&Topic, &Item)| {
             it.head.content() == item.head.content()
-                && (it.path == item.path || self.fetched.contains(topic))
+                && !it.is_alias
+                && (it.has_paths_of(&item) || self.fetched.contains(topic))
         };
-        if let Some((_, equal)) = self.items.iter().find(is_equal) {
-            (item.secret, item.head) = (equal.secret, equal.head.clone());
+        let equal = self.items.iter().find(is_equal).map(|(_, it)| it.head.clone());
+        self.items.retain(|topic, it| !it.has_paths_of(&item) || self.fetched.contains(topic));
+        let mut head = item.head.salted(key, &item.path);
+        if let (Some((hashes, table)), Some(sharer)) = (item.hashes.take(), sharer) {
+            // Releases up to 0.1.1 gave out this link for the same files.
+            self.insert(Item { is_alias: true, ..item.clone().with_head(head.clone()) });
+            let hashes = hashes.salted(blake3::hash(head.as_bytes()).as_bytes(), &item.path);
+            head = head.naming(&hashes, sharer);
+            item.hashes = Some((hashes, table));
         }
+        self.insert(item.with_head(equal.unwrap_or(head)))
+    }
+
+    fn insert(&mut self, item: Item) -> Link {
         let (link, topic) = (Link::new(item.secret), item.secret.topic());
-        self.items.retain(|topic, it| it.path != item.path || self.fetched.contains(topic));
         self.fetched.retain(|it| *it != topic);
         self.items.insert(topic, item);
         link
+    }
+
+    /// Forgets what was fetched to a path whose files an update has replaced.
+    pub(crate) fn outdate(&mut self, path: &Path) {
+        self.items.retain(|topic, it| it.path != path || !self.fetched.contains(topic));
+        self.fetched.retain(|topic| self.items.contains_key(topic));
     }
 
     /// Adds a fetched copy, unless the node shares the original.
@@ -99,15 +150,20 @@ impl Shelf {
                 > Self::MAX_FETCHED_BYTES
     }
 
+    /// Removes an item under both of its links.
     pub(crate) fn remove(&mut self, topic: &Topic) -> Option<Item> {
         self.fetched.retain(|it| it != topic);
-        self.items.remove(topic)
+        let item = self.items.remove(topic)?;
+        self.items.retain(|_, it| {
+            !((it.is_alias || item.is_alias) && Arc::ptr_eq(&it.source, &item.source))
+        });
+        Some(item)
     }
 
     /// Returns whether the node held anything at this path.
     pub(crate) fn remove_path(&mut self, path: &Path) -> bool {
         let before = self.items.len();
-        self.items.retain(|_, item| item.path != path);
+        self.items.retain(|_, item| item.path != path && item.others.iter().all(|it| it != path));
         self.fetched.retain(|topic| self.items.contains_key(topic));
         self.items.len() < before
     }
@@ -128,13 +184,14 @@ impl Shelf {
 
     /// Ordered by path.
     pub(crate) fn list(&self) -> Vec<Held> {
-        let held = |Item { secret, manifest, path, .. }: &Item| Held {
+        let held = |Item { secret, manifest, path, others, .. }: &Item| Held {
             link: Link::new(*secret),
             path: path.clone(),
+            others: others.clone(),
             size: manifest.size(),
             files: manifest.files(),
         };
-        let mut all: Vec<_> = self.items.values().map(held).collect();
+        let mut all: Vec<_> = self.items.values().filter(|it| !it.is_alias).map(held).collect();
         all.sort_by(|one, other| one.path.cmp(&other.path));
         all
     }

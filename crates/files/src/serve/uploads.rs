@@ -13,8 +13,10 @@ use super::shelf::Shelf;
 use crate::context::{Host, keep_ticking, ticks};
 use crate::error::ShareError;
 use crate::event::{FilesEvent, Upload};
+use crate::layout::Area;
 use crate::link::Topic;
 use crate::message::{Access, MAX_PIECE, MAX_REQUESTS, Message, Refusal, Want};
+use crate::paths::Paths;
 use crate::storage::Progress;
 
 #[derive(Default)]
@@ -57,6 +59,12 @@ impl Uploads {
         want: Want,
     ) {
         let item = shelf.open(peer, &want.access);
+        // An area that the node has not offered counts as an unknown one.
+        if matches!(want.area, Area::Hashes | Area::States)
+            && item.is_some_and(|it| it.hashes.is_none())
+        {
+            return;
+        }
         if item.is_none() && !self.peers.contains_key(&peer) {
             // A peer without a link gets no queue.
             if cx.mesh().has_room_for(peer) {
@@ -82,15 +90,19 @@ impl Uploads {
     pub(crate) fn on_done(
         &mut self,
         cx: &mut Context<'_, impl Host>,
-        shelf: &Shelf,
+        shelf: &mut Shelf,
         peer: NodeId,
         access: &Access,
+        missing: Paths,
     ) {
         let Some(item) = shelf.open(peer, access) else { return };
         if let Some(queue) = self.peers.get_mut(&peer) {
             queue.progress.remove(&access.topic);
         }
-        cx.emit(FilesEvent::Sent { peer, path: item.path.clone() });
+        cx.emit(FilesEvent::Sent { peer, path: item.path.clone(), missing });
+        if item.is_once {
+            shelf.remove(&access.topic);
+        }
     }
 
     pub(crate) fn on_read(

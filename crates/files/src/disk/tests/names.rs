@@ -19,7 +19,7 @@ const FAT: Rules = Rules {
 fn write_out(place: &Place, manifest: Arc<Manifest>, rules: Rules) -> Stored {
     let to = place.at("got");
     let staging = Staging::open(Staging::path_for(&to, &manifest), &to).unwrap();
-    let sink = DiskSink::new(staging, Layout::new(manifest, rules), place.at(""), vec![to]);
+    let sink = DiskSink::new(staging, Layout::new(manifest, rules), place.at(""), vec![to], None);
     Box::new(sink.unwrap()).finish().unwrap()
 }
 

@@ -10,7 +10,7 @@ fn filled(place: &Place, from: &Scanned) -> DiskSink {
     let to = place.at("got");
     let staging = Staging::open(Staging::path_for(&to, &from.manifest), &to).unwrap();
     let layout = Layout::new(Arc::clone(&from.manifest), staging.rules());
-    let mut sink = DiskSink::new(staging, layout, place.at(""), vec![to]).unwrap();
+    let mut sink = DiskSink::new(staging, layout, place.at(""), vec![to], None).unwrap();
     fill(&mut sink, from);
     sink
 }

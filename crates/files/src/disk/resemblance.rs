@@ -1,0 +1,73 @@
+//! Tells an earlier copy from a folder that only has some of the same names.
+
+use std::fs;
+use std::path::Path;
+
+use crate::error::FetchError;
+use crate::fs::{Status, real_path};
+use crate::manifest::{Entry, EntryKind, Manifest};
+use crate::paths::Paths;
+
+/// What a folder has in common with a share, apart from directories.
+#[derive(Default)]
+pub(super) struct Resemblance {
+    common: Paths,
+    /// The common files that have data, and the size and time that a fetch gives them.
+    unchanged: u64,
+}
+
+impl Resemblance {
+    /// Counts an entry whose path exists in the folder.
+    pub(super) fn add(&mut self, entry: &Entry<'_>, status: &Status) {
+        if entry.index() == 0 || entry.kind() == EntryKind::Directory {
+            return;
+        }
+        self.common.add(&entry.path());
+        let has_size = status.size > 0 && entry.kind() == EntryKind::File { size: status.size };
+        if has_size && status.modified == entry.header().modified {
+            self.unchanged += 1;
+        }
+    }
+
+    /// Fails if an update could replace files of a folder that is no copy of the share.
+    pub(super) fn check(self, folder: &Path, manifest: &Manifest) -> Result<(), FetchError> {
+        let common = self.common.count;
+        if common == 0 || 2 * self.unchanged > common {
+            return Ok(());
+        }
+        let shared =
+            manifest.entries().filter(|it| it.kind() != EntryKind::Directory).count() as u64;
+        let own = count_files(folder, 2 * shared);
+        let is_home =
+            std::env::home_dir().and_then(|it| real_path(&it).ok()).is_some_and(|it| it == folder);
+        // With another sign of a copy, one of the two sides may have grown.
+        let resembles = if self.unchanged > 0 || folder.ends_with(manifest.name()) {
+            2 * common >= shared.min(own)
+        } else {
+            2 * common > shared.max(own)
+        };
+        // All home directories have the same names.
+        if resembles && !is_home {
+            return Ok(());
+        }
+        Err(FetchError::Unrelated { path: folder.to_owned(), files: self.common })
+    }
+}
+
+/// Counts what is no directory, up to `limit`. It follows no link.
+fn count_files(folder: &Path, limit: u64) -> u64 {
+    let (mut count, mut waiting) = (0, vec![folder.to_owned()]);
+    while let Some(directory) = waiting.pop() {
+        for entry in fs::read_dir(directory).into_iter().flatten().map_while(Result::ok) {
+            if entry.file_type().is_ok_and(|it| it.is_dir()) {
+                waiting.push(entry.path());
+            } else {
+                count += 1;
+            }
+            if count >= limit || waiting.len() > Manifest::MAX_ENTRIES {
+                return limit;
+            }
+        }
+    }
+    count
+}
