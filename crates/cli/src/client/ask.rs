@@ -14,15 +14,16 @@ use crate::term::stdout;
 
 /// Runs a command and prints its answer: at a terminal for people, into a pipe the bare data.
 pub(super) async fn ask(target: &Target, words: &[String]) -> Result<(), Error> {
-    ask_on(target.connect().await?, target, words).await
+    let (answer, printed) = answer_of(&mut target.connect().await?, target, words).await?;
+    finish(target, &answer).and(printed)
 }
 
-/// As [`ask`], on a connection that is open.
-pub(super) async fn ask_on(
-    mut node: Connection,
+/// Runs a command and shows its progress. Returns its answer, and whether the progress could be printed.
+pub(super) async fn answer_of(
+    node: &mut Connection,
     target: &Target,
     words: &[String],
-) -> Result<(), Error> {
+) -> Result<(Output, Result<(), Error>), Error> {
     let mut bar = Bar::default();
     let mut printed = Ok(());
     let answer = node.ask(words, |event| {
@@ -36,7 +37,7 @@ pub(super) async fn ask_on(
     });
     let answer = answer.await;
     bar.finish();
-    finish(target, &answer?).and(printed)
+    Ok((answer?, printed))
 }
 
 /// Ends a node, and waits until its process has let go of its files.

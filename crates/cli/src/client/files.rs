@@ -1,32 +1,47 @@
 //! `rs2p share` and `rs2p fetch`: through a running node, or through a temporary one.
 
-use std::fs::File;
-use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
-use std::path::PathBuf;
+mod notices;
+mod running;
+
+use std::io::{self, BufRead as _, Read as _};
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rs2p_files::{Link, LinkError};
 
-use super::ask::{ask, ask_on};
-use super::pipes::is_dash;
-use super::temporary::{self, TemporaryOptions};
-use super::verbs::{Target, path_word};
+use super::ask;
+use super::pipes::{self, is_dash};
+use super::temporary::{self, Request, TemporaryOptions};
+use super::verbs::Target;
 use crate::config::home::Places;
 use crate::model::error::{Error, ErrorKind};
-use crate::model::names::HIDDEN;
-use crate::node::files::{STAGED, arguments};
+use crate::model::operation::{FetchMode, Sharing};
+use crate::model::output::Answer;
+use crate::node::files::{NO_PUBLIC_UPDATE, STAGED, arguments, fetch_directly, refuse_nested};
 use crate::term::signals::Signals;
 
 // No doc comment: clap would show it as the description of the command.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ShareOptions {
-    /// The file or folder; - for standard input. Several arrive in a folder `files`, and imply --temporary
+    /// The file or folder; - for standard input. Several arrive in a folder `files`
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
 
     /// On a node of `rs2p kad`: share hidden files and folders as well, as all other nodes do
     #[arg(long)]
     hidden: bool,
+
+    /// Leave out all paths that end with these names, such as .git, '*.log' or build/cache; separate several by commas
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    exclude: Vec<String>,
+
+    /// End the share when one receiver has its copy
+    #[arg(long)]
+    once: bool,
+
+    /// After a file has changed, serve the others to later receivers too, as a running node always does
+    #[arg(long, conflicts_with = "once")]
+    keep_going: bool,
 
     #[command(flatten)]
     temporary_node: TemporaryOptions,
@@ -41,9 +56,13 @@ pub(crate) struct FetchOptions {
     #[arg(default_value = ".")]
     path: PathBuf,
 
-    /// PATH is an earlier copy: receive what differs, and replace its files. Only for a temporary share
+    /// PATH is an earlier copy: receive what differs, and replace its files
     #[arg(long, requires = "path")]
     update: bool,
+
+    /// With --update: replace files although PATH does not resemble the share
+    #[arg(long, requires = "update")]
+    force: bool,
 
     /// The relay of a sharer with --transport iroh whose link names none [default: the public ones of iroh's authors]
     #[arg(long, env = "RS2P_RELAY", value_name = "URL")]
@@ -51,75 +70,41 @@ pub(crate) struct FetchOptions {
 }
 
 pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(), Error> {
-    let ShareOptions { paths, hidden, temporary_node } = options;
-    let is_temporary = temporary_node.is_asked_for() || paths.len() > 1 || is_dash(&paths[0]);
-    if is_temporary && target.node.is_some() {
-        let text = "several paths, -, --temporary and the options of a temporary node cannot be used with \
-                    --node: leave it out, and unset RS2P_NODE";
+    let ShareOptions { paths, hidden, exclude, once, keep_going, temporary_node } = options;
+    let sharing = Sharing { exclude: exclude.clone(), once: *once, hidden: *hidden };
+    let request = Request { paths, sharing, keep_going: *keep_going };
+    if notices::is_attended() {
+        refuse_nested(&Vec::from_iter(paths.iter().filter(|it| !is_dash(it)).cloned()))?;
+    }
+    if temporary_node.is_asked_for() && target.node.is_some() {
+        let text = "--temporary and the options of a temporary node cannot be used with --node: leave it out, \
+                    and unset RS2P_NODE";
         return Err(Error::usage(text));
     }
-    if is_temporary || has_no_node(target) {
-        return temporary::share(target, temporary_node, paths).await;
-    }
-    let node = target.connect().await.map_err(|failure| match failure.kind {
-        ErrorKind::Usage => {
-            failure.map_text(|text| format!("{text}; --temporary shares without them"))
+    if !temporary_node.is_asked_for() && !has_no_node(target) {
+        // Scripts rely on these for a temporary share. No further option may join them.
+        let passes_node =
+            paths.len() > 1 || is_dash(&paths[0]) || !exclude.is_empty() || *once || *keep_going;
+        if target.node.is_some() || !passes_node {
+            return running::share(target, &request).await;
         }
-        _ => failure,
-    })?;
-    if node.layer == "kad" {
-        let text =
-            "is in the public network, where everybody can read this; --temporary shares privately";
-        let warning = format!("the node `{}` {text}", node.node);
-        let is_attended =
-            io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal();
-        // An explicit --node counts as confirmation.
-        if target.node.is_none() && is_attended {
-            confirm(&warning)?;
-        } else if !target.quiet {
-            // Nobody may read remarks.
-            let _ = writeln!(io::stderr(), "{warning}");
-        }
+        notices::warn(
+            "a node runs here, but these arguments start a temporary one: anyone with the link can fetch, \
+             not only members. Add --node NAME to share through the node, or --temporary to confirm",
+        );
     }
-    let flag = hidden.then(|| HIDDEN.to_owned());
-    let words: Vec<_> =
-        ["share".to_owned()].into_iter().chain(flag).chain([path_word(&paths[0])?]).collect();
-    ask_on(node, target, &words).await
-}
-
-/// Asks at the terminal itself, because any of the three streams can be redirected.
-fn confirm(warning: &str) -> Result<(), Error> {
-    let [input, output] = if cfg!(windows) { ["CONIN$", "CONOUT$"] } else { ["/dev/tty"; 2] };
-    let mut output: Box<dyn io::Write> = match File::options().write(true).open(output) {
-        Ok(file) => Box::new(file),
-        Err(_) => Box::new(io::stderr()),
-    };
-    write!(output, "{warning}\nPublish it? This cannot be undone. [y/N] ")?;
-    let mut answer = String::new();
-    match File::open(input) {
-        Ok(file) => io::BufReader::new(file).read_line(&mut answer)?,
-        Err(_) => io::stdin().read_line(&mut answer)?,
-    };
-    let is_yes = ["y", "yes"].contains(&&*answer.trim().to_lowercase());
-    if is_yes {
-        Ok(())
-    } else {
-        Err(Error::failed("nothing was published; with --node NAME, `share` does not ask"))
-    }
+    temporary::share(target, temporary_node, &request).await
 }
 
 pub(super) async fn fetch(target: &Target, options: &FetchOptions) -> Result<(), Error> {
     let word = if options.link == "-" { read_link()? } else { options.link.clone() };
-    if !arguments::is_private(&word) {
-        let lack = "this is no link of a temporary share, which begins with rs2p:. For a magnet link, \
-                    start a node in another terminal: rs2p kad --join HOST:PORT";
-        return ask_node(target, word, options, lack).await;
+    if !arguments::is_private(&word) && !is_dash(&options.path) {
+        return deliver(target, &word, options).await;
     }
-    let link = arguments::link(&word)?;
     let mut signals = Signals::new().map_err(Error::failed)?;
     tokio::select! {
         biased;
-        done = fetch_private(target, &link, options) => done,
+        done = deliver(target, &word, options) => done,
         signal = signals.next() => {
             let remedy = match is_dash(&options.path) {
                 true => "only a fetch to a path can be resumed".to_owned(),
@@ -130,39 +115,69 @@ pub(super) async fn fetch(target: &Target, options: &FetchOptions) -> Result<(),
     }
 }
 
-async fn fetch_private(target: &Target, link: &Link, options: &FetchOptions) -> Result<(), Error> {
-    if link.invitation().is_some() {
-        return temporary::fetch(
-            target,
-            link,
-            &options.path,
-            options.relay.as_deref(),
-            options.update,
-        )
-        .await;
+/// Fetches, and prints the reply or the file.
+async fn deliver(target: &Target, word: &str, options: &FetchOptions) -> Result<(), Error> {
+    let relay = options.relay.as_deref();
+    if !is_dash(&options.path) {
+        let mode = match (options.update, options.force) {
+            (false, _) => FetchMode::New,
+            (true, false) => FetchMode::Update,
+            (true, true) => FetchMode::Overwrite,
+        };
+        return ask::finish(target, &receive(target, word, &options.path, relay, mode).await?);
     }
-    let lack = "this link works only within its network. Start a node with the key of that network, or ask \
-                for a link of `rs2p share --temporary`";
-    ask_node(target, link.to_string(), options, lack).await
+    if options.update || target.json {
+        return Err(Error::usage("--update and --json cannot be used with - as the destination"));
+    }
+    let directory = pipes::private_directory()?;
+    let copy = directory.path().join("copy");
+    let reply = receive(target, word, &copy, relay, FetchMode::File).await?;
+    if reply.check()?.get("outdated").is_some() {
+        notices::warn("the file has changed at the sharer since the link was made");
+    }
+    // The sharer may have ended, and taken the only other copy with it.
+    pipes::print(copy).await.map_err(|error| match error.kind {
+        ErrorKind::Output => {
+            error.map_text(|it| format!("{it}. The data stays in {}", directory.keep().display()))
+        }
+        _ => error,
+    })
 }
 
-/// `lack` explains why the link needs a node.
-async fn ask_node(
+/// Fetches through the node that the link needs.
+async fn receive(
     target: &Target,
-    link: String,
-    options: &FetchOptions,
-    lack: &str,
-) -> Result<(), Error> {
+    word: &str,
+    to: &Path,
+    relay: Option<&str>,
+    mode: FetchMode,
+) -> Answer {
+    let (link, lack) = match arguments::is_private(word)
+        .then(|| arguments::link(word))
+        .transpose()?
+    {
+        Some(link) if link.invitation().is_some() => {
+            return fetch_directly(&link, to, relay, mode, &temporary::progress(target)).await;
+        }
+        Some(link) => (
+            link.to_string(),
+            "this link works only within its network. Start a node with the key of that network, or ask \
+             for a link of `rs2p share --temporary`",
+        ),
+        None if matches!(mode, FetchMode::Update | FetchMode::Overwrite) => {
+            return Err(Error::usage(NO_PUBLIC_UPDATE));
+        }
+        None => (
+            word.to_owned(),
+            "this is no link of a temporary share, which begins with rs2p:. For a magnet link, \
+             start a node in another terminal: rs2p kad --join HOST:PORT",
+        ),
+    };
     target.require_local()?;
-    if options.update || is_dash(&options.path) {
-        return Err(Error::usage(
-            "--update and - need the link of a temporary share: fetch into a directory",
-        ));
-    }
     if has_no_node(target) {
         return Err(Error::unreachable(format!("no node is running here, and {lack}")));
     }
-    ask(target, &["fetch".to_owned(), link, path_word(&options.path)?]).await
+    running::fetch(target, &link, to, mode).await
 }
 
 fn has_no_node(target: &Target) -> bool {

@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::printable;
+use crate::node::files::IS_FOLDER;
 
 pub(super) fn is_dash(path: &Path) -> bool {
     path.as_os_str() == "-"
@@ -38,7 +39,7 @@ pub(super) async fn spool(paths: &[PathBuf]) -> Result<(Vec<PathBuf>, Option<Tem
 
 pub(super) async fn print(path: PathBuf) -> Result<(), Error> {
     if path.is_dir() {
-        return Err(Error::usage("this link is a folder: give a directory in place of -"));
+        return Err(Error::usage(IS_FOLDER));
     }
     let print = move || {
         let (mut file, mut out) = (io::BufReader::new(File::open(path)?), io::stdout());

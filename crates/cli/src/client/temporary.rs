@@ -1,4 +1,4 @@
-//! `rs2p share` and `rs2p fetch` with a temporary node in their own process.
+//! `rs2p share` with a temporary node in its own process.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
@@ -12,16 +12,16 @@ use rs2p_base::net::{EventStream, RecvError};
 use rs2p_base::{Endpoint, NodeId};
 use rs2p_files::disk::Selection;
 use rs2p_files::{
-    FilesEvent, Invitation, Link, Reach, Shared, TemporaryBuilder, TemporaryNode, Upload,
+    FilesEvent, Invitation, Reach, ShareError, Shared, TemporaryBuilder, TemporaryNode, Upload,
 };
 use rs2p_mesh::PortMapping;
 
-use super::ask;
-use super::pipes::{self, is_dash};
+use super::pipes;
 use super::progress::Bar;
 use super::verbs::Target;
 use crate::config::network;
-use crate::model::error::{Error, ErrorKind};
+use crate::model::error::Error;
+use crate::model::operation::Sharing;
 use crate::model::output::{Answer, Output, name};
 use crate::model::values::{dial_address, listen_address};
 use crate::node::dictionary::bytes;
@@ -66,30 +66,19 @@ pub(super) struct TemporaryOptions {
     /// Your own relay for --transport iroh; the link names it [default: the public ones of iroh's authors]
     #[arg(long, env = "RS2P_RELAY", value_name = "URL", help_heading = HEADING)]
     relay: Option<String>,
+}
 
-    /// Leave out all paths that end with these names, such as .git, '*.log' or build/cache; separate several by commas
-    #[arg(long, value_name = "PATTERN", value_delimiter = ',', conflicts_with = "node", help_heading = HEADING)]
-    exclude: Vec<String>,
-
-    /// End when one receiver has its copy
-    #[arg(long, conflicts_with = "node", help_heading = HEADING)]
-    once: bool,
-
-    /// After a file has changed, serve the others to later receivers too, instead of ending
-    #[arg(long, conflicts_with_all = ["node", "once"], help_heading = HEADING)]
-    keep_going: bool,
+/// The options that a temporary share has in common with that of a running node.
+pub(super) struct Request<'a> {
+    pub(super) paths: &'a [PathBuf],
+    pub(super) sharing: Sharing,
+    pub(super) keep_going: bool,
 }
 
 impl TemporaryOptions {
     pub(super) fn is_asked_for(&self) -> bool {
         let has_address = self.listen.is_some() || !self.advertise.is_empty();
-        self.once
-            || self.keep_going
-            || !self.exclude.is_empty()
-            || self.temporary
-            || has_address
-            || self.port_forwarding
-            || self.transport.is_some()
+        self.temporary || has_address || self.port_forwarding || self.transport.is_some()
     }
 
     fn is_iroh(&self) -> bool {
@@ -114,8 +103,9 @@ impl TemporaryOptions {
 pub(super) async fn share(
     target: &Target,
     options: &TemporaryOptions,
-    paths: &[PathBuf],
+    request: &Request<'_>,
 ) -> Result<(), Error> {
+    let paths = request.paths;
     let mut signals = Signals::new().map_err(Error::failed)?;
     start_for_temporary_node();
     let builder = options.builder()?;
@@ -139,17 +129,17 @@ pub(super) async fn share(
                 );
             }
             let (paths, spool) = pipes::spool(paths).await?;
-            let selection = options.exclude.iter().fold(Selection::new(paths), Selection::exclude);
+            let selection = files::selection(&paths, &request.sharing.exclude);
             Ok::<_, Error>((hash(target, &node, mapping.as_ref(), selection, path).await?, spool))
         };
         let (shared, _spool) = tokio::select! {
             prepared = prepare => prepared?,
             signal = signals.next() => return Err(unfinished(signal, "interrupted before the link was ready")),
         };
-        let mut failure = announce(target, options, path, &shared)?.kind().map(Error::printed);
+        let mut failure = announce(target, request, path, &shared)?.kind().map(Error::printed);
         tokio::select! {
-            served = serve(target, options, &node, events, &mut failure) => served?,
-            signal = signals.next() => if options.once {
+            served = serve(target, request, &node, events, &mut failure) => served?,
+            signal = signals.next() => if request.sharing.once {
                 return Err(unfinished(signal, "interrupted before a receiver had its copy"));
             },
         }
@@ -179,11 +169,11 @@ async fn hash(
     }
     let hashing = Hashing::new(&progress(target));
     let shared = node.share_all(selection, hashing.of_bytes(path)).await;
-    shared.map_err(Error::from)
+    shared.map_err(files::share_failure)
 }
 
 /// Prints the link on standard output, and its explanation on standard error. Returns the reply.
-fn announce(target: &Target, options: &TemporaryOptions, path: &Path, shared: &Shared) -> Answer {
+fn announce(target: &Target, request: &Request<'_>, path: &Path, shared: &Shared) -> Answer {
     let addresses = shared.link.invitation().map(|it| it.addresses()).unwrap_or_default();
     let names: Vec<_> = addresses.iter().map(ToString::to_string).collect();
     let path = path.to_string_lossy();
@@ -195,8 +185,9 @@ fn announce(target: &Target, options: &TemporaryOptions, path: &Path, shared: &S
         Some(Reach::Network) => ("network", "Anyone in this network"),
         _ => ("machine", "Anyone on this machine"),
     };
+    let paths = Vec::from_iter(request.paths.iter().map(|it| it.to_string_lossy().into_owned()));
     let reply =
-        replies::shared(&path, shared).field("reach", reach).field("addresses", names.clone());
+        replies::shared(&paths, shared).field("reach", reach).field("addresses", names.clone());
     if target.json {
         return stdout::write(reply.to_json()).map(|()| reply);
     }
@@ -206,7 +197,7 @@ fn announce(target: &Target, options: &TemporaryOptions, path: &Path, shared: &S
     // Also with --quiet: the exit status comes too late to warn anybody.
     let _ = io::stderr().write_all(skipped.as_bytes());
     stdout::write(link)?;
-    let end = if options.once { "once" } else { "until you press Ctrl-C" };
+    let end = if request.sharing.once { "once" } else { "until you press Ctrl-C" };
     remark(
         target,
         &Output::note(&format!("{who} with this link can get it with `rs2p fetch LINK`, {end}.")),
@@ -222,7 +213,7 @@ fn announce(target: &Target, options: &TemporaryOptions, path: &Path, shared: &S
 /// Shows who fetches, until the share ends. `failure` gets the last file that has failed alone.
 async fn serve(
     target: &Target,
-    options: &TemporaryOptions,
+    request: &Request<'_>,
     node: &TemporaryNode,
     mut events: EventStream<FilesEvent>,
     failure: &mut Option<Error>,
@@ -247,10 +238,17 @@ async fn serve(
             bar.at("sending", BYTES, path, (progress.done, progress.total));
         }
         match &event {
-            Some(Ok(FilesEvent::Sent { .. })) => is_ending |= options.once,
+            Some(Ok(FilesEvent::Sent { missing, .. })) => {
+                is_ending |= request.sharing.once || missing.count > 0 && !request.keep_going;
+                if let Some(path) = missing.first.first() {
+                    failure.get_or_insert_with(|| {
+                        Error::failed(ShareError::Changed { path: path.into() })
+                    });
+                }
+            }
             Some(Ok(FilesEvent::LeftOut { reason, .. })) => {
                 *failure = Some(Error::failed(reason));
-                is_ending |= !options.keep_going && !options.once;
+                is_ending |= !request.keep_going && !request.sharing.once;
             }
             _ => {}
         }
@@ -277,37 +275,6 @@ async fn serve(
     }
 }
 
-/// Fetches a link with an invitation.
-pub(super) async fn fetch(
-    target: &Target,
-    link: &Link,
-    to: &Path,
-    relay: Option<&str>,
-    updates: bool,
-) -> Result<(), Error> {
-    if is_dash(to) {
-        if updates || target.json {
-            return Err(Error::usage(
-                "--update and --json cannot be used with - as the destination",
-            ));
-        }
-        let directory = pipes::private_directory()?;
-        let copy = directory.path().join("copy");
-        files::fetch_directly(link, &copy, relay, false, &progress(target)).await?;
-        // The sharer may have ended, and taken the only other copy with it.
-        return pipes::print(copy).await.map_err(|error| match error.kind {
-            ErrorKind::Output => error
-                .map_text(|it| format!("{it}. The data stays in {}", directory.keep().display())),
-            _ => error,
-        });
-    }
-    let progress = progress(target);
-    let reply = files::fetch_directly(link, to, relay, updates, &progress).await;
-    // This takes the bar away.
-    drop(progress);
-    ask::finish(target, &reply?)
-}
-
 /// The failure of work that a signal has ended.
 pub(super) fn unfinished(signal: Signal, text: &str) -> Error {
     match signal {
@@ -317,7 +284,7 @@ pub(super) fn unfinished(signal: Signal, text: &str) -> Error {
 }
 
 /// Shows progress as for a running node.
-fn progress(target: &Target) -> Progress {
+pub(super) fn progress(target: &Target) -> Progress {
     let (json, quiet, bar) = (target.json, target.quiet, Mutex::new(Bar::default()));
     Progress::observed(move |event| {
         if json {
@@ -329,7 +296,7 @@ fn progress(target: &Target) -> Progress {
     })
 }
 
-fn remark(target: &Target, output: &Output) {
+pub(super) fn remark(target: &Target, output: &Output) {
     if !target.quiet {
         // Nobody may read remarks.
         let _ = io::stderr().write_all(output.to_text(false).as_bytes());

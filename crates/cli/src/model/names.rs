@@ -56,3 +56,6 @@ pub(crate) const BACKUP_STREAM: &str = "backup_stream";
 
 /// Makes `share` of a `kad` node include hidden files.
 pub(crate) const HIDDEN: &str = "--hidden";
+
+/// Returns what identifies a path on the node's file system.
+pub(crate) const IDENTIFY: &str = "identify_path";

@@ -1,12 +1,14 @@
 //! The commands that a layer runs itself: all but those that dictionaries have in common.
 
+mod files;
+
 use rs2p_base::{Endpoint, NodeId};
 use rs2p_bytestag::Key;
 use rs2p_wire::Value;
 
+pub(crate) use self::files::{FetchMode, Sharing};
 use crate::model::error::Error;
 use crate::model::key::parse_key;
-use crate::model::names::HIDDEN;
 use crate::model::spec::CommandSpec;
 use crate::model::values::dial_address;
 use crate::model::words;
@@ -45,10 +47,10 @@ pub(crate) enum MeshOperation {
 
 /// Paths are as they were typed, because replies repeat them.
 pub(crate) enum FileOperation {
-    Share { path: String, hidden: bool },
+    Share { paths: Vec<String>, sharing: Sharing },
     Unshare(String),
     Shared,
-    Fetch { link: String, to: String },
+    Fetch { link: String, to: String, mode: FetchMode },
 }
 
 pub(crate) enum RingOperation {
@@ -105,13 +107,16 @@ impl Operation {
             )),
             ("disconnect", [peer]) => Self::Mesh(MeshOperation::Disconnect(peer.clone())),
 
-            ("share", _) => Self::Files(share(spec.usage, words)?),
+            ("share", _) => {
+                let (paths, sharing) = Sharing::parse(spec.usage, words)?;
+                Self::Files(FileOperation::Share { paths, sharing })
+            }
             ("unshare", [path]) => Self::Files(FileOperation::Unshare(path.clone())),
             ("shared", _) => Self::Files(FileOperation::Shared),
-            ("fetch", [link, to @ ..]) => Self::Files(FileOperation::Fetch {
-                link: link.clone(),
-                to: to.first().map_or(".", String::as_str).to_owned(),
-            }),
+            ("fetch", _) => {
+                let (link, to, mode) = FetchMode::parse(spec.usage, words)?;
+                Self::Files(FileOperation::Fetch { link, to, mode })
+            }
 
             ("set_signed", [name, number, value]) => Self::Ring(RingOperation::SetSigned {
                 name: parse_key(name)?,
@@ -150,15 +155,6 @@ impl Operation {
             _ => "other",
         }
     }
-}
-
-fn share(usage: &str, words: &[String]) -> Result<FileOperation, Error> {
-    let (path, hidden) = match words {
-        [path] if path != HIDDEN => (path, false),
-        [flag, path] | [path, flag] if flag == HIDDEN => (path, true),
-        _ => return Err(Error::failed(format!("usage: {usage}; quote a path with spaces"))),
-    };
-    Ok(FileOperation::Share { path: path.clone(), hidden })
 }
 
 fn kad_key(word: &str) -> Result<Key, Error> {

@@ -15,7 +15,9 @@ use super::background::{Background, LAST_WAIT};
 use super::hold;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::key::{self, parse_key};
-use crate::model::names::{BACKUP_STREAM, CANCEL, CANDIDATES, CURRENT, HOLD, RECORDS, WAIT, WATCH};
+use crate::model::names::{
+    BACKUP_STREAM, CANCEL, CANDIDATES, CURRENT, HOLD, IDENTIFY, RECORDS, WAIT, WATCH,
+};
 use crate::model::output::{Answer, Output, Style};
 use crate::model::spec::Completes;
 use crate::model::words;
@@ -259,6 +261,12 @@ impl Client {
                 let list = move || of.map(|of| host.layer.candidates(of, &begun));
                 let words = spawn_blocking(list).await.ok().flatten().unwrap_or_default();
                 Ok(Output::reply(CANDIDATES).field("words", words))
+            }
+            (IDENTIFY, [path]) if matches!(self.kind, Kind::Process) => {
+                let path = path.clone();
+                let identify = move || crate::node::files::identity(path.as_ref());
+                Ok(Output::reply(IDENTIFY)
+                    .field("identity", spawn_blocking(identify).await.ok().flatten()))
             }
             (WATCH, words) => {
                 // Events of earlier commands would come before their answers.

@@ -3,6 +3,7 @@
 pub(crate) mod arguments;
 pub(crate) mod progress_bar;
 pub(crate) mod replies;
+mod transfer;
 
 use std::path::Path;
 
@@ -13,20 +14,24 @@ use serde_json::{Value as Json, json};
 use crate::model::classify::Classify as _;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::names::{CANCEL, WAIT};
-use crate::model::operation::FileOperation;
+use crate::model::operation::{FetchMode, FileOperation, Sharing};
 use crate::model::output::{Answer, Output, Style, name};
 use crate::model::spec::{CommandSpec, Completes};
 use crate::term::progress::Progress;
 use arguments::place;
 use progress_bar::{Hashing, StageProgress, Step};
+pub(crate) use transfer::{
+    IS_FOLDER, NO_PUBLIC_UPDATE, PIPE_IT, STAGED, identity, refuse_nested, selection, share_failure,
+};
+use transfer::{answer, destination};
 
 /// The commands for files of all nodes over a mesh.
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     CommandSpec::new(
         "share",
-        "share PATH",
-        "share a file or directory privately, and print its link",
-        (1, Some(2)),
+        "share PATH ...",
+        "share privately, and print the link; takes --exclude PATTERN and --once",
+        (1, None),
         Completes::Paths,
     )
     .in_background(),
@@ -35,8 +40,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     CommandSpec::new(
         "fetch",
         "fetch LINK [PATH]",
-        "fetch the file or directory of a link into this directory, or to a path",
-        (1, Some(2)),
+        "fetch into this directory, or to a path; takes --update and --force",
+        (1, Some(4)),
         Completes::Nothing,
     )
     .in_background(),
@@ -71,11 +76,10 @@ impl FilesPart {
     /// Runs a command of [`COMMANDS`].
     pub(crate) async fn run(&self, operation: FileOperation, progress: &Progress) -> Answer {
         match operation {
-            // Hidden files are always shared, but scripts for `kad` may ask for them.
-            FileOperation::Share { path, .. } => self.share(&path, progress).await,
+            FileOperation::Share { paths, sharing } => self.share(&paths, &sharing, progress).await,
             FileOperation::Unshare(path) => self.unshare(&path).await,
             FileOperation::Shared => self.shared(),
-            FileOperation::Fetch { link, to } => self.fetch(&link, &to, progress).await,
+            FileOperation::Fetch { link, to, mode } => self.fetch(&link, &to, mode, progress).await,
         }
     }
 
@@ -100,10 +104,21 @@ impl FilesPart {
         self.socket.as_ref().ok_or_else(|| Error::new(ErrorKind::Unsupported, text))
     }
 
-    async fn share(&self, word: &str, progress: &Progress) -> Answer {
-        let (path, hashing) = (place(word), Hashing::new(progress));
-        let shared = self.socket()?.share(&path, hashing.of_bytes(&path)).await;
-        Ok(replies::shared(word, &shared?))
+    async fn share(&self, words: &[String], sharing: &Sharing, progress: &Progress) -> Answer {
+        let (socket, paths) = (self.socket()?, Vec::from_iter(words.iter().map(|it| place(it))));
+        // Only the prompt at a terminal has columns.
+        if progress.columns().is_some() {
+            refuse_nested(&paths)?;
+        }
+        let selection = selection(&paths, &sharing.exclude).once(sharing.once);
+        let hashing = Hashing::new(progress);
+        let shared = socket
+            .share_all(selection, hashing.of_bytes(&paths[0]))
+            .await
+            .map_err(share_failure)?;
+        let remarks = shared.warnings.iter().cloned().chain([MEMBERS.to_owned()]);
+        Ok(remarks
+            .fold(replies::shared(words, &shared), |reply, it| reply.line([(Style::Faint, it)])))
     }
 
     async fn unshare(&self, path: &str) -> Answer {
@@ -112,7 +127,14 @@ impl FilesPart {
     }
 
     fn shared(&self) -> Answer {
-        let all = self.socket()?.shared()?;
+        let each_path = |mut held: Held| {
+            let paths = [held.path.clone()].into_iter().chain(std::mem::take(&mut held.others));
+            paths.map(move |path| {
+                held.path = path;
+                held.clone()
+            })
+        };
+        let all = Vec::from_iter(self.socket()?.shared()?.into_iter().flat_map(each_path));
         let to_json = |Held { link, path, size, files, .. }: &Held| {
             let (link, path) = (link.to_string(), path.to_string_lossy());
             json!({ "path": path, "size": size, "files": files, "link": link })
@@ -123,19 +145,18 @@ impl FilesPart {
         Ok(replies::listing(output, all.iter().map(|it| (&*it.path, it.size, it.link.to_string()))))
     }
 
-    async fn fetch(&self, link: &str, to: &str, progress: &Progress) -> Answer {
+    async fn fetch(&self, link: &str, to: &str, mode: FetchMode, progress: &Progress) -> Answer {
         let (link, to) = (arguments::link(link)?, place(to));
         if link.invitation().is_some() {
-            return fetch_directly(&link, &to, self.relay.as_deref(), false, progress).await;
+            return fetch_directly(&link, &to, self.relay.as_deref(), mode, progress).await;
         }
         let socket = self.socket()?;
-        match socket.fetch(&link, &to, fetching(progress, &to)).await {
-            Ok(fetched) => Ok(replies::received(&fetched)),
+        match socket.fetch_into(&link, destination(&to, mode), fetching(progress, &to)).await {
             Err(FetchError::NotFound { .. }) if socket.mesh().peers()?.is_empty() => {
                 let text = "this node has no peers: connect it to the network in which the link was shared";
                 Err(Error::new(ErrorKind::NoPeers, text))
             }
-            Err(error) => Err(Error::from(error)),
+            result => answer(result, mode),
         }
     }
 }
@@ -145,34 +166,31 @@ pub(crate) async fn fetch_directly(
     link: &Link,
     to: &Path,
     relay: Option<&str>,
-    updates: bool,
+    mode: FetchMode,
     progress: &Progress,
 ) -> Answer {
-    let (mut builder, mut close) = (TemporaryNode::builder().update(updates), None);
+    let (mut builder, mut close) = (TemporaryNode::builder(), None);
     let addresses = link.invitation().map(|it| it.addresses()).unwrap_or_default();
     if addresses.iter().any(|address| address.key().is_some()) {
         let relay = link.invitation().and_then(|it| it.relay()).or(relay);
         let iroh = crate::config::network::iroh(relay, false)?;
         (builder, close) = (builder.transport(iroh.transport), Some(iroh.close));
     }
-    let (fetched, is_relayed) =
-        (builder.fetch(link, to, fetching(progress, to)).await, close.is_some());
+    let (fetched, is_relayed) = (
+        builder.fetch_into(link, destination(to, mode), fetching(progress, to)).await,
+        close.is_some(),
+    );
     if let Some(close) = close {
         close.await;
     }
     match fetched {
-        Ok(fetched) => Ok(replies::received(&fetched)),
-        Err(FetchError::Incomplete { path, missing, .. }) => Ok(replies::lacking(&path, &missing)),
-        Err(error @ (FetchError::Ended | FetchError::HoldersLost { .. } | FetchError::Changed)) => {
-            Err(Error::from(error).map_text(|it| format!("{it}. {STAGED}")))
-        }
         Err(error @ FetchError::Unreachable { .. }) if !is_relayed => {
             let text = format!(
                 "{error}. A sharer behind a router needs `--transport iroh`: see `rs2p help share`"
             );
             Err(Error::new(error.kind(), text))
         }
-        Err(error) => Err(Error::from(error)),
+        result => answer(result, mode),
     }
 }
 
@@ -187,11 +205,12 @@ fn fetching<'a>(
 /// What an event is printed as, if at all. Every subscriber gets it, so it contains no link.
 pub(crate) fn event(event: &FilesEvent) -> Option<Output> {
     match event {
-        FilesEvent::Sent { peer, path, .. } => {
+        FilesEvent::Sent { peer, path, missing, .. } => {
             let (peer, path) = (peer.to_string(), path.to_string_lossy());
             let line =
                 [(Style::Good, "sent ".into()), (Style::Plain, format!("{path} to ")), name(&peer)];
-            Some(Output::event("sent").field("peer", peer).field("path", path).line(line))
+            let output = Output::event("sent").field("peer", peer).field("path", path).line(line);
+            Some(replies::with_paths(output, "missing", "without", missing))
         }
         FilesEvent::LeftOut { reason, .. } => {
             let output = Output::event("left_out").field("reason", reason.to_string());
@@ -206,4 +225,6 @@ pub(crate) fn event(event: &FilesEvent) -> Option<Output> {
     }
 }
 
-pub(crate) const STAGED: &str = "What has arrived stays in a directory *.rs2p-incomplete";
+/// Who can fetch the share of a running node.
+pub(crate) const MEMBERS: &str =
+    "Members of this node's network with this link can get it with `rs2p fetch LINK`.";

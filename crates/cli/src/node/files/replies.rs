@@ -11,17 +11,25 @@ use crate::model::error::Error;
 use crate::model::output::{Answer, Output, Style};
 use crate::node::dictionary::bytes;
 
-/// The reply to a private `share` of `path`.
-pub(crate) fn shared(path: &str, shared: &Shared) -> Output {
+/// The reply to a private `share` of `paths`.
+pub(crate) fn shared(paths: &[String], shared: &Shared) -> Output {
+    let path = if let [path] = paths { path } else { "files" };
     let link = shared.link.to_string();
     let text = format!("{path}: {}, {}, shared as", files(shared.files), bytes(shared.size));
-    let output = Output::reply("share")
+    let mut output = Output::reply("share")
         .field("link", &*link)
         .field("path", path)
         .field("files", shared.files)
         .field("size", shared.size)
         .line([(Style::Plain, text)])
         .line([(Style::Bold, link)]);
+    if paths.len() > 1 {
+        let text = format!("the folder `files` has: {}", paths.join(", "));
+        output = output.field("paths", paths).line([(Style::Faint, text)]);
+    }
+    if !shared.warnings.is_empty() {
+        output = output.field("warnings", shared.warnings.clone());
+    }
     let mut skipped = Skipped::new(shared.skipped.total());
     for (reason, count) in shared.skipped.counts() {
         let first = shared.skipped.paths().find(|(_, it)| it.kind() == reason.kind());
@@ -77,6 +85,7 @@ pub(super) fn received(copy: &Fetched) -> Output {
     let Fetched { path, size, files, received, renamed, missing, extra, .. } = copy;
     let output =
         fetched(path, *size, *files).field("received", *received).field("renamed", *renamed);
+    let output = with_notes(output, [&copy.replaced, &copy.skipped, &copy.outdated]);
     let output = with_missing(with_paths(output, "extra", "only in this copy", extra), missing);
     if *renamed == 0 {
         return output;
@@ -86,11 +95,23 @@ pub(super) fn received(copy: &Fetched) -> Output {
 }
 
 /// The reply to a `fetch` in which some files have failed.
-pub(super) fn lacking(path: &Path, missing: &Paths) -> Output {
+pub(super) fn lacking(path: &Path, missing: &Paths, notes: [&Paths; 3]) -> Output {
     let path = path.to_string_lossy();
     let advice = "with a new link, `rs2p fetch --update LINK PATH` completes this copy";
     let output = Output::reply("fetch").field("path", &*path).line([(Style::Bold, path.into())]);
-    with_missing(output, missing).line([(Style::Faint, advice.to_owned())])
+    with_missing(with_notes(output, notes), missing).line([(Style::Faint, advice.to_owned())])
+}
+
+/// Names the entries that a receiver should know about, although they fail no fetch.
+fn with_notes(output: Output, [replaced, skipped, outdated]: [&Paths; 3]) -> Output {
+    let output = with_paths(output, "replaced", "replaced", replaced);
+    let output = with_paths(
+        output,
+        "skipped",
+        "not shared (a link that leads outside, or no ordinary file)",
+        skipped,
+    );
+    with_paths(output, "outdated", "changed at the sharer since the link was made", outdated)
 }
 
 fn with_missing(output: Output, missing: &Paths) -> Output {
@@ -104,7 +125,7 @@ fn with_missing(output: Output, missing: &Paths) -> Output {
     with_paths(output, "missing", "missing", missing).incomplete(&text)
 }
 
-fn with_paths(output: Output, field: &str, title: &str, paths: &Paths) -> Output {
+pub(super) fn with_paths(output: Output, field: &str, title: &str, paths: &Paths) -> Output {
     if paths.count == 0 {
         return output;
     }

@@ -46,7 +46,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         "fetch",
         "fetch MAGNET [PATH]",
         "fetch the file or directory of a link into this directory, or to a path",
-        (1, Some(2)),
+        (1, Some(4)),
         Completes::Nothing,
     )
     .needs_network()

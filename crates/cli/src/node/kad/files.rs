@@ -10,6 +10,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use super::nodes::explained;
 use super::{KadNode, notice};
 use crate::model::error::{Error, ErrorKind};
+use crate::model::operation::{FetchMode, Sharing};
 use crate::model::output::{Answer, Output, Style};
 use crate::node::dictionary::bytes;
 use crate::node::files::arguments::{self, place};
@@ -18,7 +19,20 @@ use crate::node::files::replies::{self, Skipped, files};
 use crate::term::progress::Progress;
 
 impl KadNode {
-    pub(super) async fn share(&self, path: &str, hidden: bool, progress: &Progress) -> Answer {
+    pub(super) async fn share(
+        &self,
+        paths: &[String],
+        sharing: &Sharing,
+        progress: &Progress,
+    ) -> Answer {
+        let (path, hidden) = match paths {
+            [path] if sharing.is_basic() => (path.as_str(), sharing.hidden),
+            _ => {
+                return Err(Error::failed(
+                    "usage: share [--hidden] PATH; quote a path with spaces",
+                ));
+            }
+        };
         let preview = self.node.preview(ScanRoot { path: place(path), hidden }).await?;
         let before = skipped(&preview.found.notes, preview.found.notes_left_out);
         if preview.found.files > 0 {
@@ -132,16 +146,25 @@ impl KadNode {
         Ok(replies::listing(output, all))
     }
 
-    pub(super) async fn fetch(&self, word: &str, to: &str, progress: &Progress) -> Answer {
+    pub(super) async fn fetch(
+        &self,
+        word: &str,
+        to: &str,
+        mode: FetchMode,
+        progress: &Progress,
+    ) -> Answer {
         let to = place(to);
         if arguments::is_private(word) {
             let link = arguments::link(word)?;
             if link.invitation().is_some() {
-                return crate::node::files::fetch_directly(&link, &to, None, false, progress).await;
+                return crate::node::files::fetch_directly(&link, &to, None, mode, progress).await;
             }
             let text = "this link belongs to a private network: fetch it with a `sync`, `chord` or `mesh` node \
                         that has its key";
             return Err(Error::new(ErrorKind::Unsupported, text));
+        }
+        if matches!(mode, FetchMode::Update | FetchMode::Overwrite) {
+            return Err(Error::usage(crate::node::files::NO_PUBLIC_UPDATE));
         }
         let magnet = link(word)?;
         let mut progress_bar = StageProgress::new(progress, "fetch", "fetching");

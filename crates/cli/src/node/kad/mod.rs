@@ -180,10 +180,14 @@ impl Layer for KadNode {
                 KadOperation::Table => self.table(),
             },
             Operation::Files(operation) => match operation {
-                FileOperation::Share { path, hidden } => self.share(&path, hidden, progress).await,
+                FileOperation::Share { paths, sharing } => {
+                    self.share(&paths, &sharing, progress).await
+                }
                 FileOperation::Unshare(path) => self.unshare(&path).await,
                 FileOperation::Shared => self.shared(),
-                FileOperation::Fetch { link, to } => self.fetch(&link, &to, progress).await,
+                FileOperation::Fetch { link, to, mode } => {
+                    self.fetch(&link, &to, mode, progress).await
+                }
             },
             Operation::Connect(nodes) => self.join(nodes).await,
             Operation::Backup(path) => self.backup(&path).await,

@@ -4,6 +4,8 @@
 mod folders;
 mod nodes;
 #[cfg(unix)]
+mod slips;
+#[cfg(unix)]
 mod temporary;
 
 use std::fs;

@@ -10,7 +10,7 @@ use super::{assert_fails, assert_photos, photos, stdout};
 use crate::node::{Node, rs2p};
 
 /// Two connected nodes with a key. The first one has `photos` in its directory.
-fn pair(layer: &str) -> (Node, Node) {
+pub(super) fn pair(layer: &str) -> (Node, Node) {
     let top = TempDir::new().unwrap();
     stdout(&mut rs2p(&top, &["network", "new", "key"]));
     let key = top.path().join("key").display().to_string();
@@ -110,11 +110,75 @@ fn a_fetch_runs_in_the_background_until_it_is_cancelled() {
 }
 
 #[test]
-fn a_changed_file_ends_its_share_and_fails_the_fetch() {
+fn a_changed_file_fails_alone_and_its_share_goes_on() {
     let (mut one, mut two) = pair("mesh");
     let link = one.ask("share photos")["link"].as_str().unwrap().to_owned();
     fs::write(one.directory().join("photos/beach.jpg"), "pebbles").unwrap();
-    assert_eq!(two.ask(&format!("fetch {link}"))["kind"], "incomplete");
-    assert!(one.event("withdrawn")["reason"].as_str().unwrap().contains("beach.jpg"));
-    assert!(!two.directory().join("photos").exists());
+    let reply = two.ask(&format!("fetch {link}"));
+    assert_eq!(
+        (&reply["kind"], &reply["missing_paths"]),
+        (&json!("incomplete"), &json!(["beach.jpg"]))
+    );
+    assert!(one.event("left_out")["reason"].as_str().unwrap().contains("beach.jpg"));
+    assert_eq!(fs::read(two.directory().join("photos/.index")).unwrap(), b"beach");
+    assert!(!two.directory().join("photos/beach.jpg").exists());
+    assert_eq!(one.ask("shared")["files"][0]["link"], link);
+}
+
+#[test]
+fn a_node_shares_several_paths_without_what_is_excluded_and_updates_a_copy() {
+    let (mut one, mut two) = pair("mesh");
+    fs::write(one.directory().join("notes"), "first").unwrap();
+    let args = ["share", "-n", "mesh", "photos", "notes", "--exclude", "*.jpg,typo"];
+    let (status, link, remarks) = Process::start(&mut one.command(&args)).end();
+    assert!(
+        status == Some(0) && remarks.contains("Members of") && remarks.contains("excludes nothing"),
+        "{remarks}"
+    );
+    assert_eq!(two.ask(&format!("fetch {}", link[0]))["files"], 2);
+
+    fs::write(one.directory().join("notes"), "second").unwrap();
+    let link = stdout(&mut one.command(&args));
+    let (status, _, remarks) =
+        Process::start(&mut two.command(&["fetch", "--update", &link, "files"])).end();
+    assert_eq!((status, remarks.trim()), (Some(0), "replaced: notes"));
+    assert_eq!(two.ask("shared")["paths"].as_array().unwrap().len(), 1);
+    assert_eq!(one.ask("shared")["paths"].as_array().unwrap().len(), 2);
+    one.ask("unshare photos");
+    assert_eq!(one.ask("shared")["paths"], json!([]));
+    // The updated copy is the only holder.
+    stdout(&mut one.command(&["fetch", &link, "back"]));
+    assert_eq!(fs::read(one.directory().join("back/notes")).unwrap(), b"second");
+}
+
+#[test]
+fn nodes_carry_standard_input_to_standard_output_once() {
+    let (mut one, mut two) = pair("mesh");
+    let mut sharer = Process::with_input(&mut one.command(&["share", "-n", "mesh", "--once", "-"]));
+    sharer.say("sand");
+    drop(sharer.child.stdin.take());
+    assert_eq!(stdout(&mut two.command(&["fetch", &sharer.line(), "-"])), "sand");
+    assert_eq!(sharer.end().0, Some(0));
+    for node in [&mut one, &mut two] {
+        assert_eq!(node.ask("shared")["paths"], json!([]));
+    }
+    let link = stdout(&mut one.command(&["share", "photos"]));
+    assert_fails(&mut two.command(&["fetch", &link, "-"]), 2, "folder");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_path_that_leads_the_node_elsewhere_is_refused() {
+    let ((one, two), here) = (pair("mesh"), TempDir::new().unwrap());
+    photos(here.path());
+    let link = stdout(&mut one.command(&["share", "photos"]));
+    // Like a private /tmp, this is another directory for each process.
+    let (copy, folder) = ("/proc/self/cwd/copy", "/proc/self/cwd/photos");
+    assert_fails(
+        two.command(&["fetch", &link, copy]).current_dir(&here),
+        1,
+        "does not see the same",
+    );
+    assert!(!two.directory().join("copy").exists());
+    assert_fails(one.command(&["share", folder]).current_dir(&here), 1, "does not see the same");
 }

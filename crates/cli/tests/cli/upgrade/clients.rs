@@ -120,6 +120,41 @@ fn each_version_fetches_a_temporary_share_of_the_other_one() {
     }
 }
 
+#[test]
+#[ignore = "needs the released program: cargo xtask ci release runs it"]
+fn a_link_works_again_after_its_sharer_is_upgraded() {
+    let mut machines = Machine::network(&["sync"], &[Version::Released, Version::Released]);
+    let files = create_folder(machines[0].home(), Version::Released);
+    let shared = machines[0].ask(&["share", "folder"]);
+    machines[0].stop();
+    machines[0].start(Version::Current, &[]);
+    machines[0].await_ready(2);
+    machines[0].ask(&["share", "folder"]);
+    machines[1].ask(&["fetch", shared["link"].as_str().unwrap(), "copy"]);
+    assert_copy(machines[1].home(), &files);
+}
+
+#[test]
+#[ignore = "needs the released program: cargo xtask ci release runs it"]
+fn each_version_names_a_changed_file_of_the_other_one() {
+    for (sharer, receiver) in Version::PAIRS {
+        let [here, there] = [(); 2].map(|()| TempDir::new().unwrap());
+        create_folder(here.path(), sharer);
+        fs::write(here.path().join("folder/inner/.small"), "old").unwrap();
+        fs::write(here.path().join("folder/first"), "in another part").unwrap();
+        let args = ["share", "--listen", "127.0.0.1:0", "folder"];
+        let share = Process::start(&mut rs2p(sharer.program(), &here, &args));
+        let args = ["fetch", &share.line(), "copy"];
+        fs::write(here.path().join("folder/inner/.small"), "changed").unwrap();
+        let (status, _, remarks) =
+            Process::start(&mut rs2p(receiver.program(), &there, &args)).end();
+        assert!(status == Some(1) && remarks.contains("missing: inner/.small"), "{remarks}");
+        assert_eq!(fs::read(there.path().join("copy/first")).unwrap(), b"in another part");
+        // The neighbour either arrives, or is named.
+        assert_ne!(there.path().join("copy/large").exists(), remarks.contains("missing: large"));
+    }
+}
+
 type Files = [(&'static str, Vec<u8>); 3];
 
 /// The content differs by version, so that a receiver has none of it.

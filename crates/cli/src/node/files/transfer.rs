@@ -1,0 +1,101 @@
+//! Translates `share` and `fetch` for the library, in the same way for a running node and a temporary one.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rs2p_files::disk::{self, Selection};
+use rs2p_files::fs::Status;
+use rs2p_files::{Destination, EntryKind, FetchError, Fetched, Manifest, Opened, ShareError};
+
+use super::replies;
+use crate::model::error::Error;
+use crate::model::operation::FetchMode;
+use crate::model::output::Answer;
+
+pub(crate) fn selection(paths: &[PathBuf], exclude: &[String]) -> Selection {
+    exclude.iter().fold(Selection::new(paths), Selection::exclude)
+}
+
+/// For a person at a terminal. A script gets a warning of the scan instead.
+pub(crate) fn refuse_nested(paths: &[PathBuf]) -> Result<(), Error> {
+    match Selection::new(paths).nested().first() {
+        Some((inner, outer)) => Err(Error::usage(format!(
+            "{inner:?} is inside {outer:?}, so nothing was shared. Leave one of them out, or put the pattern of \
+             --exclude in quotes, as in --exclude '*.key'"
+        ))),
+        None => Ok(()),
+    }
+}
+
+pub(crate) fn share_failure(error: ShareError) -> Error {
+    match &error {
+        ShareError::Io { source, .. } if source.kind() == io::ErrorKind::NotSeekable => {
+            Error::failed(format!("{error}. {PIPE_IT}"))
+        }
+        _ => error.into(),
+    }
+}
+
+/// Equal in two processes if the path leads both to the same file. `None` if it leads nowhere.
+pub(crate) fn identity(path: &Path) -> Option<String> {
+    Status::at(path).ok().map(|it| format!("{}:{}", it.identity.0, it.identity.1))
+}
+
+pub(super) fn destination(to: &Path, mode: FetchMode) -> Box<dyn Destination> {
+    match mode {
+        FetchMode::New => disk::destination(to),
+        FetchMode::File => Box::new(OnlyFile(to.to_owned())),
+        FetchMode::Update => disk::updating(to),
+        FetchMode::Overwrite => disk::overwriting(to),
+    }
+}
+
+pub(super) fn answer(result: Result<Fetched, FetchError>, mode: FetchMode) -> Answer {
+    let is_file = mode == FetchMode::File;
+    let with = |error: FetchError, remedy| {
+        Err(Error::from(error).map_text(|it| format!("{it}. {remedy}")))
+    };
+    match result {
+        Ok(fetched) => Ok(replies::received(&fetched)),
+        Err(FetchError::Incomplete { path, missing, replaced, skipped, outdated, .. }) => {
+            Ok(replies::lacking(&path, &missing, [&replaced, &skipped, &outdated]))
+        }
+        Err(FetchError::Io { source, .. })
+            if is_file && source.kind() == io::ErrorKind::IsADirectory =>
+        {
+            Err(Error::usage(IS_FOLDER))
+        }
+        Err(error @ FetchError::Unrelated { .. }) => {
+            with(error, "--force updates this folder anyway")
+        }
+        Err(error @ (FetchError::Ended | FetchError::HoldersLost { .. } | FetchError::Changed))
+            if !is_file =>
+        {
+            with(error, STAGED)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Refuses a folder before any of its data is sent.
+#[derive(Debug)]
+struct OnlyFile(PathBuf);
+
+impl Destination for OnlyFile {
+    fn open(self: Box<Self>, manifest: Arc<Manifest>) -> Result<Opened, FetchError> {
+        if manifest.entries().next().is_some_and(|root| root.kind() == EntryKind::Directory) {
+            return Err(FetchError::Io {
+                path: self.0,
+                source: Arc::new(io::ErrorKind::IsADirectory.into()),
+            });
+        }
+        disk::destination(&self.0).open(manifest)
+    }
+}
+
+pub(crate) const IS_FOLDER: &str = "this link is a folder: give a directory in place of -";
+pub(crate) const NO_PUBLIC_UPDATE: &str =
+    "--update needs a private link: fetch a magnet link into a directory";
+pub(crate) const PIPE_IT: &str = "To send what can be read from it, pipe that into `rs2p share -`";
+pub(crate) const STAGED: &str = "What has arrived stays in a directory *.rs2p-incomplete";
