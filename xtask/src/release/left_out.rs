@@ -41,6 +41,11 @@ const TESTS: &[(&str, &str, &str)] = &[
         "every_message_on_the_page_is_one_that_a_node_sends",
         "its page shows records without the stamp, an additional field that the release ignores",
     ),
+    (
+        "rs2p-cli/cli",
+        "a_changed_file_ends_its_share_and_fails_the_fetch",
+        "it expects a wrong result: one changed file that keeps all others of its folder from arriving",
+    ),
 ];
 
 /// Why a whole program is left out.
