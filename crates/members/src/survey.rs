@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rs2p_base::{Capability, Endpoint, NodeId, ProtocolVersion, Time};
-use rs2p_mesh::{Context, MeshInit, PeerInfo, PeerKind, Protocol, Received};
+use rs2p_mesh::{Context, KnownPeer, MeshInit, PeerInfo, PeerKind, Protocol, Received};
 use rs2p_wire::{MainFlag, Value};
 
 use self::roster::Roster;
@@ -35,6 +35,8 @@ pub struct Survey {
     /// New peers, which wait for it too.
     newcomers: BTreeSet<NodeId>,
     roster: Roster,
+    /// The peers of the last run. The mesh forgets the ids of those that become seeds.
+    earlier: Option<Vec<KnownPeer>>,
 }
 
 /// The events of a [`Survey`].
@@ -114,7 +116,7 @@ impl Survey {
             let (mut listing, now, mesh) = (search.into_listing(), cx.now(), &*cx.mesh());
             self.roster.complete(now, &mut listing, |id| mesh.is_revoked(id));
             // Unlike the roster, these outlast a restart.
-            for known in mesh.known_peers() {
+            for known in self.earlier.iter().flatten() {
                 let id = known.id.to_string();
                 if let Some(member) = listing.members.iter_mut().find(|it| it.id == id) {
                     member.description.addr.get_or_insert_with(|| known.address.to_string());
@@ -215,6 +217,10 @@ impl Protocol for Survey {
     fn on_disconnected(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         self.newcomers.remove(&peer);
         self.roster.touch(cx.now(), peer);
+    }
+
+    fn flush(&mut self, cx: &mut Cx<'_>) {
+        self.earlier.get_or_insert_with(|| cx.mesh().known_peers());
     }
 
     fn on_timer(&mut self, cx: &mut Cx<'_>, (): ()) {

@@ -70,6 +70,20 @@ fn a_member_that_has_had_a_ring_never_advises_creating_one() {
 }
 
 #[test]
+fn a_restarted_member_names_the_address_of_a_seed_that_stays_down() {
+    let (home, address, mode) = (home(), reserved_address().to_string(), "--partition=consistency");
+    let first = Node::start_chord(&[mode, "--create", "--listen", &address]);
+    let start = || Node::run_in(home.clone(), &["chord", mode, "--connect", &address]);
+    let mut members = [start(), start()];
+    for member in &mut members {
+        member.ask_until("members", |it| it["tolerance"]["failures"] == 1);
+    }
+    drop((members.map(log), first));
+    let mut members = [start(), start()];
+    members[0].ask_until("health", |it| it["warnings"].to_string().contains(&address));
+}
+
+#[test]
 fn create_warns_of_a_second_consistent_ring() {
     let (home, nobody) = (home(), reserved_address().to_string());
     let args = ["chord", "--partition=consistency", "--create", "--connect", &nobody];
