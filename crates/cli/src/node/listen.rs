@@ -39,10 +39,10 @@ impl Listening {
         // Peers dial its public key.
         #[cfg(feature = "nat")]
         if options.transport == crate::config::options::TransportName::Iroh {
-            return Self { address, port: KeptPort(None), announced: None };
+            return Self { address, port: KeptPort::default(), announced: None };
         }
         let is_on_all = matches!(address, Endpoint::Socket(it) if it.ip().is_unspecified());
-        let may_widen = options.key.is_some() && address == default_listen() && !is_client;
+        let may_widen = options.key.is_some() && !options.node.is_listen_given && !is_client;
         let mut announced = None;
         if is_on_all {
             announced = outward(&address, &Remote::of(options).await);
@@ -72,7 +72,12 @@ impl Listening {
 }
 
 /// The file beside a store that records the port which the system has chosen for its node.
-pub(crate) struct KeptPort(Option<PathBuf>);
+#[derive(Default)]
+pub(crate) struct KeptPort {
+    file: Option<PathBuf>,
+    /// The port of the last run, if another program has it now.
+    taken: Option<u16>,
+}
 
 impl KeptPort {
     /// Replaces port 0 by that of the last run, unless `bind` finds it in use.
@@ -85,25 +90,27 @@ impl KeptPort {
         let read = |file| fs::read_to_string(file).ok()?.trim().parse().ok();
         let kept =
             file.as_ref().and_then(read).and_then(|it| Endpoint::new(&listen.host(), it).ok());
-        let Some(kept) = kept else { return Self(file) };
+        let Some(kept) = kept else { return Self { file, taken: None } };
         let is_taken = |address| {
             use io::ErrorKind::{AddrInUse, PermissionDenied};
             bind(address).is_err_and(|error| matches!(error.kind(), AddrInUse | PermissionDenied))
         };
         if resolve(&kept).await.unwrap_or_default().into_iter().any(is_taken) {
-            tracing::warn!(
-                "this node's port {} is in use, so it takes another one. Its peers learn that when it \
-                 reaches one of them; --listen sets a fixed port",
-                kept.port()
-            );
-        } else {
-            *listen = kept;
+            return Self { file, taken: Some(kept.port()) };
         }
-        Self(file)
+        *listen = kept;
+        Self { file, taken: None }
     }
 
     pub(crate) fn save(&self, port: u16) {
-        let Some(file) = &self.0 else { return };
+        let Some(file) = &self.file else { return };
+        // Only now is it certain that no other process runs this node.
+        if let Some(taken) = self.taken {
+            tracing::warn!(
+                "this node's port {taken} is in use, so it has moved to {port}. Its peers learn that when it \
+                 reaches one of them; --listen sets a fixed port"
+            );
+        }
         if let Err(error) = update(file, &format!("{port}\n")) {
             tracing::warn!(
                 "cannot record this node's port in {} ({error}): set one with --listen, so that its peers \

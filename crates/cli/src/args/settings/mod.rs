@@ -78,10 +78,16 @@ pub(crate) fn parse(
     let matches = command.mut_subcommand(name, |_| plain).try_get_matches_from(words)?;
     matches.subcommand().into_iter().for_each(|(_, options)| outdated::warn_of(options));
     let mut cli = Cli::from_arg_matches(&matches)?;
-    if let args::Command::Kad(options) = &mut cli.command {
-        options.is_listen_given = flags.value_source("listen") == Some(ValueSource::CommandLine)
-            || sources.iter().flatten().any(|it| it.id == "listen");
-    }
+    let node = match &mut cli.command {
+        args::Command::Mesh(options) => &mut options.node,
+        args::Command::Sync(options) => &mut options.mesh.node,
+        args::Command::Chord(options) => &mut options.mesh.node,
+        args::Command::Seed(options) => &mut options.mesh.node,
+        args::Command::Kad(options) => &mut options.node,
+        _ => return Ok(cli),
+    };
+    node.is_listen_given = flags.value_source("listen") == Some(ValueSource::CommandLine)
+        || sources.iter().flatten().any(|it| it.id == "listen");
     Ok(cli)
 }
 

@@ -8,7 +8,7 @@ mod notice;
 mod render;
 mod values;
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -17,6 +17,7 @@ use rs2p_base::Endpoint;
 use rs2p_base::net::{EventStream, NetProblem, StreamConfig};
 use rs2p_bytestag::{
     DhtEvent, DhtNode, DhtStartError, PortMapping, PortMappingChanges, PortMappingConfig,
+    PortMappingState,
 };
 use rs2p_store::StoreError;
 use tokio::sync::{Mutex as AsyncMutex, watch};
@@ -29,6 +30,7 @@ use crate::model::output::{Answer, Output, Style, name};
 use crate::model::spec::{CommandSpec, Completes};
 use crate::node::files::arguments;
 use crate::node::layer::{self, Layer};
+use crate::node::listen::{KeptPort, dialable, is_loopback};
 use crate::node::mesh::listen_failure;
 use crate::term::progress::Progress;
 
@@ -61,7 +63,8 @@ impl KadNode {
                 .map_err(|error| Error::failed(format!("cannot share {path}: {error}")))?;
         }
         let logs_notices = notice::are_events_hidden(node);
-        let listen = listen_for(&node.listen, options.is_listen_given, join);
+        let mut listen = listen_for(&node.listen, node.is_listen_given, join);
+        let port = KeptPort::restore(store.as_deref(), &mut listen, UdpSocket::bind).await;
         let seeds = join.iter().cloned();
         let mut builder = DhtNode::builder().listen(listen).seeds(seeds);
         if let Some(capacity) = capacity {
@@ -77,6 +80,7 @@ impl KadNode {
             builder = builder.port_mapping(PortMappingConfig::default());
         }
         let node = builder.start().await.map_err(failure)?;
+        port.save(node.address().port());
         // What is fetched lies in the reply, and need not be kept twice.
         let wanted = |event: &DhtEvent| match event {
             DhtEvent::Joined { .. }
@@ -160,8 +164,7 @@ impl Layer for KadNode {
     }
 
     fn invitation(&self) -> String {
-        let address = self.node.address();
-        format!("rs2p kad --join {}", outward(address).unwrap_or(address))
+        format!("rs2p kad --join {}", dialable(self.node.address()))
     }
 
     fn peer_count(&self) -> usize {
@@ -236,7 +239,11 @@ impl Layer for KadNode {
             let output = tokio::select! {
                 event = events.recv() => layer::event(event, &mut tell)?,
                 change = change => match change {
-                    Some(state) => render::forwarding(&state),
+                    Some(state) => render::forwarding(&state).inspect(|event| {
+                        if self.logs_notices && matches!(state, PortMappingState::Failed(_)) {
+                            notice::log(event);
+                        }
+                    }),
                     None => {
                         *forwarding = None;
                         None
@@ -271,26 +278,10 @@ impl Layer for KadNode {
 /// Where to listen. By default that is this machine only, from where a node cannot reach others. An
 /// address that the user has chosen is never replaced.
 fn listen_for(listen: &Endpoint, is_given: bool, join: &[Endpoint]) -> Endpoint {
-    let is_local = |endpoint: &Endpoint| match endpoint {
-        Endpoint::Socket(address) => address.ip().is_loopback(),
-        Endpoint::Name(name, _) => &**name == "localhost",
-    };
-    if !is_given && !join.iter().all(is_local) {
+    if !is_given && !join.iter().all(is_loopback) {
         return SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)).into();
     }
     listen.clone()
-}
-
-/// The address at which other machines reach a node that listens on all addresses.
-fn outward(listen: SocketAddr) -> Option<SocketAddr> {
-    if !listen.ip().is_unspecified() {
-        return None;
-    }
-    // Connecting sends nothing: it selects the address with the route to other networks.
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
-    socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9)).ok()?;
-    let ip = socket.local_addr().ok()?.ip();
-    (!ip.is_unspecified()).then(|| SocketAddr::new(ip, listen.port()))
 }
 
 fn failure(error: DhtStartError) -> Error {
