@@ -50,6 +50,9 @@ impl Route<'_> {
         sleep(GRACE).await;
         loop {
             let (cause, error) = self.diagnose().await;
+            // iroh puts the names of its types among the causes.
+            let error =
+                Vec::from_iter(error.split(": ").filter(|it| !it.contains("Error::"))).join(": ");
             measure(Some(cause));
             report(Some(format!(
                 "{relay}{way}: {error:.300}. Other nodes cannot find this one: {}",
