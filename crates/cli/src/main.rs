@@ -56,6 +56,10 @@ fn run(Cli { node, of_demo, command }: Cli) -> Result<(), Error> {
     if let Some(directory) = of_demo {
         demo::follow_demo(directory);
     }
+    // The command of `lock` would inherit the limit, and `select` fails above 1,024.
+    if !matches!(command, Command::Node(verbs::Verb::Lock { .. })) {
+        config::descriptors::raise_limit();
+    }
     match command {
         Command::Mesh(options) => run::layers::mesh(&options),
         Command::Sync(options) => run::layers::sync(&options),

@@ -9,16 +9,16 @@ use crate::model::values::byte_size;
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct ChordCapacity {
     /// Largest total of keys and values on this member, in bytes or with a unit such as 20G
-    /// [default: 40 % of the room on the disk; 512M with --memory]
+    /// [default: 40 % of the room on the disk; with --memory, what fits, up to 512M]
     #[arg(long, env = "RS2P_MAX_BYTES", value_name = "SIZE", value_parser = byte_size, help_heading = "Ring")]
     max_bytes: Option<u64>,
 
     /// Largest number of records on this member, which keeps an index of them in memory
-    /// [default: one for each 600 bytes of memory; 2000000 outside Linux]
+    /// [default: as many as fit; 2000000 outside Linux]
     #[arg(long, env = "RS2P_MAX_RECORDS", value_name = "COUNT", help_heading = "Ring")]
     max_records: Option<usize>,
 
-    /// Memory for recently used values; others are read from the store [default: 32M]
+    /// Memory for recently used values; others are read from the store [default: 32M, or less on a small machine]
     #[arg(long, env = "RS2P_CACHE", value_name = "SIZE", value_parser = byte_size, help_heading = "Ring")]
     cache: Option<u64>,
 }

@@ -234,14 +234,9 @@ pub(crate) struct SyncOptions {
     pub(crate) lease: Lease,
 
     /// Largest number of keys in the dictionary; use the same limits on all nodes
-    #[arg(
-        long,
-        env = "RS2P_MAX_KEYS",
-        value_name = "COUNT",
-        default_value_t = SyncConfig::default().max_keys,
-        help_heading = "Dictionary"
-    )]
-    pub(crate) max_keys: usize,
+    /// [default: 1000000, and at most one for each 2K of memory]
+    #[arg(long, env = "RS2P_MAX_KEYS", value_name = "COUNT", help_heading = "Dictionary")]
+    pub(crate) max_keys: Option<usize>,
 
     /// Largest encoded value, in bytes or with a unit such as 64K
     #[arg(
@@ -255,27 +250,30 @@ pub(crate) struct SyncOptions {
     pub(crate) max_value: u64,
 
     /// Largest total of keys and encoded values, in bytes or with a unit such as 1G
+    /// [default: 256M, and at most an eighth of the memory]
     #[arg(
         long,
         env = "RS2P_MAX_BYTES",
         value_name = "SIZE",
-        default_value = "256M",
         value_parser = byte_size,
         help_heading = "Dictionary"
     )]
-    pub(crate) max_bytes: u64,
+    pub(crate) max_bytes: Option<u64>,
 }
 
 impl SyncOptions {
     /// How the dictionary behaves.
     pub(crate) fn config(&self) -> SyncConfig {
+        let default = SyncConfig::default().fit_memory();
         SyncConfig {
             leasing: !self.no_leasing,
             lease: self.lease.0,
-            max_keys: self.max_keys,
+            max_keys: self.max_keys.unwrap_or(default.max_keys),
             max_value: self.max_value.try_into().unwrap_or(usize::MAX),
-            max_bytes: self.max_bytes.try_into().unwrap_or(usize::MAX),
-            ..SyncConfig::default()
+            max_bytes: self
+                .max_bytes
+                .map_or(default.max_bytes, |it| it.try_into().unwrap_or(usize::MAX)),
+            ..default
         }
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::body::{Body, HttpBody as _};
 use http_body_util::BodyExt as _;
+use rs2p_base::net::fit_memory;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
@@ -23,17 +24,17 @@ pub(super) type Reservation = Option<OwnedSemaphorePermit>;
 
 impl Bodies {
     pub(super) fn new(timeout: Duration) -> Self {
-        Self { memory: Arc::new(Semaphore::new(TOTAL)), timeout }
+        Self { memory: Arc::new(Semaphore::new(total())), timeout }
     }
 
     pub(super) async fn read(&self, mut body: Body) -> Result<(Vec<u8>, Reservation), Problem> {
         let (start, mut bytes) = (Instant::now(), Vec::new());
-        let mut reservation = None;
+        let (mut reservation, largest) = (None, MAX_VALUE.min(total()));
         loop {
             // The hint is what remains of Content-Length.
-            if body.size_hint().lower().saturating_add(bytes.len() as u64) > MAX_VALUE as u64 {
+            if body.size_hint().lower().saturating_add(bytes.len() as u64) > largest as u64 {
                 let text =
-                    format!("the body is over the limit of {MAX_VALUE} bytes: split the value");
+                    format!("the body is over the limit of {largest} bytes: split the value");
                 return Err(Limit::BODY.refuse(text));
             }
             let earned = Duration::from_millis(bytes.len() as u64 * 1_000 / SLOWEST_RATE);
@@ -52,7 +53,7 @@ impl Bodies {
     pub(super) fn reserve(&self, held: &mut Reservation, bytes: usize) -> Result<(), Problem> {
         let bytes = bytes.try_into().unwrap_or(u32::MAX);
         let permit = self.memory.clone().try_acquire_many_owned(bytes).map_err(|_| {
-            let total = TOTAL >> 20;
+            let total = total() >> 20;
             Limit::BODIES.refuse(format!("other requests hold {total} MiB of bodies: retry later"))
         })?;
         match held {
@@ -72,7 +73,9 @@ impl Bodies {
 }
 
 /// Bytes of all bodies together.
-const TOTAL: usize = 64 << 20;
+fn total() -> usize {
+    fit_memory(64 << 20, 16)
+}
 
 /// Bytes per second.
 const SLOWEST_RATE: u64 = 16 << 10;

@@ -16,6 +16,7 @@ use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use metrics::{Counter, Histogram};
+use rs2p_base::net::fit_memory;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -134,6 +135,7 @@ impl Service {
             // then runs to its end, and counts with its outcome.
             .half_close(true)
             .max_header_size(MAX_HEAD)
+            .max_buf_size(fit_memory(MAX_BUFFER, 4_096).max(MAX_HEAD))
             .serve_connection(TokioIo::new(transport), respond)
             .with_upgrades();
         let result = tokio::select! {
@@ -219,6 +221,9 @@ impl Service {
 
 /// Bytes of the request line and the headers.
 const MAX_HEAD: usize = 32 << 10;
+
+/// Bytes that a connection buffers in each direction: about hyper's default.
+const MAX_BUFFER: usize = 400 << 10;
 
 const LINGER: Duration = Duration::from_secs(2);
 

@@ -15,6 +15,7 @@ use rs2p_wire::Value;
 use super::query::{self, Query};
 use super::reply::{self, Problem};
 use super::{Api, Routes};
+use crate::model::budget::Share;
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::{Condition, etag};
 use crate::model::error::{Error, ErrorKind};
@@ -47,13 +48,13 @@ async fn on_key(State(api): State<Api>, request: Request) -> Response {
 async fn read(api: &Api, key: &[u8], head: &Parts) -> Result<Response, Problem> {
     let is_verbatim = Query::parse(&head.uri, &["verbatim"])?.switch("verbatim")?;
     let condition = precondition::parse(&head.headers)?;
-    let Reply::Value(_, Some(value)) = api.execute(Command::Get(key.to_vec())).await? else {
+    let Reply::Value(_, Some(value), share) = api.execute(Command::Get(key.to_vec())).await? else {
         return Err(absent(key).into());
     };
     let tag = etag(&value);
     let response = match condition.filter(|word| !Condition(word.clone()).holds_for_tag(Some(&tag)))
     {
-        None => value::encode(value, &head.headers, is_verbatim),
+        None => value::encode(value, share, &head.headers, is_verbatim),
         Some(word) if word.starts_with('!') => StatusCode::NOT_MODIFIED.into_response(),
         Some(_) => return Err(precondition::failed("the key has another value", tag.into())),
     };
@@ -64,6 +65,7 @@ async fn put(api: &Api, key: &[u8], head: &Parts, body: Body) -> Result<Response
     let query = Query::parse(&head.uri, &["expire", "lease", "force", "verbatim"])?;
     let (options, is_verbatim) = (options(&query)?, query.switch("verbatim")?);
     let (bytes, _reservation) = api.bodies().read(body).await?;
+    let _share = Share::for_input(value::cost(&bytes, &head.headers, is_verbatim)).await?;
     write(api, key, head, value::decode(bytes, &head.headers, is_verbatim)?, options).await
 }
 
@@ -121,8 +123,10 @@ async fn list(State(api): State<Api>, uri: Uri) -> Response {
         let page = if query.switch("values")? { Command::ItemPage } else { Command::KeyPage };
         let output = api.execute(page(range)).await?.finish().await?;
         Ok(match output.get("incomplete").cloned() {
-            Some(gap) => reply::json(StatusCode::SERVICE_UNAVAILABLE, &output.field("error", gap)),
-            None => reply::json(StatusCode::OK, &output),
+            Some(gap) => {
+                reply::large_json(StatusCode::SERVICE_UNAVAILABLE, output.field("error", gap))
+            }
+            None => reply::large_json(StatusCode::OK, output),
         })
     };
     api.on_dictionary(handler).await

@@ -30,10 +30,11 @@ impl Limit {
     pub(super) const BODY: Self =
         Self::new("body", StatusCode::PAYLOAD_TOO_LARGE, ErrorKind::TooLarge);
     pub(super) const BODIES: Self = Self::busy("bodies");
+    pub(super) const MEMORY: Self = Self::busy("memory");
     pub(super) const SLOW_REQUEST: Self = Self::slow("slow_request");
     pub(super) const SLOW_READER: Self = Self::slow("slow_reader");
 
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::READ_ONLY,
         Self::TOKEN,
         Self::HOST,
@@ -44,6 +45,7 @@ impl Limit {
         Self::HEAD,
         Self::BODY,
         Self::BODIES,
+        Self::MEMORY,
         Self::SLOW_REQUEST,
         Self::SLOW_READER,
     ];

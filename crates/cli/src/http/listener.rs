@@ -16,6 +16,7 @@ use super::limit::Limit;
 use super::places::Places;
 use super::token::Token;
 use super::{Api, metrics};
+use crate::config::descriptors;
 use crate::config::home::Home;
 use crate::config::http::HttpOptions;
 use crate::http::tls::Certificate;
@@ -76,7 +77,7 @@ impl Listener {
         let api = Api::new(host, self.timeout);
         let stopped = api.stopped();
         let service = Arc::new(Service::new(api.clone(), self.guard, self.tls, self.timeout));
-        let places = Places::new(self.max_connections);
+        let places = Places::new(self.max_connections, descriptors::for_anonymous());
         let accepting = tokio::spawn(async move {
             let mut connections = JoinSet::new();
             tokio::select! {
@@ -130,6 +131,7 @@ async fn accept(
     places: &Arc<Places>,
     connections: &mut JoinSet<()>,
 ) {
+    let (burst, mut in_burst) = (descriptors::for_anonymous() / 4, 0);
     loop {
         tokio::select! {
             biased;
@@ -137,6 +139,12 @@ async fn accept(
             accepted = socket.accept() => match accepted {
                 Ok((stream, _)) => {
                     connections.spawn(service.clone().serve(stream, places.admit()));
+                    in_burst += 1;
+                    if in_burst >= burst {
+                        // Lets them send their tokens, and displaced ones close, before more arrive.
+                        in_burst = 0;
+                        tokio::task::yield_now().await;
+                    }
                 }
                 Err(error) => {
                     tracing::debug!(%error, "cannot accept an HTTP connection");

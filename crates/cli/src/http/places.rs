@@ -2,17 +2,19 @@
 //! room for probes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use metrics::Gauge;
 use tokio::sync::Notify;
 
 use super::limit::Limit;
 use super::reply::Problem;
+use crate::config::descriptors::{self, Descriptor};
 
 pub(super) struct Places {
     /// Connections that may use `/v1`.
     limit: usize,
+    max_anonymous: usize,
     table: Mutex<Table>,
     open: Gauge,
 }
@@ -30,25 +32,37 @@ pub(super) struct Place {
     places: Arc<Places>,
     number: u64,
     evicted: Arc<Notify>,
+    descriptor: OnceLock<Descriptor>,
 }
 
 impl Places {
-    pub(super) fn new(limit: usize) -> Arc<Self> {
+    pub(super) fn new(limit: usize, max_anonymous: usize) -> Arc<Self> {
         metrics::describe_gauge!(OPEN, "Open HTTP connections.");
-        Arc::new(Self { limit, table: Mutex::default(), open: metrics::gauge!(OPEN) })
+        Arc::new(Self {
+            limit,
+            max_anonymous,
+            table: Mutex::default(),
+            open: metrics::gauge!(OPEN),
+        })
     }
 
     /// Admits a connection. If all places are taken, it replaces the oldest one without the token.
     pub(super) fn admit(self: &Arc<Self>) -> Place {
         let mut table = self.table();
-        if table.anonymous.len() + table.authorized.len() >= self.limit.saturating_add(SPARE)
+        let room = self.limit.saturating_add(SPARE) - table.authorized.len();
+        if table.anonymous.len() >= room.min(self.max_anonymous)
             && let Some((_, oldest)) = table.anonymous.pop_first()
         {
             Limit::ANONYMOUS.count();
             oldest.notify_one();
         }
         table.next += 1;
-        let place = Place { places: self.clone(), number: table.next, evicted: Arc::default() };
+        let place = Place {
+            places: self.clone(),
+            number: table.next,
+            evicted: Arc::default(),
+            descriptor: OnceLock::new(),
+        };
         table.anonymous.insert(place.number, place.evicted.clone());
         self.open.increment(1);
         place
@@ -62,6 +76,11 @@ impl Places {
 impl Place {
     /// Records that the connection has sent the token, unless too many others have.
     pub(super) fn authorize(&self) -> Result<(), Problem> {
+        if self.descriptor.get().is_none() {
+            let descriptor =
+                descriptors::admit_client().map_err(|it| Limit::CONNECTIONS.refuse(it.text))?;
+            let _ = self.descriptor.set(descriptor);
+        }
         let (mut table, limit) = (self.places.table(), self.places.limit);
         if table.authorized.len() < limit && table.anonymous.remove(&self.number).is_some() {
             table.authorized.insert(self.number);
@@ -115,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_new_connection_replaces_the_oldest_one_without_the_token() {
-        let places = Places::new(1);
+        let places = Places::new(1, usize::MAX);
         let mut all: Vec<_> = (0..=SPARE).map(|_| places.admit()).collect();
         assert!(all[0].authorize().is_ok() && all[0].authorize().is_ok());
         assert!(all[2].authorize().is_err());

@@ -1,10 +1,15 @@
 //! Answers and errors of commands as responses.
 
+use std::sync::Arc;
+
 use axum::http::header::{self, HeaderValue};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use serde_json::{Value as Json, json};
 
+use super::limit::Limit;
+use crate::model::budget::{self, Share};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::Output;
 
@@ -13,6 +18,29 @@ pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json"
 /// The object that the control socket sends, as a response.
 pub(super) fn json(status: StatusCode, output: &Output) -> Response {
     (status, [(header::CONTENT_TYPE, JSON)], output.to_json()).into_response()
+}
+
+/// The same for an answer that can be large.
+pub(super) fn large_json(status: StatusCode, output: Output) -> Response {
+    let bytes = output.to_json().into_bytes();
+    let share = output.into_share(bytes.len());
+    (status, [(header::CONTENT_TYPE, JSON)], body(bytes, share)).into_response()
+}
+
+/// A body that holds its share of the budget until it has been sent.
+pub(super) fn body(bytes: Vec<u8>, share: Option<Arc<Share>>) -> Bytes {
+    struct Held {
+        bytes: Vec<u8>,
+        _share: Option<Arc<Share>>,
+    }
+
+    impl AsRef<[u8]> for Held {
+        fn as_ref(&self) -> &[u8] {
+            &self.bytes
+        }
+    }
+
+    Bytes::from_owner(Held { bytes, _share: share })
 }
 
 /// Keeps browsers from running, sniffing, embedding or caching a response. A page of the program
@@ -60,7 +88,11 @@ impl Problem {
 }
 
 impl From<Error> for Problem {
-    fn from(Error { text, kind, .. }: Error) -> Self {
+    fn from(error: Error) -> Self {
+        if budget::is_busy(&error) {
+            return Limit::MEMORY.refuse(error.text);
+        }
+        let Error { text, kind, .. } = error;
         let status = match kind {
             ErrorKind::Usage => StatusCode::BAD_REQUEST,
             ErrorKind::NotFound => StatusCode::NOT_FOUND,

@@ -22,6 +22,7 @@ use super::guard::{Access, READ_ONLY};
 use super::limit::Limit;
 use super::reply::Problem;
 use super::{Api, Routes};
+use crate::config::descriptors;
 use crate::config::url::{BY_URL, local_only};
 use crate::model::error::ErrorKind;
 use crate::model::names::{BACKUP_STREAM, RECORDS, WATCH};
@@ -51,6 +52,10 @@ fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> R
         let problem = Problem::new(StatusCode::UPGRADE_REQUIRED, ErrorKind::Usage, text);
         return (upgrade, problem).into_response();
     }
+    let descriptor = match descriptors::admit_client() {
+        Ok(descriptor) => descriptor,
+        Err(error) => return Limit::CONNECTIONS.refuse(error.text).into_response(),
+    };
     let Ok(place) = places.try_acquire_owned() else {
         let text = format!("the node already runs {MAX_TUNNELS} commands by URL: try again later");
         return Limit::CONNECTIONS.refuse(text).into_response();
@@ -58,11 +63,11 @@ fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> R
     let revoked = caller.revoked();
     tokio::spawn(async move {
         let Ok(stream) = hyper::upgrade::on(request).await else { return };
-        let seat = Seat::new(place);
+        let (seat, _descriptor) = (Seat::new(place), descriptor);
         let (reader, writer) =
             tokio::io::split(Metered::new(TokioIo::new(stream), api.clone(), seat.clone()));
         let (queue, admitted) = mpsc::channel(1);
-        let mut lines = read_lines(reader);
+        let mut lines = read_lines(reader, None);
         let pass_on = async {
             let line = admit(&mut lines, &queue, caller).await;
             // A node that stops waits for a command, as for a request.
@@ -71,7 +76,7 @@ fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> R
                 // Changes follow until the client ends.
                 lines.recv().await;
             }
-            let _ = queue.send(Typed { input: Input::End, done: None }).await;
+            let _ = queue.send(Input::End.into()).await;
             std::future::pending().await
         };
         tokio::select! {

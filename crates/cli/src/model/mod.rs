@@ -1,8 +1,10 @@
 //! What all parts of the program share: commands, replies, errors, and their forms as text. No I/O.
 
+pub(crate) mod budget;
 pub(crate) mod classify;
 pub(crate) mod command;
 pub(crate) mod condition;
+pub(crate) mod cost;
 pub(crate) mod error;
 pub(crate) mod export;
 pub(crate) mod json;

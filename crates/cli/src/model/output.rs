@@ -1,8 +1,11 @@
 //! One piece of output: a reply, an event or an error, in a form for programs and one for people.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
+use crate::model::budget::Share;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::{json, key};
 
@@ -13,6 +16,8 @@ pub(crate) struct Output {
     lines: Vec<Vec<Span>>,
     /// Why the command did not do what it is for.
     kind: Option<ErrorKind>,
+    /// The memory of a large answer.
+    share: Option<Arc<Share>>,
 }
 
 /// The result of a command.
@@ -82,11 +87,29 @@ impl Output {
 
     /// For people only.
     pub(crate) fn note(text: &str) -> Self {
-        Self { json: Map::new(), lines: vec![vec![(Style::Faint, text.to_owned())]], kind: None }
+        Self {
+            json: Map::new(),
+            lines: vec![vec![(Style::Faint, text.to_owned())]],
+            kind: None,
+            share: None,
+        }
     }
 
     fn of(key: &str, name: &str) -> Self {
-        Self { json: Map::new(), lines: Vec::new(), kind: None }.field(key, name)
+        Self { json: Map::new(), lines: Vec::new(), kind: None, share: None }.field(key, name)
+    }
+
+    /// Keeps a share of the budget until the answer has been sent.
+    pub(crate) fn holding(self, share: impl Into<Arc<Share>>) -> Self {
+        Self { share: Some(share.into()), ..self }
+    }
+
+    /// The share that its serialized form, of so many bytes, takes over.
+    pub(crate) fn into_share(mut self, bytes: usize) -> Option<Arc<Share>> {
+        let share = self.share.take()?;
+        drop(self);
+        share.shrink_to(bytes);
+        Some(share)
     }
 
     /// For programs: one more field.
@@ -170,12 +193,19 @@ impl Output {
 
     /// The object with its text and exit status, for another process of this program.
     pub(crate) fn to_record(&self) -> String {
-        let mut record = self.json.clone();
-        record.insert(TEXT.to_owned(), serde_json::json!(self.lines));
-        if let Some(kind) = self.kind {
-            record.insert(STATUS.to_owned(), kind.status().into());
+        #[derive(Serialize)]
+        struct Record<'a> {
+            #[serde(flatten)]
+            json: &'a Map<String, Json>,
+            text: &'a [Vec<Span>],
+            #[serde(skip_serializing_if = "Option::is_none")]
+            status: Option<u8>,
         }
-        to_line(&record)
+        to_line(&Record {
+            json: &self.json,
+            text: &self.lines,
+            status: self.kind.map(ErrorKind::status),
+        })
     }
 
     /// Reads what [`to_record`](Self::to_record) wrote.
@@ -187,7 +217,7 @@ impl Output {
         let named = json.get(KIND).and_then(|it| ErrorKind::deserialize(it).ok());
         let kind = status.map(|status| named.unwrap_or(ErrorKind::of_status(status)));
         let lacks_kind = json.contains_key("error") && !json.contains_key(KIND);
-        let output = Self { json, lines: lines.unwrap_or_default(), kind };
+        let output = Self { json, lines: lines.unwrap_or_default(), kind, share: None };
         Ok(if lacks_kind { output.with_kind() } else { output })
     }
 
@@ -273,10 +303,11 @@ fn push_line(data: &mut Vec<u8>, text: &str) {
     data.push(b'\n');
 }
 
-fn to_line(json: &Map<String, Json>) -> String {
+fn to_line(json: &impl Serialize) -> String {
     // A map with keys of text can always be written.
     let mut line = serde_json::to_string(json).unwrap_or_default();
     line.push('\n');
+    line.shrink_to_fit();
     line
 }
 

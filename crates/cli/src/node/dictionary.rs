@@ -10,15 +10,16 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use rs2p_wire::Value;
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Value as Json, json};
 
+use crate::model::budget::{self, LISTINGS, READS, Share};
 use crate::model::command::{Command, LockStep, Range, Write};
 use crate::model::condition::{Condition, etag};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::export::with_exact;
 use crate::model::names::{ITEMS_PAGE, LS_PAGE, SET_IF};
 use crate::model::output::{Answer, Output, Style, row};
-use crate::model::{json, key};
+use crate::model::{cost, json, key};
 use crate::node::transfer::{self, Transfer};
 
 pub(crate) use table::{COMMANDS, on_key};
@@ -37,7 +38,7 @@ pub(crate) enum Reply {
     /// The write has taken effect, and the disk has yet to confirm it. Later commands can run meanwhile.
     Saving(Output, BoxFuture<'static, Done<()>>),
     /// The key of `get`, and its value.
-    Value(Vec<u8>, Option<Value>),
+    Value(Vec<u8>, Option<Value>, Share),
     /// Why a condition does not hold, and the entity tag of the key's value.
     Rejected(String, Option<String>),
 }
@@ -48,7 +49,7 @@ impl Reply {
         Ok(match self {
             Self::Done(output) => output,
             Self::Saving(output, saved) => saved.await.map(|()| output)?,
-            Self::Value(key, value) => read(on("get", &key), value.as_ref()),
+            Self::Value(key, value, share) => read(on("get", &key), value.as_ref()).holding(share),
             Self::Rejected(text, etag) => {
                 Output::error(&text, ErrorKind::Conflict, SET_IF).field("etag", etag)
             }
@@ -100,8 +101,8 @@ pub(crate) trait Dictionary: Transfer + Sync {
     /// Merges a map into the one that is the key's value, and gives what comes of it.
     async fn merge(&self, key: &[u8], delta: Vec<(Value, Value)>) -> Done<(Value, Replicas)>;
 
-    /// The keys that begin with a prefix, in order.
-    async fn keys_with(&self, prefix: &[u8]) -> Done<Vec<Bytes>>;
+    /// The keys that begin with a prefix, in order. `share` grows to their cost.
+    async fn keys_with(&self, prefix: &[u8], share: &Share) -> Done<Vec<Bytes>>;
 
     /// Up to `limit` keys that begin with a prefix and follow a key, in an order of the layer's choice.
     async fn keys_from(
@@ -123,8 +124,8 @@ pub(crate) trait Dictionary: Transfer + Sync {
     /// The number of keys.
     async fn count(&self) -> Done<usize>;
 
-    /// All keys and values, in the order of the keys.
-    async fn items(&self) -> Done<Vec<Item>>;
+    /// All keys and values, in the order of the keys. `share` grows to their cost.
+    async fn items(&self, share: &Share) -> Done<Vec<Item>>;
 
     /// Why the node may lack records of its network, and what to do about it.
     fn lack(&self) -> Done<Option<String>>;
@@ -169,7 +170,7 @@ pub(super) async fn run(node: &dyn Dictionary, command: Command, is_cut_off: boo
     let result = apply(node, command, is_cut_off).await;
     let is_absent = match &result {
         Ok(Reply::Done(output)) => output.kind() == Some(ErrorKind::NotFound),
-        Ok(reply) => matches!(reply, Reply::Value(_, None)),
+        Ok(reply) => matches!(reply, Reply::Value(_, None, _)),
         Err(error) => error.kind == ErrorKind::NotFound,
     };
     if is_absent {
@@ -180,7 +181,18 @@ pub(super) async fn run(node: &dyn Dictionary, command: Command, is_cut_off: boo
 
 async fn apply(node: &dyn Dictionary, command: Command, is_cut_off: bool) -> Done<Reply> {
     Ok(Reply::Done(match command {
-        Command::Get(key) => return node.get(&key).await.map(|value| Reply::Value(key, value)),
+        Command::Get(key) => {
+            let (value, share) = get(node, &key).await?;
+            return Ok(Reply::Value(key, value, share));
+        }
+        Command::Entry(ref key) => {
+            let share = get(node, key).await?.1;
+            node.run_own(command, is_cut_off).await?.holding(share)
+        }
+        Command::Entries(_) => {
+            let _turn = LISTINGS.take().await?;
+            node.run_own(command, is_cut_off).await?
+        }
         Command::Set(key, value, options) => {
             return node.write(on("set", &key), &key, Some(value), options).await;
         }
@@ -211,24 +223,22 @@ async fn apply(node: &dyn Dictionary, command: Command, is_cut_off: bool) -> Don
             with_replicas(with_item(on("delta", &key), &key, &value), replicas)
         }
         Command::Pop(key) => {
+            let _turn = READS.take().await?;
             let (value, replicas) = node.pop(&key).await?.ok_or_else(|| absent(&key))?;
-            with_replicas(with_value(on("pop", &key), &value), replicas)
+            let share = share_of_deleted(&value).await;
+            with_replicas(with_value(on("pop", &key), &value), replicas).holding(share)
         }
         Command::PopItem => {
+            let _turn = READS.take().await?;
             let ((key, value), replicas) = node.popitem().await?.ok_or_else(|| {
                 Error::new(ErrorKind::NotFound, "there is no key that this node can delete")
             })?;
-            with_replicas(with_item(on("popitem", &key), &key, &value), replicas)
+            let share = share_of_deleted(&value).await;
+            with_replicas(with_item(on("popitem", &key), &key, &value), replicas).holding(share)
         }
         Command::List(name, prefix) => listing(node, is_cut_off, list(node, name, &prefix)).await?,
         Command::KeyPage(range) => listing(node, is_cut_off, page(node, range)).await?,
-        Command::ItemPage(range) => {
-            let page = async {
-                let (items, next) = node.item_page(&range).await?;
-                Ok(item_list(ITEMS_PAGE, &items).field("next", next.map(|key| key::to_hex(&key))))
-            };
-            listing(node, is_cut_off, page).await?
-        }
+        Command::ItemPage(range) => listing(node, is_cut_off, item_page(node, range)).await?,
         Command::Clear(prefix, options) => {
             let count = node.clear(&prefix, options).await.map_err(|error| match error.kind {
                 ErrorKind::Usage => error,
@@ -259,6 +269,29 @@ async fn apply(node: &dyn Dictionary, command: Command, is_cut_off: bool) -> Don
     }))
 }
 
+/// Reads a value, with the memory for its answer.
+async fn get(node: &dyn Dictionary, key: &[u8]) -> Done<(Option<Value>, Share)> {
+    let read = || async {
+        let _turn = READS.take().await?;
+        node.get(key).await
+    };
+    let cost = |value: &Option<Value>| value.as_ref().map_or(0, cost::of_value);
+    let (mut value, share) = (read().await?, Share::default());
+    if !share.try_cover(cost(&value)) {
+        // Any number of clients can wait, so they must not keep their values meanwhile.
+        let needed = cost(&value.take());
+        share.cover(needed).await?;
+        value = read().await?;
+        share.cover(cost(&value)).await?;
+    }
+    Ok((value, share))
+}
+
+/// The answer has the only copy of the value, so it is sent even if there is no room.
+async fn share_of_deleted(value: &Value) -> Share {
+    Share::for_answer(cost::of_value(value)).await.unwrap_or_default()
+}
+
 pub(crate) fn absent(key: &[u8]) -> Error {
     Error::new(ErrorKind::NotFound, format!("there is no key {}", key::to_word(key)))
 }
@@ -270,39 +303,72 @@ async fn listing(
     read: impl Future<Output = Answer>,
 ) -> Answer {
     let before = gap(node, is_cut_off).await?;
+    let turn = LISTINGS.take().await?;
     let output = read.await?;
+    drop(turn);
     let gap = if before.is_some() { before } else { node.gap().await? };
     let Some(gap) = gap else { return Ok(output) };
     Ok(output.incomplete(&format!("keys may be missing: {gap}")))
 }
 
 async fn list(node: &dyn Dictionary, name: &str, prefix: &[u8]) -> Answer {
-    match name {
-        "ls" | "keys" => Ok(key_list(name, &node.keys_with(prefix).await?)),
+    let share = Share::default();
+    let output = match name {
+        "ls" | "keys" => key_list(name, &node.keys_with(prefix, &share).await?),
         "len" => {
             let count = node.count().await?;
-            Ok(Output::reply(name).field(name, count).line([plain_line(count.to_string())]))
+            Output::reply(name).field(name, count).line([plain_line(count.to_string())])
         }
-        _ if prefix.is_empty() => items(node, name).await,
+        _ if prefix.is_empty() => items(name, &node.items(&share).await?),
         _ => {
-            let (mut range, mut all) =
-                (Range { prefix: prefix.to_vec(), after: None, limit: 4_096 }, Vec::new());
+            let mut range = Range { prefix: prefix.to_vec(), after: None, limit: 4_096 };
+            let (mut all, mut total) = (Vec::new(), 0);
             loop {
                 let (items, next) = node.item_page(&range).await?;
+                total += items.iter().map(|(key, it)| cost::of_item(key, it)).sum::<usize>();
+                share.cover(total).await?;
                 all.extend(items);
-                let Some(next) = next else { return Ok(item_list(name, &all)) };
+                let Some(next) = next else { break item_list(name, &all) };
                 range.after = Some(next.into());
             }
         }
+    };
+    Ok(output.holding(share))
+}
+
+async fn item_page(node: &dyn Dictionary, range: Range) -> Answer {
+    let (mut items, mut next) = node.item_page(&range).await?;
+    let (count, cost) = fitting(items.iter().map(|(key, it)| cost::of_item(key, it)));
+    if count < items.len() {
+        items.truncate(count);
+        next = items.last().map(|(key, _)| key.clone());
     }
+    let share = Share::for_answer(cost).await?;
+    Ok(item_list(ITEMS_PAGE, &items)
+        .field("next", next.map(|key| key::to_hex(&key)))
+        .holding(share))
+}
+
+/// How many items with these costs make a page, and their total. The first always does.
+fn fitting(costs: impl Iterator<Item = usize>) -> (usize, usize) {
+    let (mut count, mut total) = (0, 0);
+    for cost in costs {
+        if count > 0 && total + cost > budget::page() {
+            break;
+        }
+        (count, total) = (count + 1, total + cost);
+    }
+    (count, total)
 }
 
 async fn page(node: &dyn Dictionary, Range { prefix, after, limit }: Range) -> Answer {
     // One more shows whether another page follows.
     let mut keys = node.keys_from(&prefix, after.as_deref(), limit + 1).await?;
-    let next = (keys.len() > limit).then(|| key::to_hex(&keys[limit - 1]));
-    keys.truncate(limit);
-    Ok(key_list(LS_PAGE, &keys).field("next", next))
+    let (count, cost) = fitting(keys.iter().take(limit).map(|key| cost::of_key(key)));
+    let next = (keys.len() > count).then(|| key::to_hex(&keys[count - 1]));
+    keys.truncate(count);
+    let share = Share::for_answer(cost).await?;
+    Ok(key_list(LS_PAGE, &keys).field("next", next).holding(share))
 }
 
 /// The reply to a read.
@@ -327,22 +393,21 @@ pub(crate) async fn gap(dictionary: &dyn Dictionary, is_cut_off: bool) -> Done<O
 
 pub(crate) const CUT_OFF: &str = "this node has not reached its network yet";
 
-async fn items(dictionary: &dyn Dictionary, name: &str) -> Answer {
-    let items = dictionary.items().await?;
-    Ok(match name {
+fn items(name: &str, items: &[Item]) -> Output {
+    match name {
         "values" => {
             let list: Json = items.iter().map(|(_, value)| json::from_value(value)).collect();
             let line = |(_, value): &Item| [plain_line(value_text(value))];
-            lines(Output::reply("values").field("values", list), &items, line)
+            lines(Output::reply("values").field("values", list), items, line)
         }
-        "items" => item_list(name, &items),
+        "items" => item_list(name, items),
         _ => {
             let field = |(key, value): &Item| (key::to_text(key), json::from_value(value));
-            let object: Map<String, Json> = items.iter().map(field).collect();
-            let text = Json::from(object.clone()).to_string();
+            let object: Json = items.iter().map(field).collect();
+            let text = object.to_string();
             Output::reply("copy").field("copy", object).line([plain_line(text)])
         }
-    })
+    }
 }
 
 /// Keys to offer for completion, in their order.
@@ -399,13 +464,13 @@ pub(crate) fn store_text(path: &Path, size: Option<u64>, problem: Option<&str>) 
 }
 
 fn with_value(output: Output, value: &Value) -> Output {
-    with_exact(output, [value])
-        .field("value", json::from_value(value))
-        .line([plain_line(value_text(value))])
+    // The text first: its tree of JSON is gone before the next one is built.
+    let output = output.line([plain_line(value_text(value))]);
+    with_exact(output, [value]).field("value", json::from_value(value))
 }
 
 fn with_item(output: Output, key: &[u8], value: &Value) -> Output {
-    with_exact(output, [value]).field("value", json::from_value(value)).line(pair(key, value))
+    with_exact(output.line(pair(key, value)), [value]).field("value", json::from_value(value))
 }
 
 /// Adds no text, because scripts read the value from that.
@@ -427,8 +492,11 @@ fn pair(key: &[u8], value: &Value) -> [(Style, String); 2] {
 
 fn item_list(command: &str, items: &[Item]) -> Output {
     let item = |(key, value): &Item| json!([key::to_json(key), json::from_value(value)]);
-    let output = Output::reply(command).field("items", items.iter().map(item).collect::<Json>());
-    lines(with_exact(output, items.iter().map(|it| &it.1)), items, |(key, value)| pair(key, value))
+    let output = lines(Output::reply(command), items, |(key, value)| pair(key, value));
+    with_exact(
+        output.field("items", items.iter().map(item).collect::<Json>()),
+        items.iter().map(|it| &it.1),
+    )
 }
 
 fn key_list(command: &str, keys: &[Bytes]) -> Output {

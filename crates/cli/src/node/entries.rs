@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 
 use crate::model::output::{Output, Span, Style};
 use crate::model::spec::CommandSpec;
-use crate::model::{json, key};
+use crate::model::{cost, json, key};
 use crate::node::dictionary::{duration, on_key, remark};
 
 pub(crate) const COMMAND: CommandSpec = on_key(
@@ -50,7 +50,7 @@ impl Listing {
         mut fields: Json,
         lease: Option<String>,
     ) {
-        self.bytes += key.len() + weight(value);
+        self.bytes += key.len() + cost::decoded(value);
         let preview = json::to_short_text(value);
         let expires = expiry.map(|end| format!("expires in {}", duration(end.since(self.now))));
         let mut line =
@@ -80,17 +80,6 @@ impl Listing {
             None => return output,
         };
         output.line([remark(text.to_owned())])
-    }
-}
-
-/// The bytes of a value, roughly.
-pub(super) fn weight(value: &Value) -> usize {
-    match value {
-        Value::String(text) => text.as_bytes().len(),
-        Value::Binary(bytes) | Value::Ext(_, bytes) => bytes.len(),
-        Value::Array(values) => values.iter().map(|it| 1 + weight(it)).sum(),
-        Value::Map(pairs) => pairs.iter().map(|(key, it)| 1 + weight(key) + weight(it)).sum(),
-        _ => 1,
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use rs2p_base::net::{NetFault, NetProblem};
-use tokio::sync::{RwLock, broadcast, watch};
+use tokio::sync::{RwLock, watch};
 use tokio::time::timeout;
 
 use super::layer::Layer;
@@ -16,6 +16,7 @@ use crate::model::names::STOP_FAILED;
 use crate::model::output::{Output, Style};
 use crate::node::execute::HttpAccess;
 use crate::node::locks::Grants;
+use crate::node::watch::events::Events;
 use crate::node::watch::watchers::Watchers;
 use crate::term::printer::Printer;
 
@@ -37,7 +38,7 @@ pub(crate) struct Host {
     pub(crate) http_warnings: watch::Sender<Vec<String>>,
     /// What the node has not taken over from its key file.
     pub(crate) key_warning: watch::Sender<Option<String>>,
-    events: broadcast::Sender<Arc<Output>>,
+    pub(super) events: Events,
     entry: watch::Sender<Entry>,
     /// Both versions, if the last attempt to connect has reached no node, and refused one for its version.
     pub(crate) refusal: watch::Sender<Option<String>>,
@@ -81,7 +82,7 @@ impl Host {
             store: store.into(),
             http_warnings: watch::Sender::default(),
             key_warning: watch::Sender::default(),
-            events: broadcast::Sender::new(EVENTS),
+            events: Events::new(),
             entry: watch::Sender::new(Entry::Done),
             refusal: watch::Sender::new(None),
             stop: watch::Sender::new(false),
@@ -135,18 +136,12 @@ impl Host {
         caught_up.err().map(|reason| format!("this answer is from this node alone: {reason}"))
     }
 
-    /// Everything that happens from now on.
-    pub(crate) fn events(&self) -> broadcast::Receiver<Arc<Output>> {
-        self.events.subscribe()
-    }
-
     /// Prints the node's events, and passes them to those who subscribe, until the node has stopped
     /// or nobody reads. If they `are_hidden`, only subscribers get them.
     pub(crate) async fn forward_events(&self, printer: &Printer, are_hidden: bool) {
         while let Some(output) = self.layer.next_event().await {
             if are_hidden {
-                // There may be no subscriber.
-                let _ = self.events.send(Arc::new(output));
+                self.events.send(&output);
             } else if !self.publish(output, printer).await {
                 return;
             }
@@ -200,10 +195,7 @@ impl Host {
 
     /// Prints an event, and sends it to those who subscribe; `false` when nobody reads.
     async fn publish(&self, output: Output, printer: &Printer) -> bool {
-        if self.events.receiver_count() > 0 {
-            // Receivers that are gone have been counted just now.
-            let _ = self.events.send(Arc::new(output.clone()));
-        }
+        self.events.send(&output);
         printer.print(output.brief()).await
     }
 
@@ -275,9 +267,6 @@ fn network_event(fault: &NetFault) -> Output {
     };
     Output::event("network").field("fault", fault.code()).field("host", host)
 }
-
-/// Events that may wait for a slow subscriber before it misses some.
-const EVENTS: usize = 4_096;
 
 /// How long a command waits for the first connection.
 const CONNECTING: Duration = Duration::from_secs(5);

@@ -7,14 +7,15 @@ use std::path::Path;
 use async_trait::async_trait;
 use bytes::Bytes;
 
+use crate::model::budget::{self, LISTINGS, Share};
 use crate::model::command::Flags;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::export::{Line, Record};
-use crate::model::key;
 use crate::model::names::{EXPORT_PAGE, FORCE, IMPORT_LINES};
 use crate::model::output::{Answer, Output, printable};
 use crate::model::replies::{ExportPage, ImportCounts};
 use crate::model::spec::{CommandSpec, Completes};
+use crate::model::{cost, key};
 use crate::node::dictionary::{self, Dictionary, remark};
 
 /// A dictionary that can be copied to files, and filled from them.
@@ -93,6 +94,7 @@ pub(super) async fn export(
     flags: Flags,
     is_cut_off: bool,
 ) -> Answer {
+    let turn = LISTINGS.take().await?;
     let mut warning = None;
     let Page { records, next, total } = match node.page(after.as_deref(), false).await {
         Err(error) if error.kind == ErrorKind::Incomplete => {
@@ -104,6 +106,10 @@ pub(super) async fn export(
         }
         page => page?,
     };
+    let cost: usize = records.iter().map(|it| cost::of_item(&it.key, &it.value)).sum();
+    // An export is the way out of a machine that is too small, so no page counts as too large.
+    let share = Share::for_answer(cost.min(budget::page())).await?;
+    drop(turn);
     // Before the first record is written, and before the export counts as complete.
     if (after.is_none() && !flags.force || next.is_none())
         && let Some(gap) = dictionary::gap(node, is_cut_off).await?
@@ -122,7 +128,7 @@ pub(super) async fn export(
         total: total.map(|it| it as u64),
         next: next.map(|key| key::to_hex(&key)),
     };
-    Ok(Output::reply(EXPORT_PAGE).with(page).line([remark(text)]))
+    Ok(Output::reply(EXPORT_PAGE).with(page).holding(share).line([remark(text)]))
 }
 
 pub(super) async fn import(

@@ -1,5 +1,6 @@
 //! The command `watch` of another process: sends it the changes of some keys, or all events.
 
+pub(super) mod events;
 mod feed;
 pub(crate) mod watchers;
 
@@ -11,7 +12,6 @@ use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use rs2p_mesh::{Author, Change, WatchEvent};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Sleep, sleep, timeout};
 
 use super::host::Host;
@@ -28,7 +28,7 @@ pub(crate) type Subscription = BoxStream<'static, Output>;
 impl Host {
     /// Subscribes to all events of the node.
     pub(crate) async fn watch_events(&self) -> Result<Subscription, Error> {
-        let (place, events) = (self.watchers.admit()?, self.events());
+        let (place, events) = (self.watchers.admit()?, self.events.subscribe());
         let interest = self.layer.subscribe();
         if interest.is_some() {
             let subscribed = async {
@@ -41,14 +41,7 @@ impl Host {
             let _ = timeout(SUBSCRIBING, subscribed).await;
         }
         let held = (place, interest);
-        Ok(Box::pin(stream::unfold((events, held), |(mut events, held)| async move {
-            let output = match events.recv().await {
-                Ok(output) => (*output).clone(),
-                Err(RecvError::Lagged(count)) => Output::missed(count),
-                Err(RecvError::Closed) => return None,
-            };
-            Some((output, (events, held)))
-        })))
+        Ok(events.inspect(move |_| _ = &held).boxed())
     }
 
     /// Subscribes to the keys with a prefix; if it `lists`, beginning with their current values.

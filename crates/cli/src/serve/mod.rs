@@ -2,11 +2,10 @@
 //!
 //! A [`session`] answers commands in their order. Long ones run in the [`background`].
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use crate::node::host::Host;
@@ -18,23 +17,12 @@ pub(crate) mod background;
 mod backup;
 pub(crate) mod heartbeat;
 pub(crate) mod hold;
+mod seat;
 pub(crate) mod server;
 pub(crate) mod session;
 pub(crate) mod socket;
 
-/// The place of a connection among those for commands. A watcher leaves it, because the node counts those apart.
-#[derive(Clone, Default)]
-pub(crate) struct Seat(Arc<Mutex<Option<OwnedSemaphorePermit>>>);
-
-impl Seat {
-    pub(crate) fn new(place: OwnedSemaphorePermit) -> Self {
-        Self(Arc::new(Some(place).into()))
-    }
-
-    fn leave(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
-    }
-}
+pub(crate) use seat::Seat;
 
 /// Answers the commands of another process until it has no more.
 pub(crate) async fn serve_process(

@@ -4,14 +4,18 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use interprocess::local_socket::tokio::Listener;
 use interprocess::local_socket::traits::tokio::Listener as _;
+use rs2p_base::net::fit_memory;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
 use super::socket::SocketFile;
+use crate::config::descriptors;
 use crate::config::home::Presence;
+use crate::model::budget::LONG_LINES;
 use crate::node::host::Host;
 use crate::serve::{Seat, serve_process};
 use crate::term::input::{Input, Inputs, MAX_LINE, Typed};
@@ -30,9 +34,10 @@ pub(crate) fn serve(presence: Presence, host: Arc<Host>) -> Control {
     let shared = file.clone();
     let accepting = tokio::spawn(async move {
         let places = Arc::new(Semaphore::new(MAX_CLIENTS));
+        let spare = Arc::new(Semaphore::new(descriptors::SPARE));
         loop {
             tokio::select! {
-                () = accept(listener.as_ref(), &places, &host) => {}
+                () = accept(listener.as_ref(), &places, &spare, &host) => {}
                 () = tokio::time::sleep(RESTORE) => {}
             }
             let mut file = shared.lock().unwrap_or_else(PoisonError::into_inner);
@@ -43,9 +48,14 @@ pub(crate) fn serve(presence: Presence, host: Arc<Host>) -> Control {
 }
 
 /// Serves connections for ever. Cancel safe.
-async fn accept(listener: Option<&Listener>, places: &Arc<Semaphore>, host: &Arc<Host>) {
+async fn accept(
+    listener: Option<&Listener>,
+    places: &Arc<Semaphore>,
+    spare: &Arc<Semaphore>,
+    host: &Arc<Host>,
+) {
     // The semaphore is never closed.
-    while let (Some(listener), Ok(place)) = (listener, places.clone().acquire_owned().await) {
+    while let (Some(listener), Ok(spare)) = (listener, spare.clone().acquire_owned().await) {
         let stream = match listener.accept().await {
             Ok(stream) => stream,
             Err(error) => {
@@ -54,17 +64,25 @@ async fn accept(listener: Option<&Listener>, places: &Arc<Semaphore>, host: &Arc
                 continue;
             }
         };
-        let host = host.clone();
+        let (host, (reader, writer)) = (host.clone(), tokio::io::split(stream));
+        let descriptor = descriptors::admit_client().map_err(|_| spare);
+        let (seat, lines) = match descriptor {
+            Ok(_) => (Seat::among(places.clone()), read_lines(reader, None)),
+            Err(_) => (Seat::denied(), read_lines(reader, Some(SPARE_IDLE))),
+        };
         tokio::spawn(async move {
-            let (reader, writer) = tokio::io::split(stream);
-            serve_process(host, Seat::new(place), read_lines(reader), writer).await;
+            serve_process(host, seat, lines, writer).await;
+            drop(descriptor);
         });
     }
     std::future::pending().await
 }
 
-/// The lines of a connection, as they come.
-pub(crate) fn read_lines(reader: impl tokio::io::AsyncRead + Send + Unpin + 'static) -> Inputs {
+/// The lines of a connection, as they come. They end if one takes longer than `idle`.
+pub(crate) fn read_lines(
+    reader: impl tokio::io::AsyncRead + Send + Unpin + 'static,
+    idle: Option<Duration>,
+) -> Inputs {
     let (queue, typed) = mpsc::channel(1);
     tokio::spawn(async move {
         let mut reader = BufReader::new(reader);
@@ -73,31 +91,39 @@ pub(crate) fn read_lines(reader: impl tokio::io::AsyncRead + Send + Unpin + 'sta
             let line = tokio::select! {
                 line = next_line(&mut reader) => line,
                 () = queue.closed() => return,
+                Some(()) = OptionFuture::from(idle.map(tokio::time::sleep)) => break,
             };
             let Some(line) = line.transpose() else { break };
             let goes_on = line.is_ok();
-            let wrong = |error| Input::Wrong(format!("the line cannot be read: {error}"));
-            room.send(Typed { input: line.map_or_else(wrong, Input::Line), done: None });
+            let wrong = |error| Input::Wrong(format!("the line cannot be read: {error}")).into();
+            room.send(line.unwrap_or_else(wrong));
             if !goes_on {
                 break;
             }
         }
-        let _ = queue.send(Typed { input: Input::End, done: None }).await;
+        let _ = queue.send(Input::End.into()).await;
     });
     Inputs::new(typed)
 }
 
 /// The next line without its ending; `None` at the end.
-async fn next_line(reader: impl AsyncBufRead + Unpin) -> io::Result<Option<String>> {
-    let mut line = Vec::new();
-    if reader.take(MAX_LINE as u64 + 1).read_until(b'\n', &mut line).await? == 0 {
+async fn next_line(reader: impl AsyncBufRead + Unpin) -> io::Result<Option<Typed>> {
+    let (short, longest) = (fit_memory(1 << 20, 4_096), fit_memory(MAX_LINE, 16));
+    let (mut reader, mut line, mut turn) = (reader.take(short as u64), Vec::new(), None);
+    if reader.read_until(b'\n', &mut line).await? == 0 {
         return Ok(None);
     }
-    if line.pop_if(|byte| *byte == b'\n').is_none() && line.len() > MAX_LINE {
-        return Err(io::Error::other(format!("it is over the limit of {MAX_LINE} bytes")));
+    if line.len() == short && !line.ends_with(b"\n") {
+        turn = Some(LONG_LINES.take().await.map_err(|error| io::Error::other(error.text))?);
+        reader.set_limit((longest + 1 - short) as u64);
+        reader.read_until(b'\n', &mut line).await?;
+    }
+    if line.pop_if(|byte| *byte == b'\n').is_none() && line.len() > longest {
+        return Err(io::Error::other(format!("it is over the limit of {longest} bytes")));
     }
     line.pop_if(|byte| *byte == b'\r');
-    String::from_utf8(line).map(Some).map_err(|_| io::Error::other("it is not UTF-8"))
+    let line = String::from_utf8(line).map_err(|_| io::Error::other("it is not UTF-8"))?;
+    Ok(Some(Typed { input: Input::Line(line), done: None, turn }))
 }
 
 impl Drop for Control {
@@ -107,7 +133,10 @@ impl Drop for Control {
     }
 }
 
-/// Connections at the same time. Others wait.
+/// How long a connection may occupy the reserve without a command.
+const SPARE_IDLE: Duration = Duration::from_millis(500);
+
+/// Connections that run commands at the same time. Others wait.
 const MAX_CLIENTS: usize = 256;
 
 /// How often the node checks that its socket exists.

@@ -13,6 +13,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 use super::background::{Background, LAST_WAIT};
 use super::hold;
+use crate::model::budget::Share;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::key::{self, parse_key};
 use crate::model::names::{
@@ -20,7 +21,7 @@ use crate::model::names::{
 };
 use crate::model::output::{Answer, Output, Style};
 use crate::model::spec::Completes;
-use crate::model::words;
+use crate::model::{cost, words};
 use crate::node::dictionary::Reply;
 use crate::node::help::{self, Built};
 use crate::node::host::Host;
@@ -125,7 +126,7 @@ impl Client {
                     typed
                 }
             };
-            let Typed { input, done } = typed;
+            let Typed { input, done, turn: _turn } = typed;
             let line = match input {
                 Input::Line(line) => line,
                 Input::Wrong(reason) => {
@@ -191,6 +192,15 @@ impl Client {
                 return ControlFlow::Continue(());
             }
         };
+        if let Some(name) = words.first() {
+            // A client that receives heartbeats would never time out by itself.
+            let limit = if self.watching.is_empty() { Duration::MAX } else { SEATING };
+            let seat = self.seat.clone();
+            if let Err(error) = self.attend(seat.admit(name, limit)).await? {
+                self.reply(error.to_output(line)).await;
+                return ControlFlow::Break(End::Quit);
+            }
+        }
         match help::built_in(&words) {
             Some(Built::Quit) => {
                 self.finish_background(inputs).await?;
@@ -280,7 +290,10 @@ impl Client {
             (LOCK, [key]) => self.lock(key).await?,
             _ => {
                 let (host, progress) = (self.host.clone(), Progress::new(self.printer.clone(), 0));
-                let reply = async { host.execute(host.parse(name, words)?, &progress).await };
+                let reply = async {
+                    let _share = Share::for_input(cost::of_words(words)).await?;
+                    host.execute(host.parse(name, words)?, &progress).await
+                };
                 match self.attend(reply).await? {
                     // The next command of a program need not wait for the disk.
                     Ok(reply @ Reply::Saving(..)) if !matches!(self.kind, Kind::Terminal(_)) => {
@@ -501,6 +514,9 @@ async fn ended(kind: &mut Kind, host: &Host, printer: &Printer) -> End {
 
 /// After so long a person is told what a command waits for.
 const NOTICEABLE: Duration = Duration::from_secs(1);
+
+/// How long a command of this program waits for a [`Seat`].
+const SEATING: Duration = Duration::from_secs(10);
 
 /// Bytes of a command line that are kept for its error.
 const KEPT: usize = 32 << 10;

@@ -119,7 +119,9 @@ impl Editor {
                         let _ = editor.append_history(file);
                     }
                     let (done, wait) = blocking::channel();
-                    if queue.blocking_send(Typed { input, done: Some(done) }).is_err() || !goes_on {
+                    if queue.blocking_send(Typed { input, done: Some(done), turn: None }).is_err()
+                        || !goes_on
+                    {
                         return;
                     }
                     let _ = wait.recv();

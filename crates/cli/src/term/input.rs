@@ -6,6 +6,7 @@ use std::sync::mpsc as blocking;
 
 use tokio::sync::mpsc;
 
+use crate::model::budget::Turn;
 use crate::term::text::{Lines, TextError};
 
 /// Something that was typed.
@@ -13,6 +14,14 @@ pub(crate) struct Typed {
     pub(crate) input: Input,
     /// Dropped once it has been dealt with; the editor waits for that before it reads on.
     pub(crate) done: Option<blocking::Sender<()>>,
+    /// What a long line of another process holds until then.
+    pub(crate) turn: Option<Turn>,
+}
+
+impl From<Input> for Typed {
+    fn from(input: Input) -> Self {
+        Self { input, done: None, turn: None }
+    }
 }
 
 pub(crate) enum Input {
@@ -99,7 +108,7 @@ pub(crate) fn read_input_then(last: fn() -> Input) -> Inputs {
 fn pass_on(queue: &mpsc::Sender<Typed>, input: Input) -> bool {
     let is_long = matches!(&input, Input::Line(line) if line.len() > LONG_LINE);
     let (done, wait) = is_long.then(blocking::channel).unzip();
-    let is_taken = queue.blocking_send(Typed { input, done }).is_ok();
+    let is_taken = queue.blocking_send(Typed { input, done, turn: None }).is_ok();
     if let Some(wait) = wait {
         // It ends with an error when the sender is dropped.
         let _ = wait.recv();

@@ -6,10 +6,12 @@ use std::io::{self, Write};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use rs2p_base::net::fit_memory;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 use super::editor::Above;
+use crate::model::budget::Share;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::Output;
 
@@ -20,6 +22,8 @@ use crate::model::output::Output;
 #[derive(Clone)]
 pub(crate) struct Printer {
     queue: Arc<Mutex<Option<mpsc::Sender<Line>>>>,
+    /// A permit for each byte that may be queued, and their number.
+    room: (Arc<Semaphore>, usize),
     /// True once nothing is written any more.
     ended: watch::Receiver<bool>,
     format: Format,
@@ -53,6 +57,11 @@ enum Line {
     Bar(u64, Option<String>),
     /// A line was typed: what stood above it does so no longer.
     Typed,
+    /// The memory of the line before it.
+    Memory {
+        _room: Option<OwnedSemaphorePermit>,
+        _share: Option<Arc<Share>>,
+    },
     /// Dropped when all earlier lines are written.
     Mark {
         _done: oneshot::Sender<()>,
@@ -72,7 +81,7 @@ impl Bars {
     fn take(&mut self, line: Line) -> Option<String> {
         let text = match line {
             Line::Text(text) => text,
-            Line::Data(..) | Line::Mark { .. } => return None,
+            Line::Data(..) | Line::Mark { .. } | Line::Memory { .. } => return None,
             Line::Bar(number, Some(bar)) => {
                 self.bars.insert(number, bar);
                 String::new()
@@ -106,7 +115,7 @@ impl Printer {
     /// output.
     pub(crate) fn start(format: Format, mut above: Option<Above>) -> Self {
         let columns = above.as_ref().map(Above::columns);
-        let (printer, mut lines, end) = Self::new(format, columns);
+        let (printer, mut lines, end) = Self::new(format, columns, fit_memory(1 << 28, 16));
         let write_error = printer.write_error.clone();
         std::thread::spawn(move || {
             let mut out = io::BufWriter::new(io::stdout());
@@ -122,7 +131,7 @@ impl Printer {
                         }
                         write(&mut out, &data, lines.is_empty())
                     }
-                    (None, _) => Ok(()),
+                    (None, _) => write(&mut out, &[], lines.is_empty()),
                 };
                 if let Err(error) = written {
                     write_error.get_or_init(|| error);
@@ -143,7 +152,7 @@ impl Printer {
         mut writer: impl AsyncWrite + Send + Unpin + 'static,
         format: Format,
     ) -> Self {
-        let (printer, mut lines, end) = Self::new(format, None);
+        let (printer, mut lines, end) = Self::new(format, None, fit_memory(16 << 20, 1_024));
         tokio::spawn(async move {
             while let Some(line) = lines.recv().await {
                 if let Line::Text(text) = line
@@ -161,12 +170,14 @@ impl Printer {
     fn new(
         format: Format,
         columns: Option<u16>,
+        bytes: usize,
     ) -> (Self, mpsc::Receiver<Line>, watch::Sender<bool>) {
         let (queue, lines) = mpsc::channel(QUEUE);
         let (end, ended) = watch::channel(false);
         let queue = Arc::new(Mutex::new(Some(queue)));
         let (failure, write_error) = (Arc::default(), Arc::default());
-        (Self { queue, ended, format, columns, failure, write_error }, lines, end)
+        let room = (Arc::new(Semaphore::new(bytes)), bytes);
+        (Self { queue, room, ended, format, columns, failure, write_error }, lines, end)
     }
 
     /// The same place, in another format.
@@ -190,10 +201,19 @@ impl Printer {
             self.failure.get_or_init(|| Error::new(ErrorKind::Incomplete, text));
         }
         let Some(queue) = self.queue() else { return false };
-        match self.line(&output) {
-            Some(line) => queue.send(line).await.is_ok(),
-            None => true,
+        let Some(line) = self.line(&output) else { return true };
+        let bytes = match &line {
+            Line::Text(text) => text.len(),
+            Line::Data(data, remarks) => data.len() + remarks.len(),
+            _ => 0,
+        };
+        let (_share, (room, limit)) = (output.into_share(bytes), &self.room);
+        if bytes <= limit / QUEUE {
+            return queue.send(line).await.is_ok();
         }
+        // A writer that ends drops its queue, and so frees all room.
+        let _room = room.clone().acquire_many_owned(bytes.min(*limit) as u32).await.ok();
+        queue.send(line).await.is_ok() && queue.send(Line::Memory { _room, _share }).await.is_ok()
     }
 
     /// Queues an event for another process; `false` when nobody reads any more. The larger it is, the

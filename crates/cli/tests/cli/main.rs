@@ -34,6 +34,8 @@ mod port_forwarding;
 #[cfg(unix)]
 mod released;
 mod revocations;
+#[cfg(all(target_os = "linux", feature = "http"))]
+mod small_machine;
 mod start_and_end;
 #[cfg(target_os = "linux")]
 mod stores;

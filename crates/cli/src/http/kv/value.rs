@@ -5,9 +5,20 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use rs2p_wire::Value;
 
-use crate::http::reply::Problem;
+use crate::http::reply::{self, Problem};
+use crate::model::budget::Share;
+use crate::model::cost;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::json::{self, Dialect, Reader};
+
+/// The memory that a write of this body needs.
+pub(super) fn cost(body: &[u8], headers: &HeaderMap, is_verbatim: bool) -> usize {
+    if names(headers, CONTENT_TYPE, JSON) && !is_verbatim {
+        cost::of_json(body)
+    } else {
+        cost::of_bytes(body.len())
+    }
+}
 
 /// The value in a body. A verbatim JSON document is stored as its text.
 pub(super) fn decode(
@@ -36,7 +47,12 @@ pub(super) fn decode(
 }
 
 /// Text and binary values as they are, unless the client asks for JSON. All others as JSON.
-pub(super) fn encode(value: Value, headers: &HeaderMap, is_verbatim: bool) -> Response {
+pub(super) fn encode(
+    value: Value,
+    share: Share,
+    headers: &HeaderMap,
+    is_verbatim: bool,
+) -> Response {
     let is_raw = !names(headers, ACCEPT, JSON);
     let (media_type, body) = match value {
         Value::String(text) if is_verbatim && is_json(text.as_bytes()) => (JSON, text.into_bytes()),
@@ -44,6 +60,8 @@ pub(super) fn encode(value: Value, headers: &HeaderMap, is_verbatim: bool) -> Re
         Value::Binary(bytes) if is_raw => (BINARY, bytes),
         value => (JSON, json::from_value(&value).to_string().into_bytes()),
     };
+    share.shrink_to(body.capacity());
+    let body = reply::body(body, Some(share.into()));
     ([(CONTENT_TYPE, HeaderValue::from_static(media_type))], body).into_response()
 }
 

@@ -1,5 +1,6 @@
 //! The commands of a ring: keys and values, and whether the node stores.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -15,8 +16,10 @@ use tokio::time::timeout;
 
 use super::ChordNode;
 use super::place::{remedy, standing};
+use crate::model::budget::Share;
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::Condition;
+use crate::model::cost;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::Decision;
 use crate::model::output::{Answer, Output, Style};
@@ -228,11 +231,14 @@ impl Dictionary for ChordNode {
         Ok((ack.value, Some(ack.replicas)))
     }
 
-    async fn keys_with(&self, prefix: &[u8]) -> Result<Vec<Bytes>, Error> {
+    async fn keys_with(&self, prefix: &[u8], share: &Share) -> Result<Vec<Bytes>, Error> {
         let mut keys = self.lister()?.keys_with(prefix);
-        let mut all = Vec::new();
+        let (mut all, mut total) = (Vec::new(), 0);
         while let Some(key) = keys.next().await {
-            all.push(key.map_err(|it| self.refused(it))?);
+            let key = key.map_err(|it| self.refused(it))?;
+            total += cost::of_key(&key);
+            share.cover(total).await?;
+            all.push(key);
         }
         all.sort_unstable();
         all.dedup();
@@ -274,8 +280,15 @@ impl Dictionary for ChordNode {
         self.lister()?.len().await.map_err(|it| self.refused(it))
     }
 
-    async fn items(&self) -> Result<Vec<Item>, Error> {
-        let all = self.lister()?.copy().await.map_err(|it| self.refused(it))?;
+    async fn items(&self, share: &Share) -> Result<Vec<Item>, Error> {
+        let (mut items, mut all, mut total) = (self.lister()?.items(), BTreeMap::new(), 0);
+        while let Some((key, value)) =
+            items.next().await.transpose().map_err(|it| self.refused(it))?
+        {
+            total += cost::of_item(&key, &value);
+            share.cover(total).await?;
+            all.insert(key, value);
+        }
         Ok(all.into_iter().collect())
     }
 

@@ -8,6 +8,7 @@ use rs2p_members::Survey;
 use rs2p_mesh::{MeshBuilder, MeshConfig, MeshSocket, StartError};
 
 use super::store_errors::store_failure;
+use crate::config::descriptors;
 use crate::config::key_file::{Exposure, exposure, read_key};
 use crate::config::network;
 use crate::config::options::MeshOptions;
@@ -43,6 +44,7 @@ pub(crate) async fn mesh_builder(
 /// A builder with the limits of the options.
 fn limited(options: &MeshOptions) -> MeshBuilder {
     let (mut mesh, mut net) = (MeshConfig::default(), NetConfig::default());
+    net.max_links = net.max_links.min(descriptors::for_links());
     if let Some(peers) = options.max_peers {
         mesh.max_peers = peers.get();
         // A node that has all its peers needs further links, to refer newcomers to others.

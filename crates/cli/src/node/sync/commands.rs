@@ -12,18 +12,18 @@ use serde_json::{Value as Json, json};
 
 use super::render::{seconds, time};
 use super::{SyncNode, replicas};
+use crate::model::budget::Share;
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::{Condition, etag};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, row};
 use crate::model::spec::CommandSpec;
 use crate::model::values::Lease;
-use crate::model::{json, key};
+use crate::model::{cost, json, key};
 use crate::node::dictionary::{
     self, Conditional, Dictionary, Item, Replicas, Reply, duration, no_such_key, on, on_key,
     remark, value_text,
 };
-use crate::node::entries::weight;
 
 /// Commands that other dictionaries do not have.
 pub(super) const COMMANDS: &[CommandSpec] = &[
@@ -296,8 +296,10 @@ impl Dictionary for SyncNode {
         Ok((self.socket.apply_delta(key, delta).await.map_err(|error| self.refused(error))?, None))
     }
 
-    async fn keys_with(&self, prefix: &[u8]) -> Result<Vec<Bytes>, Error> {
-        Ok(self.socket.keys_from(prefix, None, usize::MAX)?)
+    async fn keys_with(&self, prefix: &[u8], share: &Share) -> Result<Vec<Bytes>, Error> {
+        let keys = self.socket.keys_from(prefix, None, usize::MAX)?;
+        share.cover(keys.iter().map(|key| cost::of_key(key)).sum()).await?;
+        Ok(keys)
     }
 
     async fn keys_from(
@@ -322,7 +324,7 @@ impl Dictionary for SyncNode {
             }
             last = Some(key.clone());
             if let Some(value) = self.socket.get(&key)? {
-                bytes += key.len() + weight(&value);
+                bytes += key.len() + cost::decoded(&value);
                 items.push((key, value));
             }
         }
@@ -347,7 +349,13 @@ impl Dictionary for SyncNode {
         Ok(self.socket.len()?)
     }
 
-    async fn items(&self) -> Result<Vec<Item>, Error> {
+    async fn items(&self, share: &Share) -> Result<Vec<Item>, Error> {
+        // The answer is a snapshot, which decodes all values at once. So they are measured first.
+        let mut total = 0;
+        for key in self.socket.keys_from(b"", None, usize::MAX)? {
+            total += self.socket.get(&key)?.map_or(0, |value| cost::of_item(&key, &value));
+            share.cover(total).await?;
+        }
         Ok(self.socket.items()?)
     }
 
@@ -370,7 +378,10 @@ impl Dictionary for SyncNode {
         let raw =
             (value.is_map() || value.is_array()).then(|| RawValue::new(value, &Limits::default()));
         match raw {
-            Some(Ok(raw)) => etag(&RawValue::canonical(&raw.element()).to_value()),
+            // A larger one will be refused, and is not worth a second decoded copy.
+            Some(Ok(raw)) if raw.len() <= self.config.max_value => {
+                etag(&RawValue::canonical(&raw.element()).to_value())
+            }
             _ => etag(value),
         }
     }

@@ -49,7 +49,11 @@ impl SyncNode {
         let builder = SyncSocket::builder()
             .mesh(mesh_builder(&options.mesh, &listening).await?)
             .subnet(&*options.mesh.subnet);
-        let mut builder = builder.sync_config(options.config());
+        let config = options.config();
+        let mut builder = builder
+            .max_keys(config.max_keys)
+            .max_bytes(config.max_bytes)
+            .sync_config(config.clone());
         if let Some(path) = &store {
             builder = builder.store(path).adopt_store(options.mesh.adopt_store);
         }
@@ -63,7 +67,7 @@ impl SyncNode {
         };
         let mesh = MeshPart::new("sync", &options.mesh, socket.mesh().clone(), network, weigh)?;
         let lease = Some(options.lease).filter(|_| !options.no_leasing);
-        Ok(Self { socket, mesh, lease, config: options.config(), store })
+        Ok(Self { socket, mesh, lease, config, store })
     }
 }
 

@@ -15,7 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 
 use crate::model::condition::etag;
-use crate::node::entries::weight;
+use crate::model::cost;
 use crate::node::layer::Changes;
 
 pub(super) struct Feed {
@@ -129,7 +129,7 @@ impl Log {
             self.entries.remove(&old);
             self.deletions.remove(&old);
         }
-        let size = size_of::<Entry>() + key.len() + change.value.as_ref().map_or(0, footprint);
+        let size = size_of::<Entry>() + key.len() + change.value.as_ref().map_or(0, cost::decoded);
         let content = change.value.map_or(Content::Deleted, Content::Value);
         self.entries.insert(self.end, Entry { key, author, is_change, content, memory: None });
         self.end += 1;
@@ -238,16 +238,6 @@ impl Reader {
             Content::Tag(tag) => Step::Fetch(event(None), entry.key.clone(), tag),
         }
     }
-}
-
-/// The memory of a value, roughly.
-fn footprint(value: &Value) -> usize {
-    size_of::<Value>()
-        + match value {
-            Value::Array(values) => values.iter().map(footprint).sum(),
-            Value::Map(pairs) => pairs.iter().map(|(key, it)| footprint(key) + footprint(it)).sum(),
-            _ => weight(value),
-        }
 }
 
 /// Old deletions that a log keeps, unless it has had more keys.

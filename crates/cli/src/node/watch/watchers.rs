@@ -5,10 +5,12 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use rs2p_base::net::fit_memory;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use super::feed::Feed;
+use crate::config::descriptors;
 use crate::model::error::{Error, ErrorKind};
 use crate::node::dictionary::CUT_OFF;
 use crate::node::host::Host;
@@ -30,15 +32,13 @@ type Subject = (Vec<u8>, bool);
 type Source = tokio::sync::Mutex<Weak<Feed>>;
 
 impl Watchers {
-    /// Watchers get four times as many places as requests, but at most half of the files that the process may open.
+    /// Watchers get four times as many places as requests, but leave a quarter of the connections to those.
     pub(crate) fn new(requests: usize) -> Self {
-        let limit = requests
-            .saturating_mul(4)
-            .min(open_files().unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS) / 2);
+        let limit = requests.saturating_mul(4).min(descriptors::for_clients() / 4 * 3);
         Self {
             limit,
             places: Semaphore::new(limit).into(),
-            memory: Semaphore::new(RECENT_BYTES).into(),
+            memory: Semaphore::new(fit_memory(RECENT_BYTES, 32)).into(),
             sources: Mutex::default(),
             outage: Mutex::default(),
         }
@@ -118,12 +118,6 @@ impl Host {
         };
         last.get_or_insert_with(|| (Instant::now(), look())).1.clone()
     }
-}
-
-/// The files that this process may open, where the system reports that.
-fn open_files() -> Option<usize> {
-    let limits = std::fs::read_to_string("/proc/self/limits").ok()?;
-    limits.split_once("Max open files")?.1.split_whitespace().next()?.parse().ok()
 }
 
 /// Bytes of the changes that shared watches keep with their values.
