@@ -449,10 +449,6 @@ pub(crate) struct KadOptions {
     #[arg(long, env = "RS2P_PUBLIC", help_heading = "Kademlia")]
     pub(crate) public: bool,
 
-    /// Whether `listen` is the user's choice, and not the default.
-    #[arg(skip)]
-    pub(crate) is_listen_given: bool,
-
     /// Ask the router to forward the node's port (UPnP, PCP, NAT-PMP); listen on 0.0.0.0 for that
     #[arg(long, env = "RS2P_PORT_FORWARDING", help_heading = "Kademlia")]
     pub(crate) port_forwarding: bool,
