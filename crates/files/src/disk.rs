@@ -10,6 +10,7 @@ mod kept;
 mod layout;
 mod link_target;
 mod listing;
+mod pattern;
 mod resemblance;
 mod rules;
 mod scan;

@@ -27,6 +27,8 @@ pub(super) struct Lister<'a> {
     pub(super) failed: BTreeMap<PathBuf, SkipReason>,
     /// The patterns that have excluded nothing so far.
     pub(super) unused: BTreeSet<&'a String>,
+    /// The warnings of the selection's inspector.
+    pub(super) findings: Vec<String>,
     pub(super) skipped: Skipped,
     /// Those of the skipped paths that a receiver would expect.
     pub(super) missing: Paths,
@@ -48,6 +50,18 @@ impl Lister<'_> {
         listing.run()?;
         let part_size = listing.builder.best_part_size();
         Ok((listing.builder.finish(part_size)?, listing.stamps))
+    }
+
+    fn inspect(&mut self, path: &Path, file: &File, size: u64) {
+        let Some(inspector) = self.selection.inspector else { return };
+        if size > MAX_INSPECTED || self.findings.len() >= Paths::NAMED {
+            return;
+        }
+        let mut beginning = vec![0; size.min(BEGINNING) as usize];
+        // Hashing reports a file that cannot be read.
+        if read_at(file, 0, &mut beginning).is_ok() {
+            self.findings.extend(inspector(path, &beginning));
+        }
     }
 
     pub(super) fn skip(&mut self, path: &Path, in_share: &Path, reason: SkipReason) {
@@ -125,6 +139,7 @@ impl Listing<'_, '_> {
         file: &File,
         status: &Status,
     ) -> Result<usize, ShareError> {
+        self.lister.inspect(path, file, status.size);
         let mut holes = Vec::new();
         if status.allocated < status.size {
             holes = find_holes(file, status.size, self.holes_left);
@@ -256,3 +271,7 @@ const WALK: Walk = Walk {
 
 /// In all files; a quarter of the largest manifest. Further holes count as data.
 const MAX_HOLES: usize = 1 << 20;
+
+/// The largest file that an inspector gets, and how many of its bytes.
+const MAX_INSPECTED: u64 = 64 << 10;
+const BEGINNING: u64 = 4 << 10;

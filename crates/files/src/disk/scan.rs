@@ -65,6 +65,10 @@ pub(crate) fn scan_all(
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Result<(Scanned, Details), ShareError> {
     let roots = roots(selection)?;
+    if let Some(pattern) = selection.patterns.iter().find(|it| it.is_too_large()) {
+        let text = "this pattern has too many alternatives: use * or several patterns";
+        return Err(cannot_read(pattern.text.as_ref(), io::Error::other(text)));
+    }
     let mut report = |done, total| match progress(Progress { done, total }) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(()) => Err(ShareError::Cancelled),
@@ -72,7 +76,8 @@ pub(crate) fn scan_all(
     let mut lister = Lister {
         selection,
         failed: BTreeMap::new(),
-        unused: selection.patterns.iter().collect(),
+        unused: selection.patterns.iter().map(|it| &it.text).collect(),
+        findings: Vec::new(),
         skipped: Skipped::default(),
         missing: Paths::default(),
         special: Paths::default(),
@@ -119,7 +124,7 @@ fn attempt(
     roots: &[(String, PathBuf)],
     is_tolerant: bool,
 ) -> Result<(Scanned, Details), ShareError> {
-    (lister.skipped, lister.missing, lister.special) = Default::default();
+    (lister.skipped, lister.missing, lister.special, lister.findings) = Default::default();
     let (path, mut tops) = (roots[0].1.clone(), Vec::new());
     let (blank, stamps) = if let [(name, root)] = roots {
         lister.list(name, root)?
@@ -154,6 +159,7 @@ fn attempt(
     }
     hashed?;
     let mut warnings = lister.selection.warnings();
+    warnings.append(&mut lister.findings);
     for pattern in &lister.unused {
         warnings.push(format!("the pattern {pattern:?} excludes nothing; its only wildcard is *"));
     }

@@ -3,16 +3,20 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use super::pattern::Pattern;
 use crate::fs::real_path;
 
 /// Files and folders to share under one link. Several arrive side by side, in a folder named `files`.
 #[derive(Clone, Debug)]
 pub struct Selection {
     pub(super) paths: Vec<PathBuf>,
-    pub(super) patterns: Vec<String>,
+    pub(super) patterns: Vec<Pattern>,
+    pub(super) inspector: Option<Inspector>,
     #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only the handle reads it"))]
     pub(crate) is_once: bool,
 }
+
+type Inspector = fn(&Path, &[u8]) -> Option<String>;
 
 impl Selection {
     /// Selects these paths. Their last names have to differ.
@@ -20,6 +24,7 @@ impl Selection {
         Self {
             paths: paths.into_iter().map(Into::into).collect(),
             patterns: Vec::new(),
+            inspector: None,
             is_once: false,
         }
     }
@@ -28,8 +33,23 @@ impl Selection {
     /// `build/cache`. `*` stands for any part of a name.
     #[must_use]
     pub fn exclude(mut self, pattern: impl Into<String>) -> Self {
-        self.patterns.push(pattern.into().trim().to_owned());
+        self.patterns.push(Pattern::plain(&pattern.into()));
         self
+    }
+
+    /// As [`exclude`](Self::exclude), for what a user types: `.git,*.{key,pem}`. Commas separate patterns, and
+    /// alternatives in braces. A name that contains these characters is left out, too.
+    #[must_use]
+    pub fn exclude_list(mut self, list: &str) -> Self {
+        self.patterns.extend(Pattern::list(list));
+        self
+    }
+
+    /// Passes the path and the first 4 KiB of each selected file of up to 64 KiB to a function, for example to
+    /// find secrets. Its first 20 results become warnings of the share.
+    #[must_use]
+    pub fn inspect(self, inspector: fn(&Path, &[u8]) -> Option<String>) -> Self {
+        Self { inspector: Some(inspector), ..self }
     }
 
     /// Ends the share when one receiver has its copy. Within a network, that receiver can still serve the link.
@@ -69,25 +89,8 @@ impl Selection {
 
     /// The patterns that exclude a path.
     pub(super) fn matching(&self, path: &Path) -> impl Iterator<Item = &String> {
-        self.patterns.iter().filter(move |pattern| {
-            let mut names = path.iter().rev().map(|it| it.to_string_lossy());
-            let mut wanted = pattern
-                .rsplit(std::path::is_separator)
-                .filter(|it| !["", "."].contains(it))
-                .peekable();
-            wanted.peek().is_some()
-                && wanted.all(|it| names.next().is_some_and(|name| matches(it, &name)))
-        })
+        self.patterns.iter().filter(move |it| it.excludes(path)).map(|it| &it.text)
     }
-}
-
-fn matches(pattern: &str, name: &str) -> bool {
-    let mut parts = pattern.split('*');
-    let (Some(first), Some(last)) = (parts.next(), parts.next_back()) else {
-        return pattern == name;
-    };
-    let middle = name.strip_prefix(first).and_then(|it| it.strip_suffix(last));
-    middle.and_then(|it| parts.try_fold(it, |rest, part| Some(rest.split_once(part)?.1))).is_some()
 }
 
 #[cfg(test)]
