@@ -87,7 +87,14 @@ pub(crate) fn admin_path(key: &Path) -> PathBuf {
 
 /// Reads the key of the administrator, or says why it cannot.
 pub(crate) fn read_admin(path: &Path) -> Result<Identity, String> {
-    let text = read_text(path).map_err(|error| error.to_string())?;
+    let text = read_text(path).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => {
+            "the key of the administrator is not there. `rs2p network new` has created it beside \
+            the network key: copy it to this path, or run the command where it is"
+                .to_owned()
+        }
+        _ => error.to_string(),
+    })?;
     Role::Admin.check(path, &text)?;
     let admin = parse_admin(&text).ok_or("it contains no secret key")?;
     if let Some(Exposure { problem, remedy }) = exposure(path) {

@@ -1,5 +1,6 @@
 //! `rs2p network`: creates and changes the key of a network.
 
+mod known;
 mod rotate;
 
 use std::path::{Path, PathBuf};
@@ -105,12 +106,11 @@ fn revoke(path: &Path, nodes: &[NodeId]) -> Result<String, Error> {
     };
     let admin = read_admin(&admin).map_err(|error| failed(&error))?;
     file.key.revoke(&admin, nodes.iter().copied()).map_err(|error| failed(&error))?;
+    // Nodes forget a peer as soon as they read the list.
+    let warnings = known::check(&file.key, nodes);
     file.save()?;
-    for id in nodes.iter().map(NodeId::to_string).filter(|id| id.len() < SHORTEST_ID) {
-        eprintln!(
-            "warning: `{id}` is too short for an id, and excludes NO node: repeat this with the full \
-             id, which `rs2p members --json` prints"
-        );
+    for warning in warnings {
+        crate::term::stdout::warn(&warning);
     }
     let count = file.key.revoked().map_or(0, |list| list.nodes().count());
     let name = path.display().to_string();
@@ -122,6 +122,3 @@ fn revoke(path: &Path, nodes: &[NodeId]) -> Result<String, Error> {
         words::quote(&name)
     ))
 }
-
-/// An id has about 66 characters, of which tables and logs show ten.
-const SHORTEST_ID: usize = 60;
