@@ -6,11 +6,13 @@ mod pair;
 mod tests;
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, Write as _};
 
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
+use sha2::{Digest as _, Sha256};
 
 use crate::model::export::{Line, Record};
 use crate::model::key;
@@ -105,10 +107,16 @@ pub(super) fn convert(
         pages: Pages::default(),
         page: Page::default(),
         has_flags: false,
+        scopes: BTreeMap::new(),
         records: 0,
         summary: Summary::default(),
     };
-    converter.read(limited)?;
+    converter.read(limited).map_err(|error| match error.kind() {
+        io::ErrorKind::UnexpectedEof => {
+            io::Error::other(format!("the file is truncated ({error}): export or copy it again"))
+        }
+        _ => error,
+    })?;
     let removed = converter.pages.finish().map_err(io::Error::other)?;
     let end = Line::End(converter.records.saturating_add(removed));
     writeln!(converter.out, "{}", end.to_text())?;
@@ -127,6 +135,8 @@ struct Converter<'a> {
     page: Page,
     /// Only this field shows that an array is of Consul, and that its values are base64.
     has_flags: bool,
+    /// The scope of each key of Consul. Digests keep the memory independent of their lengths.
+    scopes: BTreeMap<[u8; 32], [u8; 32]>,
     records: u64,
     summary: Summary,
 }
@@ -170,6 +180,16 @@ impl Converter<'_> {
         let key = pair.key(self.format)?;
         let named = |why: &str| format!("key {:.64}: {why}", key::to_word(&key));
         let value = pair.value(self.format).map_err(|why| named(&why))?;
+        if self.format == Format::Consul {
+            let scope = Sha256::digest(format!("{:?}", pair.scope)).into();
+            if self.scopes.insert(Sha256::digest(&key).into(), scope).is_some_and(|it| it != scope)
+            {
+                return Err(named(
+                    "it is in several namespaces or partitions, which rs2p lacks: export one of them, or \
+                     rename the keys with jq 'map(.key = ([.partition, .namespace, .key | values] | join(\"/\")))'",
+                ));
+            }
+        }
         self.page.has_values |= value.is_some();
         if self.format == Format::Etcd && self.pages.repeats(&mut self.page, &key) {
             return Ok(());

@@ -54,7 +54,12 @@ pub(super) async fn run(target: &Target, path: &Path, options: Options) -> Resul
     let announced = result
         .map_err(|failure| failure.map_text(|why| printable(&format!("{name}: {why} ({text})"))))?;
     let mut output = Output::reply("import").with(import.counts);
+    // An export of rs2p states that it is empty.
+    let is_suspect = import.converted.is_some() || announced.is_none();
     let foreign::Summary { flags, leased, .. } = import.converted.unwrap_or_default();
+    if import.records == 0 && leased == 0 && is_suspect {
+        warn(&format!("{name} has no keys: check the command that has written it, and its prefix"));
+    }
     if flags > 0 {
         warn(&format!("keys that lose their flags of Consul: {flags}"));
     }

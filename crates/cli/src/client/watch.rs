@@ -40,6 +40,15 @@ pub(super) async fn run(target: &Target, prefix: &str, options: Options) -> Resu
     loop {
         let failure = match follow(target, &mut node, &words, &mut view).await {
             Err(failure) if options.reconnect && is_unreachable(&failure) => failure,
+            Err(failure) if failure.kind == ErrorKind::Unreachable && is_url(&node.node) => {
+                // A node closes the connections of a removed token without a reason.
+                return Err(match target.connect().await {
+                    Err(refusal) if refusal.kind == ErrorKind::Usage => failure.map_text(|_| {
+                        format!("the node has closed the connection: {}", refusal.text)
+                    }),
+                    _ => failure,
+                });
+            }
             result => return result,
         };
         if !target.quiet {

@@ -311,3 +311,16 @@ fn a_self_signed_certificate_is_checked_reported_and_renewed() {
     issue(2999, &["other.test"]);
     until("a wrong name", || run(&mut list).2.contains("other.test"));
 }
+
+#[test]
+fn a_watch_whose_token_is_removed_reports_that() {
+    let directory = TempDir::new().unwrap();
+    let file = directory.path().join("tokens");
+    fs::write(&file, TOKEN).unwrap();
+    let node = Node::start_sync(&[HTTP, ["--http-token", file.to_str().unwrap()]].concat());
+    let watch = Process::start(&mut at(&directory, url(&node), "watch --current --json"));
+    watch.line();
+    fs::write(&file, "").unwrap();
+    let (status, _, error) = watch.end();
+    assert!(status == Some(3) && error.contains("does not accept the token"), "{error}");
+}

@@ -14,6 +14,8 @@ pub(super) struct Pair {
     value: Option<String>,
     pub(super) lease: Option<Number>,
     pub(super) flags: Option<Number>,
+    /// The partition and the namespace of Consul, unless they are the default ones.
+    pub(super) scope: [Option<String>; 2],
     /// Whether the value is null, or may be in a field of another name.
     is_edited: bool,
 }
@@ -66,6 +68,11 @@ impl<'de> Visitor<'de> for Pair {
                 "flags" if self.flags.is_none() => self.flags = fields.next_value()?,
                 "key" | "value" | "lease" | "flags" => {
                     return Err(Error::custom(format!("a record has the field {name} twice")));
+                }
+                level @ ("partition" | "namespace") => {
+                    let name: Option<String> = fields.next_value()?;
+                    self.scope[usize::from(level == "namespace")] =
+                        name.filter(|it| !["", "default"].contains(&it.as_str()));
                 }
                 other => {
                     self.is_edited |=

@@ -85,3 +85,16 @@ fn pages_are_accepted_if_none_is_missing() {
     assert_eq!(plain(&page("a", 2, false)).unwrap(), "a=x End(2)");
     assert!(plain(r#"{"header":{},"count":2}"#).unwrap_err().contains("--count-only"));
 }
+
+#[test]
+fn a_key_in_two_scopes_of_consul_and_a_truncated_file_are_refused() {
+    let beside = |fields: &str| {
+        plain(&format!(r#"[{{"key":"a","flags":0,"value":""}},{{"value":"",{fields}}}]"#))
+    };
+    for fields in [r#""key":"a","namespace":"x""#, r#""key":"a","Partition":"x""#] {
+        assert!(beside(fields).unwrap_err().contains("key a: it is in several"));
+    }
+    assert_eq!(beside(r#""key":"a","namespace":"default""#).unwrap(), "a= a= End(2)");
+    assert_eq!(beside(r#""key":"b","namespace":"x""#).unwrap(), "a= b= End(2)");
+    assert!(plain(&page("ab", 2, false)[..40]).unwrap_err().contains("truncated"));
+}
