@@ -1,6 +1,6 @@
 //! `rs2p export`: all records of a running node, to standard output or a file.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::path::Path;
 
@@ -8,6 +8,7 @@ use super::ask::report;
 use super::connection::Connection;
 use super::progress::meter;
 use super::verbs::Target;
+use crate::config::secret::{Secret, is_in_use};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::export::Line;
 use crate::model::names::{EXPORT_PAGE, FORCE};
@@ -47,9 +48,14 @@ impl Export {
             // A pipe or a device cannot be replaced.
             return self.write(File::create(path).map_err(failed)?, &name).await;
         }
-        if File::open(path).is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock))) {
+        if is_in_use(path) {
             let text = "is in use, perhaps as the store of a node: choose another file";
             return Err(Error::failed(format!("{name} {text}")));
+        }
+        if let Some(what) = Secret::at(path).map(Secret::description) {
+            return Err(Error::failed(format!(
+                "{name} contains {what}, which an export would destroy: choose another file"
+            )));
         }
         // A link stays a link.
         let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path)).map_err(failed)?;

@@ -1,8 +1,10 @@
 //! `rs2p share` and `rs2p fetch`: through a running node, or through a temporary one.
 
+mod expansion;
 mod notices;
 mod running;
 
+use std::env;
 use std::io::{self, BufRead as _, Read as _};
 use std::path::{Path, PathBuf};
 
@@ -31,8 +33,8 @@ pub(crate) struct ShareOptions {
     #[arg(long)]
     hidden: bool,
 
-    /// Leave out all paths that end with these names, such as .git, '*.log' or build/cache; separate several by commas
-    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    /// Leave out all paths that end with these names, such as .git, '*.{log,key}' or build/cache; separate several by commas
+    #[arg(long, value_name = "PATTERN")]
     exclude: Vec<String>,
 
     /// End the share when one receiver has its copy
@@ -60,7 +62,7 @@ pub(crate) struct FetchOptions {
     #[arg(long, requires = "path")]
     update: bool,
 
-    /// With --update: replace files although PATH does not resemble the share
+    /// With --update: replace files although PATH does not resemble the share, or they contain secrets
     #[arg(long, requires = "update")]
     force: bool,
 
@@ -76,6 +78,12 @@ pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(),
     if notices::is_attended() {
         refuse_nested(&Vec::from_iter(paths.iter().filter(|it| !is_dash(it)).cloned()))?;
     }
+    if let Some(slip) = expansion::find(&Vec::from_iter(env::args_os()), paths) {
+        if notices::is_attended() {
+            return Err(Error::usage(format!("nothing was shared: {slip}")));
+        }
+        notices::warn(&slip);
+    }
     if temporary_node.is_asked_for() && target.node.is_some() {
         let text = "--temporary and the options of a temporary node cannot be used with --node: leave it out, \
                     and unset RS2P_NODE";
@@ -90,6 +98,13 @@ pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(),
         }
         notices::warn(
             "a node runs here, but these arguments start a temporary one: anyone with the link can fetch, \
+             not only members. Add --node NAME to share through the node, or --temporary to confirm",
+        );
+    } else if !temporary_node.is_asked_for()
+        && env::var_os("RS2P_NODE").is_some_and(|it| !it.is_empty())
+    {
+        notices::warn(
+            "RS2P_NODE names a node, but these arguments start a temporary one: anyone with the link can fetch, \
              not only members. Add --node NAME to share through the node, or --temporary to confirm",
         );
     }
@@ -121,10 +136,15 @@ async fn deliver(target: &Target, word: &str, options: &FetchOptions) -> Result<
     if !is_dash(&options.path) {
         let mode = match (options.update, options.force) {
             (false, _) => FetchMode::New,
-            (true, false) => FetchMode::Update,
+            (true, false) => FetchMode::Update.careful_if(notices::is_attended()),
             (true, true) => FetchMode::Overwrite,
         };
-        return ask::finish(target, &receive(target, word, &options.path, relay, mode).await?);
+        let reply = receive(target, word, &options.path, relay, mode).await?;
+        // The text of the reply has them.
+        if target.json || target.quiet {
+            notices::warnings_of(&reply);
+        }
+        return ask::finish(target, &reply);
     }
     if options.update || target.json {
         return Err(Error::usage("--update and --json cannot be used with - as the destination"));
@@ -164,7 +184,7 @@ async fn receive(
             "this link works only within its network. Start a node with the key of that network, or ask \
              for a link of `rs2p share --temporary`",
         ),
-        None if matches!(mode, FetchMode::Update | FetchMode::Overwrite) => {
+        None if mode.is_update() => {
             return Err(Error::usage(NO_PUBLIC_UPDATE));
         }
         None => (

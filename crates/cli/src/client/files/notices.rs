@@ -2,9 +2,13 @@
 
 use std::fs::File;
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
+use std::path::Path;
+
+use serde_json::Value as Json;
 
 use crate::client::temporary::remark;
 use crate::client::verbs::Target;
+use crate::config::secret::Secret;
 use crate::model::error::Error;
 use crate::model::output::{Output, printable};
 
@@ -16,6 +20,27 @@ pub(super) fn is_attended() -> bool {
 pub(super) fn warn(text: &str) {
     // Nobody may read remarks.
     let _ = writeln!(io::stderr(), "warning: {}", printable(text));
+}
+
+pub(super) fn warnings_of(reply: &Output) {
+    let warnings = reply.get("warnings").and_then(Json::as_array).into_iter().flatten();
+    warnings.filter_map(Json::as_str).for_each(warn);
+}
+
+/// Names the secrets that a `kad` node would publish. A warning of its scan would come too late.
+pub(super) fn secrets_in(root: &Path, with_hidden: bool) {
+    let mut waiting = vec![root.to_owned()];
+    while let Some(path) = waiting.pop() {
+        if let Some(warning) = Secret::at(&path).and_then(|it| it.when_shared(&path)) {
+            warn(&warning);
+        }
+        for entry in path.read_dir().into_iter().flatten().map_while(Result::ok) {
+            let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
+            if (with_hidden || !is_hidden) && entry.file_type().is_ok_and(|it| !it.is_symlink()) {
+                waiting.push(entry.path());
+            }
+        }
+    }
 }
 
 /// An explicit --node counts as confirmation.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 
-use super::notices::{before_publishing, warn};
+use super::notices::{before_publishing, secrets_in, warnings_of};
 use crate::client::ask::{answer_of, finish};
 use crate::client::connection::Connection;
 use crate::client::pipes::{self, is_dash};
@@ -36,6 +36,7 @@ pub(super) async fn share(target: &Target, request: &Request<'_>) -> Result<(), 
                         privately: use --temporary in place of --node";
             return Err(Error::usage(text));
         }
+        secrets_in(&paths[0], sharing.hidden);
         before_publishing(target, &node.node)?;
     }
     let Some(input) = input else { return share_paths(&mut node, target, paths, sharing).await };
@@ -83,8 +84,7 @@ async fn share_paths(
     let (answer, printed) = answer_of(node, target, &words).await?;
     // The text of the reply has both.
     if target.json || target.quiet {
-        let warnings = answer.get("warnings").and_then(Json::as_array).into_iter().flatten();
-        warnings.filter_map(Json::as_str).for_each(warn);
+        warnings_of(&answer);
         if answer.get("link").is_some() {
             remark(target, &Output::note(MEMBERS));
         }

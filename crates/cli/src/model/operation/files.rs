@@ -23,9 +23,7 @@ impl Sharing {
                 word => word.strip_prefix(EXCLUDE).and_then(|it| it.strip_prefix('=')),
             };
             match (word.as_str(), patterns) {
-                (_, Some(patterns)) => {
-                    sharing.exclude.extend(patterns.split(',').map(str::to_owned))
-                }
+                (_, Some(patterns)) => sharing.exclude.push(patterns.to_owned()),
                 (HIDDEN, _) => sharing.hidden = true,
                 (ONCE, _) => sharing.once = true,
                 // A running node always does.
@@ -49,12 +47,14 @@ impl Sharing {
 }
 
 /// What a fetch does at its destination.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FetchMode {
     New,
     /// As `New`, but it refuses a folder before its transfer.
     File,
     Update,
+    /// As `Update`, but it refuses what that warns of.
+    Careful,
     /// Also updates a folder that does not resemble the share.
     Overwrite,
 }
@@ -62,15 +62,25 @@ pub(crate) enum FetchMode {
 impl FetchMode {
     /// Returns the link and the destination, too.
     pub(super) fn parse(usage: &str, words: &[String]) -> Result<(String, String, Self), Error> {
-        let (mut flags, rest): (Vec<_>, Vec<_>) =
-            words.iter().map(String::as_str).partition(|it| [FILE, FORCE, UPDATE].contains(it));
+        let (mut flags, rest): (Vec<_>, Vec<_>) = words
+            .iter()
+            .map(String::as_str)
+            .partition(|it| [CAREFUL, FILE, FORCE, UPDATE].contains(it));
         flags.sort_unstable();
-        let all = [Self::New, Self::File, Self::Update, Self::Overwrite];
+        let all = [Self::New, Self::File, Self::Update, Self::Careful, Self::Overwrite];
         match (all.into_iter().find(|it| it.words() == flags), &rest[..]) {
             (Some(mode @ (Self::New | Self::File)), &[link]) => Ok((link.into(), ".".into(), mode)),
             (Some(mode), &[link, to]) => Ok((link.into(), to.into(), mode)),
             _ => Err(Error::usage(format!("usage: {usage}; --update needs the PATH"))),
         }
+    }
+
+    pub(crate) const fn is_update(self) -> bool {
+        matches!(self, Self::Update | Self::Careful | Self::Overwrite)
+    }
+
+    pub(crate) fn careful_if(self, is_attended: bool) -> Self {
+        if self == Self::Update && is_attended { Self::Careful } else { self }
     }
 
     /// In alphabetical order.
@@ -79,11 +89,13 @@ impl FetchMode {
             Self::New => &[],
             Self::File => &[FILE],
             Self::Update => &[UPDATE],
+            Self::Careful => &[CAREFUL, UPDATE],
             Self::Overwrite => &[FORCE, UPDATE],
         }
     }
 }
 
+const CAREFUL: &str = "--careful";
 const EXCLUDE: &str = "--exclude";
 const FILE: &str = "--file";
 const ONCE: &str = "--once";

@@ -4,6 +4,7 @@ pub(crate) mod arguments;
 pub(crate) mod progress_bar;
 pub(crate) mod replies;
 mod transfer;
+mod update;
 
 use std::path::Path;
 
@@ -24,6 +25,7 @@ pub(crate) use transfer::{
     IS_FOLDER, NO_PUBLIC_UPDATE, PIPE_IT, STAGED, identity, refuse_nested, selection, share_failure,
 };
 use transfer::{answer, destination};
+use update::Warnings;
 
 /// The commands for files of all nodes over a mesh.
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -150,13 +152,17 @@ impl FilesPart {
         if link.invitation().is_some() {
             return fetch_directly(&link, &to, self.relay.as_deref(), mode, progress).await;
         }
-        let socket = self.socket()?;
-        match socket.fetch_into(&link, destination(&to, mode), fetching(progress, &to)).await {
+        let (socket, warnings) = (self.socket()?, Warnings::default());
+        let mode = mode.careful_if(progress.columns().is_some());
+        match socket
+            .fetch_into(&link, destination(&to, mode, &warnings), fetching(progress, &to))
+            .await
+        {
             Err(FetchError::NotFound { .. }) if socket.mesh().peers()?.is_empty() => {
                 let text = "this node has no peers: connect it to the network in which the link was shared";
                 Err(Error::new(ErrorKind::NoPeers, text))
             }
-            result => answer(result, mode),
+            result => answer(result, mode, &warnings),
         }
     }
 }
@@ -176,8 +182,9 @@ pub(crate) async fn fetch_directly(
         let iroh = crate::config::network::iroh(relay, false)?;
         (builder, close) = (builder.transport(iroh.transport), Some(iroh.close));
     }
+    let (mode, warnings) = (mode.careful_if(progress.columns().is_some()), Warnings::default());
     let (fetched, is_relayed) = (
-        builder.fetch_into(link, destination(to, mode), fetching(progress, to)).await,
+        builder.fetch_into(link, destination(to, mode, &warnings), fetching(progress, to)).await,
         close.is_some(),
     );
     if let Some(close) = close {
@@ -190,7 +197,7 @@ pub(crate) async fn fetch_directly(
             );
             Err(Error::new(error.kind(), text))
         }
-        result => answer(result, mode),
+        result => answer(result, mode, &warnings),
     }
 }
 

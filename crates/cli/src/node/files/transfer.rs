@@ -9,12 +9,19 @@ use rs2p_files::fs::Status;
 use rs2p_files::{Destination, EntryKind, FetchError, Fetched, Manifest, Opened, ShareError};
 
 use super::replies;
+use super::update::{Update, Warnings};
+use crate::config::secret::Secret;
 use crate::model::error::Error;
 use crate::model::operation::FetchMode;
-use crate::model::output::Answer;
+use crate::model::output::{Answer, Output, Style};
 
 pub(crate) fn selection(paths: &[PathBuf], exclude: &[String]) -> Selection {
-    exclude.iter().fold(Selection::new(paths), Selection::exclude)
+    let selection = exclude.iter().fold(Selection::new(paths), |all, it| all.exclude_list(it));
+    match paths {
+        // This is how a key gets to another machine.
+        [path] if path.is_file() => selection,
+        _ => selection.inspect(|path, beginning| Secret::of(path, beginning)?.when_shared(path)),
+    }
 }
 
 /// For a person at a terminal. A script gets a warning of the scan instead.
@@ -42,29 +49,51 @@ pub(crate) fn identity(path: &Path) -> Option<String> {
     Status::at(path).ok().map(|it| format!("{}:{}", it.identity.0, it.identity.1))
 }
 
-pub(super) fn destination(to: &Path, mode: FetchMode) -> Box<dyn Destination> {
+pub(super) fn destination(to: &Path, mode: FetchMode, warnings: &Warnings) -> Box<dyn Destination> {
     match mode {
         FetchMode::New => disk::destination(to),
         FetchMode::File => Box::new(OnlyFile(to.to_owned())),
-        FetchMode::Update => disk::updating(to),
-        FetchMode::Overwrite => disk::overwriting(to),
+        FetchMode::Careful | FetchMode::Update | FetchMode::Overwrite => {
+            Box::new(Update { to: to.to_owned(), mode, warnings: warnings.clone() })
+        }
     }
 }
 
-pub(super) fn answer(result: Result<Fetched, FetchError>, mode: FetchMode) -> Answer {
+pub(super) fn answer(
+    result: Result<Fetched, FetchError>,
+    mode: FetchMode,
+    warnings: &Warnings,
+) -> Answer {
     let is_file = mode == FetchMode::File;
     let with = |error: FetchError, remedy| {
         Err(Error::from(error).map_text(|it| format!("{it}. {remedy}")))
     };
+    let warned = |reply: Output| match warnings.get() {
+        Some(all) if !all.is_empty() && reply.get("replaced").is_some() => {
+            let lines = all.iter().map(|it| [(Style::Faint, format!("warning: {it}"))]);
+            lines.fold(reply.field("warnings", all.clone()), Output::line)
+        }
+        _ => reply,
+    };
     match result {
-        Ok(fetched) => Ok(replies::received(&fetched)),
+        Ok(fetched) => Ok(warned(replies::received(&fetched))),
         Err(FetchError::Incomplete { path, missing, replaced, skipped, outdated, .. }) => {
-            Ok(replies::lacking(&path, &missing, [&replaced, &skipped, &outdated]))
+            Ok(warned(replies::lacking(&path, &missing, [&replaced, &skipped, &outdated])))
         }
         Err(FetchError::Io { source, .. })
             if is_file && source.kind() == io::ErrorKind::IsADirectory =>
         {
             Err(Error::usage(IS_FOLDER))
+        }
+        Err(ref error @ FetchError::Occupied { ref path }) if mode.is_update() => {
+            let kinds = match path.symlink_metadata() {
+                Ok(it) if it.is_dir() => "a directory, where the share has a file",
+                Ok(it) if it.is_symlink() => "a symbolic link, where the share has a directory",
+                _ => "a file, where the share has a directory",
+            };
+            let remedy = "An update deletes nothing: move it away, and fetch again";
+            Err(Error::from(error.clone())
+                .map_text(|_| format!("{path:?} exists already as {kinds}. {remedy}")))
         }
         Err(error @ FetchError::Unrelated { .. }) => {
             with(error, "--force updates this folder anyway")

@@ -163,7 +163,7 @@ impl KadNode {
                         that has its key";
             return Err(Error::new(ErrorKind::Unsupported, text));
         }
-        if matches!(mode, FetchMode::Update | FetchMode::Overwrite) {
+        if mode.is_update() {
             return Err(Error::usage(crate::node::files::NO_PUBLIC_UPDATE));
         }
         let magnet = link(word)?;

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::folders::fetch;
 use super::temporary::{machine, share};
-use super::{assert_fails, assert_photos};
+use super::{assert_fails, assert_photos, stdout};
 use crate::node::{Node, rs2p};
 
 #[test]
@@ -38,11 +38,13 @@ fn a_terminal_refuses_a_path_inside_another_one() {
 fn even_a_quiet_script_is_warned_if_an_unnamed_node_publishes() {
     let node = Node::start_as("kad", &[]);
     super::photos(node.directory());
+    stdout(&mut node.command(&["network", "new", "photos/k"]));
     let done = node.command(&["share", "--quiet", "photos"]).output().unwrap();
     assert!(
         done.status.success() && String::from_utf8_lossy(&done.stderr).contains("everybody"),
         "{done:?}"
     );
+    assert!(String::from_utf8_lossy(&done.stderr).contains("a network key"), "{done:?}");
     assert_fails(
         &mut node.command(&["share", "-n", "kad", "--exclude", "a", "photos"]),
         2,
@@ -64,6 +66,12 @@ fn a_sharer_is_warned_if_an_option_passes_over_its_node() {
         assert_eq!(fetch(&machine(), &[&sharer.line()]).1["files"], 1);
         assert!(sharer.stop("SIGTERM").2.contains("anyone with the link"));
     }
+    let top = machine();
+    let sharer = Process::start(
+        rs2p(&top, &["share", "-q", "--once", "photos"]).env("RS2P_NODE", "stopped"),
+    );
+    sharer.line();
+    assert!(sharer.stop("SIGTERM").2.contains("anyone with the link"));
 }
 
 #[test]
@@ -121,4 +129,104 @@ fn pipes_and_files_of_the_kernel_are_refused_with_their_remedy() {
         let mut command = rs2p(&top, &["share", "--listen", "0", path]);
         assert_fails(command.stdin(std::process::Stdio::piped()), 1, "rs2p share -");
     }
+}
+
+#[track_caller]
+fn assert_fails_at_terminal(top: &tempfile::TempDir, args: &[&str], status: i32, part: &str) {
+    let terminal = nix::pty::openpty(None, None).unwrap();
+    assert_fails(rs2p(top, args).stdin(terminal.slave), status, part);
+}
+
+/// Standard error of a command that succeeds.
+#[track_caller]
+fn remarks(mut command: std::process::Command) -> String {
+    let done = command.output().unwrap();
+    assert!(done.status.success(), "{done:?}");
+    String::from_utf8(done.stderr).unwrap()
+}
+
+#[test]
+fn a_pattern_that_the_shell_has_expanded_beside_the_folder_is_noticed() {
+    let top = machine();
+    for name in ["a.key", "b.key"] {
+        fs::write(top.path().join(name), "secret").unwrap();
+    }
+    let (args, text) = (["--exclude", "a.key", "b.key", "photos"], r#""b.key" counts as a path"#);
+    assert_fails_at_terminal(
+        &top,
+        &[&["share", "--listen", "0", "absent"], &args[..]].concat(),
+        2,
+        text,
+    );
+    let sharer = share(&top, &args);
+    sharer.line();
+    assert!(sharer.stop("SIGTERM").2.contains(text));
+}
+
+#[test]
+fn commas_and_braces_exclude_and_the_remaining_secrets_are_named() {
+    let top = machine();
+    for key in ["photos/k", "photos/old.key"] {
+        stdout(&mut rs2p(&top, &["network", "new", key]));
+    }
+    let digits = "1f".repeat(32);
+    for (name, text) in
+        [("Doe, J.pdf", "x"), ("sum", &digits), ("t", &format!("rs2p-token-{digits}"))]
+    {
+        fs::write(top.path().join("photos").join(name), text).unwrap();
+    }
+    let sharer =
+        share(&top, &["-q", "photos", "--exclude", "Doe, J.pdf", "--exclude", "*.{key,key.admin}"]);
+    assert_eq!(fetch(&top, &[&sharer.line(), "copy"]).1["files"], 6);
+    let remarks = sharer.stop("SIGTERM").2;
+    assert_eq!(remarks.lines().count(), 3, "{remarks}");
+    assert!(
+        ["network key", "administrator", "token"].iter().all(|it| remarks.contains(it)),
+        "{remarks}"
+    );
+}
+
+#[test]
+fn an_update_guards_secrets_and_files_with_other_names() {
+    let top = machine();
+    stdout(&mut rs2p(&top, &["network", "new", "k"]));
+    fs::write(top.path().join("thesis"), "years").unwrap();
+    fs::create_dir(top.path().join("folder")).unwrap();
+    let sharer = share(&top, &["photos/beach.jpg"]);
+    let link = sharer.line();
+    for (path, doubt) in [("thesis", "beach.jpg"), ("k", "a network key")] {
+        assert_fails_at_terminal(&top, &["fetch", "--update", &link, path], 1, doubt);
+        assert!(remarks(rs2p(&top, &["fetch", "-q", "--update", &link, path])).contains(doubt));
+        assert_eq!(fs::read(top.path().join(path)).unwrap(), b"sand");
+    }
+    assert_fails(&mut rs2p(&top, &["fetch", "--update", &link, "folder"]), 1, "as a directory");
+    assert_fails(&mut rs2p(&top, &["fetch", "--update", &link, "k.admin"]), 1, "--force");
+    assert_eq!(fetch(&top, &["--update", "--force", &link, "k.admin"]).1["replaced"], 1);
+
+    let node = Node::start_sync(&["--store", "store"]);
+    assert_fails(
+        &mut node.command(&["fetch", "--update", "--force", &link, "store"]),
+        1,
+        "running node",
+    );
+}
+
+#[test]
+fn an_export_replaces_no_secret_and_an_import_without_keys_warns() {
+    let node = Node::start_sync(&["--store", "store"]);
+    stdout(&mut node.command(&["network", "new", "k"]));
+    stdout(&mut node.command(&["backup", "copy"]));
+    fs::write(node.directory().join("unlabelled"), "1f".repeat(32)).unwrap();
+    symlink("k", node.directory().join("link")).unwrap();
+    for name in ["k", "k.admin", "copy", "unlabelled", "link"] {
+        let before = fs::read(node.directory().join(name)).unwrap();
+        assert_fails(&mut node.command(&["export", "--force", name]), 1, "would destroy");
+        assert_eq!(fs::read(node.directory().join(name)).unwrap(), before);
+    }
+    for text in ["[]", r#"{"header":{}}"#] {
+        fs::write(node.directory().join("data"), text).unwrap();
+        assert!(remarks(node.command(&["import", "data"])).contains("has no keys"));
+    }
+    stdout(&mut node.command(&["export", "data"]));
+    assert_eq!(remarks(node.command(&["import", "data"])), "");
 }
