@@ -79,7 +79,7 @@ pub(crate) trait Dictionary: Transfer + Sync {
     ) -> Done<Reply>;
 
     /// Runs a command that this kind of dictionary has for itself.
-    async fn run_own(&self, command: Command, is_cut_off: bool) -> Answer;
+    async fn run_own(&self, command: Command, cut_off: Option<&'static str>) -> Answer;
 
     /// Sets a key, or deletes it with nil, if a condition holds.
     async fn set_if(
@@ -148,9 +148,13 @@ pub(crate) trait Dictionary: Transfer + Sync {
 }
 
 /// Runs a command. A key that the node may lack is an error, and never absent.
-pub(super) async fn run(node: &dyn Dictionary, command: Command, is_cut_off: bool) -> Done<Reply> {
+pub(super) async fn run(
+    node: &dyn Dictionary,
+    command: Command,
+    cut_off: Option<&'static str>,
+) -> Done<Reply> {
     let certain = || {
-        let gap = if is_cut_off { Some(CUT_OFF.to_owned()) } else { node.lack()? };
+        let gap = if let Some(why) = cut_off { Some(why.to_owned()) } else { node.lack()? };
         gap.map_or(Ok(()), |gap| {
             let text = format!("keys may be missing: {gap}. Use another node, or try again later");
             Err(Error::new(ErrorKind::Incomplete, text))
@@ -160,14 +164,14 @@ pub(super) async fn run(node: &dyn Dictionary, command: Command, is_cut_off: boo
         Command::Clear(..) => certain()?,
         Command::SetIf(key, ..) | Command::Cas { key, .. } | Command::SetDefault(key, _) => {
             if let Err(error) = certain()
-                && (node.get(key).await?.is_none() || is_cut_off)
+                && (node.get(key).await?.is_none() || cut_off.is_some())
             {
                 return Err(error);
             }
         }
         _ => {}
     }
-    let result = apply(node, command, is_cut_off).await;
+    let result = apply(node, command, cut_off).await;
     let is_absent = match &result {
         Ok(Reply::Done(output)) => output.kind() == Some(ErrorKind::NotFound),
         Ok(reply) => matches!(reply, Reply::Value(_, None, _)),
@@ -179,7 +183,11 @@ pub(super) async fn run(node: &dyn Dictionary, command: Command, is_cut_off: boo
     result
 }
 
-async fn apply(node: &dyn Dictionary, command: Command, is_cut_off: bool) -> Done<Reply> {
+async fn apply(
+    node: &dyn Dictionary,
+    command: Command,
+    cut_off: Option<&'static str>,
+) -> Done<Reply> {
     Ok(Reply::Done(match command {
         Command::Get(key) => {
             let (value, share) = get(node, &key).await?;
@@ -187,11 +195,11 @@ async fn apply(node: &dyn Dictionary, command: Command, is_cut_off: bool) -> Don
         }
         Command::Entry(ref key) => {
             let share = get(node, key).await?.1;
-            node.run_own(command, is_cut_off).await?.holding(share)
+            node.run_own(command, cut_off).await?.holding(share)
         }
         Command::Entries(_) => {
             let _turn = LISTINGS.take().await?;
-            node.run_own(command, is_cut_off).await?
+            node.run_own(command, cut_off).await?
         }
         Command::Set(key, value, options) => {
             return node.write(on("set", &key), &key, Some(value), options).await;
@@ -236,9 +244,9 @@ async fn apply(node: &dyn Dictionary, command: Command, is_cut_off: bool) -> Don
             let share = share_of_deleted(&value).await;
             with_replicas(with_item(on("popitem", &key), &key, &value), replicas).holding(share)
         }
-        Command::List(name, prefix) => listing(node, is_cut_off, list(node, name, &prefix)).await?,
-        Command::KeyPage(range) => listing(node, is_cut_off, page(node, range)).await?,
-        Command::ItemPage(range) => listing(node, is_cut_off, item_page(node, range)).await?,
+        Command::List(name, prefix) => listing(node, cut_off, list(node, name, &prefix)).await?,
+        Command::KeyPage(range) => listing(node, cut_off, page(node, range)).await?,
+        Command::ItemPage(range) => listing(node, cut_off, item_page(node, range)).await?,
         Command::Clear(prefix, options) => {
             let count = node.clear(&prefix, options).await.map_err(|error| match error.kind {
                 ErrorKind::Usage => error,
@@ -261,11 +269,9 @@ async fn apply(node: &dyn Dictionary, command: Command, is_cut_off: bool) -> Don
                 .line(row("token", shown(&token)));
             output.field("node", id).field("token", token)
         }
-        Command::Export(after, flags) => transfer::export(node, after, flags, is_cut_off).await?,
-        Command::Import(records, flags) => {
-            transfer::import(node, &records, flags, is_cut_off).await?
-        }
-        command => node.run_own(command, is_cut_off).await?,
+        Command::Export(after, flags) => transfer::export(node, after, flags, cut_off).await?,
+        Command::Import(records, flags) => transfer::import(node, &records, flags, cut_off).await?,
+        command => node.run_own(command, cut_off).await?,
     }))
 }
 
@@ -299,10 +305,10 @@ pub(crate) fn absent(key: &[u8]) -> Error {
 /// Reads many keys. The reply counts as a failure if some may be missing.
 async fn listing(
     node: &dyn Dictionary,
-    is_cut_off: bool,
+    cut_off: Option<&'static str>,
     read: impl Future<Output = Answer>,
 ) -> Answer {
-    let before = gap(node, is_cut_off).await?;
+    let before = gap(node, cut_off).await?;
     let turn = LISTINGS.take().await?;
     let output = read.await?;
     drop(turn);
@@ -387,11 +393,12 @@ pub(crate) fn written(output: Output, done: &str, replicas: Replicas) -> Output 
 }
 
 /// Why the node may lack records of its network.
-pub(crate) async fn gap(dictionary: &dyn Dictionary, is_cut_off: bool) -> Done<Option<String>> {
-    if is_cut_off { Ok(Some(CUT_OFF.to_owned())) } else { dictionary.gap().await }
+pub(crate) async fn gap(
+    dictionary: &dyn Dictionary,
+    cut_off: Option<&'static str>,
+) -> Done<Option<String>> {
+    if let Some(why) = cut_off { Ok(Some(why.to_owned())) } else { dictionary.gap().await }
 }
-
-pub(crate) const CUT_OFF: &str = "this node has not reached its network yet";
 
 fn items(name: &str, items: &[Item]) -> Output {
     match name {

@@ -7,7 +7,7 @@ use futures_util::FutureExt as _;
 use super::host::Host;
 use crate::model::command::{Command, LockStep};
 use crate::model::error::{Error, ErrorKind};
-use crate::model::operation::Operation;
+use crate::model::operation::{FileOperation, Operation};
 use crate::model::output::{Output, row};
 use crate::node::dictionary::{self, Dictionary, Reply};
 use crate::node::help;
@@ -70,6 +70,7 @@ impl Host {
                 return self.acquire(key, lease, wait).await.map(Reply::Done);
             }
             Command::Lock(key, LockStep::Renew(token)) => {
+                self.require_member()?;
                 return self.grants.renew("lock_renew", &(key, token)).map(Reply::Done);
             }
             Command::Lock(key, LockStep::Release(token)) => {
@@ -77,10 +78,13 @@ impl Host {
             }
             Command::Clear(ref prefix, _) => {
                 self.check_unlocked(prefix).await?;
-                return dictionary::run(self.dictionary()?, command, self.is_cut_off()).await;
+                return dictionary::run(self.dictionary()?, command, self.cut_off()).await;
             }
-            _ => return dictionary::run(self.dictionary()?, command, self.is_cut_off()).await,
+            _ => return dictionary::run(self.dictionary()?, command, self.cut_off()).await,
         };
+        if matches!(operation, Operation::Files(FileOperation::Share { .. })) {
+            self.require_member()?;
+        }
         let is_status = matches!(operation, Operation::Status);
         let mut output = self.layer.run(operation, progress).await?;
         if is_status {

@@ -6,12 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use rs2p_base::CloseReason;
 use rs2p_base::net::{NetFault, NetProblem};
+use rs2p_mesh::{ConnectError, MeshError, MeshSocket};
 use tokio::sync::{RwLock, watch};
 use tokio::time::timeout;
 
 use super::layer::Layer;
-use crate::model::error::Error;
+use crate::model::error::{Error, ErrorKind};
 use crate::model::names::STOP_FAILED;
 use crate::model::output::{Output, Style};
 use crate::node::execute::HttpAccess;
@@ -106,6 +108,27 @@ impl Host {
         self.entry() != Entry::Done && self.layer.peer_count() == 0 && !self.layer.has_recovered()
     }
 
+    /// Whether the administrator has revoked this node, and its peers have left it.
+    pub(crate) fn is_excluded(&self) -> bool {
+        matches!(
+            self.layer.mesh().map(MeshSocket::is_ready),
+            Some(Err(MeshError::Connect(ConnectError::Closed(CloseReason::Revoked))))
+        )
+    }
+
+    /// Why the node cannot answer for its network.
+    pub(crate) fn cut_off(&self) -> Option<&'static str> {
+        if self.is_excluded() { Some(EXCLUDED) } else { self.is_cut_off().then_some(CUT_OFF) }
+    }
+
+    /// Fails for an excluded node, whose locks and shares no member would see.
+    pub(super) fn require_member(&self) -> Result<(), Error> {
+        if self.is_excluded() {
+            return Err(Error::new(ErrorKind::Incomplete, format!("{EXCLUDED}: use another node")));
+        }
+        Ok(())
+    }
+
     /// Waits until the first attempts to connect have ended.
     pub(crate) async fn tried(&self) {
         // The sender lives as long as this.
@@ -115,6 +138,9 @@ impl Host {
     /// Waits until the node can answer for its network, within limits. Gives what to say if it
     /// cannot.
     pub(crate) async fn ready_for_commands(&self) -> Option<String> {
+        if self.is_excluded() {
+            return Some(format!("this answer is from this node alone: {EXCLUDED}"));
+        }
         if self.entry() != Entry::Done && self.layer.has_recovered() {
             return None;
         }
@@ -273,3 +299,6 @@ const CONNECTING: Duration = Duration::from_secs(5);
 
 /// How long a command waits for what peers hold.
 const CATCHING_UP: Duration = Duration::from_secs(30);
+
+const CUT_OFF: &str = "this node has not reached its network yet";
+const EXCLUDED: &str = "this node is excluded from its network";

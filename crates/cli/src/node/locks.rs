@@ -13,7 +13,7 @@ use crate::model::error::{Error, ErrorKind};
 use crate::model::key;
 use crate::model::output::{Answer, Style};
 use crate::model::values::Lease;
-use crate::node::dictionary::{CUT_OFF, on};
+use crate::node::dictionary::on;
 use crate::node::host::Host;
 
 /// A lock in use. Dropping it lets the lease run out.
@@ -70,11 +70,14 @@ impl Host {
             Error::new(ErrorKind::Conflict, text)
         };
         let warning = self.ready_for_commands().await;
+        self.require_member()?;
         let begun = Instant::now();
         let local = timeout(wait.unwrap_or(Duration::MAX), self.local_lock(key).read_owned());
         let local = local.await.map_err(|_| not_free())?;
         let wait = wait.map(|wait| wait.saturating_sub(begun.elapsed()));
         let guard = self.layer.lock(key, lease, wait).await?.ok_or_else(not_free)?;
+        // The holder's lease also runs out here if this node is excluded while it waits.
+        self.require_member()?;
         Ok(Held { guard: Some(guard), warning, _local: local })
     }
 
@@ -115,8 +118,8 @@ impl Host {
         Lease(lease): Lease,
         wait: Duration,
     ) -> Answer {
-        if self.is_cut_off() {
-            return Err(Error::new(ErrorKind::Incomplete, format!("{CUT_OFF}: use another node")));
+        if let Some(why) = self.cut_off() {
+            return Err(Error::new(ErrorKind::Incomplete, format!("{why}: use another node")));
         }
         check_room(&self.grants.table())?;
         let mut held = self.take_lock(&key, lease, Some(wait)).await?;

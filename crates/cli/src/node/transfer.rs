@@ -92,7 +92,7 @@ pub(super) async fn export(
     node: &dyn Dictionary,
     after: Option<Vec<u8>>,
     flags: Flags,
-    is_cut_off: bool,
+    cut_off: Option<&'static str>,
 ) -> Answer {
     let turn = LISTINGS.take().await?;
     let mut warning = None;
@@ -112,7 +112,7 @@ pub(super) async fn export(
     drop(turn);
     // Before the first record is written, and before the export counts as complete.
     if (after.is_none() && !flags.force || next.is_none())
-        && let Some(gap) = dictionary::gap(node, is_cut_off).await?
+        && let Some(gap) = dictionary::gap(node, cut_off).await?
     {
         if !flags.force {
             let text = format!("{gap}. Use another node, or {FORCE} for what this one has");
@@ -135,12 +135,13 @@ pub(super) async fn import(
     node: &dyn Dictionary,
     records: &[Record],
     flags: Flags,
-    is_cut_off: bool,
+    cut_off: Option<&'static str>,
 ) -> Answer {
-    if is_cut_off && !flags.force {
+    if let Some(why) = cut_off
+        && !flags.force
+    {
         return Err(Error::failed(format!(
-            "{}. Wait, or import with {FORCE}",
-            dictionary::CUT_OFF
+            "{why}. Wait, use another node, or import with {FORCE}"
         )));
     }
     let outcomes = node.import(records, flags).await?;

@@ -102,7 +102,7 @@ impl KeyWatch {
                 Some(changed(&change, author).field("current", true))
             }
             // A node that has not reached its network yet is only caught up with itself.
-            WatchEvent::CaughtUp { gap: None } if self.host.is_cut_off() => {
+            WatchEvent::CaughtUp { gap: None } if self.host.cut_off().is_some() => {
                 self.gap = None;
                 None
             }

@@ -96,8 +96,9 @@ async fn report(
             },
             () = ending(host) => return ControlFlow::Break(()),
             Some(changed) = async { Some(guard.deadline_changed(deadline?).await) } => {
-                deadline = changed;
-                match changed {
+                // The network has ended the locks of an excluded node.
+                deadline = changed.filter(|_| !host.is_excluded());
+                match deadline {
                     Some(at) => with_deadline(Output::event(LOCK_RENEWED).field("key", key.clone()), at),
                     // The lease stays until its deadline, and the holder can use that time to end.
                     None if host.is_closing() => return ControlFlow::Break(()),

@@ -95,6 +95,20 @@ fn an_excluded_node_reports_why_and_keeps_its_data_but_not_its_leases() {
     office.wait("the new value", |line| line["value"] == "red");
     assert_eq!(stolen.ask("get colour")["value"], "green");
 
+    let program = env!("CARGO_BIN_EXE_rs2p");
+    for args in [
+        &["export"][..],
+        &["get", "absent"],
+        &["share", &key],
+        &["lock", "job", "--", program, "-V"],
+    ] {
+        let done = stolen.command(args).output().unwrap();
+        let error = String::from_utf8_lossy(&done.stderr);
+        assert!(!done.status.success() && error.contains("is excluded"), "{args:?}: {done:?}");
+    }
+    let forced = stolen.command(&["export", "--force"]).output().unwrap();
+    assert!(forced.status.success() && String::from_utf8_lossy(&forced.stdout).contains("green"));
+
     assert_eq!(stolen.ask("health")["state"], "refused");
     let examined = stolen.command(&["doctor"]).output().unwrap();
     let report = String::from_utf8(examined.stdout).unwrap();
@@ -123,4 +137,24 @@ fn a_running_node_spreads_the_revocations_of_its_key_file_and_reports_other_chan
         node.ask_until("health", |it| it["warnings"].to_string().contains(cause));
         assert_eq!(node.ask("status")["revoked"], json!([stolen.id]));
     }
+}
+
+#[test]
+fn an_id_that_no_local_node_knows_causes_a_warning() {
+    let (keys, strangers) = (Keys::new(), Keys::new());
+    let key = keys.path("key");
+    let mut office = Node::start_sync(&["--key", &key]);
+    let lost = Node::start_sync(&["--key", &key, "--connect", &office.address]);
+    office.ask_until("status", |status| status["peers"] == 1);
+    let revoke = |key: &str, id: &str| {
+        let done = office.command(&["network", "revoke", key, id]).output().unwrap();
+        String::from_utf8(done.stderr).unwrap()
+    };
+    for wrong in [&lost.id[..10], &lost.id[..62], &format!("{}{}", &lost.id[..9], &lost.id[10..])] {
+        let warning = revoke(&key, wrong);
+        assert!(warning.contains("NO node") && warning.contains(&lost.id), "{warning}");
+    }
+    assert!(revoke(&strangers.path("key"), &lost.id).contains("not checked"));
+    assert!(revoke(&keys.copy("copy"), &lost.id).contains("copy it to this path"));
+    assert_eq!(revoke(&key, &lost.id), "");
 }

@@ -156,9 +156,9 @@ impl Dictionary for ChordNode {
         Ok(Reply::Done(written(reply, &done, Some(ack.map_err(|it| self.refused(it))?.replicas))))
     }
 
-    async fn run_own(&self, command: Command, is_cut_off: bool) -> Answer {
+    async fn run_own(&self, command: Command, cut_off: Option<&'static str>) -> Answer {
         match command {
-            Command::Entries(prefix) => self.entries(&prefix, is_cut_off).await,
+            Command::Entries(prefix) => self.entries(&prefix, cut_off).await,
             Command::SetDefault(key, default) => {
                 let value =
                     self.socket.setdefault(&key, default).await.map_err(|it| self.refused(it))?;

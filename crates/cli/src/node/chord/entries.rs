@@ -13,13 +13,13 @@ use crate::node::dictionary;
 use crate::node::entries::Listing;
 
 impl ChordNode {
-    pub(super) async fn entries(&self, prefix: &[u8], is_cut_off: bool) -> Answer {
+    pub(super) async fn entries(&self, prefix: &[u8], cut_off: Option<&'static str>) -> Answer {
         let chord = self.chord().ok_or_else(|| Error::failed("the node has stopped"))?;
         let mut listing = Listing::new(chord.with(|_, cx| cx.network_time())?);
         let gap = match timeout(LISTING, self.collect(prefix, &mut listing)).await {
             Ok(result) => {
                 result.map_err(|it| self.refused(it))?;
-                dictionary::gap(self, is_cut_off).await?
+                dictionary::gap(self, cut_off).await?
             }
             Err(_) => Some(format!("the ring has not answered within {} s", LISTING.as_secs())),
         };

@@ -239,10 +239,10 @@ impl Dictionary for SyncNode {
         Ok(Reply::Saving(reply.line([remark(done)]), async { Ok(saved.wait().await?) }.boxed()))
     }
 
-    async fn run_own(&self, command: Command, is_cut_off: bool) -> Answer {
+    async fn run_own(&self, command: Command, cut_off: Option<&'static str>) -> Answer {
         match command {
             Command::Entry(key) => self.entry(&key),
-            Command::Entries(prefix) => self.entries(&prefix, is_cut_off).await,
+            Command::Entries(prefix) => self.entries(&prefix, cut_off).await,
             Command::Renew(key, lease) => {
                 let lease = lease.unwrap_or(self.lease.ok_or_else(|| Error::failed(NO_LEASES))?);
                 self.socket.renew(&key, lease.0).await.map_err(|error| self.refused(error))?;

@@ -10,8 +10,8 @@ use crate::node::dictionary::{self, duration};
 use crate::node::entries::{Listing, MAX_KEYS};
 
 impl SyncNode {
-    pub(super) async fn entries(&self, prefix: &[u8], is_cut_off: bool) -> Answer {
-        let gap = dictionary::gap(self, is_cut_off).await?;
+    pub(super) async fn entries(&self, prefix: &[u8], cut_off: Option<&'static str>) -> Answer {
+        let gap = dictionary::gap(self, cut_off).await?;
         let now = self.socket.network_time()?;
         let mut listing = Listing::new(now);
         for key in self.socket.keys_from(prefix, None, MAX_KEYS + 1)? {

@@ -12,7 +12,6 @@ use tokio::time::Instant;
 use super::feed::Feed;
 use crate::config::descriptors;
 use crate::model::error::{Error, ErrorKind};
-use crate::node::dictionary::CUT_OFF;
 use crate::node::host::Host;
 use crate::node::layer::Changes;
 
@@ -110,8 +109,8 @@ impl Host {
         let mut last = self.watchers.outage.lock().unwrap_or_else(PoisonError::into_inner);
         last.take_if(|(time, _)| time.elapsed() >= super::CHECK_EVERY / 2);
         let look = || {
-            if self.is_cut_off() {
-                Some(CUT_OFF.to_owned())
+            if let Some(why) = self.cut_off() {
+                Some(why.to_owned())
             } else {
                 self.layer.dictionary()?.outage()
             }
