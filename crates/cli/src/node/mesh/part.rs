@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use rs2p_base::net::{EventStream, NetProblem, StreamConfig};
 use rs2p_base::{Endpoint, NetworkKey, NodeId};
-use rs2p_chord::{Bootstrap, Enlisted};
+use rs2p_chord::{Bootstrap, Chord, Enlisted};
 use rs2p_files::Files;
-use rs2p_mesh::{AnyEvent, MeshEvent, MeshSocket, NodeEvent, PeerInfo, PortMapping, Received};
+use rs2p_mesh::{
+    AnyEvent, MeshEvent, MeshSocket, NodeEvent, PeerInfo, PortMapping, Protocol as _, Received,
+};
 use rs2p_wire::Value;
 use serde_json::{Value as Json, json};
 use tokio::sync::{Mutex as AsyncMutex, watch};
@@ -147,6 +149,10 @@ impl MeshPart {
             NodeEvent::Protocol(event) => weigh(event),
         };
         let wanted = |event: &NodeEvent<AnyEvent>| match event {
+            // Results are not shown, and would keep the values of all recent reads.
+            NodeEvent::Protocol(it) if it.of::<Chord>().and_then(Chord::completes).is_some() => {
+                None
+            }
             NodeEvent::Protocol(_)
             | NodeEvent::Mesh(
                 MeshEvent::Connected(_)

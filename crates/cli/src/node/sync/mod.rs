@@ -61,8 +61,9 @@ impl SyncNode {
         listening.settle(socket.mesh())?;
         let network = "--subnet and --no-leasing";
         let weigh = |event: &AnyEvent| match event.of::<Replica>() {
-            // The values lie in the dictionary anyway.
-            Some(SyncEvent::Update { key, .. } | SyncEvent::Delete { key, .. }) => key.len(),
+            // The dictionary can have replaced the value meanwhile.
+            Some(SyncEvent::Update { key, value, .. }) => key.len() + value.len(),
+            Some(SyncEvent::Delete { key, .. }) => key.len(),
             _ => 0,
         };
         let mesh = MeshPart::new("sync", &options.mesh, socket.mesh().clone(), network, weigh)?;
