@@ -43,6 +43,8 @@ pub(super) struct Claim {
     pass_age: u32,
     /// Voters without which it has gone on.
     pub(super) late: Vec<NodeId>,
+    /// Replicas that have withdrawn, but count as live, because there is no quorum without them.
+    pub(super) recalled: Vec<NodeId>,
     /// Whether records have moved. The reader resets it.
     pub(super) has_progressed: bool,
 }
@@ -125,6 +127,7 @@ impl Claim {
             passes: 0,
             pass_age: 0,
             late: Vec::new(),
+            recalled: Vec::new(),
             has_progressed: false,
         };
         claim.on_step();
@@ -238,7 +241,7 @@ impl Claim {
                 for id in &awaited {
                     peers.expect_reply(cx, *id);
                 }
-                if awaited.iter().any(|id| *id != cx.id && peers.reach(*id) != Reach::Live) {
+                if awaited.iter().any(|id| *id != cx.id && self.reach(peers, *id) != Reach::Live) {
                     return Outcome::Failed(Failure::VoterLost);
                 }
                 return Outcome::Waiting;
@@ -259,10 +262,14 @@ impl Claim {
         self.proposer.step()
     }
 
+    fn reach(&self, peers: &Peers, id: NodeId) -> Reach {
+        if self.recalled.contains(&id) && peers.answers(id) { Reach::Live } else { peers.reach(id) }
+    }
+
     /// A pre-vote changes nothing, so it also ends without a quorum.
     fn waits_for_reports(&mut self, peers: &Peers, awaited: &[NodeId]) -> bool {
         if self.wait.ticks >= UNREACHABLE
-            || awaited.iter().all(|id| peers.reach(*id) == Reach::Dead)
+            || awaited.iter().all(|id| self.reach(peers, *id) == Reach::Dead)
         {
             return false;
         }
@@ -288,7 +295,7 @@ impl Claim {
         if !self.proposer.is_quorum_without(awaited, needed) {
             return false;
         }
-        let may_answer = awaited.iter().any(|id| peers.reach(*id) == Reach::Live);
+        let may_answer = awaited.iter().any(|id| self.reach(peers, *id) == Reach::Live);
         if may_answer && !self.wait.is_grace_over() || !self.proposer.exclude(awaited) {
             return false;
         }
@@ -384,7 +391,9 @@ impl Claim {
         let mut awaited = Vec::new();
         for voter @ &Contact { id, .. } in self.proposer.awaited() {
             awaited.push(id);
-            if self.wait.asked.contains(&id) || peers.want(cx, voter) != Reach::Live {
+            if self.wait.asked.contains(&id)
+                || peers.want(cx, voter) != Reach::Live && self.reach(peers, id) != Reach::Live
+            {
                 continue;
             }
             self.wait.asked.insert(id);

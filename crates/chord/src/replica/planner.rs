@@ -20,7 +20,8 @@ use crate::marks::Mark;
 use crate::ring::{Peers, Reach};
 use crate::space::{Contact, Range, distance};
 use crate::timeouts::{
-    AVOID_LATE, FORCE, FORCE_ALONE, FORCE_UNKNOWN, LONGEST_OUTAGE, LONGEST_PAUSE, UNREACHABLE,
+    AVOID_LATE, FORCE, FORCE_ALONE, FORCE_UNKNOWN, LONGEST_OUTAGE, LONGEST_PAUSE, STALLED,
+    UNREACHABLE,
 };
 
 #[derive(Debug, Default)]
@@ -173,7 +174,12 @@ impl Planner {
         } else if was_alone {
             nodes.extend_from_slice(self.footing.skipped());
         }
-        Some(Claim::new(cx, range, nodes))
+        let mut claim = Claim::new(cx, range, nodes);
+        // Each replica decides alone to withdraw, so a majority can do it at once.
+        if self.blocked >= Some(STALLED) {
+            claim.recalled = self.blocking.concat();
+        }
+        Some(claim)
     }
 
     /// Lets a claim proceed after its pre-vote. Returns `false` if there is nothing to gain now.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rs2p_chord::{ChordConfig, NotServing};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
+use rs2p_wire::Value;
 
 use crate::chord::network::{Net, SECOND, both_modes};
 
@@ -74,6 +75,25 @@ fn a_member_on_a_thin_line_returns_when_the_others_need_it() {
     net.sim.crash(ring[1], Crash::Host);
     net.run_for(40 * SECOND);
     net.write_all(ring[2], 10, 0);
+}
+
+#[test]
+fn a_member_that_has_withdrawn_votes_if_its_heir_has_no_other_quorum() {
+    let mut net = local_ring(6, &both_modes()[1]);
+    let ring = net.ring_from("key");
+    let (owner, heir, third) = (ring[0], ring[1], ring[2]);
+    net.sim.add_rule(Rule { from: NodeSet::all(), to: NodeSet::from_iter([owner]), effect: THIN });
+    let value = Value::from("x".repeat(100_000));
+    net.call(heir, |chord, cx| chord.set(cx, "key", &value)).unwrap().unwrap();
+    let is_noticed = (0..5_000).any(|_| {
+        net.run_for(SECOND / 1_000);
+        net.marks("thin_line") > 0
+    });
+    assert!(is_noticed);
+    net.sim.crash(third, Crash::Host);
+    net.run_for(40 * SECOND);
+    assert_eq!(net.chord(owner).serves(), Err(NotServing::SlowLine));
+    net.set(heir, "key", 1).unwrap();
 }
 
 #[test]

@@ -52,6 +52,11 @@ impl Peers {
         self.peers.get(&id).is_some_and(|peer| peer.is_failing)
     }
 
+    /// Whether a peer answers, even if it has withdrawn.
+    pub(crate) fn answers(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.is_admitted() && !peer.is_suspect())
+    }
+
     /// Some revised members, beginning with those that replicate this node's range.
     pub(crate) fn witnesses(&self, me: NodeId) -> impl Iterator<Item = NodeId> {
         self.members_before(me).filter(|id| self.knows_horizons(*id)).take(WITNESSES)
