@@ -174,6 +174,14 @@ impl Node {
         {
             hop = NextHop::Peer(peer);
         }
+        // The member to which the ring assigns the point may be too sick to claim it, or even to say so.
+        if request.route.is_retry
+            && !matches!(request.op, Op::Find { .. })
+            && self.replica.lease().is_some_and(|it| it.range.contains(request.op.point()))
+            && self.confirmed_lease().is_some()
+        {
+            hop = NextHop::Local;
+        }
         // The last member can still have to write mirrors for the legacy peers that take over.
         if hop == NextHop::None
             && matches!(request.op, Op::Offer { .. })

@@ -200,3 +200,19 @@ fn an_owner_does_not_supersede_its_own_group() {
     assert!([at_once, bench.answer(replicas[0])].contains(&list![9, true]));
     assert_eq!(bench.chord().lease().unwrap().epoch, epoch);
 }
+
+#[test]
+fn an_owner_serves_its_lease_while_a_new_successor_answers_only_pings() {
+    for partition in [Partition::Availability, Partition::Consistency] {
+        let (mut bench, replicas) = owner(partition);
+        let successor = bench.client(101);
+        bench.stores(successor, true);
+        let write = bench.set("key", 1);
+        for _ in 0..6 {
+            bench.run_for(Duration::from_millis(250));
+            while replicas.iter().any(|peer| bench.agree(*peer)) {}
+        }
+        assert!(!bench.requests(successor, 2).is_empty(), "the ring assigns the key to it");
+        assert_eq!(bench.write_of(write), Some(Ok(None)));
+    }
+}
