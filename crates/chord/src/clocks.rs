@@ -6,6 +6,7 @@ use std::time::Duration;
 use rs2p_base::{NodeId, Time, VecMap};
 
 use crate::context::Cx;
+use crate::replica::Replica;
 use crate::ring::{Peers, RING, RingMessage};
 
 #[derive(Debug, Default)]
@@ -50,9 +51,16 @@ impl Clocks {
         &mut self,
         cx: &mut Cx<'_>,
         peers: &mut Peers,
+        replica: &Replica,
         max_age: Duration,
     ) -> Option<Agreed> {
-        let (now, ids) = (cx.now, Vec::from_iter(peers.witnesses(cx.id)));
+        let (now, mut ids) = (cx.now, Vec::from_iter(peers.witnesses(cx.id)));
+        if let [only] = ids[..] {
+            // A replica that has restarted or withdrawn is no member, but has the third clock.
+            let is_fit =
+                |id: &NodeId| *id != only && peers.answers(*id) && peers.knows_horizons(*id);
+            ids.extend(replica.group().into_iter().find(is_fit));
+        }
         self.witnesses.retain(|id, _| ids.contains(id));
         if ids.is_empty() {
             return Some(self.alone(cx));

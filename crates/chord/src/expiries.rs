@@ -47,8 +47,10 @@ impl Expiries {
             | Change::Replace { millis: Some(millis), is_relative, .. } = change
             && *is_relative
         {
-            let now =
-                self.clocks.agreed(cx, peers, 3 * cx.config.stabilise()).ok_or(UnknownTime)?;
+            let now = self
+                .clocks
+                .agreed(cx, peers, replica, 3 * cx.config.stabilise())
+                .ok_or(UnknownTime)?;
             (*millis, *is_relative) = (millis.saturating_add(now.latest.as_millis()), false);
         }
         let store = replica.store();
@@ -66,7 +68,7 @@ impl Expiries {
         if !expiry.is_some_and(|it| it.has_passed(latest)) {
             return Ok(Vec::new());
         }
-        let now = self.clocks.agreed(cx, peers, FRESH).ok_or(UnknownTime)?;
+        let now = self.clocks.agreed(cx, peers, replica, FRESH).ok_or(UnknownTime)?;
         Ok(match slot {
             Some(slot) => Vec::from_iter(expire(cx, replica, slot, now.earliest)),
             None => self.on_timer(cx, peers, replica),
@@ -81,7 +83,7 @@ impl Expiries {
         replica: &mut Replica,
     ) -> Vec<Bytes> {
         let (Some(lease), Some(Agreed { earliest: now, .. })) =
-            (replica.lease(), self.clocks.agreed(cx, peers, FRESH))
+            (replica.lease(), self.clocks.agreed(cx, peers, replica, FRESH))
         else {
             return Vec::new();
         };
@@ -108,7 +110,7 @@ impl Expiries {
         // This node's clock may be behind.
         let first = replica.store().expiring(start()).next();
         if first.is_some_and(|((expiry, _), _)| expiry != Expiry::LOCK) {
-            self.clocks.agreed(cx, peers, cx.config.stabilise());
+            self.clocks.agreed(cx, peers, replica, cx.config.stabilise());
         }
     }
 

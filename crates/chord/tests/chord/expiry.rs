@@ -153,6 +153,20 @@ fn one_wrong_clock_of_three_neither_sets_nor_judges_an_expiry() {
 }
 
 #[test]
+fn a_replica_that_has_withdrawn_still_has_the_third_clock() {
+    let (mut net, _) = crate::chord::disks::ring(3, 4, &both_modes()[1]);
+    let ring = net.ring_from("session");
+    net.disks.get_mut(&ring[2]).unwrap().is_full = true;
+    net.write_all(ring[1], 10, 0);
+    net.run_for(10 * SECOND);
+    assert_eq!(net.chord(ring[2]).ring(), None);
+    net.sim.set_clock(ring[0], net.sim.clock_of(ring[0]) + 3_000 * SECOND);
+    set_for(&mut net, ring[0], "session", 5 * SECOND);
+    net.run_for(25 * SECOND);
+    assert_eq!(net.get(ring[1], "session"), Ok(None));
+}
+
+#[test]
 fn operations_never_see_a_value_whose_time_has_passed() {
     let mut net = Net::settled(1, 5, &both_modes()[0]);
     let node = net.ring()[0];
