@@ -102,7 +102,7 @@ impl Mirrors {
             && self.lost.contains(slot.point())
             && is_owned(slot)
             && self.mode(cx).has_mirrors(key)
-            && self.recoveries.is_running(cx, calls, **slot, key)
+            && self.recoveries.is_running(cx, calls, **slot, key, would_deny(replica, **slot))
         {
             return true;
         }
@@ -276,6 +276,11 @@ impl Mirrors {
 
 fn owned(replica: &Replica) -> Option<Range> {
     replica.lease().map(|lease| lease.range)
+}
+
+fn would_deny(replica: &Replica, home: Slot) -> bool {
+    replica.store().get(home).is_none()
+        && !replica.history().is_some_and(|it| it.at(home.point()).is_unknown)
 }
 
 /// From the first of some clockwise ranges to the last.

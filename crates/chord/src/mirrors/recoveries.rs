@@ -16,6 +16,7 @@ pub(super) struct Recoveries {
 
 #[derive(Debug, Default)]
 struct Recovery {
+    attempts: u8,
     open: u8,
     answered: u8,
     has_record: bool,
@@ -23,12 +24,14 @@ struct Recovery {
 
 impl Recoveries {
     /// Whether the mirrors of a key may have a later record than its home. Asks them if so.
+    /// `would_deny`: whether the owner would call the key absent without them. Otherwise it gives up after some attempts.
     pub(super) fn is_running(
         &mut self,
         cx: &Cx<'_>,
         calls: &mut Calls,
         home: Slot,
         key: &[u8],
+        would_deny: bool,
     ) -> bool {
         if self.homes.len() >= MAX_RECOVERIES {
             self.homes.retain(|_, recovery| recovery.open > 0);
@@ -36,9 +39,11 @@ impl Recoveries {
         let recovery = self.homes.entry(home).or_default();
         // Other mirrors can be in lost ranges as well, so only all of them prove that a key is absent.
         let is_done = recovery.answered == 4
-            || recovery.has_record && (recovery.open == 0 || recovery.answered == 3);
+            || recovery.has_record && (recovery.open == 0 || recovery.answered == 3)
+            || !would_deny && recovery.open == 0 && recovery.attempts >= ATTEMPTS;
         if !is_done && recovery.open == 0 && self.fetches.len() < MAX_FETCHES {
-            *recovery = Recovery { open: 4, ..Recovery::default() };
+            let attempts = recovery.attempts.saturating_add(1);
+            *recovery = Recovery { attempts, open: 4, ..Recovery::default() };
             for slot in home.siblings(key) {
                 let number = calls.start(cx, Caller::Mirrors, Op::Fetch { slot }, TIMEOUT);
                 self.fetches.insert(number, home);
@@ -70,6 +75,7 @@ impl Recoveries {
     }
 }
 
+const ATTEMPTS: u8 = 3;
 const MAX_RECOVERIES: usize = 65_536;
 const MAX_FETCHES: usize = 4_096;
 const TIMEOUT: Duration = Duration::from_secs(2);

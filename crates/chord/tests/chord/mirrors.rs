@@ -280,3 +280,21 @@ fn a_refused_offer_is_repeated_although_an_earlier_one_is_accepted_after_it() {
     bench.reply(peer, &earlier, list![9, false]);
     assert_eq!(next_offer(&mut bench)[2], later[2]);
 }
+
+#[test]
+fn the_owner_of_a_lost_range_waits_longer_for_silent_mirrors_before_it_denies_a_key() {
+    let Pair { mut bench, peer } = Pair::new();
+    let at_node = |key: &String| Table::ALL.iter().filter(|it| is_at_node(**it, key)).count();
+    let keys = Vec::from_iter(keys(Table::HOME).filter(|key| at_node(key) == 1).take(2));
+    bench.set(&keys[0], 1);
+    bench.agree(peer);
+    bench.send(peer, REPLICA, list![13, list![list![0, u32::MAX, 1]]]);
+    let reads = [bench.get(&keys[0]), bench.get(&keys[1])];
+    for (tenths, expected) in [(40, None), (45, Some(Ok(Some(1.into()))))] {
+        for _ in 0..tenths {
+            bench.run_for(SECOND / 10);
+            bench.agree(peer);
+        }
+        assert_eq!(reads.map(|read| bench.read_of(read)), [expected, None]);
+    }
+}
