@@ -18,8 +18,8 @@
 //! A start reads the whole file, a few entries at a time.
 
 use bytes::Bytes;
+use rs2p_wire::Sha256;
 use rs2p_wire::{Frame, IdEncoding, MainFlag, Message, MessageWriter, RawValue};
-use sha2::{Digest as _, Sha256};
 
 use super::held::Held;
 use super::migration::read_format_1;
@@ -130,7 +130,7 @@ pub(super) fn verify_value(expected: &Digest, bytes: &[u8]) -> Option<RawValue> 
 }
 
 pub(super) fn digest(value: &RawValue) -> Digest {
-    Sha256::digest(value.as_bytes()).into()
+    Sha256::digest(value.as_bytes())
 }
 
 pub(super) fn encode(value: &impl Wire) -> Option<Vec<u8>> {
