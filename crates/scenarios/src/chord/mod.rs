@@ -497,7 +497,7 @@ impl Trial for ChordLayer {
     }
 
     fn measure(&mut self, world: &World<Node>) -> BTreeMap<&'static str, f64> {
-        let verdict = verdict::judge(world, &self.operations.truth, &mut self.load);
+        let verdict = verdict::judge(world, &self.operations.truth, &self.config, &mut self.load);
         self.note_records(world, &verdict);
         let mut figures = self.operations.figures(self.circle.len() as f64);
         figures.insert("in_order", self.in_order(world));

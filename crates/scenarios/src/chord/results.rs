@@ -197,7 +197,7 @@ impl ChordLayer {
         let destruction = Destruction::new(members, self.config.replicas);
         let (now, truth) = (world.sim.elapsed(), &self.operations.truth);
         let is_recent = |key: &Key| !truth.is_quiet_since(*key, now.saturating_sub(MIRRORED));
-        let mut destroyed = verdict::judge(world, truth, &mut self.load).lost;
+        let mut destroyed = verdict::judge(world, truth, &self.config, &mut self.load).lost;
         destroyed.retain(|(key, _)| destruction.destroys(&key.name(), is_recent(key)));
         let (keys, recent) = (truth.keys().count(), truth.keys().filter(is_recent).count());
         self.destroyed = Some([

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_chord::{Table, Version};
+use rs2p_chord::{ChordConfig, Partition, Table, Version};
 use rs2p_simnet::World;
 use rs2p_wire::RawValue;
 
@@ -55,12 +55,17 @@ struct Latest {
     /// With the sequence number of a signed record, which takes precedence.
     version: (Option<u64>, Version),
     value: Option<RawValue>,
-    /// How many nodes hold it, by table.
-    copies: [usize; 5],
+    /// All records of the key. After a merge, a mirror can have the same write under a higher version than its home.
+    held: Vec<(Table, Option<RawValue>)>,
 }
 
 /// Judges by the records of all nodes that count, and counts those of each into `load`.
-pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Samples) -> Verdict {
+pub(super) fn judge(
+    world: &World<Node>,
+    truth: &Truth,
+    config: &ChordConfig,
+    load: &mut Samples,
+) -> Verdict {
     *load = Samples::default();
     let mut latest: BTreeMap<Bytes, Latest> = BTreeMap::new();
     for node in world.counting() {
@@ -75,15 +80,12 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Samples) -> V
             let found = latest.entry(key.clone()).or_insert_with(|| Latest {
                 version,
                 value: record.value.clone(),
-                copies: [0; 5],
+                held: Vec::new(),
             });
             if found.version < version {
                 (found.version, found.value) = (version, record.value.clone());
-                found.copies = [0; 5];
             }
-            if found.version == version {
-                found.copies[place(slot.table())] += 1;
-            }
+            found.held.push((slot.table(), record.value.clone()));
         }
         load.record(records);
     }
@@ -94,8 +96,13 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Samples) -> V
         let value = found.and_then(|found| found.value.as_ref()).map(RawValue::to_value);
         let was_current =
             || truth.judge(key, now.saturating_sub(UNDER_WAY), value.as_ref()).is_ok();
+        // All replicas of a key can be byzantine. Its mirrors then have to follow soon, but a consistent ring has none.
+        let is_kept = |copies| {
+            copies > 0 && was_current()
+                || copies >= config.replicas && config.partition == Partition::Consistency
+        };
         if let Err(seen) = truth.judge(key, now, value.as_ref())
-            && !(was_current() && is_with_byzantine(world, truth, key))
+            && !is_kept(byzantine_copies(world, truth, key))
         {
             verdict.lost.push((key, seen));
         }
@@ -104,8 +111,10 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Samples) -> V
     let is_quiet = |name: &Bytes| Key::of(name).is_some_and(|key| truth.is_quiet_since(key, quiet));
     let live = latest.iter().filter(|(name, it)| it.value.is_some() && is_quiet(name));
     for (name, found) in live {
-        let home = found.copies[place(Table::HOME)];
-        let positions = found.copies.iter().filter(|copies| **copies > 0).count();
+        let copies =
+            |table| found.held.iter().filter(|it| it.0 == table && it.1 == found.value).count();
+        let home = copies(Table::HOME);
+        let positions = Table::ALL.into_iter().filter(|table| copies(*table) > 0).count();
         verdict.keys += 1;
         verdict.copies.add(name, home);
         verdict.mirrors.add(name, positions - usize::from(home > 0));
@@ -114,23 +123,15 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Samples) -> V
     verdict
 }
 
-/// Whether the last write is on a byzantine node.
-///
-/// All replicas that acknowledge a write can be byzantine, and mirrors only follow
-/// later. Such a write is therefore not lost during [`UNDER_WAY`], if honest nodes have the value
-/// that was current before. After that time, they must have the write.
-fn is_with_byzantine(world: &World<Node>, truth: &Truth, key: Key) -> bool {
+/// How many byzantine nodes have the last write.
+fn byzantine_copies(world: &World<Node>, truth: &Truth, key: Key) -> usize {
     let now = world.sim.elapsed();
     let nodes = world.sim.nodes().filter(|node| world.is_byzantine(*node));
     let records =
         nodes.filter_map(|node| world.machine(node)?.chord()?.record(Table::HOME, key.name()));
-    let mut values = records.map(|record| record.value.as_ref().map(RawValue::to_value));
-    values.any(|value| truth.judge(key, now, value.as_ref()).is_ok())
+    let values = records.map(|record| record.value.as_ref().map(RawValue::to_value));
+    values.filter(|value| truth.judge(key, now, value.as_ref()).is_ok()).count()
 }
 
 /// How soon after a write its copies are counted.
 pub(super) const UNDER_WAY: Duration = Duration::from_secs(10);
-
-fn place(table: Table) -> usize {
-    Table::ALL.iter().position(|other| *other == table).unwrap_or(0)
-}
