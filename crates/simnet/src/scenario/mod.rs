@@ -298,7 +298,7 @@ pub struct PlannedPhase<W> {
     pub to: u64,
     /// The number of nodes that join, evenly spaced over the phase.
     pub joins: u64,
-    /// The fraction of the nodes that checks consider from this phase on, if not all.
+    /// The fraction of the nodes that checks consider from this phase on, if not all. 0 ends an earlier core.
     pub core: Option<f64>,
     /// The operations of users.
     pub workload: Option<W>,

@@ -92,10 +92,14 @@ impl<L: Trial> Simulation<L> {
     }
 
     fn name_core(&mut self, share: f64, phase: usize) {
+        if share <= 0.0 {
+            self.world.core = None;
+            return;
+        }
         let mut nodes: Vec<NodeIndex> =
             self.world.sim.nodes().filter(|node| !self.world.is_byzantine(*node)).collect();
         nodes.shuffle(&mut stream(self.world.sim.seed(), "core", phase as u64));
-        nodes.truncate(((nodes.len() as f64 * share).ceil() as usize).max(1));
+        nodes.truncate((nodes.len() as f64 * share).ceil() as usize);
         self.world.core = Some(nodes.into_iter().collect());
         self.nemesis.spare_core(&mut self.world, &mut self.layer);
     }
