@@ -268,8 +268,11 @@ impl Claim {
 
     /// A pre-vote changes nothing, so it also ends without a quorum.
     fn waits_for_reports(&mut self, peers: &Peers, awaited: &[NodeId]) -> bool {
+        // A node that cannot save does not report.
+        let is_mute =
+            |id| peers.is_failing(id) && !self.recalled.contains(&id) && self.wait.ticks >= GRACE;
         if self.wait.ticks >= UNREACHABLE
-            || awaited.iter().all(|id| self.reach(peers, *id) == Reach::Dead)
+            || awaited.iter().all(|id| self.reach(peers, *id) == Reach::Dead || is_mute(*id))
         {
             return false;
         }

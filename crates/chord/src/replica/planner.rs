@@ -48,9 +48,9 @@ pub(super) struct Planner {
 }
 
 impl Planner {
-    /// Whether the claim in progress is forced, and one of the replicas that it lacks has returned.
+    /// Whether the claim in progress is forced, and one of the replicas that it lacks is a sound member again.
     pub(super) fn should_yield(&self, peers: &Peers) -> bool {
-        self.missing.iter().any(|id| peers.reach(*id) == Reach::Live)
+        self.missing.iter().any(|id| peers.is_sound(*id))
     }
 
     /// Whether a part of the range lacks a quorum.
