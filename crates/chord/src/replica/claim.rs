@@ -456,9 +456,9 @@ impl Claim {
     }
 }
 
-/// A node that has withdrawn may not hear this one, and one that cannot save does not report.
+/// A node that has withdrawn may not hear this one, and one that cannot save does not report. A dial may never succeed.
 fn is_healthy(peers: &Peers, id: NodeId) -> bool {
-    !peers.is_gone(id) && !peers.is_failing(id)
+    peers.contains(id) && !peers.is_gone(id) && !peers.is_failing(id)
 }
 
 /// The beginnings of ids, for the log.
