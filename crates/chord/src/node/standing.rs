@@ -15,7 +15,7 @@ use crate::space::Contact;
 use crate::status::NotServing;
 use crate::timeouts::{
     FIRST_HOLD, GRACE, HEALED, INDIRECT_PROBE_LIFETIME, LATE, LONGEST_HOLD, LONGEST_OUTAGE,
-    PROBE_EVERY, RELAPSE, STUCK, SUSPECT, TICK,
+    PROBE_EVERY, RELAPSE, STALLED, STUCK, SUSPECT, TICK,
 };
 
 /// Numbers are in ticks.
@@ -42,6 +42,8 @@ pub(super) struct Standing {
     present: VecMap<NodeId, (Contact, u64)>,
     /// While it has withdrawn: why, and for how long it has had no reason to.
     withdrawn: Option<(Cause, u32)>,
+    /// The epoch of a working lease that it has given up for the sake of an inherited range, and when.
+    ceded: Option<(u64, Time)>,
     /// The size of its groups. A small ring has fewer replicas than it is configured for.
     replicas: usize,
     /// How long that has to last, and when the node has last returned.
@@ -201,7 +203,12 @@ impl Standing {
         let has_others = |cause| sound.min(self.replicas - 1) >= needed(cause, self.replicas);
         if let Some((cause, well)) = self.withdrawn {
             let well = if is_well { well + 1 } else { 0 };
-            self.withdrawn = (has_others(cause) && well < self.hold).then_some((cause, well));
+            let is_in_vain = self.ceded.is_some_and(|(epoch, at)| {
+                cx.now.since(at) >= TICK * STUCK && replica.granted_epoch(cx.id).get() == epoch
+            });
+            let stays_away = has_others(cause) && well < self.hold && !is_in_vain;
+            self.withdrawn = stays_away.then_some((cause, well));
+            self.ceded = self.ceded.filter(|_| stays_away || is_in_vain);
             if cause == Cause::Slow(Ballast::Large) {
                 self.slow = if well < self.hold { LONGEST_OUTAGE } else { 0 };
             }
@@ -222,12 +229,17 @@ impl Standing {
             let helps = !is_blocked || stalls || groups.blocked.iter().any(suffices);
             has_others(*cause) && (is_useless || helps && groups.reached.iter().all(suffices))
         };
-        let Some(cause) = self.cause(peers, replica, &groups).filter(suffice) else { return false };
+        let Some(cause) = self.cause(cx.now, peers, replica, &groups).filter(suffice) else {
+            return false;
+        };
         let has_relapsed = self.returned.is_some_and(|at| cx.now.since(at) < RELAPSE);
         // A node that was only cut off is sound, and the others may need it now.
         let first = if cause == Cause::CutOff { SUSPECT } else { FIRST_HOLD };
         self.hold = if has_relapsed { (2 * self.hold).clamp(first, LONGEST_HOLD) } else { first };
         self.withdrawn = Some((cause, 0));
+        let working =
+            replica.lease().filter(|_| cause == Cause::CutOff && !groups.reached.is_empty());
+        self.ceded = working.map(|lease| (lease.epoch, cx.now));
         self.stuck = 0;
         self.blocked = 0;
         self.check_storage(cx, peers, replica);
@@ -243,7 +255,7 @@ impl Standing {
             || self.has_withdrawn()
     }
 
-    fn cause(&self, peers: &Peers, replica: &Replica, groups: &Groups) -> Option<Cause> {
+    fn cause(&self, now: Time, peers: &Peers, replica: &Replica, groups: &Groups) -> Option<Cause> {
         // The peers hear of a failure first, so that not all members withdraw at once.
         let is_bad = self.is_overfull
             || self.start == Start::TestingDisk
@@ -254,7 +266,10 @@ impl Standing {
         } else if self.slow > 0 {
             Some(Cause::Slow(Ballast::Large))
         } else if self.blocked >= LATE && !self.present.is_empty() {
-            Some(Cause::CutOff)
+            // If nobody has taken over the last time, its own range gets a turn first.
+            self.ceded
+                .is_none_or(|(_, at)| now.since(at) >= TICK * STALLED)
+                .then_some(Cause::CutOff)
         } else {
             // If its replicas fail, the cause is probably not in this node.
             let mut replicas = groups.reached.iter().chain(&groups.blocked).flatten();

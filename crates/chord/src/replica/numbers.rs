@@ -24,7 +24,7 @@ impl Epoch {
         Self(number)
     }
 
-    pub(super) fn get(self) -> u64 {
+    pub(crate) fn get(self) -> u64 {
         self.0
     }
 }

@@ -52,6 +52,24 @@ fn a_member_that_only_a_bridge_connects_with_its_replicas_withdraws() {
 }
 
 #[test]
+fn a_member_that_has_made_way_returns_if_its_heir_cannot_serve_either() {
+    let mut net = Net::settled(9, 2, &both_modes()[1]);
+    let ring = net.ring_from("key");
+    // The heir loses the majority of its own range.
+    net.sim.crash(ring[2], Crash::Process);
+    net.sim.crash(ring[3], Crash::Process);
+    net.run_for(10 * SECOND);
+    // The owner inherits a range whose majority only other members reach.
+    let _cut = net.sim.partition_between(&ring[..2], &ring[8..]);
+    net.sim.crash(ring[7], Crash::Process);
+    for value in 0..8 {
+        net.run_for(3 * SECOND);
+        net.set(ring[5], "key", value).unwrap();
+    }
+    assert!(net.marks("withdrawn") > 1);
+}
+
+#[test]
 fn a_member_that_was_cut_off_serves_nothing_outdated_while_only_its_successor_is_back() {
     for seed in 1..6 {
         let mut net = Net::settled(5, seed, &ChordConfig::default());
