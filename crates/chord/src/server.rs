@@ -162,7 +162,7 @@ fn run(
         // The sender's promise is the only proof that its store has the keys.
         Op::Supersede { .. } if permit.is_unknown() => (None, Answer::Incomplete { known: None }),
         Op::Supersede { epoch, .. } if epoch < lease.epoch => {
-            (None, Answer::Superseded { end: lease.range.to })
+            (None, Answer::Superseded { end: permit.end_of_known() })
         }
         Op::Supersede { epoch, .. } if epoch > ceiling(cx.now) => {
             cx.counts.refused += 1;

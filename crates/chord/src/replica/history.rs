@@ -58,6 +58,12 @@ impl History {
         overlapping.map(|(_, branch)| branch)
     }
 
+    /// The end of a range, or the beginning of the first unknown part within it.
+    pub(super) fn end_of_known(&self, range: Range) -> NodeId {
+        let unknown = self.branches.iter().filter(|(_, branch)| branch.is_unknown);
+        unknown.fold(range, |known, (part, _)| known.before(part.from).unwrap_or(known)).to
+    }
+
     pub(super) fn bounds(&self) -> impl Iterator<Item = NodeId> {
         self.branches.iter().flat_map(|(range, _)| [range.from, range.to])
     }

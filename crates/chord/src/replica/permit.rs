@@ -67,6 +67,11 @@ impl Permit<'_> {
         self.owner.group.history.at(self.point).is_unknown && !self.intake.has_legacy_peers
     }
 
+    /// How far from this point the lease needs no store that is away.
+    pub(crate) fn end_of_known(&self) -> NodeId {
+        self.owner.group.history.end_of_known(Range { from: self.point, ..self.owner.lease.range })
+    }
+
     /// Marks an answer that shows the keys from this point up to `end`, if some of them are unknown.
     pub(crate) fn qualify(&self, end: NodeId, answer: Answer) -> Answer {
         let shown = Range { from: self.point, to: self.owner.lease.range.to };

@@ -9,6 +9,7 @@ use rs2p_chord::{
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
+use crate::chord::bench::id;
 use crate::chord::disks::ring;
 use crate::chord::network::{Net, SECOND, both_modes};
 
@@ -161,6 +162,28 @@ fn keys_are_unknown_until_any_of_their_stores_returns() {
         net.read_all(&left, 40, 0);
         assert_eq!(net.keys(left[0]).len(), 40);
     }
+}
+
+#[test]
+fn a_store_that_returns_as_a_client_first_still_makes_its_keys_known() {
+    let mut net = Net::new(1);
+    net.paged = Some(ChordOptions::default());
+    let config = ChordConfig { replicas: 2, ..ChordConfig::default() };
+    let members = [10, 70, 130, 190].map(|place| net.join_as(&config, Some(id(place))));
+    net.run_for(30 * SECOND);
+    net.write_all(members[0], 40, 0);
+    // Claims at the same time take the same epoch.
+    crash(&mut net, &members);
+    restart(&mut net, &members, &config);
+    let epochs = members.map(|node| net.chord(node).lease().unwrap().epoch);
+    let first = (0..3).find(|at| epochs[*at] == epochs[at + 1]).expect("two equal epochs");
+    // It has stored two ranges, and the heir knows only the first.
+    let (away, left) = (&members[first..first + 2], members[(first + 2) % 4]);
+    crash(&mut net, away);
+    restart(&mut net, &away[..1], &ChordConfig { joins: false, ..config });
+    net.call(away[0], Chord::join).unwrap().unwrap();
+    net.run_for(30 * SECOND);
+    assert_eq!(net.keys(left).len(), 40);
 }
 
 #[test]
