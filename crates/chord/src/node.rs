@@ -106,7 +106,8 @@ impl Node {
         if is_from_peer && self.peers.on_link_used(from, received.link()) {
             self.on_slow(cx);
         }
-        let is_direct = is_from_peer && self.peers.on_heard(cx.now, from);
+        let is_direct =
+            is_from_peer && self.peers.on_heard(cx.now, from, received.message().time());
         match received.sub_flag()? {
             SubFlag::Other(RING) if is_direct => match Wire::read(packet)? {
                 RingMessage::Present { members } if self.peers.is_live_member(from) => {

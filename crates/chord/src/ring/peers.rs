@@ -68,7 +68,9 @@ struct Peer {
     heard: Time,
     /// The link of its last message.
     link: Option<LinkId>,
-    /// When it was heard again after a long silence.
+    /// The age of its last message in seconds, which includes the difference of the clocks.
+    lag: Option<i64>,
+    /// When messages began to arrive that may have waited for long: during a cut, or a pause of this node.
     revived: Option<Time>,
     flow: Flow,
     /// For how many ticks a ping has waited behind large messages.
@@ -332,6 +334,7 @@ impl Peers {
             since: cx.now,
             heard,
             link: None,
+            lag: None,
             revived: None,
             flow: Flow::default(),
             needed,
@@ -394,10 +397,16 @@ impl Peers {
         self.note_unreachable(now, id);
     }
 
-    /// A message has arrived. Returns whether it is from one of these peers.
-    pub(crate) fn on_heard(&mut self, now: Time, id: NodeId) -> bool {
+    /// A message with this timestamp has arrived. Returns whether it is from one of these peers.
+    pub(crate) fn on_heard(&mut self, now: Time, id: NodeId, sent: u64) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
-        if now.since(mem::replace(&mut peer.heard, now)) >= LONG_SILENCE && peer.is_suspect() {
+        let lag = now.as_secs().wrapping_sub(sent).cast_signed();
+        let delay = peer.lag.replace(lag).map_or(0, |before| lag.saturating_sub(before));
+        // A large message takes its time on any thin line.
+        let is_old = delay >= LONG_SILENCE.as_secs().cast_signed() && !peer.flow.needs_ticks();
+        if now.since(mem::replace(&mut peer.heard, now)) >= LONG_SILENCE
+            && (peer.is_suspect() || is_old)
+        {
             peer.revived = Some(now);
         }
         peer.flow.on_message();

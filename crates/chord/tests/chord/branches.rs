@@ -83,6 +83,22 @@ fn a_majority_that_never_met_the_lone_member_keeps_its_later_writes() {
 }
 
 #[test]
+fn a_write_that_has_waited_for_a_paused_owner_does_not_count_as_the_later_one() {
+    let (mut net, _) = ring(3, 1, &ChordConfig::default());
+    let ring = net.ring_from("key");
+    net.sim.pause(ring[0]);
+    net.sim.pause(ring[1]);
+    net.set(ring[2], "key", "earlier").unwrap();
+    net.set(ring[2], "key", "later").unwrap();
+    net.run_for(SECOND);
+    net.sim.resume(ring[0]);
+    net.sim.resume(ring[1]);
+    net.run_for(30 * SECOND);
+    assert_eq!(net.get(ring[0], "key"), Ok(Some("later".into())));
+    assert!(net.marks("belated") > 0);
+}
+
+#[test]
 fn a_lone_member_keeps_the_tombstone_of_a_value_that_it_never_had() {
     let (mut net, members) = ring(3, 1, &forgetful());
     let cut = net.sim.partition(&members[..1]);
