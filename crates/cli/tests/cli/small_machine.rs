@@ -104,7 +104,7 @@ mod long {
             let _stalled = occupy(&node, &"get k0\n".repeat(300), 2);
             let statuses = std::thread::scope(|scope| {
                 let (client, targets) =
-                    (&client, ["/v1/kv?values=true", "/v1/kv/k1", "/v1/kv/k2"].repeat(20));
+                    (&client, ["/v1/kv?values=true", "/v1/kv/k1", "/v1/kv/k2"].repeat(67));
                 let readers: Vec<_> = targets
                     .into_iter()
                     .map(|it| scope.spawn(move || client.get(it).status))
@@ -121,13 +121,12 @@ mod long {
     #[ignore = "slow: cargo xtask ci long runs it"]
     fn a_store_above_the_default_limit_opens_whole_and_a_given_limit_applies() {
         let home = tempfile::tempdir().unwrap();
-        let (node, client) =
-            start(&home, LITTLE_MEMORY, &["sync", "--no-leasing", "--max-bytes", "256M"]);
-        assert_eq!(fill(&client, 45), 45);
+        let (node, client) = start(&home, LITTLE_MEMORY, &["sync", "--max-bytes", "256M"]);
+        assert_eq!(fill(&client, 70), 70);
         node.quit();
-        let (mut node, client) = start(&home, LITTLE_MEMORY, &["sync", "--no-leasing"]);
-        assert_eq!(node.ask("len")["len"], 45);
-        assert_eq!(client.get("/v1/kv/k44").text().len(), 500_000);
+        let (mut node, client) = start(&home, LITTLE_MEMORY, &["sync"]);
+        assert_eq!(node.ask("len")["len"], 70);
+        assert_eq!(client.get("/v1/kv/k69").text().len(), 500_000);
         client.put("/v1/kv/new", "v").assert_error(507, "--max-bytes");
     }
 }

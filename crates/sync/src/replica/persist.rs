@@ -288,7 +288,7 @@ fn write_record(record: &Record) -> Vec<u8> {
     };
     let has_chosen = matches!(format, CHOSEN | EXPIRED);
     let mut bytes = vec![0x9b + u8::from(has_chosen), format as u8];
-    // Otherwise the stamp doubles the buffer of a large value. A node that stops writes all its leased records at once.
+    // Otherwise the stamp doubles the buffer of a large value.
     bytes.reserve(record.value.as_ref().map_or(0, |value| value.len() + value.len().min(1_024)));
     match record.expired {
         Some(expired) => bytes.extend(write_values(&[expired.digest[..].into()])),
