@@ -13,7 +13,7 @@ use rs2p_base::net::resolve;
 use rs2p_mesh::MeshSocket;
 use tokio::time::timeout;
 
-use crate::config::home::update;
+use crate::config::home::{Places, update};
 use crate::config::options::{MeshOptions, default_listen};
 use crate::model::error::Error;
 
@@ -58,7 +58,7 @@ impl Listening {
     }
 
     /// Call it when the node listens, before it dials the nodes of its options.
-    pub(crate) fn settle(&self, socket: &MeshSocket) -> Result<(), Error> {
+    pub(crate) fn settle(self, socket: &MeshSocket) -> Result<(), Error> {
         let Some(bound) = socket.address() else { return Ok(()) };
         if let Some(ip) = self.announced {
             let address = Some(SocketAddr::new(ip, bound.port()).into());
@@ -66,7 +66,10 @@ impl Listening {
                 .node()
                 .call(|node, now| node.with_mesh(now, |mesh| mesh.set_advertised(now, address)))?;
         }
-        self.port.save(bound.port());
+        let node = socket.node().clone();
+        self.port.save(bound.port(), async move {
+            node.wait_for(|node, _| (node.mesh().peer_count() > 0).then_some(())).await.is_ok()
+        });
         Ok(())
     }
 }
@@ -102,7 +105,20 @@ impl KeptPort {
         Self { file, taken: None }
     }
 
-    pub(crate) fn save(&self, port: u16) {
+    /// A node that only opens a file of the user, such as a backup, leaves nothing beside it: it waits until it `has_peer`.
+    pub(crate) fn save(self, port: u16, has_peer: impl Future<Output = bool> + Send + 'static) {
+        let Some(file) = &self.file else { return };
+        if file.exists() || Places::of_this_machine().data.is_some_and(|it| file.starts_with(it)) {
+            return self.write(port);
+        }
+        tokio::spawn(async move {
+            if has_peer.await {
+                self.write(port);
+            }
+        });
+    }
+
+    fn write(&self, port: u16) {
         let Some(file) = &self.file else { return };
         // Only now is it certain that no other process runs this node.
         if let Some(taken) = self.taken {

@@ -34,6 +34,17 @@ use crate::node::listen::{KeptPort, dialable, is_loopback};
 use crate::node::mesh::listen_failure;
 use crate::term::progress::Progress;
 
+/// Waits for the first one. `false` if the node stops before.
+async fn has_contact(node: DhtNode) -> bool {
+    while let Ok(status) = node.status() {
+        if status.contacts > 0 {
+            return true;
+        }
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    }
+    false
+}
+
 /// A node of a Kademlia DHT.
 pub(crate) struct KadNode {
     node: DhtNode,
@@ -80,7 +91,7 @@ impl KadNode {
             builder = builder.port_mapping(PortMappingConfig::default());
         }
         let node = builder.start().await.map_err(failure)?;
-        port.save(node.address().port());
+        port.save(node.address().port(), has_contact(node.clone()));
         // What is fetched lies in the reply, and need not be kept twice.
         let wanted = |event: &DhtEvent| match event {
             DhtEvent::Joined { .. }

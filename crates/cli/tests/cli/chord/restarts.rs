@@ -26,7 +26,13 @@ fn a_node_with_a_store_keeps_its_port_unless_that_is_in_use() {
     {
         let home = home();
         let start = || Node::run_in(home.clone(), args);
-        let first = start().address.clone();
+        let node = start();
+        let first = node.address.clone();
+        if args.contains(&"--store") {
+            let _peer = Node::start_as("sync", &["--connect", &first]);
+            rs2p_testkit::until("the port", || node.directory().join("file.port").exists());
+        }
+        drop(node);
         assert_eq!(start().address, first, "{args:?}");
         let taken = (
             std::net::TcpListener::bind(&first).unwrap(),
