@@ -49,7 +49,13 @@ fn a_flag_wins_over_a_variable_that_over_the_table_and_that_over_the_top_of_the_
         ("sync", "store", "file: None", ["a", "b", "c"], ["(\"a\")", "(\"b\")", "(\"c\")"]),
         ("sync", "lease", "(3600s)", ["1s", "2s", "3s"], ["(1s)", "(2s)", "(3s)"]),
         ("chord", "timeout", " 10s", ["1s", "2s", "3s"], [" 1s", " 2s", " 3s"]),
-        ("sync", "max-keys", "s: 1000000", ["1", "2", "3"], ["s: 1,", "s: 2,", "s: 3,"]),
+        (
+            "sync",
+            "max-keys",
+            "keys: None",
+            ["1", "2", "3"],
+            ["s: Some(1)", "s: Some(2)", "s: Some(3)"],
+        ),
         ("kad", "capacity", "capacity: None", ["1K", "2K", "3K"], ["1024", "2048", "3072"]),
         ("kad", "id", "id: None", ids, ids),
         // Lists are replaced as a whole.

@@ -20,7 +20,7 @@ pub(super) fn check(key: &NetworkKey, nodes: &[NodeId]) -> Vec<String> {
         let _ = tokio::time::timeout(LIMIT, ask(&name, key, &wanted, &mut known)).await;
         known
     };
-    let all = join_all(Places::of_this_machine().running().into_iter().map(|it| of_node(it)));
+    let all = join_all(Places::of_this_machine().running().into_iter().map(of_node));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let known = runtime.map(|it| it.block_on(all)).unwrap_or_default();
     let known = BTreeSet::from_iter(known.into_iter().flatten());

@@ -242,7 +242,9 @@ fn a_certificate_from_windows_serves_its_names_and_gives_way_to_no_invalid_one()
         let days = |count: u64| std::time::Duration::from_secs(count * 86_400);
         let mut params =
             rcgen::CertificateParams::new(["localhost".into(), "own.test".into()]).unwrap();
-        params.not_before = (std::time::SystemTime::now() - days(age)).into();
+        #[expect(clippy::disallowed_methods, reason = "the node judges by the real time")]
+        let now = std::time::SystemTime::now();
+        params.not_before = (now - days(age)).into();
         params.not_after = params.not_before + days(6);
         let issued = params.self_signed(&pair).unwrap();
         fs::write(&cert, format!("\u{feff}{}", pem("CERTIFICATE", issued.der()))).unwrap();
