@@ -99,8 +99,9 @@ impl OtherRing {
     #[must_use]
     pub fn remedy(&self) -> &'static str {
         if self.ours.is_like(&self.theirs) {
-            "consistent rings never merge. Export what you need from the wrong ring, stop its members, \
-             and start them with empty stores and without --create. Restart its clients"
+            "consistent rings never merge, and the one that is ready may be a new, empty one. Back up the \
+             members of both, and keep the ring that has your records. Export what you need from the other, \
+             start its members with empty stores and without --create, and restart its clients"
         } else {
             "use the same --partition and --replicas on all nodes. A member with the wrong ones needs an \
              empty store, so export its data first"
