@@ -76,6 +76,9 @@ pub struct MemberInfo {
     pub records: Option<usize>,
     /// The size of its records.
     pub bytes: Option<u64>,
+    /// Names its ring. Nodes with different names share no records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ring: Option<String>,
     /// Its range of a ring.
     pub lease: Option<MemberRange>,
     /// The ids of the replicas of that range.
@@ -95,6 +98,12 @@ pub struct MemberInfo {
     /// Whether its range has keys whose stores are all away.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_unknown_keys: bool,
+}
+
+impl MemberInfo {
+    pub(crate) fn has_other_ring_than(&self, other: &Self) -> bool {
+        self.ring.is_some() && other.ring.is_some() && self.ring != other.ring
+    }
 }
 
 /// What a node does for its network.

@@ -3,11 +3,20 @@
 use crate::members::{Member, Members};
 
 impl Members {
+    /// Whether a node reports another ring than the one that has made the survey. It then counts for no figure.
+    #[must_use]
+    pub fn is_in_other_ring(&self, member: &Member) -> bool {
+        let own = self.members.iter().find(|it| it.is_self);
+        own.is_some_and(|own| own.description.has_other_ring_than(&member.description))
+    }
+
     /// How many more members of a ring can fail at once, whichever they are, before a range stops serving or loses its
     /// last replica. `None` if the network is no ring, or if some owners do not report their replicas.
     #[must_use]
     pub fn tolerated_failures(&self) -> Option<usize> {
-        let all = || self.members.iter().map(|member| &member.description);
+        let all = || {
+            self.members.iter().filter(|it| !self.is_in_other_ring(it)).map(|it| &it.description)
+        };
         if self.is_truncated || all().all(|it| it.replicas.is_none()) {
             return None;
         }
@@ -42,7 +51,8 @@ impl Members {
         };
         let has_place = |index: &usize| {
             let it = &self.members[*index].description;
-            it.is_expected || it.role != Some(crate::MemberRole::Client)
+            (it.is_expected || it.role != Some(crate::MemberRole::Client))
+                && !self.is_in_other_ring(&self.members[*index])
         };
         let ring: Vec<_> = (0..self.members.len()).filter(has_place).collect();
         let closing = (ring.len() > 2).then(|| [ring[0], ring[ring.len() - 1]]);

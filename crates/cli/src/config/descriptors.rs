@@ -47,7 +47,28 @@ pub(crate) fn for_clients() -> usize {
 
 /// Links get one half of what is not reserved, and clients the other.
 pub(crate) fn for_links() -> usize {
-    (limit().saturating_sub(for_anonymous() + SPARE + OWN) / 2).max(8)
+    (limit().saturating_sub(for_anonymous() + SPARE + OWN) / 2).max(FEWEST)
+}
+
+/// The warning for a limit that does not cover what the node reserves and admits.
+pub(crate) fn shortage() -> Option<String> {
+    let limit = limit();
+    (limit < for_anonymous() + SPARE + OWN + 2 * FEWEST).then(|| {
+        format!(
+            "the limit of {limit} open files is below what this node reserves, so connections and \
+             saving can fail. {RAISE}"
+        )
+    })
+}
+
+/// Whether the process or the system has no descriptor left.
+pub(crate) fn are_exhausted(error: &std::io::Error) -> bool {
+    let codes = cfg_select! {
+        unix => [nix::libc::EMFILE, nix::libc::ENFILE],
+        // ERROR_TOO_MANY_OPEN_FILES
+        _ => [4],
+    };
+    error.raw_os_error().is_some_and(|code| codes.contains(&code))
 }
 
 /// For HTTP connections that have not sent the token.
@@ -67,6 +88,12 @@ fn limit() -> usize {
 
 /// For connections to the control socket that only ask for the node's state, or stop it.
 pub(crate) const SPARE: usize = 16;
+
+pub(crate) const RAISE: &str =
+    "Raise the limit of open files (ulimit -n, or LimitNOFILE of systemd)";
+
+/// Links, and again clients, that a node admits under any limit.
+const FEWEST: usize = 8;
 
 /// For the store, listeners, the runtime and files that are reloaded.
 const OWN: usize = 40;

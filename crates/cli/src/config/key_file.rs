@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rs2p_base::{Identity, NetworkKey, NetworkKeyError};
 
+use crate::config::descriptors;
 use crate::config::secret::{MAX_BYTES, Role, parse_admin};
 use crate::model::error::Error;
 use crate::model::words;
@@ -66,6 +67,7 @@ fn read(path: &Path) -> Result<(NetworkKey, String), Error> {
                  permissions of its directory"
             }
             io::ErrorKind::IsADirectory => "Name the key file in it",
+            _ if descriptors::are_exhausted(&error) => descriptors::RAISE,
             _ => COPY,
         };
         failed(&error, advice)

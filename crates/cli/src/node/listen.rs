@@ -202,6 +202,21 @@ pub(crate) fn is_loopback(endpoint: &Endpoint) -> bool {
     }
 }
 
+/// Whether it is `0.0.0.0` or `::`, which only a listener can use.
+pub(crate) fn is_unspecified(endpoint: &Endpoint) -> bool {
+    matches!(endpoint, Endpoint::Socket(it) if it.ip().to_canonical().is_unspecified())
+}
+
+/// The warning for a node that announces such an address.
+pub(crate) fn undialable(announced: &Endpoint) -> Option<String> {
+    is_unspecified(announced).then(|| {
+        format!(
+            "this node announces {announced}, which no other machine can dial: give --advertise an \
+             address of this machine, or omit it"
+        )
+    })
+}
+
 /// The IPv4 address of the default route, or else of the first interface that is up.
 fn machine_address() -> Option<IpAddr> {
     source(FAR_V4).or_else(|| {

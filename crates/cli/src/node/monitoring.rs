@@ -8,6 +8,7 @@ use rs2p_members::MemberInfo;
 use tokio::time::timeout;
 
 use super::host::Host;
+use crate::config::descriptors;
 use crate::node::monitor::metrics::set;
 use crate::node::monitor::{self, Health, State};
 
@@ -29,6 +30,9 @@ impl Host {
         }
         self.key_warning.borrow().iter().for_each(|warning| health.warn(warning));
         self.http_warnings.borrow().iter().for_each(|warning| health.warn(warning));
+        if let Some(warning) = descriptors::shortage() {
+            health.warn(warning);
+        }
         if self.lacks_store {
             health.warn(
                 "this node keeps its data only in memory, because it has no data directory: set XDG_DATA_HOME, \
@@ -57,6 +61,9 @@ impl Host {
 
     /// Starts to report the node's state to other nodes, and to the service manager.
     pub(crate) fn start_reports(self: &Arc<Self>) {
+        if let Some(warning) = descriptors::shortage() {
+            tracing::warn!("{warning}");
+        }
         #[cfg(unix)]
         monitor::systemd::start(self);
         let host = self.clone();

@@ -1,6 +1,7 @@
 //! `rs2p doctor`: what is wrong on this machine, or on the way to another node.
 
 mod local;
+mod recent;
 mod remote;
 
 use std::io::{self, IsTerminal as _};

@@ -92,11 +92,13 @@ impl Search {
         peers: Vec<Neighbour>,
     ) {
         let Some(&index) = route.last().and_then(|id| self.index.get(id)) else { return };
+        let is_foreign = description.has_other_ring_than(&self.nodes[0].description);
         let node = &mut self.nodes[index];
         if node.route.is_some() {
             return;
         }
-        let silent = std::mem::take(&mut description.waits_for);
+        // This ring does not miss the members that another one has lost.
+        let silent = if is_foreign { Vec::new() } else { description.waits_for.clone() };
         description.addr = description.addr.or(node.description.addr.take());
         (node.description, node.route, node.awaited) = (description, Some(route.to_vec()), None);
         self.is_truncated |= peers.len() > MAX_PEERS;

@@ -15,7 +15,7 @@ use rs2p_wire::Value;
 use tokio::time::timeout;
 
 use super::ChordNode;
-use super::place::{remedy, standing};
+use super::place::standing;
 use crate::model::budget::Share;
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::Condition;
@@ -113,6 +113,7 @@ impl ChordNode {
             self.set_member(false);
             return Ok(output.line([done("all records are handed over")]));
         }
+        self.has_unjoin_failed.store(true, Ordering::Relaxed);
         let cause = match self.socket.status()?.records {
             0 => "the ring still needs this node for a majority".to_owned(),
             _ => format!("{lost} records were not handed over in time"),
@@ -326,7 +327,7 @@ impl ChordNode {
                 if reason == Unavailable::NoRoute =>
             {
                 let status = self.socket.status().ok();
-                match status.and_then(|it| Some(remedy(it.serves.as_ref().err()?, &it))) {
+                match status.and_then(|it| Some(self.remedy(it.serves.as_ref().err()?, &it))) {
                     Some(remedy) => Error::from(error).map_text(|it| format!("{it} ({remedy})")),
                     None => error.into(),
                 }

@@ -47,6 +47,8 @@ pub(crate) struct ChordNode {
     joins: bool,
     /// Whether it is meant to store now, even if it has withdrawn or still joins.
     is_member: AtomicBool,
+    /// Whether an `unjoin` has failed since it last joined.
+    has_unjoin_failed: AtomicBool,
     /// Whether `--create` lets it begin a consistent ring, because its store has none.
     creates_anew: bool,
     /// The takeovers without a majority that an operator has accepted with `recover`.
@@ -115,6 +117,7 @@ impl ChordNode {
             ring_flags: ring_flags(*partition, options.replicas, options.no_mirrors),
             joins: !no_join,
             is_member: AtomicBool::new(!no_join),
+            has_unjoin_failed: AtomicBool::new(false),
             creates_anew: is_risky && status.ring.id.is_none(),
             accepted: AtomicU64::new(0),
             discovery,

@@ -3,12 +3,12 @@
 use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
-use rs2p_chord::{Chord, ChordStatus, Membership, NotServing, Unavailable, distance};
+use rs2p_chord::{Chord, ChordStatus, Membership, NotServing, Partition, Unavailable, distance};
 use rs2p_members::{MemberInfo, MemberRole};
 use rs2p_mesh::MeshSocket;
 
 use super::ChordNode;
-use super::place::{cause, ids, place, remedy};
+use super::place::{REJOIN, cause, ids, place};
 use crate::model::output::name;
 use crate::model::replies::Tolerance;
 use crate::node::dictionary::withheld;
@@ -31,7 +31,9 @@ impl Monitored for ChordNode {
             health.fail(State::Stopping, reason, "wait until it has left the ring");
         }
         if let Err(problem) = &status.serves {
-            health.fail(state(problem), cause(problem), remedy(problem, &status));
+            health.fail(state(problem), cause(problem), self.remedy(problem, &status));
+        } else if self.has_failed_to_leave(&status) {
+            health.warn(REJOIN);
         } else if !self.is_caught_up.load(Ordering::Relaxed) {
             let reason = "this node is receiving the records that it replicates for other members";
             health.fail(State::CatchingUp, reason, "wait before you stop another member");
@@ -97,6 +99,11 @@ impl Monitored for ChordNode {
             info.role = Some(MemberRole::Client);
         }
         info.is_expected = self.is_member.load(Ordering::Relaxed);
+        info.ring = status.ring.id.map(|id| match status.ring.partition {
+            Partition::Consistency => id.to_string(),
+            // Such rings merge, whatever their ids are.
+            Partition::Availability => format!("availability/{}", status.ring.replicas),
+        });
         info.spare_replicas = self.spare_replicas();
         info.has_unknown_keys = status.has_unknown_keys;
         info.share = Some(share(&status));
@@ -144,8 +151,14 @@ impl ChordNode {
     /// Records whether the node stores for its ring, so that its peers only miss it if it does.
     pub(super) fn set_member(&self, is_member: bool) {
         self.is_member.store(is_member, Ordering::Relaxed);
+        self.has_unjoin_failed.store(false, Ordering::Relaxed);
         // The session reports a node that has stopped.
         let _ = rs2p_members::introduce(self.socket.mesh(), &self.describe());
+    }
+
+    /// Whether `unjoin` has made it a client, although its ring still needs it.
+    pub(super) fn has_failed_to_leave(&self, status: &ChordStatus) -> bool {
+        status.membership == Membership::Leeching && self.has_unjoin_failed.load(Ordering::Relaxed)
     }
 
     fn spare_replicas(&self) -> Option<usize> {

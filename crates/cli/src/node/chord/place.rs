@@ -8,6 +8,9 @@ use super::ChordNode;
 use crate::model::output::{Answer, Output, Span, Style, name, row};
 use crate::node::dictionary::{self, withheld};
 
+pub(super) const REJOIN: &str =
+    "run `join`: `unjoin` has failed, so the ring still needs this node";
+
 impl ChordNode {
     pub(super) async fn explain(&self, key: &[u8]) -> Answer {
         let paths = self.socket.explain(key).await?;
@@ -118,7 +121,7 @@ impl ChordNode {
             "store_problem": unsaved,
             "counts": json_counts,
         });
-        for (name, value) in health(&status) {
+        for (name, value) in health(self, &status) {
             json[name] = value;
         }
         let storing = format!(
@@ -169,6 +172,15 @@ impl ChordNode {
         })
     }
 
+    /// What makes this node serve again.
+    pub(super) fn remedy(&self, problem: &NotServing, status: &ChordStatus) -> &'static str {
+        if *problem == NotServing::NoRing && self.has_failed_to_leave(status) {
+            REJOIN
+        } else {
+            remedy(problem, status)
+        }
+    }
+
     /// A way to a key, on a line.
     fn way(&self, path: &Path) -> Vec<Span> {
         let plain = |text: &str| (Style::Plain, text.to_owned());
@@ -201,9 +213,9 @@ fn mode(partition: Partition) -> &'static str {
 }
 
 /// The fields that identify the ring, and tell whether the node can serve.
-fn health(status: &ChordStatus) -> [(&'static str, Json); 6] {
+fn health(node: &ChordNode, status: &ChordStatus) -> [(&'static str, Json); 6] {
     let problem = status.serves.as_ref().err();
-    let problem = problem.map(|it| json!({ "what": cause(it), "remedy": remedy(it, status) }));
+    let problem = problem.map(|it| json!({ "what": cause(it), "remedy": node.remedy(it, status) }));
     let others = status.other_rings.iter().map(|other| {
         json!({
             "peer": other.peer.to_string(),
@@ -233,7 +245,7 @@ pub(super) fn cause(problem: &NotServing) -> String {
 }
 
 /// A second ring would report all keys as absent, so no node that knows of a ring suggests creating one.
-pub(super) fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
+fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
     match problem {
         NotServing::OtherRing(other) => other.remedy(),
         NotServing::NoRing if status.ring.id.is_some() => {
@@ -249,7 +261,10 @@ pub(super) fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str
              *.damaged-N out of the folder of the store, and restart this node"
         }
         NotServing::Electing { .. } => "if that node has stopped, start it, or restart this one",
-        NotServing::NoMajority { .. } => "start those members, or restore the connections to them",
+        NotServing::NoMajority { .. } => {
+            "start those members, or restore the connections to them; if their stores are lost, restore \
+             their backups, or see `rs2p recover`"
+        }
         NotServing::Stalled => "check the disks of the replicas, and the connections to them",
         NotServing::SlowLine => {
             "check the rate and the MTU of its line; the node returns by itself"

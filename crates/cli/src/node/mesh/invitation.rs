@@ -6,11 +6,11 @@ use rs2p_mesh::MeshSocket;
 use crate::config::network;
 use crate::config::options::MeshOptions;
 use crate::model::words::quote;
-use crate::node::listen::{dialable, is_loopback};
+use crate::node::listen::{dialable, is_loopback, is_unspecified};
 
 /// `command` runs such a node.
 pub(super) fn line(command: &str, options: &MeshOptions, socket: &MeshSocket) -> String {
-    let advertised = socket.advertised().ok().flatten();
+    let advertised = socket.advertised().ok().flatten().filter(|it| !is_unspecified(it));
     let Some(address) = advertised.or_else(|| Some(dialable(socket.address()?).into())) else {
         return String::new();
     };

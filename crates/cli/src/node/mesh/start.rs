@@ -13,7 +13,7 @@ use crate::config::key_file::{Exposure, exposure, read_key};
 use crate::config::network;
 use crate::config::options::MeshOptions;
 use crate::model::error::Error;
-use crate::node::listen::Listening;
+use crate::node::listen::{Listening, undialable};
 
 /// The options that all nodes over a mesh have. Nodes to begin with are not among them: those are dialled once
 /// somebody listens to what comes of it.
@@ -36,6 +36,9 @@ pub(crate) async fn mesh_builder(
         }
     }
     if let Some(address) = &options.advertise {
+        if let Some(warning) = undialable(address) {
+            tracing::warn!("{warning}");
+        }
         builder = builder.advertise(address.clone());
     }
     Ok(builder)

@@ -52,6 +52,13 @@ impl Health {
         }
     }
 
+    /// Replaces the remedy, if the node is in this state.
+    pub(super) fn advise(&mut self, state: State, remedy: String) {
+        if let Some(obstacle) = self.obstacle.as_mut().filter(|it| it.state == state) {
+            obstacle.remedy = remedy;
+        }
+    }
+
     pub(crate) fn forget(&mut self, state: State) {
         self.obstacle.take_if(|obstacle| obstacle.state == state);
     }

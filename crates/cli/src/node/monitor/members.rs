@@ -39,7 +39,9 @@ pub(crate) fn to_output(listing: &Members) -> Output {
             _ => Style::Bad,
         };
         let own = member.is_self.then(|| (Style::Plain, "  this node".to_owned()));
-        output = output.line(line(cells, styles).into_iter().chain(own));
+        let foreign =
+            listing.is_in_other_ring(member).then(|| (Style::Bad, "  other ring".to_owned()));
+        output = output.line(line(cells, styles).into_iter().chain(own).chain(foreign));
     }
     let warnings = ring::warnings(listing);
     output = ring::tolerance(listing).into_iter().fold(output, ring::with_tolerance);
@@ -78,6 +80,7 @@ fn to_json(member: &Member, all: &Members) -> Json {
         "share": it.share,
         "records": it.records,
         "bytes": it.bytes,
+        "other_ring": all.is_in_other_ring(member),
         "lease": it.lease,
         "replicas": it.replicas,
         "spare_replicas": it.spare_replicas,

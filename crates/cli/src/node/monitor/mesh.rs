@@ -5,6 +5,7 @@ use rs2p_mesh::{MeshError, MeshSocket};
 
 use super::health::{Health, State};
 use super::metrics::{events, set};
+use crate::node::listen::undialable;
 
 /// Adds what the mesh knows to the verdict of its protocol. A node that serves without peers keeps
 /// serving when they refuse it, unless its own id is the reason.
@@ -27,6 +28,9 @@ pub(crate) fn health(socket: &MeshSocket, mut health: Health) -> Health {
     }
     if status.isolated_since.is_some() && health.is_ready() {
         health.warn("this node has no peers, and keeps trying to connect");
+    }
+    if let Some(warning) = socket.advertised().ok().flatten().as_ref().and_then(undialable) {
+        health.warn(warning);
     }
     if status.clock_offset != 0 {
         let by = status.clock_offset.unsigned_abs();

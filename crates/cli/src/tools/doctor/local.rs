@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rs2p_base::{CloseReason, IpScope};
 
+use super::recent::Connected;
 use super::remote::UPGRADE;
 use super::{Finding, Report};
 use crate::client::connection::Connection;
@@ -42,16 +43,22 @@ pub(super) async fn check(report: &mut Report, limit: Duration) {
         if matches!(&*node.layer, "chord" | "sync") && !is_whole {
             findings = node.ask(&["members"], |_| {}).await?.read()?;
         }
-        Ok::<_, Error>((node.layer, status, health, findings))
+        // `kad` has no such command, and a node with too many clients refuses it. All errors are shown then.
+        let peers = node.ask(&["peers"], |_| {}).await.and_then(|it| it.read());
+        let peers: Connected = peers.unwrap_or_default();
+        Ok::<_, Error>((node.layer, status, health, findings, peers))
     }));
     for (name, answer) in names.iter().zip(answers.await) {
         match answer {
-            Ok((layer, status, health, findings)) => {
+            Ok((layer, status, health, findings, peers)) => {
                 match status.check().and_then(|it| it.read()) {
                     Ok(status) => {
                         check_node(report, name, &layer, &status);
                         // Earlier releases have only the status.
-                        if let Ok(health) = health.read() {
+                        let health: Option<Readiness> = health.read().ok();
+                        let is_sound = health.as_ref().is_some_and(|it| is_sound(it, &findings));
+                        check_recent(report, name, &status, |it| peers.settles(it, is_sound));
+                        if let Some(health) = health {
                             check_health(report, name, &status, health, findings);
                         }
                     }
@@ -157,7 +164,23 @@ fn check_node(report: &mut Report, name: &str, layer: &str, status: &Status) {
     for refused in &status.incompatible {
         report.wrong(name, &refused.what, UPGRADE);
     }
-    if let Some(Recent::Mesh { what: last }) = status.problems.last()
+}
+
+/// Whether the node is in a ring that can bear a failure, and has no other finding.
+fn is_sound(health: &Readiness, findings: &Findings) -> bool {
+    health.reason.is_none()
+        && health.warnings.is_empty()
+        && findings.warnings.is_empty()
+        && findings
+            .tolerance
+            .or(health.tolerance)
+            .is_some_and(|it| it.whole_ring && it.failures > 0)
+}
+
+/// Reports the latest error that still matters.
+fn check_recent(report: &mut Report, name: &str, status: &Status, is_over: impl Fn(&str) -> bool) {
+    let matters = |it: &&Recent| matches!(it, Recent::Mesh { what } if !is_over(what));
+    if let Some(Recent::Mesh { what: last }) = status.problems.iter().rfind(matters)
         && status.incompatible.iter().all(|it| it.what != *last)
     {
         report.doubtful(name, last, format!("`rs2p status -n {name}` shows more"));
@@ -182,18 +205,29 @@ fn check_health(
             "refused" => status.excluded == Some(true) || !status.incompatible.is_empty(),
             _ => false,
         };
-    if let Some((reason, remedy)) = health.reason.zip(health.remedy).filter(|_| !is_shown) {
-        report.wrong(name, reason, remedy);
+    let warnings = [health.warnings, findings.warnings].concat();
+    let advice = if warnings.iter().any(|it| it.starts_with(ring::DOWN)) && health.reason.is_none()
+    {
+        "start the members that are down, or add members, before you stop one"
+    } else if warnings.is_empty() && health.reason.is_none() {
+        "add members before you stop one"
+    } else {
+        "solve this node's other findings before you stop a member"
+    };
+    if let Some((reason, remedy)) = health.reason.zip(health.remedy) {
+        match report.0.iter_mut().find(|it| it.subject == name && it.text == reason) {
+            // Unlike `status`, `health` has asked the other members.
+            Some(shown) if health.state == "no_majority" => shown.advice = Some(remedy),
+            _ if is_shown => {}
+            _ => report.wrong(name, reason, remedy),
+        }
     }
     match findings.tolerance.or(health.tolerance) {
         Some(tolerance) if tolerance.failures > 0 => report.good(name, ring::sentence(tolerance)),
-        Some(tolerance) => {
-            let advice = "start the members that are down, or add members, before you stop one";
-            report.doubtful(name, ring::sentence(tolerance), advice);
-        }
+        Some(tolerance) => report.doubtful(name, ring::sentence(tolerance), advice),
         None => {}
     }
-    for warning in health.warnings.into_iter().chain(findings.warnings) {
+    for warning in warnings {
         if !report.0.iter().any(|it| it.subject == name && warning.contains(&it.text)) {
             report.add(name, Finding::Doubtful, warning, None);
         }
@@ -230,9 +264,12 @@ fn check_reach(report: &mut Report, name: &str, listen: &str, observed: &str, fr
             "peers see it at {ip}, probably a router: have that forward the port, and announce it with \
              --advertise {ip}:PORT; or start all nodes with --transport iroh"
         ),
-        _ => {
-            "a firewall may be in the way: try `rs2p doctor ADDRESS` on another machine".to_owned()
+        _ if from == "network" => {
+            return report.good(name, format!("others connect to {listen} from this network"));
         }
+        _ => "that is normal for the node that has started last. To test its port, run \
+              `rs2p doctor ADDRESS` on another machine"
+            .to_owned(),
     };
     report.doubtful(name, text, advice);
 }

@@ -1,5 +1,6 @@
 //! `rs2p chord`: a node of a DHT.
 
+mod advice;
 mod commands;
 #[cfg(target_os = "linux")]
 mod machines;

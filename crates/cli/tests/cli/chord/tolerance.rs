@@ -10,7 +10,7 @@ use crate::node::{Node, reserved_address};
 
 /// Waits until a command prints all parts, on either output.
 #[track_caller]
-fn says(node: &Node, args: &[&str], parts: &[&str]) {
+pub(super) fn says(node: &Node, args: &[&str], parts: &[&str]) {
     until(args[0], || {
         let done = node.command(args).output().unwrap();
         let text = String::from_utf8([done.stdout, done.stderr].concat()).unwrap();
