@@ -180,6 +180,7 @@ impl Node {
             && !matches!(request.op, Op::Find { .. })
             && self.replica.lease().is_some_and(|it| it.range.contains(request.op.point()))
             && self.confirmed_lease().is_some()
+            && !matches!(hop, NextHop::Peer(peer) if self.peers.is_transferring(cx.now, peer))
         {
             hop = NextHop::Local;
         }
