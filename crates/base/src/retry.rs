@@ -6,11 +6,11 @@ use std::error::Error;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Retry {
-    /// The call has had no effect, and its cause can pass. Repeat it after a pause. A call with several
-    /// steps, such as `clear` or `send_many`, can have completed the earlier ones.
+    /// The cause can pass, and a repetition does nothing twice: it does what the call has left undone. Repeat it after
+    /// a pause.
     Safe,
-    /// The call has or may have taken effect. Repeat it only if a second effect does no harm, as with `set`. Otherwise
-    /// read the result first.
+    /// The call has or may have taken effect, perhaps in part. Repeat it only if a second effect does no harm, as
+    /// with `set`. Otherwise read the result first.
     IfIdempotent,
     /// The call fails again until the program or an operator removes the cause.
     Never,

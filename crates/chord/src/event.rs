@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use rs2p_base::{NodeId, RequestId, Time};
-use rs2p_wire::Value;
+use rs2p_wire::{Value, memory_size};
 
 use crate::error::{ReadError, WriteError};
 use crate::lock_state::{LockHolder, LockState};
@@ -171,6 +171,39 @@ pub struct Path {
 }
 
 impl ChordEvent {
+    /// The bytes that it keeps allocated, roughly.
+    pub(crate) fn size(&self) -> usize {
+        let of_key = |key: &Bytes| size_of::<Bytes>() + key.len();
+        let of_entry =
+            |entry: &Option<Entry>| entry.as_ref().map_or(0, |it| memory_size(&it.value));
+        match self {
+            Self::Add { key } | Self::Delete { key } => key.len(),
+            Self::Read { result, .. } => result.iter().flatten().map(memory_size).sum(),
+            Self::Entry { result, .. } => result.as_ref().map_or(0, of_entry),
+            Self::Written { result, .. } => {
+                result.iter().flat_map(|it| &it.value).map(memory_size).sum()
+            }
+            Self::Listed { result, .. } => result.iter().flat_map(|it| &it.0).map(of_key).sum(),
+            Self::Sorted { result, .. } => {
+                let items = result.iter().flat_map(|it| &it.items);
+                items.map(|(key, entry)| of_key(key) + of_entry(entry)).sum()
+            }
+            Self::Explained { paths, .. } => paths.iter().map(|it| size_of_val(&*it.hops)).sum(),
+            Self::Unsubscribed { reason } => reason.len(),
+            Self::Counted { .. }
+            | Self::Holder { .. }
+            | Self::Place { .. }
+            | Self::Left { .. }
+            | Self::Watched { .. }
+            | Self::Subscribed
+            | Self::Joined
+            | Self::Leased { .. }
+            | Self::Lock { .. }
+            | Self::Unread
+            | Self::Unsaved => 0,
+        }
+    }
+
     pub(crate) fn request(&self) -> Option<RequestId> {
         match self {
             Self::Read { request, .. }

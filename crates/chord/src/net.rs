@@ -5,6 +5,7 @@ mod builder;
 mod dictionary;
 #[cfg(feature = "net")]
 mod disk;
+mod error;
 mod lock;
 mod memory;
 mod place;
@@ -22,6 +23,7 @@ mod withheld;
 
 pub use bootstrap::{Bootstrap, BootstrapError, Enlisted};
 pub use builder::{ChordBuilder, ChordStartError};
-pub use socket::{ChordError, ChordSocket};
+pub use error::ChordError;
+pub use socket::ChordSocket;
 pub use walk::{Items, Keys, Page, Values};
 pub use watch::Watch;

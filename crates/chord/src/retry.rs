@@ -64,6 +64,7 @@ impl Retryable for ChordError {
         match self {
             Self::Read(error) => error.retry(),
             Self::Write(error) => error.retry(),
+            Self::Partial { .. } => Retry::IfIdempotent,
             Self::Lock(error) => error.retry(),
             Self::Refused(error) => error.retry(),
             Self::NotServing(error) => error.retry(),

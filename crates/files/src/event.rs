@@ -49,6 +49,24 @@ pub enum FilesEvent {
     Jobs,
 }
 
+impl FilesEvent {
+    /// The bytes that it keeps allocated, roughly.
+    pub(crate) fn size(&self) -> usize {
+        let of_paths = |paths: &Paths| paths.first.iter().map(String::len).sum::<usize>();
+        match self {
+            Self::Fetched { result: Ok(it), .. } => {
+                let lists = [&it.missing, &it.extra, &it.replaced, &it.skipped, &it.outdated];
+                it.path.capacity() + lists.into_iter().map(of_paths).sum::<usize>()
+            }
+            Self::Fetched { result: Err(error), .. } => error.to_string().len(),
+            Self::Sent { path, missing, .. } => path.capacity() + of_paths(missing),
+            Self::Withdrawn { path, reason } => path.capacity() + reason.to_string().len(),
+            Self::LeftOut { reason } => reason.to_string().len(),
+            Self::Jobs => 0,
+        }
+    }
+}
+
 /// A complete copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

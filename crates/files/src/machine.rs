@@ -284,6 +284,10 @@ impl Protocol for Files {
         }
     }
 
+    fn event_size(event: &FilesEvent) -> Option<usize> {
+        Some(event.size())
+    }
+
     fn completes(event: &FilesEvent) -> Option<RequestId> {
         match event {
             FilesEvent::Fetched { request, .. } => Some(*request),

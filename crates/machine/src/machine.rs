@@ -68,6 +68,11 @@ pub trait Machine {
     fn completes(_event: &Self::Event) -> Option<RequestId> {
         None
     }
+
+    /// The bytes that an event keeps allocated, roughly. A driver limits its queues of events by their sum.
+    fn event_size(_event: &Self::Event) -> usize {
+        0
+    }
 }
 
 /// A link, for as long as it lives. The driver numbers them.

@@ -159,6 +159,15 @@ pub enum MeshError {
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
+    /// [`send_many`](crate::MeshSocket::send_many) has sent only its first messages. Continue with the others.
+    #[error("only the first {sent} messages were sent: {cause}")]
+    #[non_exhaustive]
+    Partial {
+        /// How many.
+        sent: usize,
+        /// Why the next one was not.
+        cause: SendError,
+    },
 }
 
 #[cfg(feature = "plain")]

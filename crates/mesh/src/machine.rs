@@ -378,6 +378,15 @@ impl Machine for Mesh {
         self.cx.links.is_established(link)
     }
 
+    fn event_size(event: &MeshEvent) -> usize {
+        match event {
+            MeshEvent::Message(message)
+            | MeshEvent::Custom(message)
+            | MeshEvent::Taken { message, .. } => message.message().body().len(),
+            _ => 0,
+        }
+    }
+
     fn completes(event: &MeshEvent) -> Option<RequestId> {
         match event {
             MeshEvent::ConnectResult { request, .. } | MeshEvent::Delivered { request, .. } => {

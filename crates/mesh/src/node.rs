@@ -198,6 +198,13 @@ impl<P: Protocol> Machine for MeshNode<P> {
             NodeEvent::Protocol(event) => P::completes(event),
         }
     }
+
+    fn event_size(event: &Self::Event) -> usize {
+        match event {
+            NodeEvent::Mesh(event) => Mesh::event_size(event),
+            NodeEvent::Protocol(event) => P::event_size(event).unwrap_or(0),
+        }
+    }
 }
 
 /// What the only protocol of a node reaches through its context.

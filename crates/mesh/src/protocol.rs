@@ -149,6 +149,14 @@ pub trait Protocol: Sized + Send + 'static {
         None
     }
 
+    /// The bytes that an event keeps allocated, roughly. Streams of events are limited by their sum.
+    ///
+    /// With `None`, the events of one call of [`on_message`](Self::on_message) together count as much as
+    /// that message, and others as nothing.
+    fn event_size(_event: &Self::Event) -> Option<usize> {
+        None
+    }
+
     /// The versions that the node announces for this protocol. Override it only in a protocol that
     /// combines several, or that [recognises](ProtocolVersion::if_unannounced) peers without
     /// announcements.

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::fmt;
+use std::mem;
 use std::sync::Arc;
 
 use rs2p_base::{Deadlines, Identity, NodeId, ProtocolVersion, RequestId, Time, Verifier};
@@ -26,6 +27,7 @@ pub struct Protocols {
 pub struct AnyEvent {
     event: Arc<dyn Payload>,
     request: Option<RequestId>,
+    pub(crate) size: usize,
 }
 
 trait Payload: Any + fmt::Debug + Send + Sync {}
@@ -33,8 +35,8 @@ trait Payload: Any + fmt::Debug + Send + Sync {}
 impl<E: Any + fmt::Debug + Send + Sync> Payload for E {}
 
 impl AnyEvent {
-    fn new<P: Protocol>(event: P::Event) -> Self {
-        Self { request: P::completes(&event), event: Arc::new(OfProtocol::<P>(event)) }
+    fn new<P: Protocol>(event: P::Event, size: usize) -> Self {
+        Self { request: P::completes(&event), size, event: Arc::new(OfProtocol::<P>(event)) }
     }
 
     /// The event, if `P` has emitted it.
@@ -59,7 +61,7 @@ impl Protocols {
     #[must_use]
     pub fn and<P: Protocol>(mut self, protocol: P) -> Self {
         self.members.retain(|member| member.as_any().downcast_ref::<Hosted<P>>().is_none());
-        self.members.push(Box::new(Hosted { protocol, timers: Deadlines::new() }));
+        self.members.push(Box::new(Hosted { protocol, timers: Deadlines::new(), message_size: 0 }));
         self
     }
 
@@ -113,6 +115,8 @@ enum Call<'a> {
 struct Hosted<P: Protocol> {
     protocol: P,
     timers: Deadlines<P::Timer>,
+    /// Of the message that the next call handles.
+    message_size: usize,
 }
 
 impl<P: Protocol> Hosted<P> {
@@ -122,9 +126,10 @@ impl<P: Protocol> Hosted<P> {
         cx: &mut Context<'_, Protocols>,
         act: impl FnOnce(&mut P, &mut Context<'_, P>) -> R,
     ) -> R {
-        let Self { protocol, timers } = self;
+        let Self { protocol, timers, message_size } = self;
+        let uncounted = mem::take(message_size);
         let next = timers.next();
-        let mut host = MemberHost::<P> { timers, outer: &mut *cx.host };
+        let mut host = MemberHost::<P> { timers, uncounted, outer: &mut *cx.host };
         let result =
             act(protocol, &mut Context { mesh: &mut *cx.mesh, now: cx.now, host: &mut host });
         if self.timers.next() != next {
@@ -166,7 +171,10 @@ impl<P: Protocol> Member for Hosted<P> {
     fn on(&mut self, index: usize, cx: &mut Context<'_, Protocols>, what: Call<'_>) {
         match what {
             Call::Start => self.enter(index, cx, P::on_start),
-            Call::Message(message) => self.enter(index, cx, |it, cx| it.on_message(cx, message)),
+            Call::Message(message) => {
+                self.message_size = message.message().body().len();
+                self.enter(index, cx, |it, cx| it.on_message(cx, message));
+            }
             Call::Connected(peer) => self.enter(index, cx, |it, cx| it.on_connected(cx, peer)),
             Call::Disconnected(peer) => {
                 self.enter(index, cx, |it, cx| it.on_disconnected(cx, peer));
@@ -189,12 +197,15 @@ impl<P: Protocol> Member for Hosted<P> {
 /// What one of several protocols reaches through its context.
 struct MemberHost<'a, P: Protocol> {
     timers: &'a mut Deadlines<P::Timer>,
+    /// Bytes of the current message for which no event has counted yet.
+    uncounted: usize,
     outer: &'a mut dyn Host<Protocols>,
 }
 
 impl<P: Protocol> Host<P> for MemberHost<'_, P> {
     fn emit(&mut self, event: P::Event) {
-        self.outer.emit(AnyEvent::new::<P>(event));
+        let size = P::event_size(&event).unwrap_or_else(|| mem::take(&mut self.uncounted));
+        self.outer.emit(AnyEvent::new::<P>(event, size));
     }
 
     fn set_timer(&mut self, timer: P::Timer, at: Option<Time>) {
@@ -276,6 +287,10 @@ impl Protocol for Protocols {
 
     fn completes(event: &AnyEvent) -> Option<RequestId> {
         event.request
+    }
+
+    fn event_size(event: &AnyEvent) -> Option<usize> {
+        Some(event.size)
     }
 
     fn versions(&self) -> Vec<ProtocolVersion> {

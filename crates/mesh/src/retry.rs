@@ -59,10 +59,23 @@ impl Retryable for crate::typed::ConvertError {
 }
 
 #[cfg(feature = "plain")]
+impl MeshError {
+    /// The error of a call that has `sent` so many messages.
+    pub(crate) fn after(sent: usize, cause: SendError) -> Self {
+        if sent > 0 && cause.retry() == Retry::Safe {
+            Self::Partial { sent, cause }
+        } else {
+            cause.into()
+        }
+    }
+}
+
+#[cfg(feature = "plain")]
 impl Retryable for MeshError {
     fn retry(&self) -> Retry {
         match self {
             Self::Send(error) => error.retry(),
+            Self::Partial { .. } => Retry::IfIdempotent,
             Self::Connect(error) => error.retry(),
             Self::Deliver(error) => error.retry(),
             Self::Refused(refusal) => refusal.error.as_ref().map_or(Retry::Safe, Retryable::retry),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rs2p_base::NodeId;
-use rs2p_wire::{MessageId, Value};
+use rs2p_wire::{MessageId, Value, memory_size};
 
 use crate::error::SendError;
 use crate::event::{Receipt, Received};
@@ -88,6 +88,10 @@ impl Protocol for Topics {
     const NAME: &'static str = "topics";
     type Event = TopicMessage;
     type Timer = ();
+
+    fn event_size(event: &TopicMessage) -> Option<usize> {
+        Some(event.topic.len() + event.packets.iter().map(memory_size).sum::<usize>())
+    }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, message: &Received) {
         let mut packets = message.packets().into_iter();

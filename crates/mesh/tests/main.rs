@@ -5,4 +5,5 @@ mod encryption;
 mod hostile;
 mod mesh;
 mod protocols;
+mod queues;
 mod socket;

@@ -49,9 +49,18 @@ pub enum SyncEvent {
     },
 }
 
-#[cfg(feature = "plain")]
 impl SyncEvent {
+    /// The bytes that it keeps allocated. The dictionary can have replaced the value meanwhile.
+    pub(crate) fn size(&self) -> usize {
+        match self {
+            Self::Update { key, value, .. } => key.len() + value.len(),
+            Self::Delete { key, .. } | Self::Released { key } => key.len(),
+            Self::CaughtUp | Self::Lock { .. } | Self::Withheld { .. } => 0,
+        }
+    }
+
     /// Whether it is about a key that exists only for its lock.
+    #[cfg(feature = "plain")]
     pub(crate) fn is_of_lock(&self) -> bool {
         matches!(self, Self::Update { meta, .. } | Self::Delete { meta, .. } if meta.is_lock)
     }

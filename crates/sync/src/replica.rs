@@ -180,6 +180,10 @@ impl Protocol for Replica {
         }
     }
 
+    fn event_size(event: &SyncEvent) -> Option<usize> {
+        Some(event.size())
+    }
+
     fn accepts(&self, message: &Received) -> bool {
         matches!(
             message.sub_flag(),

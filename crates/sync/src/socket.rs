@@ -432,18 +432,12 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn subscribe(&self, config: StreamConfig) -> Result<EventStream<SyncEvent>, Stopped> {
-        let weigh = |event: &SyncEvent| match event {
-            SyncEvent::Update { key, .. }
-            | SyncEvent::Delete { key, .. }
-            | SyncEvent::Released { key } => key.len(),
-            SyncEvent::CaughtUp | SyncEvent::Lock { .. } | SyncEvent::Withheld { .. } => 0,
-        };
         let hides_locks = self.hides_locks;
         let select = move |event: &NodeEvent<AnyEvent>| {
             let NodeEvent::Protocol(event) = event else { return None };
             event.of::<Replica>().filter(|it| !(hides_locks && it.is_of_lock())).cloned()
         };
-        self.mesh().node().subscribe(config, select, weigh)
+        self.mesh().node().subscribe(config, select, SyncEvent::size)
     }
 
     /// Waits until the dictionary has what is asked for. `look` is called first, and again whenever

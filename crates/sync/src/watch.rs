@@ -99,17 +99,12 @@ impl SyncSocket {
             };
             is_wanted.then(|| event.clone())
         };
-        let weigh = |event: &SyncEvent| match event {
-            SyncEvent::Update { key, value, .. } => key.len() + value.len(),
-            SyncEvent::Delete { key, .. } => key.len(),
-            _ => 0,
-        };
         let config = StreamConfig { bytes: QUEUED_BYTES, ..StreamConfig::default() };
         let mut watch = Watch {
             replica: self.sync.clone(),
             prefix,
             hides_locks,
-            events: self.sync.mesh().node().subscribe(config, select, weigh)?,
+            events: self.sync.mesh().node().subscribe(config, select, SyncEvent::size)?,
             known: BTreeMap::new(),
             ready: VecDeque::new(),
             pass: Some(Pass { after: None, is_first: true }),

@@ -82,5 +82,5 @@ pub use message::Message;
 pub use raw_value::RawValue;
 /// A MessagePack value. `str` and `bin` stay distinct; compare keys and ids with [`text_bytes`].
 pub use rmpv::Value;
-pub use value::{encoded_len, read_values, text_bytes, write_values};
+pub use value::{encoded_len, memory_size, read_values, text_bytes, write_values};
 pub use writer::MessageWriter;

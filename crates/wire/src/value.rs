@@ -20,6 +20,21 @@ pub fn text_bytes(value: &Value) -> Option<&[u8]> {
     }
 }
 
+/// The bytes of memory that a decoded value takes, roughly. That can be many times its encoding.
+#[must_use]
+pub fn memory_size(value: &Value) -> usize {
+    size_of::<Value>()
+        + match value {
+            Value::String(text) => text.as_bytes().len(),
+            Value::Binary(bytes) | Value::Ext(_, bytes) => bytes.len(),
+            Value::Array(values) => values.iter().map(memory_size).sum(),
+            Value::Map(pairs) => {
+                pairs.iter().map(|(key, value)| memory_size(key) + memory_size(value)).sum()
+            }
+            _ => 0,
+        }
+}
+
 /// Encodes values consecutively in their shortest form, for storage outside of messages.
 #[must_use]
 pub fn write_values(values: &[Value]) -> Vec<u8> {

@@ -240,24 +240,21 @@ pub(super) enum Offered {
     },
 }
 
-struct Mapped<T, F, W> {
+struct Mapped<T, F> {
     shared: Arc<Shared<T>>,
     map: F,
-    weigh: W,
 }
 
-/// A stream and the node's end of it. `map` picks and shapes events, `weigh` counts their bytes.
-pub(super) fn stream<E, T, F, W>(
+/// A stream and the node's end of it. `map` picks and shapes events, and counts their bytes.
+pub(super) fn stream<E, T, F>(
     config: StreamConfig,
     room: Arc<Notify>,
     map: F,
-    weigh: W,
 ) -> (Box<dyn Subscriber<E>>, EventStream<T>)
 where
     E: Clone,
     T: Send + 'static,
-    F: Fn(Cow<'_, E>) -> Option<T> + Send + 'static,
-    W: Fn(&T) -> usize + Send + 'static,
+    F: Fn(Cow<'_, E>) -> Option<(usize, T)> + Send + 'static,
 {
     let queue = Queue {
         config,
@@ -270,16 +267,15 @@ where
         panic: None,
     };
     let shared = Arc::new(Shared { queue: Mutex::new(queue) });
-    let subscriber = Mapped { shared: shared.clone(), map, weigh };
+    let subscriber = Mapped { shared: shared.clone(), map };
     (Box::new(subscriber), EventStream { shared, room })
 }
 
-impl<E, T, F, W> Subscriber<E> for Mapped<T, F, W>
+impl<E, T, F> Subscriber<E> for Mapped<T, F>
 where
     E: Clone,
     T: Send,
-    F: Fn(Cow<'_, E>) -> Option<T> + Send,
-    W: Fn(&T) -> usize + Send,
+    F: Fn(Cow<'_, E>) -> Option<(usize, T)> + Send,
 {
     fn offer(&self, event: &E) -> Offered {
         self.push(|| (self.map)(Cow::Borrowed(event)))
@@ -307,10 +303,9 @@ where
     }
 }
 
-impl<T, F, W: Fn(&T) -> usize> Mapped<T, F, W> {
-    fn push(&self, map: impl FnOnce() -> Option<T>) -> Offered {
-        let weighed = || map().map(|event| ((self.weigh)(&event), event));
-        let event = catch_unwind(AssertUnwindSafe(weighed)).unwrap_or_else(|panic| {
+impl<T, F> Mapped<T, F> {
+    fn push(&self, map: impl FnOnce() -> Option<(usize, T)>) -> Offered {
+        let event = catch_unwind(AssertUnwindSafe(map)).unwrap_or_else(|panic| {
             self.shared.lock().panic = Some(panic);
             self.shared.close();
             None
@@ -349,7 +344,7 @@ mod tests {
     use super::*;
 
     fn numbers(config: StreamConfig) -> (Box<dyn Subscriber<u32>>, EventStream<u32>) {
-        stream(config, Arc::default(), |number: Cow<'_, u32>| Some(number.into_owned()), |_| 10)
+        stream(config, Arc::default(), |number: Cow<'_, u32>| Some((10, number.into_owned())))
     }
 
     #[tokio::test]

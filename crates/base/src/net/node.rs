@@ -334,7 +334,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub fn events(&self) -> Result<EventStream<M::Event>, Stopped> {
-        self.subscribe(StreamConfig::default(), |event| Some(event.clone()), |_| 0)
+        self.subscribe(StreamConfig::default(), |event| Some(event.clone()), M::event_size)
     }
 
     /// Subscribes to the future events for which `map` returns a value. `weigh` returns the size of
@@ -363,8 +363,21 @@ where
         map: impl Fn(Cow<'_, M::Event>) -> Option<T> + Send + 'static,
         weigh: impl Fn(&T) -> usize + Send + 'static,
     ) -> Result<EventStream<T>, Stopped> {
+        self.subscribe_sized(config, move |event| map(event).map(|it| (weigh(&it), it)))
+    }
+
+    /// Like [`subscribe_owned`](Self::subscribe_owned), for a `map` that also returns the size.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    #[doc(hidden)]
+    pub fn subscribe_sized<T: Send + 'static>(
+        &self,
+        config: StreamConfig,
+        map: impl Fn(Cow<'_, M::Event>) -> Option<(usize, T)> + Send + 'static,
+    ) -> Result<EventStream<T>, Stopped> {
         let driver = &self.handle.driver.any;
-        let (subscriber, stream) = events::stream(config, driver.room.clone(), map, weigh);
+        let (subscriber, stream) = events::stream(config, driver.room.clone(), map);
         self.handle.driver.with(|hosted, _| hosted.subscribe(subscriber)).ok_or(Stopped)?;
         Ok(stream)
     }

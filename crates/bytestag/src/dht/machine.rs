@@ -330,6 +330,25 @@ impl Machine for Dht {
         deadlines.into_iter().flatten().min()
     }
 
+    fn event_size(event: &DhtEvent) -> usize {
+        match event {
+            DhtEvent::Got { result: Ok(got), .. } => got.value.len(),
+            DhtEvent::Read { result: Ok(value), .. } => value.len(),
+            DhtEvent::Found { found, .. } => {
+                size_of_val(&*found.nodes) + size_of_val(&*found.values)
+            }
+            DhtEvent::Answered { result: Ok(it), .. } => {
+                size_of_val(&*it.nodes) + size_of_val(&*it.values)
+            }
+            DhtEvent::Located { result: Ok(it), .. } => {
+                let values = it.holders.iter().map(|holder| size_of_val(&*holder.values));
+                size_of_val(&*it.nodes) + values.sum::<usize>()
+            }
+            DhtEvent::Republished { result: Ok(it), .. } => size_of_val(&*it.stores),
+            _ => 0,
+        }
+    }
+
     fn completes(event: &DhtEvent) -> Option<RequestId> {
         match event {
             DhtEvent::Pinged { request, .. }

@@ -9,7 +9,8 @@ use tokio::task::JoinSet;
 
 use crate::error::{ReadError, WriteError};
 use crate::event::{Acknowledgement, ChordEvent, Entry};
-use crate::net::socket::{ChordError, ChordSocket};
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
 use crate::net::walk::{AT_ONCE, outcome};
 use crate::options::WriteOptions;
 use crate::space::Signed;

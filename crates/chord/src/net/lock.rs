@@ -7,7 +7,8 @@ use rs2p_mesh::{Context, LockGuard, LockPhase, LockProtocol, Stopped};
 
 use crate::event::ChordEvent;
 use crate::lock_state::{LockHolder, LockState};
-use crate::net::socket::{ChordError, ChordSocket};
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 
 impl ChordSocket {

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use rs2p_mesh::{MeshError, Stopped};
 
-use crate::net::socket::{ChordError, ChordSocket};
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 use crate::status::{Membership, NotServing};
 

@@ -1,6 +1,7 @@
 //! The operator's command for a ring that has lost members for good.
 
-use crate::net::socket::{ChordError, ChordSocket};
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 use crate::replica::Recovered;
 

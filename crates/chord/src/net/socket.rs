@@ -11,19 +11,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use num_bigint::BigUint;
 use rs2p_base::net::{EventStream, StopCause, Stopped, StreamConfig};
-use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, VersionMismatch};
+use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId};
 use rs2p_mesh::{AnyEvent, Context, Handle, MeshError, MeshSocket, NodeEvent, SaveError};
 #[cfg(feature = "net")]
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
-use thiserror::Error;
 #[cfg(feature = "net")]
 use tokio::sync::watch;
 
-use crate::error::{NotReachable, ReadError, WriteError};
+use crate::error::{ReadError, WriteError};
 use crate::event::{Acknowledgement, ChordEvent, Path};
-use crate::lock_state::LockError;
 use crate::net::builder::ChordBuilder;
+use crate::net::error::ChordError;
 use crate::net::walk::{Items, Keys, Values};
 use crate::node::Chord;
 use crate::ring::Ring;
@@ -230,7 +229,8 @@ impl ChordSocket {
     /// the keys may be set.
     ///
     /// # Errors
-    /// As [`set`](Self::set), for the first that fails; others may have been set.
+    /// As [`set`](Self::set), for the first that fails; others may have been set. In that case, an error
+    /// that can pass is a [`ChordError::Partial`].
     pub async fn update<K: AsRef<[u8]>, V: Into<Value>>(
         &self,
         items: impl IntoIterator<Item = (K, V)>,
@@ -403,10 +403,6 @@ impl ChordSocket {
     /// # Errors
     /// The node has stopped.
     pub fn subscribe(&self, config: StreamConfig) -> Result<EventStream<ChordEvent>, Stopped> {
-        let weigh = |event: &ChordEvent| match event {
-            ChordEvent::Add { key } | ChordEvent::Delete { key } => key.len(),
-            _ => 0,
-        };
         let keys = self.chord.with(Chord::subscribe_keys)?;
         let known = move |event: &NodeEvent<AnyEvent>| {
             // The node drops this closure after the stream, and the subscription with it.
@@ -429,7 +425,7 @@ impl ChordSocket {
                 event => Some(event.clone()),
             }
         };
-        self.mesh().node().subscribe(config, known, weigh)
+        self.mesh().node().subscribe(config, known, ChordEvent::size)
     }
 
     /// Waits until `look` returns a value. It is called at once, and after each change of the node.
@@ -545,62 +541,4 @@ impl fmt::Debug for ChordSocket {
         let (id, address) = (self.id(), self.address());
         f.debug_struct("ChordSocket").field("id", &id).field("address", &address).finish()
     }
-}
-
-/// Why an operation on a [`ChordSocket`] failed.
-#[derive(Clone, Debug, Error)]
-#[non_exhaustive]
-pub enum ChordError {
-    /// A read failed.
-    #[error(transparent)]
-    Read(#[from] ReadError),
-    /// A write is not acknowledged.
-    #[error(transparent)]
-    Write(#[from] WriteError),
-    /// A lock was not taken.
-    #[error(transparent)]
-    Lock(#[from] LockError),
-    /// A [typed](ChordSocket::typed) value cannot be converted.
-    #[cfg(feature = "serde")]
-    #[error(transparent)]
-    Convert(#[from] rs2p_mesh::ConvertError),
-    /// The node cannot join.
-    #[error(transparent)]
-    Join(#[from] NotReachable),
-    /// The node finds no ring, because the nodes that it dials speak another version.
-    #[error(transparent)]
-    OtherVersion(Box<VersionMismatch>),
-    /// The node finds no ring, because it [cannot join](MeshSocket::ready) the network.
-    #[error(transparent)]
-    Refused(MeshError),
-    /// The node cannot serve now, or finds only members of another ring.
-    #[error(transparent)]
-    NotServing(#[from] crate::status::NotServing),
-    /// The node cannot begin a recovery.
-    #[error(transparent)]
-    Recover(#[from] crate::error::RecoverError),
-    /// The node does not try to join.
-    #[error("this node is a client: let it listen, and call join")]
-    NotJoining,
-    /// The file cannot be written now. The node keeps its records in memory, and writes them when the
-    /// disk works again.
-    #[cfg(feature = "net")]
-    #[error("the node's records will be saved as soon as possible: {0}")]
-    NotSaved(Arc<StoreError>),
-    /// The node was closed while its file could not be written.
-    #[cfg(feature = "net")]
-    #[error("{0}")]
-    Unsaved(Arc<StoreError>),
-    /// Saving and backups need a store, and the node has none.
-    #[error(
-        "this node keeps its data in memory, so it has no store to save or back up: export the data"
-    )]
-    NoStore,
-    /// A backup has failed. The node's store is unchanged.
-    #[cfg(feature = "net")]
-    #[error("the backup has failed: {0}")]
-    Backup(Arc<StoreError>),
-    /// The node has stopped.
-    #[error(transparent)]
-    Stopped(#[from] Stopped),
 }

@@ -7,8 +7,9 @@ use rs2p_mesh::Stopped;
 use tokio::task::JoinSet;
 
 use crate::event::{ChordEvent, Entry, SortedKeys};
-use crate::net::socket::{ChordError, ChordSocket};
-use crate::net::walk::{AT_ONCE, Page, outcome, weight};
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
+use crate::net::walk::{AT_ONCE, Page, outcome};
 
 /// Keys, and their entries if the owner has sent them.
 type Found = BTreeMap<Bytes, Option<Entry>>;
@@ -53,7 +54,7 @@ impl ChordSocket {
                     page.next = Some(key.clone());
                     // A key without a value was deleted meanwhile.
                     let Some(Entry { value, expiry }) = entry else { continue };
-                    bytes += key.len() + weight(&value);
+                    bytes += key.len() + rs2p_wire::memory_size(&value);
                     page.expiries.extend(expiry.map(|time| (key.clone(), time)));
                     page.items.push((key, value));
                 }

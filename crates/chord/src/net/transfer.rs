@@ -10,7 +10,8 @@ use rs2p_wire::Value;
 
 use crate::error::{Refusal, WriteError};
 use crate::event::Acknowledgement;
-use crate::net::socket::{ChordError, ChordSocket};
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
 use crate::net::walk::{self, Page};
 use crate::options::WriteOptions;
 use crate::space::Signed;
@@ -59,7 +60,11 @@ impl ChordSocket {
         // A long import should outlast a takeover, and writing the same value again does no harm.
         for _ in 0..RETRIES {
             if matches!(result, Err(ChordError::Write(WriteError::NotAcknowledged { .. }))) {
-                result = self.set_with(key, value.clone(), options).await;
+                match self.set_with(key, value.clone(), options).await {
+                    // The earlier attempt can still take effect.
+                    Err(ChordError::Write(WriteError::Busy(_))) => {}
+                    repeated => result = repeated,
+                }
             }
         }
         if let Err(ChordError::Write(WriteError::Refused(Refusal::Invalid))) = result

@@ -11,7 +11,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::event::Acknowledgement;
-use crate::net::socket::{ChordError, ChordSocket};
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
 use crate::net::walk::Items;
 use crate::net::watch::Watch;
 use crate::options::WriteOptions;

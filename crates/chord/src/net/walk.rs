@@ -7,13 +7,14 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures_core::Stream;
-use rs2p_base::{NodeId, Time};
+use rs2p_base::{NodeId, Retry, Retryable as _, Time};
 use rs2p_mesh::Stopped;
-use rs2p_wire::Value;
+use rs2p_wire::{Value, memory_size};
 use tokio::task::{JoinError, JoinSet};
 
 use crate::event::{ChordEvent, Entry};
-use crate::net::socket::{ChordError, ChordSocket};
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
 use crate::space::{Slot, Table};
 
 /// Concurrent operations of one iteration or bulk write.
@@ -248,7 +249,7 @@ pub(crate) async fn page(socket: &ChordSocket, after: Option<Bytes>) -> Result<P
             // A key without a value was deleted meanwhile.
             if let Some(Entry { value, expiry }) = entry? {
                 page.expiries.extend(expiry.map(|time| (key.clone(), time)));
-                bytes += key.len() + weight(&value);
+                bytes += key.len() + memory_size(&value);
                 page.items.push((key, value));
             }
         }
@@ -259,30 +260,18 @@ pub(crate) async fn page(socket: &ChordSocket, after: Option<Bytes>) -> Result<P
     Ok(page)
 }
 
-/// The bytes of memory that a value takes, roughly.
-pub(crate) fn weight(value: &Value) -> usize {
-    size_of::<Value>()
-        + match value {
-            Value::String(text) => text.as_bytes().len(),
-            Value::Binary(bytes) | Value::Ext(_, bytes) => bytes.len(),
-            Value::Array(values) => values.iter().map(weight).sum(),
-            Value::Map(pairs) => pairs.iter().map(|(key, value)| weight(key) + weight(value)).sum(),
-            _ => 0,
-        }
-}
-
 /// Returns the lowest number of replicas, or the first error.
 pub(crate) async fn set_all(
     socket: &ChordSocket,
     items: impl Iterator<Item = (Bytes, Value)>,
 ) -> Result<Option<usize>, ChordError> {
     let mut writing = JoinSet::new();
-    let mut total = Ok(None);
+    let mut total = Total { replicas: Ok(None), may_have_written: false };
     for (key, value) in items {
         if writing.len() >= AT_ONCE {
-            note(&mut total, writing.join_next().await);
+            total.note(writing.join_next().await);
         }
-        if total.is_err() {
+        if total.replicas.is_err() {
             break;
         }
         let (runtime, socket) = (socket.mesh().node().runtime(), socket.clone());
@@ -290,16 +279,29 @@ pub(crate) async fn set_all(
             .spawn_on(async move { socket.set(&key, value).await.map(|it| it.replicas) }, runtime);
     }
     while let Some(result) = writing.join_next().await {
-        note(&mut total, Some(result));
+        total.note(Some(result));
     }
-    total
+    match total.replicas {
+        Err(ChordError::Write(cause)) if total.may_have_written && cause.retry() == Retry::Safe => {
+            Err(ChordError::Partial { cause })
+        }
+        result => result,
+    }
 }
 
-fn note(
-    total: &mut Result<Option<usize>, ChordError>,
-    result: Option<Result<Result<usize, ChordError>, JoinError>>,
-) {
-    if let (&Ok(lowest), Some(result)) = (&*total, result.map(outcome)) {
-        *total = result.map(|count| Some(count.min(lowest.unwrap_or(count))));
+/// The results of several writes.
+struct Total {
+    replicas: Result<Option<usize>, ChordError>,
+    may_have_written: bool,
+}
+
+impl Total {
+    fn note(&mut self, result: Option<Result<Result<usize, ChordError>, JoinError>>) {
+        let Some(result) = result.map(outcome) else { return };
+        self.may_have_written |=
+            result.as_ref().err().is_none_or(|it| it.retry() == Retry::IfIdempotent);
+        if let Ok(lowest) = self.replicas {
+            self.replicas = result.map(|count| Some(count.min(lowest.unwrap_or(count))));
+        }
     }
 }

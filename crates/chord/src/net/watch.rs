@@ -11,7 +11,8 @@ use rs2p_base::net::{EventStream, StreamConfig};
 use rs2p_mesh::{AnyEvent, Change, Handle, NodeEvent, WatchEvent};
 
 use crate::event::ChordEvent;
-use crate::net::socket::{ChordError, ChordSocket};
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 
 /// The keys that begin with a prefix, and then their changes: see [`ChordSocket::watch`].

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use rs2p_mesh::Stopped;
 
+use crate::net::error::ChordError;
 use crate::net::ready::LOOK_EVERY;
-use crate::net::socket::{ChordError, ChordSocket};
+use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 
 impl ChordSocket {

@@ -304,6 +304,10 @@ impl Protocol for Chord {
         }
     }
 
+    fn event_size(event: &ChordEvent) -> Option<usize> {
+        Some(event.size())
+    }
+
     fn completes(event: &ChordEvent) -> Option<RequestId> {
         event.request()
     }

@@ -85,6 +85,7 @@ impl Classify for ChordError {
             )
             | Self::Read(ReadError::Key(_)) => ErrorKind::TooLarge,
             Self::Write(Write::Busy(_) | Write::Refused(Refusal::Full))
+            | Self::Partial { cause: Write::Busy(_), .. }
             | Self::Read(ReadError::Busy(_) | ReadError::TooManyWatches { .. }) => ErrorKind::Full,
             Self::NotSaved(_)
             | Self::Unsaved(_)

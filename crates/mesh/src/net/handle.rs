@@ -1,5 +1,6 @@
 //! The async handle to one protocol of a node.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 
@@ -137,12 +138,16 @@ impl<P: Protocol> Handle<P> {
     }
 
     /// Subscribes to all future events of the protocol. A slow reader receives the number of events
-    /// that it missed.
+    /// that it missed. The queue has the default [limits](StreamConfig), and counts [`Protocol::event_size`].
     ///
     /// # Errors
     /// The node has stopped.
     pub fn events(&self) -> Result<EventStream<P::Event>, Stopped> {
-        self.subscribe(StreamConfig::default(), |_| 0)
+        let own = |event: Cow<'_, NodeEvent<AnyEvent>>| match &*event {
+            NodeEvent::Protocol(event) => Some((event.size, event.of::<P>()?.clone())),
+            NodeEvent::Mesh(_) => None,
+        };
+        self.mesh.node().subscribe_sized(StreamConfig::default(), own)
     }
 
     /// Like [`events`](Self::events), with limits for the queued events. `weigh` returns the size

@@ -12,8 +12,7 @@ use crate::protocols::AnyEvent;
 
 /// Messages that no handler has taken.
 ///
-/// Until the first one is read, nobody may ever read them: the node then waits for no reader, and
-/// keeps few messages.
+/// Until the first one is read, nobody may ever read them: the node then waits for no reader.
 #[derive(Debug)]
 pub(crate) struct Inbox(Mutex<Reader>);
 
@@ -24,17 +23,10 @@ struct Reader {
     config: Option<StreamConfig>,
 }
 
-/// What an inbox without a reader keeps.
-const UNREAD: StreamConfig = StreamConfig { events: 1_024, bytes: 1 << 20, backpressure: false };
-
 impl Inbox {
     pub(crate) fn new(node: &Node<Hosting>, config: StreamConfig) -> Result<Self, Stopped> {
         let config = StreamConfig { backpressure: true, ..config };
-        let unread = StreamConfig {
-            events: UNREAD.events.min(config.events),
-            bytes: UNREAD.bytes.min(config.bytes),
-            ..UNREAD
-        };
+        let unread = StreamConfig { backpressure: false, ..config };
         let messages = node.subscribe_owned(unread, message, weight)?;
         Ok(Self(Mutex::new(Reader { messages, config: Some(config) })))
     }

@@ -296,7 +296,8 @@ impl MeshSocket {
     /// If the future is dropped, a prefix of the messages has been sent.
     ///
     /// # Errors
-    /// As [`send`](Self::send), for the first message that cannot be sent. Those before it were sent.
+    /// As [`send`](Self::send), for the first message that cannot be sent. Those before it were sent:
+    /// if there are any, an error that can pass is a [`MeshError::Partial`] with their number.
     pub async fn send_many<P>(
         &self,
         messages: impl IntoIterator<Item = P, IntoIter: Send>,
@@ -321,7 +322,9 @@ impl MeshSocket {
                     self.is_anyone_behind.store(node.mesh().is_anyone_behind(), Ordering::Relaxed);
                     sent
                 };
-                self.node.retry_when_flushed(attempt).await??;
+                if let Err(cause) = self.node.retry_when_flushed(attempt).await? {
+                    return Err(MeshError::after(sent - batch.len(), cause));
+                }
             }
         }
     }
@@ -447,7 +450,7 @@ impl MeshSocket {
     ///
     /// A full inbox applies back-pressure to peers. If the application reads nothing for
     /// [`NetConfig::backpressure_timeout`], the inbox drops its oldest messages and counts them.
-    /// Before the first call, it keeps the latest messages, at most 1 MiB, without back-pressure.
+    /// Before the first call, no peer waits for it, since the application may never read.
     ///
     /// [`NetConfig::backpressure_timeout`]: rs2p_base::net::NetConfig::backpressure_timeout
     ///
@@ -472,18 +475,16 @@ impl MeshSocket {
     /// # Errors
     /// The node has stopped.
     pub fn events(&self) -> Result<EventStream<MeshEvent>, MeshError> {
-        let weigh = |event: &MeshEvent| match event {
-            MeshEvent::Message(received) | MeshEvent::Custom(received) => {
-                received.message().body().len()
-            }
-            _ => 0,
-        };
         let known = |event: &NodeEvent<AnyEvent>| match mesh_event(event)? {
             // Nobody is above to claim it.
             MeshEvent::Custom(_) | MeshEvent::Taken { .. } => None,
             event => Some(event.clone()),
         };
-        Ok(self.node.subscribe(StreamConfig::default(), known, weigh)?)
+        Ok(self.node.subscribe(
+            StreamConfig::default(),
+            known,
+            <Mesh as rs2p_base::Machine>::event_size,
+        )?)
     }
 
     /// The peers, ordered by id.

@@ -6,7 +6,8 @@ use rs2p_base::{Endpoint, NodeId};
 use rs2p_wire::{Value, text_bytes};
 
 use crate::error::WriteError;
-use crate::net::socket::{ChordError, ChordSocket};
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
 
 /// A node's entry in the list of its network.
 #[derive(Clone, Debug)]

@@ -18,10 +18,10 @@ use async_trait::async_trait;
 use rs2p_base::Endpoint;
 use rs2p_base::net::NetProblem;
 use rs2p_chord::{
-    Bootstrap, Chord, ChordConfig, ChordError, ChordEvent, ChordSocket, ChordStartError, Discovery,
-    Partition, Watch,
+    Bootstrap, Chord, ChordConfig, ChordError, ChordSocket, ChordStartError, Discovery, Partition,
+    Watch,
 };
-use rs2p_mesh::{AnyEvent, Handle};
+use rs2p_mesh::Handle;
 use rs2p_store::StoreError;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -104,12 +104,8 @@ impl ChordNode {
                  would begin a second, empty ring"
             );
         }
-        let weigh = |event: &AnyEvent| match event.of::<Chord>() {
-            Some(ChordEvent::Add { key } | ChordEvent::Delete { key }) => key.len(),
-            _ => 0,
-        };
         let command = if mesh.subnet == Bootstrap::SUBNET { "seed" } else { "chord" };
-        let mesh = MeshPart::new(command, mesh, socket.mesh().clone(), "--subnet", weigh)?;
+        let mesh = MeshPart::new(command, mesh, socket.mesh().clone(), "--subnet")?;
         Ok(Self {
             socket,
             mesh,

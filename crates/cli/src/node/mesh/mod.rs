@@ -47,7 +47,7 @@ impl PlainMesh {
         }
         let socket = builder.start().await.map_err(|error| start_failure(&error))?;
         listening.settle(&socket)?;
-        Ok(Self(MeshPart::new("mesh", options, socket.clone(), "--subnet", |_| 0)?, socket))
+        Ok(Self(MeshPart::new("mesh", options, socket.clone(), "--subnet")?, socket))
     }
 }
 

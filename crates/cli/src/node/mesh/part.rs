@@ -132,22 +132,16 @@ struct Memory {
 }
 
 impl MeshPart {
-    /// Listens to what a node tells, and only then has it dial. `weigh` tells how many bytes an
-    /// event of a protocol holds.
+    /// Listens to what a node tells, and only then has it dial.
     pub(crate) fn new(
         command: &'static str,
         options: &MeshOptions,
         socket: MeshSocket,
         network: &'static str,
-        weigh: impl Fn(&AnyEvent) -> usize + Send + 'static,
     ) -> Result<Self, Error> {
         // Messages among the other events, in order, and peers have to wait when nobody reads.
         let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
-        let weigh = move |event: &NodeEvent<AnyEvent>| match event {
-            NodeEvent::Mesh(MeshEvent::Message(received)) => received.message().body().len(),
-            NodeEvent::Mesh(_) => 0,
-            NodeEvent::Protocol(event) => weigh(event),
-        };
+        let weigh = <rs2p_mesh::MeshNode<rs2p_mesh::Protocols> as rs2p_base::Machine>::event_size;
         let wanted = |event: &NodeEvent<AnyEvent>| match event {
             // Results are not shown, and would keep the values of all recent reads.
             NodeEvent::Protocol(it) if it.of::<Chord>().and_then(Chord::completes).is_some() => {

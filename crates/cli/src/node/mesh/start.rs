@@ -24,7 +24,9 @@ pub(crate) async fn mesh_builder(
     let listen = listening.address.clone();
     network::check_listening(options, &listen).await?;
     let builder = limited(options).listen(listen).subnet(&*options.subnet);
-    let builder = builder.protocol(Survey::default());
+    // The program takes messages from the stream of events, and never reads the inbox.
+    let inbox = rs2p_mesh::StreamConfig { events: 1, ..Default::default() };
+    let builder = builder.inbox(inbox).protocol(Survey::default());
     let mut builder = builder.transport(network::transport(options)?).lan(options.lan);
     if let Some(address) = &options.websocket {
         builder = builder.listen_over(network::websocket(options), address.clone());

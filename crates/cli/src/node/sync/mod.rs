@@ -13,9 +13,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use rs2p_base::net::NetProblem;
-use rs2p_mesh::AnyEvent;
 use rs2p_store::StoreError;
-use rs2p_sync::{LockError, LockGuard, Replica, SyncEvent, SyncSocket, SyncStartError, Watch};
+use rs2p_sync::{LockError, LockGuard, Replica, SyncSocket, SyncStartError, Watch};
 use tokio::sync::watch;
 
 use crate::config::options::SyncOptions;
@@ -60,13 +59,7 @@ impl SyncNode {
         let socket = builder.start().await.map_err(failure)?.hide_locks();
         listening.settle(socket.mesh())?;
         let network = "--subnet and --no-leasing";
-        let weigh = |event: &AnyEvent| match event.of::<Replica>() {
-            // The dictionary can have replaced the value meanwhile.
-            Some(SyncEvent::Update { key, value, .. }) => key.len() + value.len(),
-            Some(SyncEvent::Delete { key, .. }) => key.len(),
-            _ => 0,
-        };
-        let mesh = MeshPart::new("sync", &options.mesh, socket.mesh().clone(), network, weigh)?;
+        let mesh = MeshPart::new("sync", &options.mesh, socket.mesh().clone(), network)?;
         let lease = Some(options.lease).filter(|_| !options.no_leasing);
         Ok(Self { socket, mesh, lease, config, store })
     }
