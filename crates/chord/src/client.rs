@@ -162,8 +162,7 @@ impl Client {
         change: Option<Change>,
     ) -> Result<RequestId, WriteError> {
         let key = checked(cx, key)?;
-        let is_deletion = matches!(change, None | Some(Change::Delete));
-        if key.starts_with(LOCK_PREFIX) && !is_deletion {
+        if key.starts_with(LOCK_PREFIX) && change.as_ref().is_some_and(Change::may_leave_value) {
             return Err(Refusal::Invalid.into());
         }
         let (kind, op) = match change {
@@ -334,11 +333,10 @@ impl Client {
     }
 
     fn fail_waiting(&mut self, cx: &mut Cx<'_>, key: &Bytes, value: Option<&RawValue>) {
-        while let Some((write, op)) =
+        while let Some((write, error)) =
             self.queues.get_mut(key).and_then(|it| it.pop_failing(cx, value))
         {
-            let is_deletion = matches!(op, Op::Write { change: Change::Delete, .. });
-            let result = Err(if is_deletion { WriteError::Absent } else { WriteError::Conflict });
+            let result = Err(error);
             self.finish(cx, Some(ChordEvent::Written { request: write.request, result }));
         }
     }
@@ -428,24 +426,22 @@ fn write_result(
     let change = if let Op::Write { change, .. } = op { Some(change) } else { None };
     match (answer, change) {
         (Ok(Answer::Written { is_applied: true, version, replicas, value }), Some(change)) => {
-            let value = match change {
-                Change::Swap { expected, .. } if is_pop => expected,
-                _ => value,
-            };
+            let value = if is_pop { change.operand().cloned() } else { value };
             Ok(Acknowledgement {
                 version,
                 replicas: replicas as usize,
                 value: value.as_ref().map(RawValue::to_value),
             })
         }
-        (Ok(Answer::Written { .. }), Some(Change::Merge { .. })) => Err(WriteError::NoMap),
-        (Ok(Answer::Written { .. }), Some(Change::Swap { .. } | Change::Replace { .. }))
-            if !is_pop =>
-        {
-            Err(WriteError::Conflict)
+        (Ok(Answer::Written { .. }), Some(_)) | (Ok(Answer::Absent), None) if is_pop => {
+            Err(WriteError::Absent)
         }
-        (Ok(Answer::Written { .. }), Some(Change::Swap { .. } | Change::Delete))
-        | (Ok(Answer::Absent), None) => Err(WriteError::Absent),
+        (Ok(Answer::Written { value, .. }), Some(change))
+            if let Some(error) = change.failure(value.as_ref()) =>
+        {
+            Err(error)
+        }
+        (Ok(Answer::Unsupported), _) => Err(WriteError::Unsupported),
         (Ok(Answer::Refused { reason }), _) => Err(reason.into()),
         (other, _) => {
             cx.mesh.check_id()?;
@@ -493,14 +489,7 @@ fn holder(record: &RawValue) -> Option<LockHolder> {
 fn signed(op: &Op) -> Option<(Bytes, Option<RawValue>)> {
     let (key, written) = match op {
         Op::Get { key: Some(key), .. } => (key, None),
-        Op::Write {
-            key: Some(key),
-            change:
-                Change::Set { value }
-                | Change::Swap { value: Some(value), .. }
-                | Change::Replace { value, .. },
-            ..
-        } => (key, Some(value)),
+        Op::Write { key: Some(key), change, .. } => (key, Some(change.new_value()?)),
         _ => return None,
     };
     Signed::is_key(key).then(|| (key.clone(), written.cloned()))

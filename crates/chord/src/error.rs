@@ -90,6 +90,17 @@ pub enum WriteError {
     /// Too many operations are in progress.
     #[error(transparent)]
     Busy(#[from] TooManyOperations),
+    /// An increment has found a value that is not an integer.
+    #[error(
+        "the value is not an integer, so nothing can be added to it: set or delete the key first"
+    )]
+    NoInteger,
+    /// The sum of an increment does not fit an `i64`.
+    #[error("the sum does not fit a signed integer of 64 bits: set or delete the key first")]
+    Overflow,
+    /// The owner of the key, or a member on the way to it, does not know the operation.
+    #[error("{}", Unavailable::Unsupported)]
+    Unsupported,
 }
 
 /// Other nodes cannot dial this one, so it cannot be a member of a ring.
@@ -171,6 +182,11 @@ pub enum Unavailable {
          give them up with `recover`"
     )]
     StoresAway,
+    /// The last attempt has met a member that does not know the operation. The answer comes at once.
+    #[error(
+        "the owner of the key, or a member on the way to it, does not know this operation: upgrade all members"
+    )]
+    Unsupported,
 }
 
 /// Why an owner rejects a write.

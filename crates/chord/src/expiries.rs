@@ -10,7 +10,7 @@ use crate::clocks::{Agreed, Clocks, FRESH};
 use crate::context::{Cx, Timer};
 use crate::replica::Replica;
 use crate::ring::Peers;
-use crate::route::{Change, Op};
+use crate::route::{Op, Shown};
 use crate::server::Owned;
 use crate::space::{Expiry, Slot};
 use crate::storage::Held;
@@ -43,8 +43,7 @@ impl Expiries {
             return Ok(Vec::new());
         }
         if let Op::Write { change, .. } = op
-            && let Change::SetExpiring { millis, is_relative, .. }
-            | Change::Replace { millis: Some(millis), is_relative, .. } = change
+            && let Some((millis, is_relative)) = change.expiry_mut()
             && *is_relative
         {
             let now = self
@@ -55,13 +54,11 @@ impl Expiries {
         }
         let store = replica.store();
         let next = |from| store.expiring(from).next().map(|((expiry, _), _)| expiry);
-        let (expiry, slot) = match *op {
+        let (expiry, slot) = match op.shows() {
             _ if next(start()).is_none() => (None, None),
-            Op::Get { slot, .. } | Op::Write { slot, .. } => {
-                (store.get(slot).and_then(Held::expiry), Some(slot))
-            }
-            Op::List { .. } | Op::Scan { .. } => (next(self.cursor.unwrap_or_else(start)), None),
-            _ => (None, None),
+            Shown::Slot(slot) => (store.get(slot).and_then(Held::expiry), Some(slot)),
+            Shown::Range => (next(self.cursor.unwrap_or_else(start)), None),
+            Shown::Nothing => (None, None),
         };
         // The estimate follows a jump of this node's clock only when the witnesses have answered.
         let latest = self.clocks.estimate(cx).max(cx.mesh.network_time(cx.now));

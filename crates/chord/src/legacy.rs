@@ -41,7 +41,7 @@ use self::reconciler::Reconciler;
 pub(crate) use self::view::{Effect, View};
 use self::view::{Effects, Io};
 use crate::context::Cx;
-use crate::route::{Answer, Calls, Change, Completed, Op, Reply, Request, Route};
+use crate::route::{Answer, Calls, Completed, Op, Reply, Request, Route};
 
 #[derive(Debug, Default)]
 pub(crate) struct Legacy {
@@ -159,11 +159,12 @@ impl Legacy {
                 self.effects.push_back(Effect::Answer(route, answer));
                 true
             }
+            Op::Write { change, .. } if !change.works_without_owner() => {
+                self.effects.push_back(Effect::Answer(route, Answer::Unsupported));
+                true
+            }
             // Legacy peers would keep the value for ever.
-            Op::Write {
-                change: Change::SetExpiring { .. } | Change::Replace { millis: Some(_), .. },
-                ..
-            } => false,
+            Op::Write { change, .. } if change.expiry(cx, None).is_some() => false,
             op => self.direct.start(cx, &mut self.links, route, op),
         }
     }
@@ -181,9 +182,7 @@ impl Legacy {
                 call.result
         {
             if is_applied {
-                let is_deleted =
-                    matches!(change, Change::Delete | Change::Swap { value: None, .. });
-                self.keys.announce(cx, key, is_deleted);
+                self.keys.announce(cx, key, change.deletes());
             }
             // A write without a version has gone to legacy peers directly.
             if version.counter > 0 {

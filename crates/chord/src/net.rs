@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod builder;
+mod counter;
 mod dictionary;
 #[cfg(feature = "net")]
 mod disk;

@@ -132,7 +132,13 @@ impl Node {
             }
             _ if self.peers.contains(from) && !self.peers.is_admitted(from) => {}
             SubFlag::Other(REQUEST) if is_direct => {
-                let mut request = Request::read(packet)?;
+                let Some(mut request) = Request::read(packet) else {
+                    // A later release may have sent it, whose client should not wait for its timeout.
+                    let mut route = Route::read(packet.as_array()?.next()?)?;
+                    route.visit(from, cx.id)?;
+                    self.answer(cx, route, Answer::Unsupported);
+                    return None;
+                };
                 request.route.visit(from, cx.id)?;
                 // The other side may have executed it long ago, and replaced its value since.
                 if matches!(request.op, Op::Write { .. })
@@ -196,6 +202,10 @@ impl Node {
             (_, Op::Check { .. }) if self.legacy.is_present() => {
                 self.answer(cx, request.route, Answer::Checked { has_value: true });
             }
+            // Releases up to 0.1.1 would drop it without an answer.
+            (NextHop::Peer(peer), op) if self.peers.lacks(peer, op.revision()) => {
+                self.answer(cx, request.route, Answer::Unsupported);
+            }
             (NextHop::Peer(peer), _) => self.forward(cx, peer, request),
             (NextHop::Local, Op::Find { point, wants_neighbours: true })
                 if self.member.range().is_some_and(|range| range.contains(*point))
@@ -242,7 +252,7 @@ impl Node {
                     && cx.config.partition == Partition::Availability;
                 if !(is_lone_client && self.legacy.serve_without_ring(cx, &request)) {
                     let reason = self.lifecycle.no_route(&self.peers);
-                    self.calls.on_rejected(cx, request.route.number, reason);
+                    self.calls.on_unrouted(cx, request.route.number, reason);
                 }
             }
             _ => self.answer(cx, request.route, Answer::NotReady),

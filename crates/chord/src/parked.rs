@@ -7,7 +7,7 @@ use rs2p_base::NodeId;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::replica::{PAGE_BYTES, Replica, ReplicaMessage};
-use crate::route::{Answer, Change, Op, Route};
+use crate::route::{Answer, Op, Route};
 use crate::space::{Slot, Wire};
 use crate::storage::{Store, encoded_len};
 
@@ -38,7 +38,7 @@ impl Parked {
             |it: &Route| it.number == route.number && it.hops.first() == route.hops.first();
         let answer = if !replica.lease().is_some_and(|lease| lease.range.contains(op.point())) {
             return Some((route, op));
-        } else if store.is_congested() && store.is_failing() && adds_values(&op) {
+        } else if store.is_congested() && store.is_failing() && op.adds_values() {
             Answer::Refused { reason: Refusal::Full }
         } else if matches!(op, Op::Inquire { .. })
             && self.requests.items.iter().any(|(it, ..)| is_same(it))
@@ -78,7 +78,7 @@ impl Parked {
     /// The requests that have to be admitted again.
     pub(crate) fn take_requests(&mut self, store: &Store) -> Vec<(Route, Op)> {
         self.requests
-            .take(|_, op| store.is_failing() && adds_values(op) || !request_waits(store, op))
+            .take(|_, op| store.is_failing() && op.adds_values() || !request_waits(store, op))
     }
 
     /// The messages that have to be admitted again.
@@ -120,20 +120,8 @@ impl<S, T> Default for Queue<S, T> {
 }
 
 fn request_waits(store: &Store, op: &Op) -> bool {
-    let needed = match op {
-        Op::Get { slot, .. } | Op::Write { slot, .. } | Op::Fetch { slot } => Some(*slot),
-        // The owner compares it with its own copy.
-        Op::Offer { slot, record } => Some(*slot).filter(|slot| record.is_spare(*slot)),
-        _ => None,
-    };
-    store.is_congested() && adds_values(op) || needed.is_some_and(|slot| store.is_loading(slot))
-}
-
-fn adds_values(op: &Op) -> bool {
-    match op {
-        Op::Write { change, .. } => !matches!(change, Change::Delete),
-        _ => matches!(op, Op::Offer { .. }),
-    }
+    store.is_congested() && op.adds_values()
+        || op.loads().is_some_and(|slot| store.is_loading(slot))
 }
 
 fn message_waits(store: &Store, message: &ReplicaMessage) -> bool {

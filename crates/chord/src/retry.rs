@@ -11,7 +11,9 @@ use crate::status::NotServing;
 impl Retryable for ReadError {
     fn retry(&self) -> Retry {
         match self {
-            Self::Unavailable { reason: Unavailable::OtherRing, .. } => Retry::Never,
+            Self::Unavailable {
+                reason: Unavailable::OtherRing | Unavailable::Unsupported, ..
+            } => Retry::Never,
             Self::Unavailable { .. } | Self::Busy(_) => Retry::Safe,
             Self::Forged | Self::DuplicateId(_) | Self::Key(_) | Self::TooManyWatches { .. } => {
                 Retry::Never
@@ -30,6 +32,9 @@ impl Retryable for WriteError {
             | Self::NoIdentity
             | Self::Absent
             | Self::NoMap
+            | Self::NoInteger
+            | Self::Overflow
+            | Self::Unsupported
             | Self::DuplicateId(_)
             | Self::Key(_)
             | Self::Value { .. }
@@ -41,7 +46,9 @@ impl Retryable for WriteError {
 impl Retryable for LockError {
     fn retry(&self) -> Retry {
         match self {
-            Self::Unavailable { reason: Unavailable::OtherRing, .. } => Retry::Never,
+            Self::Unavailable {
+                reason: Unavailable::OtherRing | Unavailable::Unsupported, ..
+            } => Retry::Never,
             Self::Unavailable { .. } | Self::TooManyWaiters | Self::Refused(Refusal::Unsaved) => {
                 Retry::Safe
             }

@@ -25,7 +25,7 @@ pub(crate) use admission::Admission;
 pub(crate) use election::Election;
 pub(crate) use member::Member;
 pub(crate) use message::{Neighbours, RING, RingMessage, Role};
-pub(crate) use peers::{Ballast, Peers, REVISIONS, Reach};
+pub(crate) use peers::{Ballast, Peers, REVISIONS, Reach, Revision};
 #[cfg(feature = "plain")]
 pub(crate) use places::even_place;
 pub(crate) use redials::{Redials, Tally};

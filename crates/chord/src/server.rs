@@ -21,8 +21,8 @@ use crate::error::Refusal;
 use crate::marks::Mark;
 use crate::replica::{Permit, Replica};
 use crate::ring::Peers;
-use crate::route::{Answer, Change, Op, Route};
-use crate::space::{Expiry, LOCK_PREFIX, Lookup, Record, Signed, Slot, Version, ZERO, ceiling};
+use crate::route::{Answer, Op, Route};
+use crate::space::{Expiry, Lookup, Record, Signed, Slot, Version, ZERO, ceiling};
 
 /// When an answer may be sent.
 enum Outcome {
@@ -76,8 +76,8 @@ fn run(
         | Op::Lock { .. }
         | Op::Watch { .. } => return None,
         Op::Inquire { attempt, .. } => return Some(Outcome::Now(Answer::Missing { attempt })),
-        _ if permit.is_unknown() && needed_home(&op).is_some_and(|it| store.get(it).is_none()) => {
-            (needed_home(&op), Answer::Incomplete { known: None })
+        _ if permit.is_unknown() && op.needed_home().is_some_and(|it| store.get(it).is_none()) => {
+            (op.needed_home(), Answer::Incomplete { known: None })
         }
         Op::Check { slot, .. } if store.get(slot).is_some_and(|it| !it.is_tombstone()) => {
             return Some(Outcome::Now(Answer::Checked { has_value: true }));
@@ -116,11 +116,10 @@ fn run(
             (Some(slot), Answer::Refused { reason: Refusal::Invalid })
         }
         Op::Write { slot, key, id, change, earlier } => {
-            let held = match change {
-                Change::Merge { .. } | Change::Swap { .. } | Change::Replace { .. } => {
-                    store.load(slot)
-                }
-                _ => store.load_to_replace(slot, id),
+            let held = if change.reads_value() {
+                store.load(slot)
+            } else {
+                store.load_to_replace(slot, id)
             };
             let mut record = held.ok()?.unwrap_or_default();
             if store.has_purged(id) && !matches!(record.writers.lookup(id), Lookup::Executed(_)) {
@@ -174,16 +173,6 @@ fn run(
         }
     };
     Some(Outcome::Replicated(slot, answer))
-}
-
-/// The home on whose present value the result of an operation depends. Locks end with their replicas.
-fn needed_home(op: &Op) -> Option<Slot> {
-    let (slot, key) = match op {
-        Op::Get { slot, key } | Op::Check { slot, key } => (slot, key),
-        Op::Write { slot, key, change, .. } if change.sets().is_none() => (slot, key),
-        _ => return None,
-    };
-    (slot.is_home() && !key.as_ref()?.starts_with(LOCK_PREFIX)).then_some(*slot)
 }
 
 /// With consistency, makes a record final before a read shows it: see [`execute::needs_confirmation`].

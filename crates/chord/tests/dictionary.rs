@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_chord::{ChordError, ChordSocket, LockError, Time, Value, WriteOptions};
+use rs2p_base::{Retry, Retryable as _};
+use rs2p_chord::{ChordConfig, ChordError, ChordSocket, LockError, Time, Value, WriteOptions};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -136,4 +137,30 @@ async fn a_typed_watch_sees_an_unread_value_expire() {
     let deleted = async { while changes.recv().await.unwrap().unwrap().value.is_some() {} };
     tokio::time::timeout(Duration::from_secs(60), deleted).await.unwrap();
     assert_eq!(ports.get("web").await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn members_and_clients_count_together() {
+    let [member, client] = pair().await;
+    let for_an_hour = WriteOptions::new().expire_after(HOUR);
+    assert_eq!(client.increment_with("stock", 5, for_an_hour).await.unwrap().value, 5);
+    assert_eq!(member.increment("stock", -7).await.unwrap().value, -2);
+    let entry = client.entry("stock").await.unwrap().unwrap();
+    assert_eq!((entry.value, entry.expiry.is_some()), (Value::from(-2), true));
+}
+
+#[tokio::test]
+async fn an_update_that_has_set_some_keys_is_not_safe_to_repeat() {
+    let member = ChordSocket::builder().start().await.unwrap();
+    let config = ChordConfig {
+        joins: false,
+        max_operations: 1,
+        timeout: HOUR / 60,
+        ..ChordConfig::default()
+    };
+    let client = ChordSocket::builder().chord_config(config).start().await.unwrap();
+    client.connect(member.address().unwrap()).await.unwrap();
+    let error = client.update([("a", 1), ("b", 2)]).await.unwrap_err();
+    assert!(matches!(error, ChordError::Partial { .. }), "{error}");
+    assert_eq!((error.retry(), member.len().await.unwrap()), (Retry::IfIdempotent, 1));
 }

@@ -58,6 +58,11 @@ where
         self.versions.push(version.code());
     }
 
+    /// rs2p peers that connect from now on also announce this capability.
+    pub fn support(&mut self, capability: Capability) {
+        self.capabilities.push(capability);
+    }
+
     /// Peers that connect from now on answer this whisper of the node with that one.
     pub fn respond_to(&mut self, question: Vec<Value>, answer: Vec<Value>) {
         self.answers.push((question, answer));

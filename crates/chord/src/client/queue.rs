@@ -8,6 +8,7 @@ use rs2p_wire::RawValue;
 
 use super::{Kind, Operation};
 use crate::context::Cx;
+use crate::error::WriteError;
 use crate::route::{Answer, Change, Op};
 
 #[derive(Debug, Default)]
@@ -26,12 +27,14 @@ impl Queue {
         &mut self,
         cx: &Cx<'_>,
         value: Option<&RawValue>,
-    ) -> Option<(Operation, Op)> {
+    ) -> Option<(Operation, WriteError)> {
         self.concurrent = self.concurrent.checked_sub(1)?;
-        self.waiting.pop_front_if(|(_, op)| {
-            matches!(op, Op::Write { change: change @ (Change::Swap { .. } | Change::Replace { .. } | Change::Delete), .. }
-                if is_small(cx, change) && !change.apply(&mut value.cloned(), &cx.limits()))
-        })
+        let (_, Op::Write { change, .. }) = self.waiting.front()? else { return None };
+        let fails = change.is_conditional()
+            && is_small(cx, change)
+            && !change.apply(&mut value.cloned(), &cx.limits());
+        let error = change.failure(value).filter(|_| fails)?;
+        Some((self.waiting.pop_front()?.0, error))
     }
 
     /// Makes a request of a write. If it `shares`, the sets that follow a set join it.
@@ -66,15 +69,7 @@ impl Queue {
 pub(super) fn outcome(kind: &Kind, op: &Op, answer: &Answer) -> Option<Option<RawValue>> {
     let (Kind::Write(_), Op::Write { change, .. }) = (kind, op) else { return None };
     let Answer::Written { is_applied, value: current, .. } = answer else { return None };
-    match (change, is_applied) {
-        (Change::Set { value } | Change::Replace { value, millis: None, .. }, true) => {
-            Some(Some(value.clone()))
-        }
-        (Change::Swap { value, .. }, true) => Some(value.clone()),
-        (Change::Delete, _) => Some(None),
-        (Change::Swap { .. } | Change::Replace { .. }, false) => Some(current.clone()),
-        _ => None,
-    }
+    change.outcome(*is_applied, current.as_ref())
 }
 
 /// The value of a set that no owner refuses for its size.
@@ -84,10 +79,7 @@ fn set_value<'a>(cx: &Cx<'_>, op: &'a Op) -> Option<&'a RawValue> {
 }
 
 fn is_small(cx: &Cx<'_>, change: &Change) -> bool {
-    let operand = match change {
-        Change::Swap { expected, .. } | Change::Replace { expected, .. } => expected.as_ref(),
-        _ => change.sets(),
-    };
+    let operand = change.operand().or_else(|| change.sets());
     operand.is_none_or(|value| value.len() <= Op::SMALL.min(cx.config.max_value))
 }
 

@@ -57,7 +57,7 @@ impl Direct {
             Some((slot, *links.before(slot, None).first().filter(|id| cx.has_room(**id))?, None))
         });
         let Some(tables) = tables.collect::<Option<Vec<_>>>() else { return false };
-        let is_blind = matches!(change, Some(Change::Set { .. }));
+        let is_blind = change.as_ref().and_then(Change::sets).is_some();
         let reads = tables.iter().filter(|_| !is_blind);
         let barriers =
             reads.filter_map(|(slot, peer, _)| links.retrieve(cx, *peer, *slot)).collect();
@@ -115,7 +115,7 @@ impl Job {
         let Some(barriers) = stores.collect() else { return Some(Answer::NotReady) };
         self.barriers = barriers;
         let replicas = self.barriers.iter().map(|it| it.peer).collect::<BTreeSet<_>>().len() as u64;
-        let value = value.filter(|_| !is_applied || matches!(change, Change::Merge { .. }));
+        let value = value.filter(|_| !is_applied || change.returns_value(true));
         self.written =
             Some(Answer::Written { is_applied, version: Version::default(), replicas, value });
         self.poll(cx, links)

@@ -67,11 +67,10 @@ impl Gateway {
         change: Change,
         is_copy: bool,
     ) {
-        let bytes = match &change {
-            _ if is_marker(slot) => return,
-            Change::Set { value } | Change::Merge { delta: value } => value.len(),
-            _ => 0,
-        };
+        if is_marker(slot) {
+            return;
+        }
+        let bytes = change.size();
         if bytes > cx.config.max_value {
             return cx.refuse(&limits::SIZE, None);
         }

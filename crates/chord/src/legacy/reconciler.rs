@@ -7,7 +7,6 @@ use std::mem;
 use std::task::Poll;
 
 use rs2p_base::NodeId;
-use rs2p_wire::RawValue;
 
 use super::check::{Check, Prior, proposal};
 use super::links::Links;
@@ -89,11 +88,9 @@ impl Reconciler {
             Op::Flush { .. } => {
                 (!is_busy && self.slots.len() >= WINDOW).then_some(Answer::NotReady)
             }
-            Op::Write {
-                key: Some(_),
-                change: Change::Set { .. } | Change::SetExpiring { .. },
-                ..
-            } => return Some((route, op)),
+            Op::Write { key: Some(_), change, .. } if change.sets().is_some() => {
+                return Some((route, op));
+            }
             // A legacy peer can forward a store of this node back to it.
             Op::Write { change: Change::Set { value }, .. }
                 if !is_busy
@@ -274,22 +271,7 @@ fn cost(op: &Op) -> usize {
     } else {
         0
     };
-    let values = match op {
-        Op::Write {
-            change:
-                Change::Set { value }
-                | Change::SetExpiring { value, .. }
-                | Change::Merge { delta: value },
-            ..
-        } => value.len(),
-        Op::Write { change: Change::Swap { expected, value }, .. } => {
-            expected.iter().chain(value).map(RawValue::len).sum()
-        }
-        Op::Write { change: Change::Replace { expected, value, .. }, .. } => {
-            expected.iter().chain([value]).map(RawValue::len).sum()
-        }
-        _ => 0,
-    };
+    let values = if let Op::Write { change, .. } = op { change.size() } else { 0 };
     REQUEST_COST + key + values
 }
 

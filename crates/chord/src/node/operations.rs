@@ -244,6 +244,27 @@ impl Chord {
         })
     }
 
+    /// Adds to the integer of a key, at most once. An absent key counts as 0. The key keeps its expiry, and gets that of
+    /// `options` if it has none. The acknowledgement has the sum. Can end with [`WriteError::NoInteger`],
+    /// [`WriteError::Overflow`] or [`WriteError::Unsupported`].
+    ///
+    /// # Errors
+    /// The key is that of a [signed](Signed) record; or as [`get`](Self::get).
+    pub fn increment(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        amount: i64,
+        options: WriteOptions,
+    ) -> Result<RequestId, WriteError> {
+        let key = key.as_ref();
+        if Signed::is_key(key) {
+            return Err(Refusal::Invalid.into());
+        }
+        let (millis, is_relative) = expiry(key, options)?;
+        self.write(cx, key, |_| Ok(Change::Add { amount, millis, is_relative }))
+    }
+
     /// Signs a value, and stores it under [`Signed::key`] of this node and `name`. The owner rejects
     /// it unless `sequence` is higher than that of the stored value.
     ///

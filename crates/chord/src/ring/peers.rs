@@ -25,12 +25,12 @@ use crate::timeouts::{
 
 /// The additions to the protocol that a peer knows. Each includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Revision {
+pub(crate) enum Revision {
     /// That of rs2p 0.1.0.
     First,
     /// Horizons, indirect probes and common times.
     Horizons,
-    /// Branches, tokens with the time, and trials of lines.
+    /// Branches, tokens with the time, trials of lines, and increments.
     Branches,
 }
 

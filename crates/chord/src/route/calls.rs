@@ -59,6 +59,8 @@ struct Call {
     detour: Option<NodeId>,
     /// How often the operation itself was sent.
     attempts: u64,
+    /// How many of these attempts have found no first hop.
+    unrouted: u64,
     timeouts: u32,
     rejections: u32,
     /// Whether it waits for a large message that is making progress, or until this node has created its ring.
@@ -139,6 +141,7 @@ impl Calls {
             moved_to: None,
             detour: None,
             attempts: 0,
+            unrouted: 0,
             timeouts: 0,
             rejections: 0,
             is_moving: false,
@@ -250,6 +253,13 @@ impl Calls {
                 }
                 (id.after, call.is_uncertain, call.step) = (Some(*counter), false, Step::Operation);
             }
+            // Only a write that has had no other attempt is known to be without effect.
+            (Answer::Unsupported, Op::Write { .. }) if call.attempts <= call.unrouted + 1 => {
+                return self.complete(number, Ok(reply));
+            }
+            (Answer::Unsupported, _) => {
+                return self.complete(number, Err(Unavailable::Unsupported));
+            }
             (Answer::Forgotten, _) => return self.complete(number, Err(Unavailable::Forgotten)),
             // The caller decodes the value, which takes many times its size.
             (
@@ -269,8 +279,16 @@ impl Calls {
         self.unsent.push_back(number);
     }
 
+    /// The last request of a call has not left this node.
+    pub(crate) fn on_unrouted(&mut self, cx: &mut Cx<'_>, number: u64, failure: Unavailable) {
+        if let Some(call) = self.calls.get_mut(&number).filter(|it| it.step == Step::Operation) {
+            call.unrouted += 1;
+        }
+        self.on_rejected(cx, number, failure);
+    }
+
     /// An attempt has failed at once. The next one follows after a pause that doubles.
-    pub(crate) fn on_rejected(&mut self, cx: &mut Cx<'_>, number: u64, failure: Unavailable) {
+    fn on_rejected(&mut self, cx: &mut Cx<'_>, number: u64, failure: Unavailable) {
         let call = self.calls.get_mut(&number);
         let Some(call) = call.filter(|call| matches!(call.state, State::Sent(_))) else { return };
         // No user waits for the others.

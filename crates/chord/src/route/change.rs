@@ -1,25 +1,20 @@
-//! What a write does to a value.
+//! What a write does to a value, and all that other modules need to know about it.
+//!
+//! Each `match` names every variant, so that the compiler lists the decisions that a new one needs.
+#![warn(clippy::wildcard_enum_match_arm)]
 
 use std::collections::BTreeMap;
 
 use rs2p_base::Time;
-use rs2p_wire::{Limits, RawValue, Value, text_bytes, write_values};
+use rs2p_wire::{Element, Limits, RawValue, Value, text_bytes, write_values};
 
 use super::message::Change;
 use crate::context::Cx;
+use crate::error::WriteError;
+use crate::ring::Revision;
 use crate::space::Expiry;
 
 impl Change {
-    /// Whether it fails on an absent key.
-    pub(super) fn needs_value(&self) -> bool {
-        matches!(
-            self,
-            Self::Delete
-                | Self::Swap { expected: Some(_), .. }
-                | Self::Replace { expected: Some(_), .. }
-        )
-    }
-
     /// Changes a value. Returns `false`, and leaves it, if the condition of the change does not hold.
     pub(crate) fn apply(&self, held: &mut Option<RawValue>, limits: &Limits) -> bool {
         let canonical =
@@ -33,24 +28,206 @@ impl Change {
             Self::Merge { delta } => merge(held.as_ref(), delta, limits).map(Some),
             Self::Swap { expected, value } => is_held(expected).then(|| value.clone()),
             Self::Replace { expected, value, .. } => is_held(expected).then(|| Some(value.clone())),
+            Self::Add { amount, .. } => add(held.as_ref(), *amount, limits).map(Some),
         };
         new.map(|new| *held = new).is_some()
     }
 
-    /// The expiry of a record to which it has been applied, and which `held` this one.
-    pub(crate) fn expiry(&self, cx: &Cx<'_>, held: Option<Expiry>) -> Option<Expiry> {
-        match *self {
+    /// The caller's error if it was not applied, and has `returned` this value. `None` if it always applies.
+    pub(crate) fn failure(&self, returned: Option<&RawValue>) -> Option<WriteError> {
+        match self {
+            Self::Set { .. } | Self::SetExpiring { .. } => None,
+            Self::Delete => Some(WriteError::Absent),
+            Self::Merge { .. } => Some(WriteError::NoMap),
+            Self::Swap { .. } | Self::Replace { .. } => Some(WriteError::Conflict),
+            Self::Add { .. } if returned.and_then(integer).is_some() => Some(WriteError::Overflow),
+            Self::Add { .. } => Some(WriteError::NoInteger),
+        }
+    }
+
+    /// Whether its answer has the value with which it leaves the key.
+    pub(crate) fn returns_value(&self, is_applied: bool) -> bool {
+        match self {
+            Self::Set { .. } | Self::SetExpiring { .. } | Self::Delete => false,
+            Self::Merge { .. } => is_applied,
+            Self::Swap { .. } | Self::Replace { .. } => !is_applied,
+            Self::Add { .. } => true,
+        }
+    }
+
+    /// The value with which it has left the key, if the client's waiting writes may be judged by that.
+    pub(crate) fn outcome(
+        &self,
+        is_applied: bool,
+        returned: Option<&RawValue>,
+    ) -> Option<Option<RawValue>> {
+        match self {
+            Self::Swap { .. } | Self::Replace { .. } if !is_applied => Some(returned.cloned()),
+            Self::Set { value } | Self::Replace { value, millis: None, .. } => {
+                is_applied.then(|| Some(value.clone()))
+            }
+            Self::Swap { value, .. } => Some(value.clone()),
+            Self::Delete => Some(None),
+            Self::SetExpiring { .. }
+            | Self::Replace { .. }
+            | Self::Merge { .. }
+            | Self::Add { .. } => None,
+        }
+    }
+
+    /// The first revision of the protocol that has it. No node sends it to a peer of an earlier one.
+    pub(super) fn revision(&self) -> Revision {
+        match self {
             Self::Set { .. }
+            | Self::SetExpiring { .. }
             | Self::Delete
-            | Self::Swap { value: None, .. }
-            | Self::Replace { millis: None, .. } => None,
-            Self::Merge { .. } | Self::Swap { .. } => held,
-            Self::SetExpiring { millis, is_relative, .. }
-            | Self::Replace { millis: Some(millis), is_relative, .. } => {
-                let start = if is_relative { cx.mesh.network_time(cx.now).as_millis() } else { 0 };
-                Some(Expiry::at(Time::from_millis(start.saturating_add(millis))))
+            | Self::Merge { .. }
+            | Self::Swap { .. }
+            | Self::Replace { .. } => Revision::First,
+            Self::Add { .. } => Revision::Branches,
+        }
+    }
+
+    /// Whether a client may execute it itself if only legacy peers store. That is not atomic, and can happen twice.
+    pub(crate) fn works_without_owner(&self) -> bool {
+        match self {
+            Self::Set { .. }
+            | Self::SetExpiring { .. }
+            | Self::Delete
+            | Self::Merge { .. }
+            | Self::Swap { .. }
+            | Self::Replace { .. } => true,
+            Self::Add { .. } => false,
+        }
+    }
+
+    /// Whether it fails on an absent key.
+    pub(super) fn needs_value(&self) -> bool {
+        match self {
+            Self::Delete => true,
+            Self::Swap { expected, .. } | Self::Replace { expected, .. } => expected.is_some(),
+            Self::Set { .. } | Self::SetExpiring { .. } | Self::Merge { .. } | Self::Add { .. } => {
+                false
             }
         }
+    }
+
+    /// Whether it depends on the content of the value. The others also replace one that the disk cannot read.
+    pub(crate) fn reads_value(&self) -> bool {
+        match self {
+            Self::Merge { .. } | Self::Swap { .. } | Self::Replace { .. } | Self::Add { .. } => {
+                true
+            }
+            Self::Set { .. } | Self::SetExpiring { .. } | Self::Delete => false,
+        }
+    }
+
+    /// Whether a client that knows the value may find by itself that the change fails.
+    pub(crate) fn is_conditional(&self) -> bool {
+        match self {
+            Self::Delete | Self::Swap { .. } | Self::Replace { .. } => true,
+            Self::Set { .. } | Self::SetExpiring { .. } | Self::Merge { .. } | Self::Add { .. } => {
+                false
+            }
+        }
+    }
+
+    /// Whether the key is absent once it has been applied.
+    pub(crate) fn deletes(&self) -> bool {
+        match self {
+            Self::Delete => true,
+            Self::Swap { value, .. } => value.is_none(),
+            Self::Set { .. }
+            | Self::SetExpiring { .. }
+            | Self::Merge { .. }
+            | Self::Replace { .. }
+            | Self::Add { .. } => false,
+        }
+    }
+
+    /// Whether the record can have a value afterwards, even if the change is not applied.
+    pub(crate) fn may_leave_value(&self) -> bool {
+        match self {
+            Self::Delete => false,
+            Self::Set { .. }
+            | Self::SetExpiring { .. }
+            | Self::Merge { .. }
+            | Self::Swap { .. }
+            | Self::Replace { .. }
+            | Self::Add { .. } => true,
+        }
+    }
+
+    /// The value that it sets whatever the key had before.
+    pub(crate) fn sets(&self) -> Option<&RawValue> {
+        self.new_value().filter(|_| !self.reads_value())
+    }
+
+    /// The value that it sets if it is applied, unless the owner computes that.
+    pub(crate) fn new_value(&self) -> Option<&RawValue> {
+        match self {
+            Self::Set { value } | Self::SetExpiring { value, .. } | Self::Replace { value, .. } => {
+                Some(value)
+            }
+            Self::Swap { value, .. } => value.as_ref(),
+            Self::Delete | Self::Merge { .. } | Self::Add { .. } => None,
+        }
+    }
+
+    /// The value that the owner has to decode, which takes many times its size.
+    pub(crate) fn operand(&self) -> Option<&RawValue> {
+        match self {
+            Self::Merge { delta } => Some(delta),
+            Self::Swap { expected, .. } | Self::Replace { expected, .. } => expected.as_ref(),
+            Self::Set { .. } | Self::SetExpiring { .. } | Self::Delete | Self::Add { .. } => None,
+        }
+    }
+
+    /// The bytes of its values.
+    pub(crate) fn size(&self) -> usize {
+        self.new_value().into_iter().chain(self.operand()).map(RawValue::len).sum()
+    }
+
+    /// The expiry of a record to which it has been applied, and which `held` this one.
+    pub(crate) fn expiry(&self, cx: &Cx<'_>, held: Option<Expiry>) -> Option<Expiry> {
+        let at = |millis: u64, is_relative| {
+            let start = if is_relative { cx.mesh.network_time(cx.now).as_millis() } else { 0 };
+            Expiry::at(Time::from_millis(start.saturating_add(millis)))
+        };
+        match *self {
+            Self::Set { .. } | Self::Delete | Self::Swap { value: None, .. } => None,
+            Self::Merge { .. } | Self::Swap { .. } => held,
+            Self::SetExpiring { millis, is_relative, .. } => Some(at(millis, is_relative)),
+            Self::Replace { millis, is_relative, .. } => millis.map(|it| at(it, is_relative)),
+            Self::Add { millis, is_relative, .. } => {
+                held.or_else(|| millis.map(|it| at(it, is_relative)))
+            }
+        }
+    }
+
+    /// Its own expiry in milliseconds, and whether they count from its execution.
+    pub(crate) fn expiry_mut(&mut self) -> Option<(&mut u64, &mut bool)> {
+        match self {
+            Self::SetExpiring { millis, is_relative, .. } => Some((millis, is_relative)),
+            Self::Replace { millis, is_relative, .. } | Self::Add { millis, is_relative, .. } => {
+                Some((millis.as_mut()?, is_relative))
+            }
+            Self::Set { .. } | Self::Delete | Self::Merge { .. } | Self::Swap { .. } => None,
+        }
+    }
+}
+
+fn add(held: Option<&RawValue>, amount: i64, limits: &Limits) -> Option<RawValue> {
+    let sum = held.map_or(Some(0), integer)? + i128::from(amount);
+    RawValue::new(&i64::try_from(sum).ok()?.into(), limits).ok()
+}
+
+fn integer(value: &RawValue) -> Option<i128> {
+    let element = value.element();
+    if let Element::Negative(number) = element {
+        Some(number.into())
+    } else {
+        element.as_u64().map(i128::from)
     }
 }
 

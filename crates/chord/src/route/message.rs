@@ -169,6 +169,13 @@ pub(crate) enum Change {
         millis: Option<u64>,
         is_relative: bool,
     },
+    /// Applies if the value is an integer or absent, and the sum fits an `i64`. A value without an expiry gets that of
+    /// `Replace`.
+    Add {
+        amount: i64,
+        millis: Option<u64>,
+        is_relative: bool,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -186,7 +193,7 @@ pub(crate) enum Answer {
     Moved {
         to: NodeId,
     },
-    /// `value` is the current one, after a merge or a swap that did not apply.
+    /// `value` is the current one, if the change [returns](Change::returns_value) it.
     Written {
         is_applied: bool,
         version: Version,
@@ -256,6 +263,8 @@ pub(crate) enum Answer {
     Incomplete {
         known: Option<Box<Self>>,
     },
+    /// The node that answers, or the next one on the way, does not know the operation. This attempt has had no effect.
+    Unsupported,
 }
 
 impl Op {
@@ -267,50 +276,6 @@ impl Op {
     /// A single write. It gets its id when it is sent.
     pub(crate) fn writing(slot: Slot, key: Option<Bytes>, change: Change) -> Self {
         Self::Write { slot, key, id: WriteId::default(), change, earlier: None }
-    }
-
-    /// Whether it or its answer can be large.
-    pub(super) fn has_payload(&self) -> bool {
-        matches!(
-            self,
-            Self::Get { .. }
-                | Self::Write { .. }
-                | Self::List { .. }
-                | Self::Scan { .. }
-                | Self::Offer { .. }
-                | Self::Fetch { .. }
-                | Self::Watch { .. }
-        )
-    }
-
-    /// The point whose owner executes it.
-    pub(crate) fn point(&self) -> NodeId {
-        match self {
-            Self::Find { point, .. }
-            | Self::Adopt { point, .. }
-            | Self::Inquire { point, .. }
-            | Self::Supersede { point, .. }
-            | Self::Scan { from: point, .. }
-            | Self::List { from: point } => *point,
-            Self::Watch { poll } => poll.range.from,
-            Self::Get { slot, .. }
-            | Self::Write { slot, .. }
-            | Self::Check { slot, .. }
-            | Self::Offer { slot, .. }
-            | Self::Lock { slot, .. }
-            | Self::Flush { slot, .. }
-            | Self::Fetch { slot } => slot.point(),
-        }
-    }
-}
-
-impl Change {
-    /// The value that it sets whatever the key had before.
-    pub(crate) fn sets(&self) -> Option<&RawValue> {
-        match self {
-            Self::Set { value } | Self::SetExpiring { value, .. } => Some(value),
-            _ => None,
-        }
     }
 }
 
@@ -367,6 +332,7 @@ wire_enum!(Change {
     3 => Swap { expected, value },
     4 => SetExpiring { value, millis, is_relative },
     5 => Replace { expected, value, millis, is_relative },
+    6 => Add { amount, millis, is_relative },
 });
 wire_enum!(Answer {
     0 => Found { neighbours },
@@ -391,6 +357,7 @@ wire_enum!(Answer {
     35 => Forgotten {},
     36 => Sorted { items, until, next },
     37 => Incomplete { known },
+    38 => Unsupported {},
 });
 wire_enum!(Refusal {
     0 => Full {},

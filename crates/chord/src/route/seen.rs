@@ -2,7 +2,7 @@
 //!
 //! A wrong guess costs a [check](Op::Check), or a tombstone.
 
-use super::message::{Answer, Change, Op};
+use super::message::{Answer, Op};
 use crate::space::Slot;
 
 /// The first 64 bits of the points of such keys, each at the index that they give.
@@ -19,8 +19,7 @@ impl Seen {
         let (slot, has_value) = match (op, answer) {
             (Op::Get { slot, .. }, answer) => (slot, !matches!(answer, Answer::Absent)),
             (Op::Write { slot, change, .. }, Answer::Written { is_applied, value, .. }) => {
-                let deletes = matches!(change, Change::Delete | Change::Swap { value: None, .. });
-                (slot, if *is_applied { !deletes } else { value.is_some() })
+                (slot, if *is_applied { !change.deletes() } else { value.is_some() })
             }
             _ => return,
         };

@@ -32,12 +32,7 @@ pub(super) fn write(
     id: WriteId,
     change: &Change,
 ) -> Answer {
-    // These are decoded, which takes many times their size.
-    if let Change::Merge { delta: operand }
-    | Change::Swap { expected: Some(operand), .. }
-    | Change::Replace { expected: Some(operand), .. } = change
-        && operand.len() > cx.config.max_value
-    {
+    if change.operand().is_some_and(|operand| operand.len() > cx.config.max_value) {
         return Answer::Refused { reason: Refusal::TooLarge };
     }
     let (results, lease) = (permit.results(), permit.lease().epoch);
@@ -96,11 +91,7 @@ pub(super) fn write(
                 // A legacy peer writes each table itself. The next version has to replace that.
                 record.tie = record.tie.saturating_add(1);
             }
-            let value = match (change, is_applied) {
-                (Change::Merge { .. }, true)
-                | (Change::Swap { .. } | Change::Replace { .. }, false) => record.value.clone(),
-                _ => None,
-            };
+            let value = record.value.as_ref().filter(|_| change.returns_value(is_applied)).cloned();
             let execution = Execution::new(id, record.version, is_applied, value.is_some());
             record.writers.insert(execution);
             (execution, value)
@@ -118,7 +109,7 @@ fn first_value(
     first: &Execution,
     change: &Change,
 ) -> Option<RawValue> {
-    // A swap that would fail again has had no effect, so it can just as well take place now.
+    // A change that would fail again has had no effect, so it can just as well take place now.
     let is_current = || {
         first.version().counter == record.version.counter
             || !first.is_applied && !change.apply(&mut record.value.clone(), &cx.limits())

@@ -103,6 +103,21 @@ impl Wire for u64 {
     }
 }
 
+impl Wire for i64 {
+    fn write(&self, writer: &mut MessageWriter) {
+        // Only nesting can exceed the limits.
+        let _ = writer.any(&(*self).into(), &UNLIMITED);
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        if let Element::Negative(number) = element {
+            Some(number)
+        } else {
+            element.as_u64()?.try_into().ok()
+        }
+    }
+}
+
 impl Wire for bool {
     fn write(&self, writer: &mut MessageWriter) {
         writer.boolean(*self);

@@ -13,6 +13,7 @@ mod expiry;
 mod files;
 mod fuzzed;
 mod hostile;
+mod increments;
 mod joining;
 mod leases;
 mod limits;

@@ -1,6 +1,6 @@
 //! A client in a network without rs2p members.
 
-use rs2p_chord::{ChordEvent, Table, WriteError};
+use rs2p_chord::{ChordEvent, Table, WriteError, WriteOptions};
 use rs2p_wire::{SubFlag, Value};
 
 use crate::legacy::bench::{Bench, KINDS, Kind};
@@ -24,6 +24,15 @@ fn all_operations_use_the_five_tables() {
         assert_eq!(bench.get("key"), Value::Nil);
         assert!(bench.tables[&peer].is_empty() && bench.keys().is_empty());
     }
+}
+
+#[test]
+fn an_increment_needs_an_owner() {
+    let mut bench = Bench::client();
+    let peer = bench.storing(Kind::Py2p);
+    let result = bench.write(|chord, cx| chord.increment(cx, "key", 1, WriteOptions::new()));
+    assert_eq!(result, Err(WriteError::Unsupported));
+    assert!(bench.tables[&peer].is_empty());
 }
 
 #[test]

@@ -11,6 +11,11 @@ use crate::ring::message::{RING, RingMessage};
 use crate::timeouts::{LATE, RECENT, STALLED};
 
 impl Peers {
+    /// Whether a peer has announced only an earlier revision.
+    pub(crate) fn lacks(&self, id: NodeId, revision: Revision) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.revision < revision)
+    }
+
     /// Whether a peer knows the messages and rules that rs2p 0.1.0 lacks.
     pub(crate) fn knows_horizons(&self, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.revision >= Revision::Horizons)

@@ -1,0 +1,61 @@
+//! Atomic increments.
+
+use std::time::Duration;
+
+use crate::error::{Unavailable, WriteError};
+use crate::event::Acknowledgement;
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
+use crate::options::WriteOptions;
+
+impl ChordSocket {
+    /// Adds to the integer of a key at its owner, and returns the sum. An absent key counts as 0, and the key keeps its
+    /// expiry. A call takes effect at most once. Waits and cancels as [`set`](Self::set).
+    ///
+    /// With [availability](crate::Partition::Availability), both sides of a partition count, and only the sum of one
+    /// remains. Unique numbers need a consistent ring.
+    ///
+    /// ```
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = rs2p_chord::ChordSocket::builder().start().await?;
+    /// assert_eq!(node.increment("stock", 5).await?.value, 5);
+    /// assert_eq!(node.increment("stock", -2).await?.value, 3);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`WriteError::NoInteger`], [`WriteError::Overflow`], or [`WriteError::Unsupported`] while the owner or a member
+    /// on the way runs rs2p 0.1.1 or earlier; or as [`set`](Self::set). After [`WriteError::NotAcknowledged`], the
+    /// call may have counted, so a second one can count again.
+    pub async fn increment(
+        &self,
+        key: impl AsRef<[u8]>,
+        amount: i64,
+    ) -> Result<Acknowledgement<i64>, ChordError> {
+        self.increment_with(key, amount, WriteOptions::new()).await
+    }
+
+    /// As [`increment`](Self::increment), but a key without an expiry gets that of `options`. So the first call opens
+    /// a window, such as that of a rate limit, and later ones do not extend it.
+    ///
+    /// # Errors
+    /// As [`increment`](Self::increment).
+    pub async fn increment_with(
+        &self,
+        key: impl AsRef<[u8]>,
+        amount: i64,
+        options: WriteOptions,
+    ) -> Result<Acknowledgement<i64>, ChordError> {
+        let key = key.as_ref();
+        let Acknowledgement { replicas, version, value } =
+            self.write(|chord, cx| chord.increment(cx, key, amount, options)).await?;
+        let invalid = WriteError::NotAcknowledged {
+            after: Duration::ZERO,
+            reason: Unavailable::InvalidReply,
+        };
+        let value = value.and_then(|it| it.as_i64()).ok_or(invalid)?;
+        Ok(Acknowledgement { replicas, version, value })
+    }
+}

@@ -1,0 +1,156 @@
+//! What other modules need to know about an operation.
+//!
+//! Each `match` names every variant, so that the compiler lists the decisions that a new one needs.
+#![warn(clippy::wildcard_enum_match_arm)]
+
+use rs2p_base::NodeId;
+
+use super::message::Op;
+use crate::ring::Revision;
+use crate::space::{LOCK_PREFIX, Slot};
+
+/// The values that an operation reveals, which must not have expired.
+pub(crate) enum Shown {
+    Nothing,
+    Slot(Slot),
+    Range,
+}
+
+impl Op {
+    /// The point whose owner executes it.
+    pub(crate) fn point(&self) -> NodeId {
+        match self {
+            Self::Find { point, .. }
+            | Self::Adopt { point, .. }
+            | Self::Inquire { point, .. }
+            | Self::Supersede { point, .. }
+            | Self::Scan { from: point, .. }
+            | Self::List { from: point } => *point,
+            Self::Watch { poll } => poll.range.from,
+            Self::Get { slot, .. }
+            | Self::Write { slot, .. }
+            | Self::Check { slot, .. }
+            | Self::Offer { slot, .. }
+            | Self::Lock { slot, .. }
+            | Self::Flush { slot, .. }
+            | Self::Fetch { slot } => slot.point(),
+        }
+    }
+
+    /// The first revision of the protocol that has it. No node sends it to a peer of an earlier one.
+    pub(crate) fn revision(&self) -> Revision {
+        match self {
+            Self::Write { change, .. } => change.revision(),
+            Self::Find { .. }
+            | Self::Get { .. }
+            | Self::List { .. }
+            | Self::Offer { .. }
+            | Self::Fetch { .. }
+            | Self::Adopt { .. }
+            | Self::Flush { .. }
+            | Self::Supersede { .. }
+            | Self::Inquire { .. }
+            | Self::Check { .. }
+            | Self::Scan { .. }
+            | Self::Lock { .. }
+            | Self::Watch { .. } => Revision::First,
+        }
+    }
+
+    /// Whether it or its answer can be large.
+    pub(super) fn has_payload(&self) -> bool {
+        match self {
+            Self::Get { .. }
+            | Self::Write { .. }
+            | Self::List { .. }
+            | Self::Scan { .. }
+            | Self::Offer { .. }
+            | Self::Fetch { .. }
+            | Self::Watch { .. } => true,
+            Self::Find { .. }
+            | Self::Adopt { .. }
+            | Self::Flush { .. }
+            | Self::Supersede { .. }
+            | Self::Inquire { .. }
+            | Self::Check { .. }
+            | Self::Lock { .. } => false,
+        }
+    }
+
+    /// Whether it has to wait while the disk is behind.
+    pub(crate) fn adds_values(&self) -> bool {
+        match self {
+            Self::Write { change, .. } => change.may_leave_value(),
+            Self::Offer { .. } => true,
+            Self::Find { .. }
+            | Self::Get { .. }
+            | Self::List { .. }
+            | Self::Fetch { .. }
+            | Self::Adopt { .. }
+            | Self::Flush { .. }
+            | Self::Supersede { .. }
+            | Self::Inquire { .. }
+            | Self::Check { .. }
+            | Self::Scan { .. }
+            | Self::Lock { .. }
+            | Self::Watch { .. } => false,
+        }
+    }
+
+    /// The slot whose value the owner first loads from its disk.
+    pub(crate) fn loads(&self) -> Option<Slot> {
+        match self {
+            Self::Get { slot, .. } | Self::Write { slot, .. } | Self::Fetch { slot } => Some(*slot),
+            // The owner compares it with its own copy.
+            Self::Offer { slot, record } => Some(*slot).filter(|slot| record.is_spare(*slot)),
+            Self::Find { .. }
+            | Self::List { .. }
+            | Self::Adopt { .. }
+            | Self::Flush { .. }
+            | Self::Supersede { .. }
+            | Self::Inquire { .. }
+            | Self::Check { .. }
+            | Self::Scan { .. }
+            | Self::Lock { .. }
+            | Self::Watch { .. } => None,
+        }
+    }
+
+    pub(crate) fn shows(&self) -> Shown {
+        match self {
+            Self::Get { slot, .. } | Self::Write { slot, .. } => Shown::Slot(*slot),
+            Self::List { .. } | Self::Scan { .. } => Shown::Range,
+            Self::Find { .. }
+            | Self::Offer { .. }
+            | Self::Fetch { .. }
+            | Self::Adopt { .. }
+            | Self::Flush { .. }
+            | Self::Supersede { .. }
+            | Self::Inquire { .. }
+            | Self::Check { .. }
+            | Self::Lock { .. }
+            | Self::Watch { .. } => Shown::Nothing,
+        }
+    }
+
+    /// The home on whose present value its result depends. Locks end with their replicas.
+    pub(crate) fn needed_home(&self) -> Option<Slot> {
+        let (slot, key) = match self {
+            Self::Get { slot, key } | Self::Check { slot, key } => (slot, key),
+            Self::Write { slot, key, change, .. } if change.sets().is_none() => (slot, key),
+            Self::Find { .. }
+            | Self::Write { .. }
+            | Self::List { .. }
+            | Self::Offer { .. }
+            | Self::Fetch { .. }
+            | Self::Adopt { .. }
+            | Self::Flush { .. }
+            | Self::Supersede { .. }
+            | Self::Inquire { .. }
+            | Self::Scan { .. }
+            | Self::Lock { .. }
+            | Self::Watch { .. } => return None,
+        };
+        (slot.is_home() && !key.as_ref()?.starts_with(LOCK_PREFIX)).then_some(*slot)
+    }
+}

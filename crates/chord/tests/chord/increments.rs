@@ -1,0 +1,168 @@
+//! Atomic increments, and operations that a member does not know.
+
+use rs2p_base::{Capability, RequestId, Retry, Retryable as _};
+use rs2p_chord::{
+    ChordConfig, MemoryStorage, Refusal, Signed, Storage as _, Unavailable, WriteError,
+    WriteOptions,
+};
+use rs2p_simnet::{Crash, NodeIndex};
+use rs2p_wire::Value;
+
+use crate::chord::bench::{Bench, Kind, NIL, encoded, id, list, write};
+use crate::chord::network::{Net, SECOND, both_modes};
+
+fn begin(bench: &mut Bench, amount: i64, options: WriteOptions) -> RequestId {
+    bench.call(|chord, cx| chord.increment(cx, "key", amount, options)).unwrap()
+}
+
+fn add(bench: &mut Bench, amount: i64, options: WriteOptions) -> Result<i64, WriteError> {
+    let request = begin(bench, amount, options);
+    bench.write_of(request).unwrap().map(|sum| sum.unwrap().as_i64().unwrap())
+}
+
+fn add_one(net: &mut Net, node: NodeIndex) -> (NodeIndex, RequestId) {
+    let request = net.call(node, |chord, cx| chord.increment(cx, "key", 1, WriteOptions::new()));
+    (node, request.unwrap().unwrap())
+}
+
+fn sorted_sums(net: &mut Net, requests: &[(NodeIndex, RequestId)]) -> Vec<i64> {
+    let sum = |&(node, request)| net.written(node, request).unwrap().unwrap().as_i64().unwrap();
+    let mut sums = Vec::from_iter(requests.iter().map(sum));
+    sums.sort_unstable();
+    sums
+}
+
+/// The first write of a client.
+fn request(writer: u64, amount: i64) -> Value {
+    write("key", writer, 1, list![6, amount, NIL, false])
+}
+
+#[test]
+fn only_integers_count_and_a_failure_leaves_the_value() {
+    let mut bench = Bench::new(ChordConfig::default());
+    assert_eq!(add(&mut bench, i64::MIN, WriteOptions::new()), Ok(i64::MIN));
+    for (held, amount, expected) in [
+        (Value::from(2), -5, Ok(-3)),
+        ((i64::MAX - 1).into(), 1, Ok(i64::MAX)),
+        (i64::MAX.into(), 1, Err(WriteError::Overflow)),
+        (i64::MIN.into(), -1, Err(WriteError::Overflow)),
+        (u64::MAX.into(), 0, Err(WriteError::Overflow)),
+        ("1".into(), 1, Err(WriteError::NoInteger)),
+        (1.0.into(), 1, Err(WriteError::NoInteger)),
+        (true.into(), 1, Err(WriteError::NoInteger)),
+    ] {
+        bench.set("key", held.clone());
+        assert_eq!(add(&mut bench, amount, WriteOptions::new()), expected);
+        let read = bench.get("key");
+        assert_eq!(bench.read_of(read), Some(Ok(Some(expected.map_or(held, Value::from)))));
+    }
+    for key in [b"rs2p:lock/a".to_vec(), Signed::key(id(1), "a").to_vec()] {
+        let refused = bench.call(|chord, cx| chord.increment(cx, &key, 1, WriteOptions::new()));
+        assert_eq!(refused, Err(Refusal::Invalid.into()));
+    }
+}
+
+#[test]
+fn a_counter_keeps_its_first_expiry_and_then_begins_again() {
+    let mut bench = Bench::new(ChordConfig::default());
+    let (plain, window) = (WriteOptions::new(), WriteOptions::new().expire_after(10 * SECOND));
+    let sums = [window, plain, window, plain, plain, plain, plain].map(|options| {
+        let sum = add(&mut bench, 1, options).unwrap();
+        bench.seconds(4);
+        sum
+    });
+    assert_eq!(sums, [1, 2, 3, 1, 2, 3, 4]);
+}
+
+#[test]
+fn a_repeated_attempt_counts_once_also_after_a_restart() {
+    let (mut bench, client) = Bench::with_client(ChordConfig::default());
+    let first = bench.ask(client, request(1, -5));
+    assert_eq!(first[4], encoded(-5));
+    assert_eq!(bench.ask(client, request(2, 7))[4], encoded(2));
+    assert_eq!(bench.ask(client, request(1, -5)), first);
+
+    let mut disk = MemoryStorage::default();
+    disk.write(bench.call(|chord, _| chord.take_all())).unwrap();
+    let records = disk.records().unwrap();
+    let mut bench = Bench::with_records(bench.now(), id(100), ChordConfig::default(), records);
+    bench.seconds(10);
+    let client = bench.client(50);
+    // The owner is not ready for the key until it has read its mirrors.
+    let answer = (0..3).map(|_| bench.ask(client, request(1, -5))).find(|it| *it != list![3]);
+    assert_eq!(answer, Some(list![35]), "its sum is forgotten");
+    assert_eq!(bench.ask(client, request(2, 7))[4], encoded(2));
+    assert_eq!(bench.ask(client, request(3, 1))[4], encoded(3));
+}
+
+#[test]
+fn concurrent_increments_each_get_a_sum_of_their_own() {
+    for config in both_modes() {
+        let mut net = Net::settled(6, 1, &config);
+        let requests =
+            Vec::from_iter(net.ring().repeat(5).into_iter().map(|it| add_one(&mut net, it)));
+        assert_eq!(sorted_sums(&mut net, &requests), Vec::from_iter(1..=30));
+    }
+}
+
+#[test]
+fn increments_count_once_across_a_takeover() {
+    for config in both_modes() {
+        let mut net = Net::settled(3, 1, &config);
+        let clients = [(); 2].map(|()| net.join(&ChordConfig { joins: false, ..config.clone() }));
+        net.run_for(5 * SECOND);
+        let [owner, first, second] = net.ring_from("key")[..] else { panic!("three members") };
+        // The replicas receive both increments, and the owner fails before they acknowledge them.
+        [first, second].into_iter().for_each(|node| _ = net.sim.pause(node));
+        let requests = clients.map(|client| add_one(&mut net, client));
+        net.run_for(SECOND / 2);
+        net.sim.crash(owner, Crash::Host);
+        [first, second].into_iter().for_each(|node| _ = net.sim.resume(node));
+        assert_eq!(sorted_sums(&mut net, &requests), [1, 2]);
+        assert_eq!(net.get(first, "key"), Ok(Some(2.into())));
+    }
+}
+
+#[test]
+fn an_unknown_operation_is_answered_as_unsupported() {
+    let (mut bench, client) = Bench::with_client(ChordConfig::default());
+    assert_eq!(bench.ask(client, list![99, "anything"]), list![38]);
+    assert_eq!(bench.ask(client, write("key", 1, 1, list![99])), list![38]);
+    assert_eq!(bench.chord().records().count(), 0);
+}
+
+#[test]
+fn neither_a_client_nor_a_relay_sends_an_increment_to_an_earlier_release() {
+    let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+    assert_eq!(add(&mut bench, 1, WriteOptions::new()), Err(WriteError::Unsupported));
+    let client = bench.client(50);
+    assert_eq!(bench.ask(client, request(1, 1)), list![38]);
+    assert_eq!(bench.requests(owner, 2), []);
+}
+
+#[test]
+fn a_refusal_is_definite_only_if_no_other_attempt_has_left_the_node() {
+    for is_repeated in [false, true] {
+        let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
+        let increment = begin(&mut bench, 1, WriteOptions::new());
+        [5, 6].into_iter().for_each(|it| bench.support(Capability::new(it)));
+        let member = bench.join_as(id(101), Kind::Rs2p);
+        bench.stores(member, true);
+        bench.run_for(SECOND / 10);
+        let attempt = bench.requests(member, 2).remove(0);
+        if is_repeated {
+            bench.reply(member, &attempt, list![3]);
+            bench.run_for(SECOND / 10);
+        }
+        bench.reply(member, &attempt, list![38]);
+        let error = bench.write_of(increment).unwrap().unwrap_err();
+        if is_repeated {
+            assert!(matches!(
+                error,
+                WriteError::NotAcknowledged { reason: Unavailable::Unsupported, .. }
+            ));
+        } else {
+            assert_eq!((error.retry(), error), (Retry::Never, WriteError::Unsupported));
+        }
+    }
+}
