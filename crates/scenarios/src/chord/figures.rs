@@ -12,6 +12,8 @@ figures! {
     "old_ok", Result, "share", "Correct reads of legacy peers";
     "acked", Operations, "writes", "Acknowledged writes";
     "unacked", Result, "writes", "Writes not acknowledged in time";
+    "counted", Operations, "writes", "Increments that returned a sum";
+    "uncounted", Result, "writes", "Increments that failed";
     "locks", Result, "locks", "Locks granted";
     "watched", Result, "share", "Watched keys whose last value was reported";
     "lost", Result, "keys", "Keys whose current value no node has";

@@ -67,7 +67,7 @@ fn names(flag: u64) -> impl Iterator<Item = (u64, &'static str)> {
             (12, "Superseded Changes"),
             (16, "Expiring Counted Lock"),
             (28, "Pending Missing"),
-            (34, "Checked Forgotten Sorted Incomplete"),
+            (34, "Checked Forgotten Sorted Incomplete Unsupported"),
         ],
         RING => &[
             (0, "Ping Pong GetView View Notify Changed Hello"),

@@ -2,6 +2,7 @@
 
 mod byzantine;
 mod circle;
+mod counters;
 mod destruction;
 mod evidence;
 mod figures;
@@ -48,6 +49,7 @@ use crate::harness::samples::Samples;
 use crate::harness::storage::Saved;
 use crate::harness::traffic::{ENDLESS, Traffic};
 use circle::Circle;
+use counters::Counters;
 use focus::Focus;
 use node::{Node, Told};
 use old::Old;
@@ -88,6 +90,7 @@ pub struct ChordLayer {
     circle: Circle,
     operations: Operations<RequestId>,
     locks: Locks,
+    counters: Counters,
     watches: Watches,
     progress: Progress,
     /// Whether the run is the swarm, or one of its presets.
@@ -230,6 +233,7 @@ impl Trial for ChordLayer {
         "chord/clock",
         "chord/replicas",
         "chord/consistency",
+        "chord/counters",
         "chord/chaos",
         "chord/byzantine",
         "chord/misroute",
@@ -257,6 +261,7 @@ impl Trial for ChordLayer {
             circle: Circle::default(),
             operations: Operations::new(options.config(seed).partition),
             locks: Locks::default(),
+            counters: Counters::default(),
             watches: Watches::default(),
             progress: Progress::default(),
             is_swarm: false,
@@ -353,6 +358,7 @@ impl Trial for ChordLayer {
         self.phases += 1;
         self.operations.begin_phase(world.sim.elapsed());
         self.findings.clear();
+        self.counters.ended = (0, 0);
         self.progress.begin_phase();
         self.has_forced = false;
         (self.ordered_since, self.old_reads) = (None, (0, 0));
@@ -399,6 +405,9 @@ impl Trial for ChordLayer {
         }
         self.locks.act(world, workload.locks.as_ref().filter(|_| includes("locks")), rng);
         self.watches.act(world, workload.watches * usize::from(includes("watches")), rng);
+        if workload.counters > 0 {
+            return self.counters.act(world, workload.counters, rng);
+        }
         let mut focus = self.focus.take();
         let (ids, circle) = (&self.ids, &self.circle);
         let is_user = |node: NodeIndex| self.is_old(node) || circle.contains(ids[node.0 as usize]);
@@ -506,6 +515,10 @@ impl Trial for ChordLayer {
         figures.extend(self.current_watches(world).map(|share| ("watched", share)));
         for (name, count) in self.marks.values().flat_map(|marks| marks.all()) {
             *figures.entry(name).or_default() += f64::from(count);
+        }
+        let (counted, failed) = self.counters.ended;
+        if counted + failed > 0 {
+            figures.extend([("counted", f64::from(counted)), ("uncounted", f64::from(failed))]);
         }
         figures.insert("keys", verdict.keys as f64);
         let phase_since = self.operations.phase.since;

@@ -23,6 +23,9 @@ impl ChordLayer {
         event: &ChordEvent,
     ) -> Verdict {
         let now = world.sim.elapsed();
+        if let ChordEvent::Written { request, result } = event {
+            self.counters.on_written(world, (node, *request), result, self.config.partition)?;
+        }
         let request = match event {
             ChordEvent::Read { request, .. }
             | ChordEvent::Written { request, .. }

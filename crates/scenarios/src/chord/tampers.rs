@@ -20,6 +20,7 @@ pub(super) const BUGS: &[(&str, &str)] = &[
     ("lost-ack", "one in three acknowledgements of writes is lost"),
     ("stale-owner", "an owner acknowledges what replaces a value, and keeps the old one"),
     ("blind-swap", "an owner executes compare-and-set and pop without comparing"),
+    ("new-attempt", "an owner takes a repeated attempt for a new write"),
 ];
 
 pub(super) fn bug(name: &str, node: NodeIndex) -> Option<Boxed> {
@@ -29,6 +30,7 @@ pub(super) fn bug(name: &str, node: NodeIndex) -> Option<Boxed> {
         "lost-ack" => Box::new(LostAck { count: node.0 }),
         "stale-owner" => Box::new(HeldValue { change: SET }),
         "blind-swap" => Box::new(HeldValue { change: SWAP }),
+        "new-attempt" => Box::new(NewAttempt),
         _ => return None,
     })
 }
@@ -104,6 +106,21 @@ impl Tamper<Node> for HeldValue {
             let held = node.chord()?.record(Table::HOME, key.as_slice()?)?.value.as_ref()?;
             (kind.as_u64()? == self.change)
                 .then(|| *first = Value::Binary(held.as_bytes().to_vec()))
+        })
+    }
+}
+
+/// Numbers each write by the time of its arrival.
+struct NewAttempt;
+
+impl Tamper<Node> for NewAttempt {
+    fn input(&mut self, _: &mut Node, now: Time, input: Input) -> Option<Input> {
+        rewrite(input, |payload| {
+            let [_, _, Value::Array(id), ..] = fields(payload, REQUEST, "Write")? else {
+                return None;
+            };
+            *id.get_mut(1)? = now.as_millis().into();
+            Some(())
         })
     }
 }

@@ -83,6 +83,9 @@ pub struct Workload {
     /// Beside these operations, users take locks. Only the simulator does that.
     #[serde(default)]
     pub(super) locks: Option<LockWorkload>,
+    /// Users increment so many counters, instead of these operations. Only the simulator does that.
+    #[serde(default)]
+    pub(super) counters: u32,
     /// How many users watch keys. Only the simulator does that.
     #[serde(default)]
     pub(super) watches: usize,
