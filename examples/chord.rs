@@ -57,17 +57,17 @@ async fn write([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>>
 }
 
 // ANCHOR: count
-/// Three nodes increment a counter at the same time.
+/// Three nodes change a counter at the same time.
 async fn count([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
-    tokio::try_join!(increment(ada), increment(bob), increment(eve))?;
+    tokio::try_join!(ada.increment("calls", 1), bob.increment("calls", 1), add_up_to(eve, 10))?;
     println!("the counter is {}", ada.get_or("calls", 0).await?);
     Ok(())
 }
 
-async fn increment(node: &ChordSocket) -> Result<(), Box<dyn Error>> {
+async fn add_up_to(node: &ChordSocket, limit: u64) -> Result<(), rs2p_chord::ChordError> {
     loop {
         let old = node.get("calls").await?;
-        let new = old.as_ref().and_then(Value::as_u64).unwrap_or(0) + 1;
+        let new = limit.min(old.as_ref().and_then(Value::as_u64).unwrap_or(0) + 1);
         if node.compare_and_set("calls", old, Some(new.into())).await?.is_some() {
             return Ok(());
         }

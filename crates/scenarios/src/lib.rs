@@ -66,6 +66,8 @@
 //!   before the read began.
 //! - Each key is linearizable. A write without a result can take effect at any later time, or
 //!   never. A delta returns the map right after itself.
+//! - An increment counts at most once, and not at all if it is refused. With consistency, its sum
+//!   contains all earlier ones.
 //! - A lock has one holder at a time, and each holder has a higher token.
 //! - A watch reports only values that were written, and none after a later one. After faults, it
 //!   has reported the last.
@@ -132,7 +134,7 @@
 //! | --- | --- | --- |
 //! | `mesh` | `max_outgoing`, `max_peers`, `max_addresses`, `max_seen`, `clones`, `signed` | `size`, `quiet` |
 //! | `sync` | `leasing`, `lease`, `max_tombstones`, `signed`, `compare`, `max_ahead`, `max_keys`, `settle` | `keys`, `size`, `respect`, `set`, `delta`, `delete`, `renew`, `settled` |
-//! | `chord` | `replicas`, `successors`, `shortcuts`, `timeout`, `stabilise`, `tombstone_age`, and those below | `keys`, `size`, `signed`; the weights `get`, `set`, `delete`, `delta`, `pop`, `swap`, `explain`; `settled = "0 s"`: users also act on nodes that have just started; `disturbed = true`: the phase counts as a partition; `mass_failure = true`: keys whose holders all crash are excused |
+//! | `chord` | `replicas`, `successors`, `shortcuts`, `timeout`, `stabilise`, `tombstone_age`, and those below | `keys`, `size`, `signed`; the weights `get`, `set`, `delete`, `delta`, `pop`, `swap`, `explain`; `counters = 24`: users only increment so many counters; `settled = "0 s"`: users also act on nodes that have just started; `disturbed = true`: the phase counts as a partition; `mass_failure = true`: keys whose holders all crash are excused |
 //! | `kad` | `copies`, `alpha`, `paths`, `extended`, `caches`, `expire`, `republish`, `replicate`, `refresh` | `find`, `put`, `get`, `size`, `long`, `long_size`, `values`, `settled` |
 //! | `files` | | `size`, `quiet`; the weights `share` and `fetch`; `among = 4`: only the first four nodes get links |
 //!

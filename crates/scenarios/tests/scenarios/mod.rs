@@ -70,6 +70,7 @@ const FOUND: &[(&str, &str, u32, u64)] = &[
     ("lost-ack", "chord/crash", 12, 3),
     ("stale-owner", "chord/crash", 12, 3),
     ("blind-swap", "chord/pauses", 3, 3),
+    ("new-attempt", "chord/counters", 3, 3),
     ("hasty-lookup", "kad/lookup", 100, 1),
     ("fresh-copies", "kad/days", 8, 1),
     ("ousted-elders", "kad/lookup", 60, 1),
