@@ -13,6 +13,7 @@ use crate::engine::rules::Verdict;
 use crate::engine::sim::{Crash, NodeIndex, Sim};
 use crate::engine::streams::Draws;
 use crate::engine::time::micros;
+use crate::engine::turn::Turn;
 use crate::trace::What;
 use crate::trace::losses::{LossReason, Undelivered, mark};
 
@@ -416,6 +417,7 @@ impl<M: Machine> Sim<M> {
     fn release(&mut self, link: LinkId) {
         let Some(end) = self.ends.get_mut(link) else { return };
         let node = end.node;
+        let _turn = Turn::begin(node.0, self.now);
         while let Some(end) = self.ends.get_mut(link)
             && !end.is_blocked
             && !self.rules.is_blocked(end.node, end.peer)

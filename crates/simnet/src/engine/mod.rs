@@ -28,4 +28,5 @@ pub(crate) mod sim;
 pub(crate) mod streams;
 pub(crate) mod tamper;
 pub(crate) mod time;
+mod turn;
 pub(crate) mod wheel;

@@ -15,6 +15,7 @@ use crate::engine::network::Network;
 use crate::engine::rules::{NodeSet, Rule, RuleId, Rules};
 use crate::engine::streams::{Draws, derive, stream};
 use crate::engine::time::{duration, micros};
+use crate::engine::turn::Turn;
 use crate::engine::wheel::Wheel;
 use crate::test_bench::check_deadline;
 use crate::trace::losses::Losses;
@@ -263,6 +264,7 @@ impl<M: Machine> Sim<M> {
     ) -> Option<R> {
         let now = self.clock_of(node);
         self.called = node;
+        let _turn = Turn::begin(node.0, self.now);
         let result = act(self.nodes[node.0 as usize].machine.as_mut()?, now);
         self.drain(node);
         Some(result)
@@ -385,6 +387,8 @@ impl<M: Machine> Sim<M> {
             copies: BTreeSet::new(),
             choices,
         };
+        self.called = node;
+        let _turn = Turn::begin(node.0, self.now);
         self.nodes[node.0 as usize].machine = Some(make(init));
         self.note(node, What::Started);
         self.drain(node);
@@ -501,6 +505,7 @@ impl<M: Machine> Sim<M> {
         }
         slot.timer = None;
         let Some(machine) = &mut slot.machine else { return };
+        let _turn = Turn::begin(node.0, self.now);
         if machine.poll_timeout().is_some_and(|deadline| deadline <= now) {
             self.counts.timeouts += 1;
             self.called = node;
@@ -517,6 +522,7 @@ impl<M: Machine> Sim<M> {
             self.trace_input(node, &input);
         }
         self.called = node;
+        let _turn = Turn::begin(node.0, self.now);
         if let Some(machine) = &mut self.nodes[node.0 as usize].machine {
             machine.handle_input(now, input);
             self.drain(node);

@@ -65,10 +65,13 @@ pub fn explore(seeds: RangeInclusive<u64>, test: impl Fn(u64) + Sync) {
     }
     let (first, last) = (*seeds.start(), *seeds.end());
     let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get);
-    if let Some((seed, Panic { message, backtrace })) = search(seeds, threads, &test) {
+    if let Some((seed, Panic { message, place, backtrace })) = search(seeds, threads, &test) {
         let seeds = format!("seed {seed} of {first} to {last}");
-        let text =
-            format!("{seeds} fails: {message}\n{backtrace}repeat it with: {}", command(seed));
+        let place = place.map(|place| format!(" {place}")).unwrap_or_default();
+        let text = format!(
+            "{seeds} fails{place}: {message}\n{backtrace}repeat it with: {}",
+            command(seed)
+        );
         // `panic!` would print another backtrace below the command, and hide it.
         eprintln!("{text}");
         panic::resume_unwind(Box::new(text));

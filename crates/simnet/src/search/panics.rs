@@ -11,6 +11,8 @@ use std::sync::Once;
 pub(crate) struct Panic {
     /// Where it occurred, and its message.
     pub(crate) message: String,
+    /// The node and the virtual time, if a node was running.
+    pub(crate) place: Option<String>,
     /// The backtrace, if `RUST_BACKTRACE` is set.
     pub(crate) backtrace: String,
 }
@@ -30,6 +32,15 @@ pub(crate) fn catch<T>(run: impl FnOnce() -> T) -> Result<T, Panic> {
     })
 }
 
+/// Adds the node and the virtual time to the report of the panic that is unwinding.
+#[expect(clippy::print_stderr, reason = "it is part of the panic's report")]
+pub(crate) fn locate(place: String) {
+    RECORDED.with_borrow_mut(|recorded| match recorded {
+        Some(recorded) => _ = recorded.place.get_or_insert(place),
+        None => eprintln!("note: {place} of the simulation"),
+    });
+}
+
 /// From now on, panics inside of [`catch`] are recorded. All others are printed as before.
 fn install() {
     let print = panic::take_hook();
@@ -39,6 +50,7 @@ fn install() {
                 let backtrace = Backtrace::capture();
                 let has_frames = backtrace.status() == BacktraceStatus::Captured;
                 recorded.backtrace = if has_frames { backtrace.to_string() } else { String::new() };
+                recorded.place = None;
                 recorded.message = info.to_string();
             }
             None => print(info),
