@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use rs2p::Node;
-use rs2p::chord::{ChordConfig, ChordError, ChordSocket, LockGuard, Partition, Retry, Retryable};
+use rs2p::chord::{ChordConfig, LockGuard, Partition, Retry, Retryable};
 use tokio::time::sleep;
 // ANCHOR_END: use
 
@@ -20,17 +20,19 @@ async fn serve(
     lead: impl AsyncFn(u64),
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), Box<dyn Error>> {
-    let (ring, mut shutdown) = (node.chord()?, pin!(shutdown));
+    let mut shutdown = pin!(shutdown);
     loop {
         let guard = tokio::select! {
-            guard = campaign(&ring) => guard?,
-            () = follow(&ring) => continue,
+            biased;
             () = &mut shutdown => break,
+            guard = campaign(&node) => guard?,
+            () = follow(&node) => continue,
         };
         let is_over = tokio::select! {
-            () = lead(guard.token()) => false,
-            () = guard.lost() => false,
+            biased;
             () = &mut shutdown => true,
+            () = guard.lost() => false,
+            () = lead(guard.token()) => false,
         };
         // The work has stopped. Without a release, the next leader would wait for the lease.
         guard.release().await;
@@ -41,20 +43,23 @@ async fn serve(
     Ok(node.close().await?)
 }
 
-/// Waits for the lock, also through outages of the ring.
-async fn campaign(ring: &ChordSocket) -> Result<LockGuard, ChordError> {
+/// Waits for the lock, also through outages. A node without a ring uses its dictionary.
+async fn campaign(node: &Node) -> Result<LockGuard, Box<dyn Error>> {
+    let lease = Duration::from_secs(15);
+    let Ok(ring) = node.chord() else { return Ok(node.sync()?.lock("leader", lease).await?) };
     loop {
-        match ring.lock("leader", Duration::from_secs(15)).await {
+        match ring.lock("leader", lease).await {
             Err(error) if error.retry() == Retry::Safe => sleep(Duration::from_secs(1)).await,
-            result => return result,
+            result => return Ok(result?),
         }
     }
 }
 
-/// A real service would ask for each request, and forward it with `ring.mesh().send_to`.
-async fn follow(ring: &ChordSocket) {
+/// A real service would ask for each request, and forward it with `node.send_to`.
+async fn follow(node: &Node) {
     loop {
-        if let Ok(Some(leader)) = ring.lock_holder("leader").await
+        if let Ok(ring) = node.chord()
+            && let Ok(Some(leader)) = ring.lock_holder("leader").await
             && let Some(id) = leader.node
         {
             println!("following {id:.10}");
@@ -82,6 +87,71 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let interrupted = async { drop(tokio::signal::ctrl_c().await) };
     serve(node.chord(consistent()).start().await?, lead, interrupted).await
 }
+
+// ANCHOR: faults
+#[cfg(test)]
+mod faults {
+    use std::future::pending;
+    use std::rc::Rc;
+
+    use rs2p::NodeBuilder;
+    use rs2p::sim::{self, Host};
+    use tokio::sync::Mutex;
+
+    use super::*;
+
+    /// Runs five instances through a partition and a crash.
+    fn elect(seed: u64, builder: fn() -> NodeBuilder) {
+        sim::run(seed, async |sim| {
+            let hosts = ["a", "b", "c", "d", "e"].map(|name| sim.host(name));
+            // A leader holds it until `serve` or a crash drops its work.
+            let office = Rc::new(Mutex::new(()));
+            let start = |host: &Host| {
+                let node =
+                    builder().listen("0.0.0.0:4444").seeds(["a:4444"]).store(host.path("store"));
+                let office = office.clone();
+                let lead = async move |_token| {
+                    let _term = office.try_lock().expect("two leaders");
+                    pending().await
+                };
+                host.spawn(async {
+                    serve(node.start().await.unwrap(), lead, pending()).await.unwrap()
+                });
+            };
+            hosts.iter().for_each(start);
+            sleep(Duration::from_secs(20)).await;
+            sim.partition(&hosts[..2]);
+            sleep(Duration::from_secs(60)).await;
+            sim.heal();
+            hosts[2].crash();
+            start(&hosts[2]);
+            sleep(Duration::from_secs(40)).await;
+            assert!(office.try_lock().is_err(), "no leader");
+        });
+    }
+
+    #[test]
+    #[should_panic = "two leaders"]
+    fn a_partitioned_dictionary_has_two_leaders() {
+        elect(1, || Node::builder().sync(Default::default()));
+    }
+
+    #[test]
+    fn a_consistent_ring_has_one_leader() {
+        elect(1, || Node::builder().chord(consistent()));
+    }
+
+    mod long {
+        use super::*;
+
+        #[test]
+        #[ignore = "slow: cargo xtask ci long runs it"]
+        fn no_seed_gives_a_consistent_ring_two_leaders() {
+            (2..=20).for_each(|seed| elect(seed, || Node::builder().chord(consistent())));
+        }
+    }
+}
+// ANCHOR_END: faults
 
 #[cfg(test)]
 mod tests {

@@ -16,6 +16,7 @@
 //! | `bytestag` | [`bytestag`] | the Kademlia DHT of Bytestag, and public files |
 //! | `serde` | `mesh::Typed` | values of your own types, in the mesh, the dictionary and the ring |
 //! | `upnp` | `mesh::PortMapping`, `bytestag::PortMapping` | a router forwards the port of a node |
+//! | `sim` | `sim` | tests of applications in virtual time, under partitions and crashes |
 //! | `net` | `base::net` | the tokio driver: real sockets for any machine |
 //! | `plain` | `base::net` | as `net`, without network keys and stores: it needs no C compiler |
 
@@ -26,6 +27,8 @@ mod node;
 pub use node::{Node, NodeBuilder, NotRunning};
 #[cfg(feature = "base")]
 pub use rs2p_base as base;
+#[cfg(feature = "sim")]
+pub use rs2p_base::net::sim;
 #[cfg(feature = "bytestag")]
 pub use rs2p_bytestag as bytestag;
 #[cfg(feature = "chord")]

@@ -5,3 +5,4 @@ mod port_mapping;
 mod simnet;
 mod sockets;
 mod transports;
+mod virtual_time;

@@ -112,6 +112,8 @@ pub use net::node::{DhtError, DhtNode};
 pub use net::shares::ShareSummary;
 #[cfg(feature = "plain")]
 pub use net::sharing::{ShareError, SharePreview, Shared};
+#[cfg(feature = "sim")]
+pub use rs2p_base::net::sim;
 #[cfg(feature = "upnp")]
 pub use rs2p_portmap::{
     MappedPort, PortMapping, PortMappingChanges, PortMappingConfig, PortMappingError,

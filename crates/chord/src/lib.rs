@@ -172,6 +172,8 @@ pub use storage::salvage;
 pub use storage::{MemoryStorage, Storage, StorageChanges};
 pub use watch::KeySubscription;
 
+#[cfg(feature = "sim")]
+pub use rs2p_base::net::sim;
 // What stands in signatures of this crate, so that its users need no other one.
 pub use rs2p_mesh::{
     Bytes, Change, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError,

@@ -93,6 +93,8 @@ pub use {
 #[cfg(feature = "net")]
 pub use net::{FilesSocket, Shared, TemporaryBuilder, TemporaryNode};
 
+#[cfg(feature = "sim")]
+pub use rs2p_base::net::sim;
 // Types in this crate's signatures and in its example, so that its users need no other dependency.
 #[cfg(feature = "protocol")]
 pub use rs2p_mesh::{Bytes, ConnectError, Endpoint, NodeId, RequestId, Retry, Retryable};

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use rs2p_base::RequestId;
-use rs2p_base::net::{EventStream, StopCause, Stopped, on_runtime};
+use rs2p_base::net::{EventStream, StopCause, Stopped, System, on_runtime};
 use rs2p_mesh::{Handle, MeshSocket};
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -60,7 +60,7 @@ impl FilesSocket {
         let (runtime, node) = (node.runtime().clone(), Arc::new(node.downgrade()));
         let run = move |job: Job| {
             let node = node.clone();
-            runtime.spawn_blocking(move || {
+            let work = move || {
                 let done = job.run();
                 node.upgrade()?
                     .call(|node, now| {
@@ -69,7 +69,8 @@ impl FilesSocket {
                         })
                     })
                     .ok()
-            });
+            };
+            System::current().spawn_blocking_on(work, &runtime);
         };
         // A node that has stopped has no jobs.
         let _ = handle.with(|files, _| files.run_jobs_with(run));
@@ -265,7 +266,7 @@ impl FilesSocket {
         &self,
         work: impl FnOnce() -> R + Send + 'static,
     ) -> Result<R, Stopped> {
-        let result = self.mesh().node().runtime().spawn_blocking(work).await;
+        let result = System::current().spawn_blocking_on(work, self.mesh().node().runtime()).await;
         result.map_err(|error| {
             error.try_into_panic().map_or(Stopped, |it| std::panic::resume_unwind(it))
         })

@@ -134,6 +134,8 @@ pub use versions::IncompatibleNode;
 
 // Types in this crate's signatures, so that its users need no other dependency.
 pub use bytes::Bytes;
+#[cfg(feature = "sim")]
+pub use rs2p_base::net::sim;
 #[cfg(feature = "plain")]
 pub use rs2p_base::net::{
     Connection, EventStream, NetConfig, Node, RecvError, StopCause, Stopped, StreamConfig,

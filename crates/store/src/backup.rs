@@ -9,7 +9,6 @@
 //! entries, and so notices that it has been restored.
 
 use std::fs::{self, OpenOptions};
-use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::path::Path;
 
@@ -27,7 +26,7 @@ pub(crate) fn write(path: &Path, kind: &str, original: &Database) -> Result<u64,
     // The file stays locked until it has its name.
     let (_file, database) = opening::create_copy(&partial, kind, original)?;
     let mut mark = Changes::new();
-    mark.set_meta(BACKUP, RandomState::new().hash_one(path).max(1).to_be_bytes());
+    mark.set_meta(BACKUP, crate::system::random().max(1).to_be_bytes());
     let closed = database.write(&mark).and_then(|()| database.close());
     let closed = closed.map_err(|error| StoreError::database(path, error));
     let named = closed.and_then(|()| {

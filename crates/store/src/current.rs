@@ -33,7 +33,6 @@ mod tree;
 mod view;
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -75,7 +74,7 @@ impl Current {
         database: &redb::Database,
         original: Option<&dyn Snapshot>,
     ) -> Result<Self, redb::Error> {
-        let salt = RandomState::new().hash_one(());
+        let salt = crate::system::random();
         Log::reserve(file, salt)?;
         let transaction = database.begin_write()?;
         let mut editor = Editor::new(&transaction, None)?;

@@ -134,7 +134,7 @@ impl StoreFile {
     pub(crate) fn sync(&self) -> io::Result<()> {
         #[cfg(test)]
         self.disk.before_sync()?;
-        self.file.0.sync_data()
+        if crate::system::needs_sync() { self.file.0.sync_data() } else { Ok(()) }
     }
 
     pub(crate) fn set_len(&self, length: u64) -> io::Result<()> {

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::net::Stopped;
+use rs2p_base::net::{Stopped, System};
 use thiserror::Error;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -105,8 +105,9 @@ impl Follower {
         if let Some(paged) = &paged {
             paged.set_reader(writer.reader())?;
             reads::room(writer.path()).map_or(Ok(()), |bytes| paged.on_room(bytes))?;
-            tokio::spawn(reads::report_room(Arc::downgrade(paged), writer.path().to_owned()));
-            tokio::spawn(reads::run(Arc::downgrade(paged), wake_reads, writer.reader()));
+            System::current()
+                .spawn(reads::report_room(Arc::downgrade(paged), writer.path().to_owned()));
+            System::current().spawn(reads::run(Arc::downgrade(paged), wake_reads, writer.reader()));
         }
         // What was noted before there was anybody to hear of it.
         wake.notify_one();
@@ -123,7 +124,7 @@ impl Follower {
             wake: wake.clone(),
             _changes: changes,
         });
-        tokio::spawn(run(Arc::downgrade(&shared), wake));
+        System::current().spawn(run(Arc::downgrade(&shared), wake));
         Ok(Self { shared })
     }
 

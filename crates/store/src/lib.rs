@@ -68,6 +68,7 @@ mod purpose;
 #[cfg(feature = "follow")]
 mod reads;
 mod store;
+mod system;
 #[cfg(feature = "writer")]
 mod writer;
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rs2p_base::net::Stopped;
+use rs2p_base::net::{Stopped, System};
 use rs2p_base::{Identity, NodeId};
 
 use crate::backup::BACKUP;
@@ -244,7 +244,7 @@ fn content(mut content: Changes, state: Unsaved, known_peers: Option<&[u8]>) -> 
 
 /// Runs a call that blocks on a thread of its own.
 async fn unblock<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(call).await {
+    match System::current().spawn_blocking(call).await {
         Ok(result) => result,
         Err(error) => match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),

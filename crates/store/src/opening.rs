@@ -231,6 +231,9 @@ pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     let path = fs::canonicalize(path)?;
     let Some(directory) = path.parent() else { return Ok(()) };
     // Some file systems cannot, such as the shared folders of virtual machines.
+    if !crate::system::needs_sync() {
+        return Ok(());
+    }
     fs::File::open(directory)?.sync_all().or_else(|error| match error.kind() {
         io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported => Ok(()),
         _ => Err(error),

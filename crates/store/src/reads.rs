@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::net::Stopped;
+use rs2p_base::net::{Stopped, System};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
@@ -60,7 +60,7 @@ pub(crate) async fn run(node: Weak<dyn Paged>, wake: Arc<Notify>, read: Reader) 
         let (read, wanted) = (read.clone(), keys.clone());
         let reading = move || wanted.iter().map(|key| read(key)).collect::<Vec<_>>();
         // A panic of the database fails the reads.
-        let mut found = tokio::task::spawn_blocking(reading).await.unwrap_or_default();
+        let mut found = System::current().spawn_blocking(reading).await.unwrap_or_default();
         found.resize(keys.len(), None);
         with(&mut |node| node.on_read(keys.drain(..).zip(found.drain(..)).collect()));
     }
@@ -71,7 +71,7 @@ pub(crate) async fn report_room(node: Weak<dyn Paged>, path: PathBuf) {
     loop {
         sleep(LOOK_EVERY).await;
         let path = path.clone();
-        let bytes = tokio::task::spawn_blocking(move || room(&path)).await.ok().flatten();
+        let bytes = System::current().spawn_blocking(move || room(&path)).await.ok().flatten();
         if node.upgrade().is_none_or(|node| bytes.is_some_and(|it| node.on_room(it).is_err())) {
             return;
         }
@@ -80,8 +80,13 @@ pub(crate) async fn report_room(node: Weak<dyn Paged>, path: PathBuf) {
 
 /// The length of a file, and the free bytes of its disk.
 pub(crate) fn room(path: &Path) -> Option<u64> {
+    if System::current().is_simulated() {
+        return Some(SIMULATED_ROOM);
+    }
     let path = std::fs::canonicalize(path).ok()?;
     Some(crate::file::size(&path)?.saturating_add(fs4::available_space(path.parent()?).ok()?))
 }
 
+/// The real disk would make runs differ.
+const SIMULATED_ROOM: u64 = 64 << 30;
 const LOOK_EVERY: Duration = Duration::from_secs(10);

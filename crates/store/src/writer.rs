@@ -10,13 +10,18 @@
 //! call does no harm. Tests image the directory at every write, sync and truncation of a creation,
 //! retry, compaction, migration and backup, and open each image.
 
+mod retry;
+mod simulated;
+
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use std::{io, mem};
 
+use rs2p_base::net::System;
 use tokio::sync::watch;
 
+use self::retry::{FIRST_PAUSE, Pause, absent_removals};
 use crate::changes::Changes;
 use crate::compaction::Load;
 use crate::error::{Refused, StoreError};
@@ -61,6 +66,7 @@ struct CloseOnDrop(Arc<Shared>);
 struct Shared {
     path: PathBuf,
     config: WriterConfig,
+    system: System,
     state: Mutex<State>,
     /// Something is to be done.
     work: Condvar,
@@ -119,6 +125,7 @@ impl Writer {
         let shared = Arc::new(Shared {
             path,
             config,
+            system: System::current(),
             state: Mutex::new(state),
             work: Condvar::new(),
             closed: Condvar::new(),
@@ -126,6 +133,10 @@ impl Writer {
             problem: watch::Sender::default(),
         });
         let writer = Self { _last: Arc::new(CloseOnDrop(Arc::clone(&shared))), shared };
+        if writer.shared.system.is_simulated() {
+            writer.shared.close_on_crash();
+            return Ok(writer);
+        }
         for run in [Shared::run, Shared::watch_disk] {
             let shared = Arc::clone(&writer.shared);
             std::thread::Builder::new()
@@ -169,7 +180,7 @@ impl Writer {
             return Err(flushed.err().unwrap_or_else(|| self.stopped()));
         }
         let path = path.into();
-        let copied = tokio::task::spawn_blocking(move || store.backup(path)).await;
+        let copied = self.shared.system.spawn_blocking(move || store.backup(path)).await;
         Ok(copied.map_err(|_| self.stopped())??)
     }
 
@@ -182,6 +193,9 @@ impl Writer {
     pub fn write(&self, changes: Changes) -> Result<u64, Refused> {
         if let Some(too_large) = changes.too_large() {
             return Err(too_large.into());
+        }
+        if self.shared.system.is_simulated() {
+            self.shared.prepare_write(changes.bytes());
         }
         let mut state = self.shared.state();
         if state.store.is_none() || state.closing_since.is_some() {
@@ -244,6 +258,9 @@ impl Writer {
         // A waiting caller wakes the thread only to end its pause after a failed write.
         if progress.borrow().problem.is_some() {
             self.shared.work.notify_all();
+        }
+        if self.shared.system.is_simulated() && progress.borrow().saved < number {
+            self.shared.commit_soon().await;
         }
         let is_known = |progress: &Progress| {
             let failed = progress.attempts > attempts && progress.problem.is_some();
@@ -374,6 +391,9 @@ impl Shared {
     #[expect(clippy::disallowed_methods, reason = "it waits for a disk, not for a protocol")]
     fn close(&self) {
         self.state().closing_since.get_or_insert_with(Instant::now);
+        if self.system.is_simulated() {
+            self.close_now();
+        }
         self.work.notify_all();
     }
 
@@ -412,7 +432,12 @@ impl Shared {
                 }
             }
         }
-        let is_checked = self.state().is_checked && failing.is_none();
+        self.finish(&store, failing.is_some());
+    }
+
+    /// Checks the file, and reports what it lacks.
+    fn finish(&self, store: &Store, is_failing: bool) {
+        let is_checked = self.state().is_checked && !is_failing;
         if is_checked && let Err(error) = store.secure() {
             self.progress.send_modify(|progress| progress.problem = Some(Arc::new(error)));
         }
@@ -526,38 +551,6 @@ impl Shared {
     }
 }
 
-/// How long to wait after a failed attempt.
-#[derive(Debug)]
-struct Pause {
-    /// Even if somebody waits.
-    least: Duration,
-    most: Duration,
-    /// How many changes were left when some were last dropped.
-    kept: usize,
-}
-
-impl Default for Pause {
-    fn default() -> Self {
-        Self { least: FIRST_PAUSE, most: FIRST_PAUSE / 2, kept: 0 }
-    }
-}
-
-impl Pause {
-    /// After an attempt that took so long.
-    fn extend(&mut self, took: Duration) {
-        self.least = FIRST_PAUSE.max(took * 4);
-        self.most = (self.most * 2).min(LONGEST_PAUSE).max(self.least);
-    }
-}
-
-/// Removals of keys that the file does not have. Without a look at them, keys that come and go while
-/// nothing can be written would fill the memory.
-fn absent_removals(changes: &Changes, store: &Store) -> Vec<Vec<u8>> {
-    let removed = changes.entries().filter(|(_, value)| value.is_none()).map(|(key, _)| key);
-    let looked_up = removed.map_while(|key| Some((key, store.get(key).ok()?)));
-    looked_up.filter(|(_, found)| found.is_none()).map(|(key, _)| key.to_vec()).collect()
-}
-
 /// However the thread ends, the file is closed and nobody waits for it any longer.
 struct MarkClosed<'a>(&'a Shared);
 
@@ -579,9 +572,6 @@ fn timed<R>(act: impl FnOnce() -> R) -> (R, Duration) {
     (result, begin.elapsed())
 }
 
-/// Between a failed attempt and the next.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// In looks.
 const LONGEST_WRITE: u32 = 10;

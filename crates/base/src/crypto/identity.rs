@@ -36,7 +36,7 @@ impl Identity {
     #[cfg(any(feature = "noise", feature = "plain"))]
     pub fn generate() -> Result<Self, getrandom::Error> {
         let mut secret = [0; Self::SECRET];
-        getrandom::fill(&mut secret)?;
+        super::fill_random(&mut secret)?;
         Ok(Self::from_secret(secret))
     }
 

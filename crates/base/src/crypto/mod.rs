@@ -10,3 +10,11 @@ pub(crate) mod network_key;
 #[cfg(feature = "noise")]
 pub mod noise;
 pub(crate) mod revocation;
+
+#[cfg(any(feature = "noise", feature = "plain"))]
+fn fill_random(bytes: &mut [u8]) -> Result<(), getrandom::Error> {
+    cfg_select! {
+        feature = "sim" => crate::net::System::current().fill_random(bytes),
+        _ => getrandom::fill(bytes),
+    }
+}

@@ -1,10 +1,14 @@
 //! The clock of the driver.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use rs2p_machine::Time;
+use tokio::runtime::Handle;
+use tokio::time::Instant;
+
+use super::system::{System, is_time_virtual};
 
 /// Time of day that never goes backwards.
 ///
@@ -13,9 +17,13 @@ use rs2p_machine::Time;
 /// clock has to last for two seconds first. The time of a suspend counts at once, because leases
 /// have expired meanwhile, whatever the system's clock shows. Where the system does not report
 /// suspends, every step counts as one. A virtual machine may report a pause only as a step.
+///
+/// The monotonic clock is tokio's. Once a test has paused that, the system's clock no longer matters.
 #[derive(Debug)]
 pub(crate) struct Clock {
     started: Instant,
+    runtime: Option<Handle>,
+    is_virtual: AtomicBool,
     /// Time of day at `started`, in milliseconds; grows with each jump.
     offset: AtomicU64,
     /// When to look at the system's clock again, in milliseconds since `started`.
@@ -24,37 +32,53 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    #[expect(clippy::disallowed_methods, reason = "drivers make the time")]
     pub(crate) fn new() -> Self {
         // In this order, an interruption in between does not count as a suspend.
-        let started = Instant::now();
+        let (started, system) = (Instant::now(), System::current());
         let steps = Steps { booted: uptime_millis(), pending: None };
         Self {
             started,
-            offset: AtomicU64::new(wall_millis()),
+            runtime: Handle::try_current().ok(),
+            is_virtual: AtomicBool::new(system.is_simulated()),
+            offset: AtomicU64::new(system.time_of_day().as_millis()),
             look: AtomicU64::new(0),
             steps: Mutex::new(steps),
         }
     }
 
     pub(crate) fn now(&self) -> Time {
-        let elapsed = self.started.elapsed().as_millis() as u64;
-        if elapsed >= self.look.load(Ordering::Relaxed) {
-            self.compare(elapsed);
+        let (mut elapsed, look) = (self.elapsed(), self.look.load(Ordering::Relaxed));
+        // A reading from before the last look is that of another runtime.
+        if elapsed >= look || elapsed + LOOK_EVERY < look {
+            elapsed = self.compare();
         }
         Time::from_millis(self.offset.load(Ordering::Relaxed) + elapsed)
     }
 
+    /// By the clock of the caller's runtime.
+    fn elapsed(&self) -> u64 {
+        self.started.elapsed().as_millis() as u64
+    }
+
+    /// Follows the system's clock, and returns the time since `started` by the node's own runtime.
     #[cold]
-    fn compare(&self, elapsed: u64) {
+    fn compare(&self) -> u64 {
+        let is_exiting = Handle::try_current().is_err_and(|it| it.is_thread_local_destroyed());
+        let _entered = self.runtime.as_ref().filter(|_| !is_exiting).map(Handle::enter);
+        if self.is_virtual.load(Ordering::Relaxed) || is_time_virtual() {
+            self.is_virtual.store(true, Ordering::Relaxed);
+            self.look.store(0, Ordering::Relaxed);
+            return self.elapsed();
+        }
         let mut steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
-        self.look.store(elapsed + LOOK_EVERY, Ordering::Relaxed);
+        self.look.store(self.elapsed() + LOOK_EVERY, Ordering::Relaxed);
         // In this order, a thread that is interrupted in between sees neither a step nor a suspend.
         let wall = wall_millis();
         let uptime = uptime_millis();
-        let elapsed = self.started.elapsed().as_millis() as u64;
+        let elapsed = self.elapsed();
         let ahead = wall.saturating_sub(self.offset.load(Ordering::Relaxed) + elapsed);
         self.offset.fetch_add(steps.jump(elapsed, ahead, uptime), Ordering::Relaxed);
+        elapsed
     }
 }
 
@@ -161,6 +185,17 @@ mod tests {
     fn a_suspend_counts_although_the_clock_was_set_back_by_more() {
         assert_eq!(jumps([(0, 0, 0), (100, 0, HOUR), (200, 0, HOUR)]), [0, HOUR, 0]);
         assert_eq!(jumps([(0, HOUR, 3 * HOUR)]), [3 * HOUR], "or by less");
+    }
+
+    #[tokio::test]
+    async fn all_clocks_and_threads_follow_a_paused_runtime() {
+        let early = Clock::new();
+        tokio::time::pause();
+        let (start, hour) = (early.now(), Duration::from_millis(HOUR));
+        tokio::time::advance(hour).await;
+        assert_eq!(early.now(), start + hour);
+        assert_eq!(std::thread::scope(|it| it.spawn(|| early.now()).join().unwrap()), start + hour);
+        assert!(Clock::new().now().as_millis().abs_diff(early.now().as_millis()) < 10_000);
     }
 
     #[test]

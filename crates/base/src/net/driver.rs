@@ -52,6 +52,7 @@ use super::read_link::Inbound;
 use super::receive_memory::ReceiveMemory;
 use super::send_queue::{Full, Queued, SendMemory, SendQueue};
 use super::stop::StopCause;
+use super::system::System;
 use super::transport::{Connection, Transport};
 use super::udp::{Batch, Udp};
 use super::verification::Verification;
@@ -88,6 +89,7 @@ pub(super) struct Driver<H: ?Sized = dyn AnyHosted> {
     pub(super) problems: Problems,
     pub(super) limits: LimitReports,
     pub(super) runtime: Handle,
+    system: System,
     congested: AtomicBool,
     /// When the log last warned of a rejected peer.
     warned: Mutex<Option<Time>>,
@@ -134,10 +136,13 @@ where
             problems: Problems::new(),
             limits: LimitReports::default(),
             runtime: Handle::current(),
+            system: System::current(),
             congested: AtomicBool::new(false),
             warned: Mutex::new(None),
         });
-        Self { any: typed.clone(), typed }
+        let any: Arc<Driver> = typed.clone();
+        any.stop_on_crash();
+        Self { any, typed }
     }
 
     /// Runs `act`, which may change the machine, then carries out its outputs.
@@ -177,6 +182,8 @@ impl Driver {
     fn change<R>(&self, act: impl FnOnce(&mut State) -> R) -> Option<R> {
         let guarded = self.lock()?;
         let Some(mut state) = guarded.exclusive() else { return refuse_nested_use() };
+        #[cfg(feature = "sim")]
+        let _entered = self.system.enter();
         Some(catch_unwind(AssertUnwindSafe(|| act(&mut state))).unwrap_or_else(|panic| {
             let cause = StopCause::of_panic(&*panic);
             error!("a node has stopped: {cause}");
@@ -191,6 +198,16 @@ impl Driver {
             return act();
         }
         self.runtime.spawn(async { act() });
+    }
+
+    /// Lets the node stop without a word to its peers when its simulated host crashes.
+    fn stop_on_crash(self: &Arc<Self>) {
+        let driver = Arc::downgrade(self);
+        self.system.on_crash(move || {
+            if let Some(driver) = driver.upgrade() {
+                driver.change(|state| driver.end(state, StopCause::Crashed));
+            }
+        });
     }
 
     /// Stops the node: nothing more reaches the machine, and everything that waits for it wakes.
@@ -360,7 +377,7 @@ impl Driver {
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
         // All tasks have one type, so that the runtime's part of them is compiled once.
         let task: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(task);
-        self.tasks.spawn_on(task, &self.runtime)
+        self.system.spawn_on(self.tasks.track_future(task), &self.runtime)
     }
 
     /// Reports a fault of this machine, and its end once it comes.

@@ -4,11 +4,17 @@ use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
 
-/// In bytes, as it was at the first call. `None` where it is unknown: on other systems than Linux.
+use super::system::System;
+
+/// In bytes, as it was at the first call. `None` where it is unknown: on other systems than Linux, and in a
+/// simulation.
 #[must_use]
 pub fn machine_memory() -> Option<usize> {
     static BYTES: LazyLock<Option<u64>> =
         LazyLock::new(|| memory(|path| fs::read_to_string(path).ok()));
+    if System::current().is_simulated() {
+        return None;
+    }
     BYTES.map(|bytes| bytes.try_into().unwrap_or(usize::MAX))
 }
 

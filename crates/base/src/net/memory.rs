@@ -9,12 +9,15 @@ use async_trait::async_trait;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::system::System;
+use super::tcp::Tcp;
 use super::transport::{Connection, Incoming, Listener, Transport};
 use crate::endpoint::Endpoint;
 
 /// An in-process network without sockets. Only clones of the same `Memory` reach each other.
 ///
-/// Its addresses are virtual. Port 0 picks a free port.
+/// Its addresses are virtual. Port 0 picks a free port. Within a simulation, it uses the simulated network, as
+/// [`Tcp`] does.
 #[derive(Clone, Debug)]
 pub struct Memory {
     listeners: Arc<Mutex<BTreeMap<SocketAddr, mpsc::Sender<Connection>>>>,
@@ -52,6 +55,9 @@ impl Transport for Memory {
     }
 
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
+        if System::current().is_simulated() {
+            return Tcp.listen(address).await;
+        }
         let mut listeners = self.listeners();
         listeners.retain(|_, sender| !sender.is_closed());
         let is_free = |address: &SocketAddr| !listeners.contains_key(address);
@@ -70,7 +76,10 @@ impl Transport for Memory {
         Ok(Box::new(MemoryListener { address, incoming }))
     }
 
-    async fn dial(&self, to: &Endpoint, _: Instant) -> io::Result<Connection> {
+    async fn dial(&self, to: &Endpoint, deadline: Instant) -> io::Result<Connection> {
+        if System::current().is_simulated() {
+            return Tcp.dial(to, deadline).await;
+        }
         let Endpoint::Socket(address) = to else { return Err(io::ErrorKind::NotFound.into()) };
         let listener = self.listeners().get(address).cloned();
         let listener = listener.ok_or(io::ErrorKind::ConnectionRefused)?;

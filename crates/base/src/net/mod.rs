@@ -4,6 +4,8 @@
 //! handle to it. A [`Transport`] carries the bytes: [`Tcp`], or [`Memory`] within one process.
 //! [`Noise`], `Tls` and `WebSocket` (features `tls` and `websocket`) wrap another transport.
 //!
+//! A node follows tokio's clock, also a paused one. The module `sim` (feature `sim`) adds faults and a seed.
+//!
 //! A node has one task for deadlines, one for each listening address, and two for each link, which
 //! do the framing, hashing and compression. Tasks and handles share the machine through a lock that
 //! is never held across an `await`. Every queue between them is bounded: see [`NetConfig`] and
@@ -55,7 +57,10 @@ mod receive_memory;
 mod resolve;
 mod runtime;
 mod send_queue;
+#[cfg(feature = "sim")]
+pub mod sim;
 mod stop;
+mod system;
 mod tcp;
 #[cfg(feature = "tls")]
 mod tls;
@@ -81,6 +86,8 @@ pub use resolve::resolve;
 #[doc(hidden)]
 pub use runtime::on_runtime;
 pub use stop::{StopCause, Stopped};
+#[doc(hidden)]
+pub use system::System;
 pub use tcp::Tcp;
 #[cfg(feature = "tls")]
 pub use tls::Tls;

@@ -38,6 +38,7 @@ where
             });
         }
         let ended = tokio::select! {
+            biased;
             ended = attempts.join_next() => ended,
             () = sleep(DELAY), if addresses.len() > 0 => continue,
         };

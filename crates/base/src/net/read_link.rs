@@ -118,6 +118,7 @@ impl Inbound {
         let displaced = wait_until_displaced(slot.as_ref());
         let end = async {
             tokio::select! {
+                biased;
                 () = discard(&mut self.reader) => {}
                 () = too_late => {}
                 () = displaced => {}

@@ -62,6 +62,7 @@ pub(super) fn open(driver: &Arc<Driver>, incoming: Incoming) {
     driver.clone().spawn(async move {
         let opening = tokio::time::timeout(driver.config.dial_timeout, incoming.opening);
         let opened = tokio::select! {
+            biased;
             opened = driver.stop.run_until_cancelled(opening) => opened,
             () = slot.displaced() => None,
         };

@@ -32,6 +32,13 @@ pub async fn resolve(endpoint: &Endpoint) -> io::Result<Vec<SocketAddr>> {
             Ok(loopback.map(|ip| SocketAddr::new(ip, *port)).into())
         }
         Endpoint::Name(name, port) => {
+            #[cfg(feature = "sim")]
+            if let Some(process) = super::sim::process::Process::current() {
+                let ip = process
+                    .resolve(name)
+                    .ok_or_else(|| not_found("no simulated host has this name"))?;
+                return Ok(vec![SocketAddr::new(ip, *port)]);
+            }
             let (name, port) = (name.clone(), *port);
             look_up(move || match name.split_once('%') {
                 Some((ip, zone)) => in_zone(ip, zone, port),

@@ -20,13 +20,14 @@ pub enum StopCause {
     /// The tokio runtime that ran its tasks has shut down.
     #[error("its tokio runtime has shut down: keep the runtime for as long as the node")]
     RuntimeEnded,
+    /// Its host in a simulation has crashed, or the simulation has ended.
+    #[error("its simulated host has crashed")]
+    Crashed,
 }
 
 impl StopCause {
     pub(super) fn of_panic(payload: &(dyn Any + Send)) -> Self {
-        let text = payload.downcast_ref::<String>().map(String::as_str);
-        let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
-        Self::Panicked(text.unwrap_or("no message").into())
+        Self::Panicked(panic_message(payload).into())
     }
 
     /// Makes it known to the text of [`Stopped`].
@@ -34,11 +35,18 @@ impl StopCause {
         let mut known = known();
         match (self, &known.failure) {
             (Self::Closed, _) => known.has_closed = true,
+            // It does not concern the other nodes of the process.
+            (Self::Crashed, _) => {}
             // A runtime often ends because of the panic.
             (Self::RuntimeEnded, Some(_)) => {}
             _ => known.failure = Some(self.clone()),
         }
     }
+}
+
+pub(super) fn panic_message(payload: &(dyn Any + Send)) -> &str {
+    let text = payload.downcast_ref::<String>().map(String::as_str);
+    text.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }
 
 /// The node has stopped. The method `stopped` of its handle returns the [cause](StopCause).
@@ -50,6 +58,10 @@ pub struct Stopped;
 
 impl fmt::Display for Stopped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The other tests of the process must not change a simulated run.
+        if super::system::System::current().is_simulated() {
+            return Known { has_closed: false, failure: None }.fmt(f);
+        }
         let known = known().clone();
         known.fmt(f)
     }

@@ -11,6 +11,8 @@ use tokio::time::Instant;
 
 use super::race;
 use super::resolve::resolve;
+#[cfg(feature = "sim")]
+use super::sim::{process::Process, stream};
 use super::transport::{Connection, Incoming, Listener, Transport};
 use crate::endpoint::Endpoint;
 
@@ -31,6 +33,10 @@ impl Transport for Tcp {
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
         /// Peers that may wait to be accepted.
         const BACKLOG: u32 = 1_024;
+        #[cfg(feature = "sim")]
+        if let Some(process) = Process::current() {
+            return stream::listen(&process, address);
+        }
         let socket = if address.is_ipv6() {
             let socket = TcpSocket::new_v6()?;
             // Some systems accept peers over IPv4 there as well, and then `0.0.0.0` is in use.
@@ -49,6 +55,11 @@ impl Transport for Tcp {
 
     async fn dial(&self, to: &Endpoint, deadline: Instant) -> io::Result<Connection> {
         let addresses = resolve(to).await?;
+        #[cfg(feature = "sim")]
+        if let Some(process) = Process::current() {
+            return race::connect(addresses, deadline, |to| stream::connect(process.clone(), to))
+                .await;
+        }
         connection(race::connect(addresses, deadline, TcpStream::connect).await?)
     }
 }

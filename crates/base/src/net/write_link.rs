@@ -50,6 +50,7 @@ impl Outbound {
             let write = self.write();
             tokio::pin!(write);
             tokio::select! {
+                biased;
                 written = &mut write => written,
                 () = queue.closed() => {
                     let in_time = Box::pin(timeout(flush, write)).await;

@@ -5,10 +5,10 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-use rs2p_base::net::{self, EventStream, Node, RecvError, Stopped, StreamConfig};
-use rs2p_base::{Endpoint, Machine as _, Time};
+use rs2p_base::net::{self, EventStream, Node, RecvError, Stopped, StreamConfig, System};
+use rs2p_base::{Endpoint, Machine as _};
 #[cfg(feature = "net")]
 use rs2p_store::{Changes, Store, StoreError, Writer};
 use tokio::task::JoinSet;
@@ -26,7 +26,7 @@ pub(crate) fn start(node: &Arc<Node<Dht>>, save: Save) -> Result<(), Stopped> {
         _ => None,
     };
     let tasks = node.subscribe(StreamConfig::default(), wanted, |_| 0)?;
-    tokio::spawn(run(Arc::downgrade(node), save, tasks));
+    System::current().spawn(run(Arc::downgrade(node), save, tasks));
     Ok(())
 }
 
@@ -45,6 +45,7 @@ async fn run(node: Weak<Node<Dht>>, mut save: Save, mut tasks: EventStream<Task>
     let (mut routes, mut next_look) = (Routes::now(), Instant::now() + LOOK_EVERY);
     loop {
         tokio::select! {
+            biased;
             task = tasks.recv() => match task {
                 Ok(Task::Resolve(names)) if lookups.is_empty() => {
                     lookups.spawn(resolve(names));
@@ -64,7 +65,7 @@ async fn run(node: Weak<Node<Dht>>, mut save: Save, mut tasks: EventStream<Task>
                 let before = std::mem::replace(&mut routes, Routes::now());
                 let has_changed = routes.has_changed_since(&before);
                 let _ = node.call(|dht, now| {
-                    dht.set_system_time(now, system_time());
+                    dht.set_system_time(now, System::current().time_of_day());
                     if has_changed {
                         dht.network_changed(now);
                     }
@@ -83,17 +84,15 @@ async fn run(node: Weak<Node<Dht>>, mut save: Save, mut tasks: EventStream<Task>
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "drivers make the time")]
-fn system_time() -> Time {
-    Time::default() + SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
-}
-
 /// From which addresses this machine reaches the rest of the world, over IPv4 and IPv6.
 #[derive(Debug, PartialEq, Eq)]
 struct Routes([Option<IpAddr>; 2]);
 
 impl Routes {
     fn now() -> Self {
+        if let Some(ip) = System::current().simulated_ip() {
+            return Self([Some(ip), None]);
+        }
         let from = |own: IpAddr, far: IpAddr| {
             let socket = UdpSocket::bind((own, 0)).ok()?;
             // Sends nothing, but has the system choose an address.

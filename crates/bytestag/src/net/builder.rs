@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 #[cfg(feature = "net")]
 use rs2p_base::Time;
-use rs2p_base::net::{ListenError, NodeBuilder, Stopped, Tcp, fit_memory};
+use rs2p_base::net::{ListenError, NodeBuilder, Stopped, System, Tcp, fit_memory};
 use rs2p_base::{Endpoint, EndpointError, IntoEndpoint};
 use rs2p_kad::Key;
 #[cfg(feature = "net")]
@@ -186,7 +186,7 @@ impl DhtNodeBuilder {
             }
             let listen = listen.unwrap_or_else(|| listen_for(&config.seeds));
             let mut random = [0; 28];
-            getrandom::fill(&mut random)?;
+            System::current().fill_random(&mut random)?;
             let (seed, drawn) = random.split_at(8);
             let seed = u64::from_be_bytes(seed.try_into().unwrap_or_default());
             let drawn = Key::try_from(drawn).unwrap_or(Key::new([0; 20]));
@@ -221,7 +221,7 @@ impl DhtNodeBuilder {
             };
             let node = Arc::new(builder.start(dht));
             background::start(&node, save)?;
-            tokio::spawn(reader.run(Arc::downgrade(&node)));
+            System::current().spawn(reader.run(Arc::downgrade(&node)));
             let node = DhtNode {
                 node,
                 id,
@@ -235,6 +235,7 @@ impl DhtNodeBuilder {
                 #[cfg(feature = "upnp")]
                 port_mapping: self
                     .port_mapping
+                    .filter(|_| !System::current().is_simulated())
                     .map(|config| Arc::new(PortMapping::open(address, config))),
             };
             node.resume_sharing()?;

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use rs2p_base::net::System;
 use rs2p_files::fs::Space;
 use rs2p_kad::Key;
 use rs2p_store::{Changes, Store, StoreError, Writer, WriterConfig};
@@ -162,7 +163,7 @@ impl Spare {
     /// Returns the last measurement, and requests the next one. While the disk is almost full, it is
     /// measured every second.
     fn get(&mut self, file: &Path) -> u64 {
-        if self.wake.is_none() {
+        if self.wake.is_none() && !System::current().is_simulated() {
             let (wake, woken) = sync_channel(1);
             let (file, bytes) = (file.to_owned(), Arc::clone(&self.bytes));
             let run = move || {
@@ -199,7 +200,8 @@ struct Disk {
 
 impl Disk {
     fn of(file: &Path) -> Option<Self> {
-        let Space { all, free, .. } = Space::of(file).filter(|_| cfg!(unix))?;
+        let is_known = cfg!(unix) && !System::current().is_simulated();
+        let Space { all, free, .. } = Space::of(file).filter(|_| is_known)?;
         Some(Self { all, free })
     }
 

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::net::{EventStream, Node, StopCause, Stopped, on_runtime};
+use rs2p_base::net::{EventStream, Node, StopCause, Stopped, System, on_runtime};
 use rs2p_base::{Endpoint, EndpointError, LimitReport, RequestId, Time};
 use rs2p_kad::Key;
 #[cfg(feature = "upnp")]
@@ -449,7 +449,7 @@ pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Calls `act` where it may wait for the disk.
 pub(crate) async fn blocking<R: Send + 'static>(act: impl FnOnce() -> R + Send + 'static) -> R {
-    match tokio::task::spawn_blocking(act).await {
+    match System::current().spawn_blocking(act).await {
         Ok(result) => result,
         Err(error) => match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use rs2p_base::net::Node;
+use rs2p_base::net::{Node, System};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use crate::contents::Library;
@@ -24,7 +24,7 @@ impl Reader {
     pub(crate) async fn run(mut self, node: Weak<Node<Dht>>) {
         while let Some(read) = self.0.recv().await {
             let node = node.clone();
-            tokio::task::spawn_blocking(move || {
+            System::current().spawn_blocking(move || {
                 let done = read.run();
                 if let Some(node) = node.upgrade() {
                     // A node that has stopped needs the value no longer.

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use rs2p_base::net::Transport;
+use rs2p_base::net::{System, Transport};
 use rs2p_base::{DialError, Endpoint};
 use rs2p_mesh::{
     ConnectError, Context, MeshBuilder, MeshConfig, MeshError, MeshSocket, StartError,
@@ -157,13 +157,16 @@ impl TemporaryBuilder {
     /// The address is in use or not of this machine, or the transport or the system's random number generator fails.
     pub async fn start(self) -> Result<TemporaryNode, StartError> {
         let mut key = [0; 32];
-        getrandom::fill(&mut key)?;
+        System::current().fill_random(&mut key)?;
         let port = self.advertised.first().map_or(0, Endpoint::port);
         let listen = self.listen.unwrap_or(SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)).into());
         let invitation = Invitation::new(key, self.advertised).with_relay(self.relay);
         let text = "the URL of a relay has up to 1,024 visible ASCII characters";
         let invitation = invitation.ok_or_else(|| StartError::Transport(io::Error::other(text)))?;
         let files = join(self.mesh.listen(listen), &invitation).await?;
+        if System::current().is_simulated() {
+            return Ok(TemporaryNode { files, invitation, interfaces: Vec::new() });
+        }
         // Where the system refuses the list, links still have the address of the default route.
         let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
         // A link-local address of IPv6 means nothing without the receiver's interface.
@@ -216,6 +219,7 @@ impl TemporaryBuilder {
         let mesh = files.mesh();
         let reached = dial(mesh, addresses, &mut |_| {}).await?;
         let fetched = tokio::select! {
+            biased;
             fetched = files.fetch_in_network(link, to, progress) => fetched,
             () = redial(&files, addresses, reached) => Err(FetchError::Stopped),
         };
@@ -309,6 +313,7 @@ async fn dial(
             running.spawn(async move { (address.clone(), mesh.connect(address).await) });
         }
         tokio::select! {
+            biased;
             ended = running.join_next() => match ended {
                 Some(Ok((address, Ok(_)))) => return Ok(address),
                 Some(Ok((address, Err(MeshError::Connect(error))))) => {

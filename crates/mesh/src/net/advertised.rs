@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use rs2p_base::Endpoint;
-use rs2p_base::net::WeakNode;
+use rs2p_base::net::{System, WeakNode};
 
 use crate::net::Hosting;
 
@@ -39,6 +39,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(10);
 pub(super) fn reachable(address: SocketAddr) -> Option<Endpoint> {
     if !address.ip().is_unspecified() {
         return Some(address.into());
+    }
+    if let Some(ip) = System::current().simulated_ip() {
+        return Some(SocketAddr::new(ip, address.port()).into());
     }
     // An address of documentation (RFC 5737, RFC 3849). Connecting a UDP socket asks the system
     // for a route and sends nothing.

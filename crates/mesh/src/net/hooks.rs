@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::Poll;
 
-use rs2p_base::net::{Node, RecvError, Stopped, StreamConfig};
+use rs2p_base::net::{Node, RecvError, Stopped, StreamConfig, System};
 
 use crate::error::MeshError;
 use crate::event::{MeshEvent, PeerInfo, Received};
@@ -63,7 +63,7 @@ impl MeshSocket {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let handler = self.call(|mesh, _| mesh.request_id())?;
+        let (handler, system) = self.call(|mesh, _| (mesh.request_id(), System::current()))?;
         let taken = move |event: &NodeEvent<AnyEvent>| match mesh_event(event) {
             Some(MeshEvent::Taken { handler: by, message }) if *by == handler => {
                 Some(message.clone())
@@ -75,7 +75,7 @@ impl MeshSocket {
         let takes = move |it: &Received| contain(|| takes(it)) == Some(true);
         self.hook(|mesh| mesh.forward_messages(handler, takes))?;
         let upgrade = self.downgrade();
-        self.node().runtime().spawn(async move {
+        let handle = async move {
             loop {
                 let message = match messages.recv().await {
                     Ok(message) => message,
@@ -89,7 +89,8 @@ impl MeshSocket {
                 let mut acting = pin!(async { act(socket, message).await });
                 poll_fn(|cx| contain(|| acting.as_mut().poll(cx)).unwrap_or(Poll::Ready(()))).await;
             }
-        });
+        };
+        system.spawn_on(handle, self.node().runtime());
         Ok(())
     }
 

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use mdns_sd::{Receiver, ResolvedService, ScopedIp, ServiceDaemon, ServiceEvent, ServiceInfo};
-use rs2p_base::net::WeakNode;
+use rs2p_base::net::{System, WeakNode};
 use rs2p_base::{NetworkId, NetworkKey, NodeId};
 use sha2::{Digest as _, Sha256};
 use tokio::time::timeout;
@@ -40,6 +40,10 @@ pub(crate) fn start(node: &MeshSocket, labels: Vec<String>) -> io::Result<()> {
                     network, such as 0.0.0.0";
         return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
     };
+    if System::current().is_simulated() {
+        tracing::warn!("a simulated network has no multicast: give the node seeds");
+        return Ok(());
+    }
     let daemon = ServiceDaemon::new().map_err(io::Error::other)?;
     let service = describe(node.id(), address, &labels).map_err(io::Error::other)?;
     daemon.register(service).map_err(io::Error::other)?;

@@ -68,12 +68,11 @@ impl LockGuard {
     }
 
     /// Until when the lease is confirmed; `None` once the lock is lost. Each renewal moves the deadline. It is earlier
-    /// than the end of the lease on other nodes.
+    /// than the end of the lease on other nodes. In virtual time, compare it with tokio's `Instant`.
     #[must_use]
-    #[expect(clippy::disallowed_methods, reason = "drivers make the time")]
     pub fn deadline(&self) -> Option<Instant> {
         self.deadline.has_changed().ok()?;
-        Some(*self.deadline.borrow()).filter(|deadline| Instant::now() < *deadline)
+        Some(*self.deadline.borrow()).filter(|deadline| monotonic_now() < *deadline)
     }
 
     /// Waits until the [deadline](Self::deadline) differs from `known`, and returns it. Cancel safe.
@@ -121,4 +120,9 @@ impl fmt::Debug for LockGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LockGuard").field("key", &self.key).field("token", &self.token).finish()
     }
+}
+
+/// By tokio's clock, which a test can pause.
+pub(super) fn monotonic_now() -> Instant {
+    tokio::time::Instant::now().into_std()
 }

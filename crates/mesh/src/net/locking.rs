@@ -9,7 +9,7 @@ use rs2p_base::{RequestId, Time};
 use tokio::sync::watch;
 
 use crate::net::handle::Handle;
-use crate::net::lock_guard::{HeldLock, LockGuard};
+use crate::net::lock_guard::{HeldLock, LockGuard, monotonic_now};
 use crate::protocol::{Context, Protocol};
 
 /// A protocol that grants locks: see [`Handle::acquire_lock`].
@@ -160,9 +160,4 @@ impl<P: LockProtocol> Drop for Request<P> {
         let id = self.id;
         self.node.on_drop(move |protocol, cx| protocol.release_request(cx, id));
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "drivers make the time")]
-fn monotonic_now() -> Instant {
-    Instant::now()
 }

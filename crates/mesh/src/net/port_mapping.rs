@@ -10,7 +10,7 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::time::Duration;
 
 use rs2p_base::Endpoint;
-use rs2p_base::net::WeakNode;
+use rs2p_base::net::{System, WeakNode};
 use rs2p_portmap::{MappedPort, PortMappingConfig, PortMappingState};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -114,6 +114,9 @@ impl PortMapping {
 }
 
 fn mappable_address(node: &MeshSocket) -> Option<SocketAddr> {
+    if System::current().is_simulated() {
+        return None;
+    }
     let is_key = node.advertised().ok()?.is_some_and(|address| address.key().is_some());
     node.address().filter(|address| !is_key && !address.ip().is_loopback() && address.port() != 0)
 }

@@ -29,6 +29,7 @@ impl Driver {
                 }
             };
             tokio::select! {
+                biased;
                 () = due => {}
                 () = changed => {}
                 () = self.stop.cancelled() => return,

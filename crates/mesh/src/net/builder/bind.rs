@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 #[cfg(feature = "net")]
 use rs2p_base::net::Noise;
-use rs2p_base::net::{NetConfig, NodeBuilder, Tcp, Transport};
+use rs2p_base::net::{NetConfig, NodeBuilder, System, Tcp, Transport};
 use rs2p_base::{Endpoint, NetworkId};
 
 use super::MeshBuilder;
@@ -65,7 +65,7 @@ impl MeshBuilder {
             let mut seed = [0; 8];
             match self.rng_seed {
                 Some(given) => seed = given.to_le_bytes(),
-                None => getrandom::fill(&mut seed)?,
+                None => System::current().fill_random(&mut seed)?,
             }
             let identity = self.settle_identity(None)?;
             let id = self.id.unwrap_or_else(|| identity.id());
@@ -130,7 +130,7 @@ impl MeshBuilder {
             let init = MeshInit { id, network, advertised, config, seed };
             let node = builder.start(MeshNode::new(init, protocols));
             if let Some(outside) = outside {
-                tokio::spawn(follow_address(node.downgrade(), outside));
+                System::current().spawn(follow_address(node.downgrade(), outside));
             }
             let common = Common { is_shortcut: self.is_shortcut, ..Common::default() };
             let inbox = self.inbox.unwrap_or_default();

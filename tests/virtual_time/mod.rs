@@ -1,0 +1,24 @@
+//! Sockets in virtual time.
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod faults;
+mod replay;
+mod reports;
+
+use std::io::{Read as _, Seek as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// What `act` logs on this thread.
+fn logs(act: impl FnOnce()) -> String {
+    let (mut file, mut text) = (Arc::new(tempfile::tempfile().unwrap()), String::new());
+    let lines = tracing_subscriber::fmt().with_ansi(false).without_time().with_writer(file.clone());
+    // With a single subscriber, tracing lets the first thread that reaches a line decide whether it is enabled.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
+    tracing::subscriber::with_default(lines.finish(), act);
+    file.rewind().unwrap();
+    file.read_to_string(&mut text).unwrap();
+    text
+}
