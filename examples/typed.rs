@@ -144,10 +144,12 @@ mod tests {
         assert_eq!(node.get_as("other").await.unwrap(), Some(WEB));
     }
 
-    #[tokio::test]
-    async fn a_service_expires() {
-        let node = SyncSocket::builder().start().await.unwrap();
-        timeout(DEADLINE, follow(&node)).await.unwrap().unwrap();
-        assert!(node.is_empty().unwrap());
+    #[test]
+    fn a_service_expires() {
+        rs2p::sim::run(1, async |_| {
+            let node = SyncSocket::builder().start().await.unwrap();
+            timeout(DEADLINE, follow(&node)).await.unwrap().unwrap();
+            assert!(node.is_empty().unwrap());
+        });
     }
 }

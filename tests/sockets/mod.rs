@@ -11,6 +11,7 @@ mod typed;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use rs2p::base::net::{Listener, Tcp, Transport as _};
 use rs2p::chord::ChordSocket;
 use rs2p::sync::SyncSocket;
 
@@ -38,8 +39,8 @@ async fn ring() -> ChordSocket {
 }
 
 /// An address at which connections open, and nothing answers.
-fn silent() -> (std::net::TcpListener, SocketAddr) {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+async fn silent() -> (Box<dyn Listener>, SocketAddr) {
+    let listener = Tcp.listen(([127, 0, 0, 1], 0).into()).await.unwrap();
     let address = listener.local_addr().unwrap();
     (listener, address)
 }

@@ -3,58 +3,71 @@
 use std::time::Duration;
 
 use rs2p::chord::{ChordError, ChordSocket, Partition, ReadError, Unavailable};
+use rs2p::sim;
 use rs2p::sync::{LockError, Retry, Retryable as _, SyncSocket, WriteOptions};
 
 use super::{LEASE, dictionaries, silent, soon};
 
 const SHORT: Duration = Duration::from_millis(500);
 
-#[tokio::test]
-async fn a_lock_with_a_limit_does_not_wait_for_a_seed_for_ever() {
-    let (_listener, seed) = silent();
-    let node = SyncSocket::builder().seeds([seed]).start().await.unwrap();
-    let both =
-        async { tokio::join!(node.try_lock("a", LEASE), node.lock_within("b", LEASE, SHORT)) };
-    for result in <[_; 2]>::from(soon(both).await) {
-        let error = result.unwrap_err();
-        assert!(matches!(error, LockError::NoPeers { .. }), "{error}");
-        assert_eq!(error.retry(), Retry::Safe);
-    }
+#[test]
+fn a_lock_with_a_limit_does_not_wait_for_a_seed_for_ever() {
+    sim::run(1, async |_| {
+        let (_listener, seed) = silent().await;
+        let node = SyncSocket::builder().seeds([seed]).start().await.unwrap();
+        let both =
+            async { tokio::join!(node.try_lock("a", LEASE), node.lock_within("b", LEASE, SHORT)) };
+        for result in <[_; 2]>::from(soon(both).await) {
+            let error = result.unwrap_err();
+            assert!(matches!(error, LockError::NoPeers { .. }), "{error}");
+            assert_eq!(error.retry(), Retry::Safe);
+        }
+    });
 }
 
-#[tokio::test]
-async fn the_timeout_of_a_lone_consistent_node_begins_with_its_ring() {
-    let builder = ChordSocket::builder().partition(Partition::Consistency).timeout(SHORT);
-    let node = builder.start().await.unwrap();
-    let limited = node.get_within("key", Duration::from_millis(50));
-    let all = async {
-        tokio::join!(node.set("key", 1), node.set("key", 2), node.try_lock("job", LEASE), limited)
-    };
-    let (first, second, lock, limited) = soon(all).await;
-    assert!(first.is_ok() && second.is_ok(), "{first:?} {second:?}");
-    assert!(lock.unwrap().is_some());
-    let Err(ChordError::Read(ReadError::Unavailable { reason, .. })) = limited else {
-        panic!("{limited:?}")
-    };
-    assert_eq!(reason, Unavailable::Listening);
+#[test]
+fn the_timeout_of_a_lone_consistent_node_begins_with_its_ring() {
+    sim::run(1, async |_| {
+        let builder = ChordSocket::builder().partition(Partition::Consistency).timeout(SHORT);
+        let node = builder.start().await.unwrap();
+        let limited = node.get_within("key", Duration::from_millis(50));
+        let all = async {
+            tokio::join!(
+                node.set("key", 1),
+                node.set("key", 2),
+                node.try_lock("job", LEASE),
+                limited
+            )
+        };
+        let (first, second, lock, limited) = soon(all).await;
+        assert!(first.is_ok() && second.is_ok(), "{first:?} {second:?}");
+        assert!(lock.unwrap().is_some());
+        let Err(ChordError::Read(ReadError::Unavailable { reason, .. })) = limited else {
+            panic!("{limited:?}")
+        };
+        assert_eq!(reason, Unavailable::Listening);
+    });
 }
 
-#[tokio::test]
-async fn errors_tell_a_safe_retry_from_an_uncertain_and_a_useless_one() {
-    let (_listener, seed) = silent();
-    let dht = ChordSocket::builder().seeds([seed]).timeout(SHORT).start().await.unwrap();
-    assert_eq!(dht.get("key").await.unwrap_err().retry(), Retry::Safe);
-    assert_eq!(dht.set("key", 1).await.unwrap_err().retry(), Retry::IfIdempotent);
-    assert_eq!(dht.get([0; 2_000]).await.unwrap_err().retry(), Retry::Never);
+#[test]
+fn errors_tell_a_safe_retry_from_an_uncertain_and_a_useless_one() {
+    sim::run(1, async |_| {
+        let (_listener, seed) = silent().await;
+        let dht = ChordSocket::builder().seeds([seed]).timeout(SHORT).start().await.unwrap();
+        assert_eq!(dht.get("key").await.unwrap_err().retry(), Retry::Safe);
+        assert_eq!(dht.set("key", 1).await.unwrap_err().retry(), Retry::IfIdempotent);
+        assert_eq!(dht.get([0; 2_000]).await.unwrap_err().retry(), Retry::Never);
 
-    let (one, two) = dictionaries().await;
-    one.set_with("key", 1, WriteOptions::new().expire_after(LEASE)).await.unwrap();
-    let expiry = soon(two.wait_for(|it| it.entry("key"))).await.unwrap().meta.expiry.unwrap();
-    let leased = two.set("key", 2).await.unwrap_err();
-    assert_eq!(leased.retry(), Retry::Safe);
-    let rs2p::sync::SyncError::Write(rs2p::sync::WriteError::Leased { until, .. }) = leased else {
-        panic!("{leased}")
-    };
-    assert_eq!(until, expiry);
-    assert_eq!(two.del("absent").await.unwrap_err().retry(), Retry::Never);
+        let (one, two) = dictionaries().await;
+        one.set_with("key", 1, WriteOptions::new().expire_after(LEASE)).await.unwrap();
+        let expiry = soon(two.wait_for(|it| it.entry("key"))).await.unwrap().meta.expiry.unwrap();
+        let leased = two.set("key", 2).await.unwrap_err();
+        assert_eq!(leased.retry(), Retry::Safe);
+        let rs2p::sync::SyncError::Write(rs2p::sync::WriteError::Leased { until, .. }) = leased
+        else {
+            panic!("{leased}")
+        };
+        assert_eq!(until, expiry);
+        assert_eq!(two.del("absent").await.unwrap_err().retry(), Retry::Never);
+    });
 }

@@ -1,15 +1,15 @@
-//! Nodes that find each other by way of seeds, on real sockets.
+//! Nodes that find each other by way of seeds.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use rs2p_base::NodeId;
+use rs2p_base::net::sim;
 use rs2p_chord::{Bootstrap, ChordSocket};
 use rs2p_mesh::MeshSocket;
 use rs2p_wire::Value;
-use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -162,66 +162,35 @@ fn stranger(number: u16) -> Value {
     Value::Binary(NodeId::from_bytes(id).to_string().into_bytes())
 }
 
-/// An address that swallows all packets, as those of machines that are off do: it accepts no
-/// connection, and its backlog is full.
-async fn hole() -> (SocketAddr, impl Sized) {
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
-    let listener = socket.listen(1).unwrap();
-    let address = listener.local_addr().unwrap();
-    let mut waiting = Vec::new();
-    while let Ok(stream) = timeout(Duration::from_millis(50), TcpStream::connect(address)).await {
-        waiting.push(stream.unwrap());
-    }
-    (address, (listener, waiting))
-}
+#[test]
+fn a_living_node_among_many_dead_ones_is_found_and_those_are_removed() {
+    sim::run(1, async |_| {
+        let (seed, one, new) = (seed().await, node().await, node().await);
+        // No simulated host has these addresses, so they swallow all packets.
+        let holes = (1..=24).map(|last| SocketAddr::from(([192, 0, 2, last], 1)));
+        // Each under several ids, as nodes that made up a new one at each start.
+        let entries = (0..96).zip(holes.cycle());
+        let entries = entries.map(|(number, address)| (stranger(number), endpoint(address)));
+        seed.set(network(), Value::Map(entries.collect())).await.unwrap();
+        let bootstrap =
+            Bootstrap::new([seed.address().unwrap()]).renewal(Duration::from_millis(100));
+        let _first = Bootstrap::new([seed.address().unwrap()]).keep_enlisted(&one);
+        entry(&seed, &one, |value| *value == address(&one)).await;
 
-#[cfg(target_os = "linux")]
-#[tokio::test]
-async fn a_living_node_among_many_dead_ones_is_found_and_those_are_removed() {
-    enlist_among_dead_nodes().await;
-}
-
-#[cfg(target_os = "linux")]
-mod long {
-    #[tokio::test]
-    #[ignore = "slow: cargo xtask ci long runs it"]
-    async fn many_dead_nodes_delay_a_new_one_by_seconds_only() {
-        let took = super::enlist_among_dead_nodes().await;
-        assert!(took.as_secs() < 15, "{took:?}");
-    }
-}
-
-/// Returns the time in which the new node has found the living one.
-#[cfg(target_os = "linux")]
-async fn enlist_among_dead_nodes() -> Duration {
-    let (seed, one, new) = (seed().await, node().await, node().await);
-    let mut holes = Vec::new();
-    for _ in 0..24 {
-        holes.push(hole().await);
-    }
-    // Each under several ids, as nodes that made up a new one at each start.
-    let entries = (0..96).zip(holes.iter().cycle());
-    let entries = entries.map(|(number, (address, _))| (stranger(number), endpoint(*address)));
-    seed.set(network(), Value::Map(entries.collect())).await.unwrap();
-    let bootstrap = Bootstrap::new([seed.address().unwrap()]).renewal(Duration::from_millis(100));
-    let _first = Bootstrap::new([seed.address().unwrap()]).keep_enlisted(&one);
-    entry(&seed, &one, |value| *value == address(&one)).await;
-
-    let begin = tokio::time::Instant::now();
-    let enlisted = bootstrap.enlist(&new).await.unwrap();
-    assert_eq!((enlisted.found(), enlisted.connected()), (25, 1));
-    let took = begin.elapsed();
-    let only_living = async {
-        while !matches!(
-            seed.get(network()).await.unwrap(),
-            Some(Value::Map(pairs)) if pairs.iter().filter(|(_, it)| !it.is_nil()).count() == 2
-        ) {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(DEADLINE, only_living).await.unwrap();
-    took
+        let begin = tokio::time::Instant::now();
+        let enlisted = bootstrap.enlist(&new).await.unwrap();
+        assert_eq!((enlisted.found(), enlisted.connected()), (25, 1));
+        assert!(begin.elapsed().as_secs() < 15, "{:?}", begin.elapsed());
+        let only_living = async {
+            while !matches!(
+                seed.get(network()).await.unwrap(),
+                Some(Value::Map(pairs)) if pairs.iter().filter(|(_, it)| !it.is_nil()).count() == 2
+            ) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(DEADLINE, only_living).await.unwrap();
+    });
 }
 
 #[tokio::test]
@@ -238,20 +207,22 @@ async fn one_entry_stays_for_each_address() {
     assert!(living.iter().all(|(id, _)| ![stranger(1), stranger(2)].contains(id)), "{after:?}");
 }
 
-#[tokio::test]
-async fn a_node_that_starts_before_its_seed_is_enlisted_when_that_is_there() {
-    let (before, node) = (seed().await, node().await);
-    let address = before.address().unwrap();
-    before.close().await.unwrap();
-    drop(before);
-    let enlisted = Bootstrap::new([address]).keep_enlisted(&node);
-    let mut status = enlisted.status();
-    let tried = status.wait_for(|status| status.problem.is_some());
-    assert!(!timeout(DEADLINE, tried).await.unwrap().unwrap().is_enlisted);
-    let address = rs2p_base::Endpoint::from(address);
-    let seed = ChordSocket::builder().subnet(Bootstrap::SUBNET).listen(address);
-    let seed = seed.start().await.unwrap();
-    let done = status.wait_for(|status| status.is_enlisted && status.problem.is_none());
-    timeout(DEADLINE, done).await.unwrap().unwrap();
-    entry(&seed, &node, |value| !value.is_nil()).await;
+#[test]
+fn a_node_that_starts_before_its_seed_is_enlisted_when_that_is_there() {
+    sim::run(1, async |_| {
+        let (before, node) = (seed().await, node().await);
+        let address = before.address().unwrap();
+        before.close().await.unwrap();
+        drop(before);
+        let enlisted = Bootstrap::new([address]).keep_enlisted(&node);
+        let mut status = enlisted.status();
+        let tried = status.wait_for(|status| status.problem.is_some());
+        assert!(!timeout(DEADLINE, tried).await.unwrap().unwrap().is_enlisted);
+        let address = rs2p_base::Endpoint::from(address);
+        let seed = ChordSocket::builder().subnet(Bootstrap::SUBNET).listen(address);
+        let seed = seed.start().await.unwrap();
+        let done = status.wait_for(|status| status.is_enlisted && status.problem.is_none());
+        timeout(DEADLINE, done).await.unwrap().unwrap();
+        entry(&seed, &node, |value| !value.is_nil()).await;
+    });
 }

@@ -1,8 +1,9 @@
-//! New members on real sockets take places that divide the ring evenly.
+//! New members take places that divide the ring evenly.
 #![cfg(feature = "net")]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use futures_util::future::join_all;
+use rs2p_base::net::sim;
 use rs2p_base::{Identity, NetworkKey};
 use rs2p_chord::{ChordBuilder, ChordSocket};
 
@@ -19,20 +20,22 @@ fn beside(seed: &ChordSocket, key: &NetworkKey) -> ChordBuilder {
     ChordSocket::builder().key(key.clone()).seeds([seed.address().unwrap()])
 }
 
-#[tokio::test]
-async fn members_that_start_in_turn_or_together_share_the_ring_evenly() {
-    let key = NetworkKey::generate().unwrap();
-    let mut members = vec![ChordSocket::builder().key(key.clone()).start().await.unwrap()];
-    for _ in 1..8 {
-        members.push(beside(&members[0], &key).start().await.unwrap());
-    }
-    assert!(imbalance(&members) < 1.15, "{}", imbalance(&members));
-    for _ in 0..2 {
-        let together = (0..4).map(|_| beside(&members[0], &key).start());
-        let started = join_all(together).await;
-        members.extend(started.into_iter().map(Result::unwrap));
-    }
-    assert!(imbalance(&members) < 1.5, "{}", imbalance(&members));
+#[test]
+fn members_that_start_in_turn_or_together_share_the_ring_evenly() {
+    sim::run(1, async |_| {
+        let key = NetworkKey::generate().unwrap();
+        let mut members = vec![ChordSocket::builder().key(key.clone()).start().await.unwrap()];
+        for _ in 1..8 {
+            members.push(beside(&members[0], &key).start().await.unwrap());
+        }
+        assert!(imbalance(&members) < 1.15, "{}", imbalance(&members));
+        for _ in 0..2 {
+            let together = (0..4).map(|_| beside(&members[0], &key).start());
+            let started = join_all(together).await;
+            members.extend(started.into_iter().map(Result::unwrap));
+        }
+        assert!(imbalance(&members) < 1.5, "{}", imbalance(&members));
+    });
 }
 
 #[tokio::test]

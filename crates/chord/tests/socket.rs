@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rs2p_base::NetworkKey;
-use rs2p_base::net::StreamConfig;
+use rs2p_base::net::{StreamConfig, sim};
 use rs2p_chord::{
     Acknowledgement, ChordBuilder, ChordError, ChordEvent, ChordSocket, ChordStartError, ReadError,
     Refusal, Signed, Unavailable, WriteError,
@@ -338,21 +338,23 @@ async fn joining_through_a_seed_of_a_later_version_fails_with_both_versions() {
     assert!(matches!(joined, Err(ChordError::OtherVersion(it)) if (it.ours, it.theirs) == (3, 4)));
 }
 
-#[tokio::test]
-async fn members_and_clients_are_ready_or_report_a_wrong_key() {
-    let key = NetworkKey::generate().unwrap();
-    let seed = ChordSocket::builder().key(key.clone()).start().await.unwrap();
-    let ready = async |key, joins| {
-        let builder = ChordSocket::builder().key(key).joins(joins);
-        builder.seeds(seed.address()).start().await.unwrap().ready().await
-    };
-    let check = async |joins| {
-        let error = ready(NetworkKey::generate().unwrap(), joins).await.unwrap_err();
-        assert!(matches!(error, ChordError::Refused(_)), "{error}");
-        assert!(error.to_string().contains("another network key"), "{error}");
-    };
-    timeout(DEADLINE, async { tokio::join!(check(true), check(false)) }).await.unwrap();
-    for joins in [false, true] {
-        timeout(DEADLINE, ready(key.clone(), joins)).await.unwrap().unwrap();
-    }
+#[test]
+fn members_and_clients_are_ready_or_report_a_wrong_key() {
+    sim::run(1, async |_| {
+        let key = NetworkKey::generate().unwrap();
+        let seed = ChordSocket::builder().key(key.clone()).start().await.unwrap();
+        let ready = async |key, joins| {
+            let builder = ChordSocket::builder().key(key).joins(joins);
+            builder.seeds(seed.address()).start().await.unwrap().ready().await
+        };
+        let check = async |joins| {
+            let error = ready(NetworkKey::generate().unwrap(), joins).await.unwrap_err();
+            assert!(matches!(error, ChordError::Refused(_)), "{error}");
+            assert!(error.to_string().contains("another network key"), "{error}");
+        };
+        timeout(DEADLINE, async { tokio::join!(check(true), check(false)) }).await.unwrap();
+        for joins in [false, true] {
+            timeout(DEADLINE, ready(key.clone(), joins)).await.unwrap().unwrap();
+        }
+    });
 }

@@ -4,6 +4,7 @@
 use std::fs;
 use std::time::Duration;
 
+use rs2p_base::net::sim;
 use rs2p_files::{FetchError, Files, FilesEvent, FilesSocket, ShareError};
 use rs2p_mesh::{MeshSocket, NetworkKey};
 use tokio::time::timeout;
@@ -41,15 +42,17 @@ async fn a_folder_arrives_and_both_nodes_serve_it_until_they_unshare_it() {
     assert!(receiver.unshare(&copy).await.unwrap() && !receiver.unshare(&copy).await.unwrap());
 }
 
-#[tokio::test]
-async fn a_file_that_has_changed_is_not_sent() {
-    let ([sharer, receiver], top) = (pair().await, tempfile::tempdir().unwrap());
-    let (file, copy) = (top.path().join("note"), top.path().join("copy"));
-    fs::write(&file, "for you").unwrap();
-    let link = sharer.share(&file, |_| {}).await.unwrap().link;
-    fs::write(&file, "for nobody").unwrap();
-    assert!(matches!(receiver.fetch(&link, &copy, |_| {}).await, Err(FetchError::Changed)));
-    assert!(!copy.exists() && sharer.shared().unwrap().is_empty());
+#[test]
+fn a_file_that_has_changed_is_not_sent() {
+    sim::run(1, async |_| {
+        let ([sharer, receiver], top) = (pair().await, tempfile::tempdir().unwrap());
+        let (file, copy) = (top.path().join("note"), top.path().join("copy"));
+        fs::write(&file, "for you").unwrap();
+        let link = sharer.share(&file, |_| {}).await.unwrap().link;
+        fs::write(&file, "for nobody").unwrap();
+        assert!(matches!(receiver.fetch(&link, &copy, |_| {}).await, Err(FetchError::Changed)));
+        assert!(!copy.exists() && sharer.shared().unwrap().is_empty());
+    });
 }
 
 #[tokio::test]

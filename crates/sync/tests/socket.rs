@@ -1,10 +1,11 @@
-//! Nodes of a replicated dictionary on real sockets, and their files.
+//! Nodes of a replicated dictionary on real sockets or in virtual time, and their files.
 #![cfg(feature = "net")]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::path::Path;
 use std::time::Duration;
 
+use rs2p_base::net::{Memory, Tcp, Transport as _, sim};
 use rs2p_store::StoreError;
 use rs2p_sync::{
     LockError, SyncBuilder, SyncError, SyncEvent, SyncSocket, SyncStartError, Watch, WriteError,
@@ -362,28 +363,30 @@ async fn a_lock_has_one_holder_at_a_time_and_a_growing_token(builder: fn() -> Sy
     assert!(matches!(free.lock("job", lease).await, Err(LockError::NoLeases)));
 }
 
-#[tokio::test]
-async fn a_lock_is_renewed_and_outlives_its_guard_if_it_is_abandoned_or_its_node_stops() {
-    let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join("file");
-    let node = in_file(&path).start().await.unwrap();
-    let short = node.lock("short", Duration::from_secs(12)).await.unwrap();
-    let first = short.deadline().unwrap();
-    assert!(short.deadline_changed(first).await.unwrap() > first);
+#[test]
+fn a_lock_is_renewed_and_outlives_its_guard_if_it_is_abandoned_or_its_node_stops() {
+    sim::run(1, async |_| {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("file");
+        let node = in_file(&path).start().await.unwrap();
+        let short = node.lock("short", Duration::from_secs(12)).await.unwrap();
+        let first = short.deadline().unwrap();
+        assert!(short.deadline_changed(first).await.unwrap() > first);
 
-    let lease = Duration::from_secs(300);
-    node.lock("abandoned", lease).await.unwrap().abandon();
-    node.set("kept", "value").await.unwrap();
-    let kept = node.lock("kept", lease).await.unwrap();
-    node.lock("released", lease).await.unwrap().release().await;
-    node.close().await.unwrap();
-    timeout(DEADLINE, kept.lost()).await.unwrap();
-    assert_eq!((kept.is_held(), kept.deadline()), (false, None));
+        let lease = Duration::from_secs(300);
+        node.lock("abandoned", lease).await.unwrap().abandon();
+        node.set("kept", "value").await.unwrap();
+        let kept = node.lock("kept", lease).await.unwrap();
+        node.lock("released", lease).await.unwrap().release().await;
+        node.close().await.unwrap();
+        timeout(DEADLINE, kept.lost()).await.unwrap();
+        assert_eq!((kept.is_held(), kept.deadline()), (false, None));
 
-    let node = in_file(&path).start().await.unwrap();
-    for (key, is_free) in [("abandoned", false), ("kept", false), ("released", true)] {
-        assert_eq!(node.try_lock(key, lease).await.unwrap().is_some(), is_free, "{key}");
-    }
+        let node = in_file(&path).start().await.unwrap();
+        for (key, is_free) in [("abandoned", false), ("kept", false), ("released", true)] {
+            assert_eq!(node.try_lock(key, lease).await.unwrap().is_some(), is_free, "{key}");
+        }
+    });
 }
 
 #[tokio::test]
@@ -411,7 +414,8 @@ async fn many_tasks_that_want_a_lock_get_it_one_after_the_other() {
 }
 
 async fn a_value_expires_and_an_absent_key_is_set_once(builder: fn() -> SyncBuilder) {
-    let node = builder().start().await.unwrap();
+    tokio::time::pause();
+    let node = builder().transport(Memory::new()).start().await.unwrap();
     let lasting = |seconds| WriteOptions::new().expire_after(Duration::from_secs(seconds));
     node.set_with("session", "open", lasting(3_600)).await.unwrap();
     assert!(!node.set_if_absent("session", "new").await.unwrap());
@@ -501,30 +505,32 @@ async fn catching_up_with_a_seed_of_a_later_version_fails_with_both_versions() {
     assert!(error.to_string().ends_with(expected), "{error}");
 }
 
-#[tokio::test]
-async fn a_wait_that_cannot_end_reports_why() {
-    let key = || rs2p_sync::NetworkKey::generate().unwrap();
-    let keyed = SyncSocket::builder().key(key()).start().await.unwrap();
-    let plain = start().await;
-    let refusal = async |builder: SyncBuilder, seed: &SyncSocket, expected: &str| {
-        let seed = seed.address().unwrap();
-        let node = builder.seeds([seed]).start().await.unwrap();
-        let (ready, mesh, lock) =
-            tokio::join!(node.ready(), node.mesh().ready(), node.lock("key", DEADLINE));
-        assert!(matches!(mesh, Err(rs2p_sync::MeshError::Refused(_))), "{mesh:?}");
-        assert!(matches!(lock, Err(LockError::NotJoined(_))), "{lock:?}");
-        let error = ready.unwrap_err().to_string();
-        assert!(error.contains(expected) && error.contains(&seed.to_string()), "{error}");
-    };
-    let all = async {
-        tokio::join!(
-            refusal(SyncSocket::builder().key(key()), &keyed, "another network key"),
-            refusal(SyncSocket::builder().key(key()), &plain, "or none"),
-            refusal(SyncSocket::builder(), &keyed, "have a key"),
-            refusal(SyncSocket::builder().subnet("other"), &plain, "another network"),
-        )
-    };
-    timeout(DEADLINE, all).await.unwrap();
+#[test]
+fn a_wait_that_cannot_end_reports_why() {
+    sim::run(1, async |_| {
+        let key = || rs2p_sync::NetworkKey::generate().unwrap();
+        let keyed = SyncSocket::builder().key(key()).start().await.unwrap();
+        let plain = start().await;
+        let refusal = async |builder: SyncBuilder, seed: &SyncSocket, expected: &str| {
+            let seed = seed.address().unwrap();
+            let node = builder.seeds([seed]).start().await.unwrap();
+            let (ready, mesh, lock) =
+                tokio::join!(node.ready(), node.mesh().ready(), node.lock("key", DEADLINE));
+            assert!(matches!(mesh, Err(rs2p_sync::MeshError::Refused(_))), "{mesh:?}");
+            assert!(matches!(lock, Err(LockError::NotJoined(_))), "{lock:?}");
+            let error = ready.unwrap_err().to_string();
+            assert!(error.contains(expected) && error.contains(&seed.to_string()), "{error}");
+        };
+        let all = async {
+            tokio::join!(
+                refusal(SyncSocket::builder().key(key()), &keyed, "another network key"),
+                refusal(SyncSocket::builder().key(key()), &plain, "or none"),
+                refusal(SyncSocket::builder(), &keyed, "have a key"),
+                refusal(SyncSocket::builder().subnet("other"), &plain, "another network"),
+            )
+        };
+        timeout(DEADLINE, all).await.unwrap();
+    });
 }
 
 #[tokio::test]
@@ -547,15 +553,18 @@ async fn a_wait_reports_a_duplicate_id_and_an_exclusion() {
     assert!(is_excluded, "{excluded}");
 }
 
-#[tokio::test]
-async fn only_the_first_write_waits_for_a_seed_that_is_down() {
-    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let node = SyncSocket::builder().seeds([silent.local_addr().unwrap()]).start().await.unwrap();
-    let writes = async {
-        for number in 0..100 {
-            node.set("key", number).await.unwrap();
-        }
-    };
-    timeout(DEADLINE, writes).await.unwrap();
-    assert_eq!(node.get("key").unwrap(), Some(99.into()));
+#[test]
+fn only_the_first_write_waits_for_a_seed_that_is_down() {
+    sim::run(1, async |_| {
+        let silent = Tcp.listen(([127, 0, 0, 1], 0).into()).await.unwrap();
+        let node =
+            SyncSocket::builder().seeds([silent.local_addr().unwrap()]).start().await.unwrap();
+        let writes = async {
+            for number in 0..100 {
+                node.set("key", number).await.unwrap();
+            }
+        };
+        timeout(DEADLINE, writes).await.unwrap();
+        assert_eq!(node.get("key").unwrap(), Some(99.into()));
+    });
 }

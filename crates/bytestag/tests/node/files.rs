@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use rs2p_base::net::sim;
 use rs2p_bytestag::{
     DhtConfig, DhtError, DhtEvent, DhtNode, FetchError, FileInfo, Magnet, PartsIn, ValueId,
 };
@@ -28,42 +29,44 @@ fn write(path: &Path, bytes: &[u8]) {
     fs::write(path, bytes).unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_directory_is_fetched_by_its_link_after_its_publisher_is_gone() {
-    let directory = tempfile::tempdir().unwrap();
-    let shared = directory.path().join("music");
-    let files = [("a/long one.ogg", 1_500_000), ("b.txt", 1), ("c", 262_144), ("d", 600_000)];
-    for (seed, (name, length)) in files.iter().enumerate() {
-        write(&shared.join(name), &bytes(seed as u64, *length));
-    }
-    write(&shared.join("empty"), b"");
+#[test]
+fn a_directory_is_fetched_by_its_link_after_its_publisher_is_gone() {
+    sim::run(1, async |_| {
+        let directory = tempfile::tempdir().unwrap();
+        let shared = directory.path().join("music");
+        let files = [("a/long one.ogg", 1_500_000), ("b.txt", 1), ("c", 262_144), ("d", 600_000)];
+        for (seed, (name, length)) in files.iter().enumerate() {
+            write(&shared.join(name), &bytes(seed as u64, *length));
+        }
+        write(&shared.join("empty"), b"");
 
-    let nodes = nodes(4).await;
-    let link = within(nodes[1].share(&shared, |_| ControlFlow::Continue(()))).await.unwrap();
-    assert_eq!((link.files.len(), link.notes.len()), (5, 0));
-    within(nodes[1].published()).await.unwrap();
-    nodes[1].close().await.unwrap();
+        let nodes = nodes(4).await;
+        let link = within(nodes[1].share(&shared, |_| ControlFlow::Continue(()))).await.unwrap();
+        assert_eq!((link.files.len(), link.notes.len()), (5, 0));
+        within(nodes[1].published()).await.unwrap();
+        nodes[1].close().await.unwrap();
 
-    let magnet: Magnet = link.magnet.to_string().parse().unwrap();
-    let reader = DhtNode::builder().start().await.unwrap();
-    reader.join([nodes[0].address()]).await.unwrap();
-    let into = directory.path().join("fetched");
-    fs::create_dir(&into).unwrap();
-    let mut told = 0;
-    let fetched = within(reader.fetch(&magnet, &into, |progress| {
-        assert!(progress.bytes_done <= progress.bytes);
-        told += 1;
-    }))
-    .await
-    .unwrap();
-    assert_eq!(fetched.path, into.join("music"));
-    assert_eq!(fetched.size, files.iter().map(|(_, length)| *length as u64).sum::<u64>());
-    assert!(told > 10);
-    for (seed, (name, length)) in files.iter().enumerate() {
-        let there = fs::read(into.join("music").join(name)).unwrap();
-        assert!(there == bytes(seed as u64, *length), "{name}");
-    }
-    assert!(fs::read(into.join("music/empty")).unwrap().is_empty());
+        let magnet: Magnet = link.magnet.to_string().parse().unwrap();
+        let reader = DhtNode::builder().start().await.unwrap();
+        reader.join([nodes[0].address()]).await.unwrap();
+        let into = directory.path().join("fetched");
+        fs::create_dir(&into).unwrap();
+        let mut told = 0;
+        let fetched = within(reader.fetch(&magnet, &into, |progress| {
+            assert!(progress.bytes_done <= progress.bytes);
+            told += 1;
+        }))
+        .await
+        .unwrap();
+        assert_eq!(fetched.path, into.join("music"));
+        assert_eq!(fetched.size, files.iter().map(|(_, length)| *length as u64).sum::<u64>());
+        assert!(told > 10);
+        for (seed, (name, length)) in files.iter().enumerate() {
+            let there = fs::read(into.join("music").join(name)).unwrap();
+            assert!(there == bytes(seed as u64, *length), "{name}");
+        }
+        assert!(fs::read(into.join("music/empty")).unwrap().is_empty());
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
