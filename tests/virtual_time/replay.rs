@@ -108,11 +108,12 @@ async fn kademlia(sim: Sim) -> String {
 
 async fn temporary_nodes(sim: Sim) -> String {
     let (a, b) = (sim.host("a"), sim.host("b"));
-    let (node, content) =
-        (a.run(TemporaryNode::builder().start()).await.unwrap(), write_letter(&a));
-    let link = node.share(a.path("letter"), |_| {}).await.unwrap().link;
+    // A link depends on the absolute path, so this one has to be the same in each run.
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/LICENSE-MIT");
+    let node = a.run(TemporaryNode::builder().start()).await.unwrap();
+    let link = node.share(path, |_| {}).await.unwrap().link;
     b.run(TemporaryNode::builder().fetch(&link, b.path("copy"), |_| {})).await.unwrap();
-    assert!(fs::read(b.path("copy")).unwrap() == content);
+    assert!(fs::read(b.path("copy")).unwrap() == fs::read(path).unwrap());
     format!("{link} {}", sim.digest())
 }
 
