@@ -7,7 +7,7 @@ use super::Finding;
 
 /// The crates that each tutorial tells its readers to add, besides `tokio`. Tests of a protocol
 /// also need the simulator.
-const CRATES: [(&str, &[&str]); 10] = [
+const CRATES: [(&str, &[&str]); 11] = [
     ("chord", &["rs2p_chord"]),
     ("custom-protocol", &["rs2p_mesh", "rs2p_simnet"]),
     ("files", &["rs2p"]),
@@ -17,6 +17,7 @@ const CRATES: [(&str, &[&str]); 10] = [
     ("node", &["rs2p"]),
     ("simulate", &["rs2p_machine", "rs2p_simnet", "bytes", "rand", "gossip"]),
     ("sync", &["rs2p_sync"]),
+    ("test", &["rs2p", "sim", "super"]),
     ("typed", &["rs2p_sync", "serde"]),
 ];
 
