@@ -4,31 +4,38 @@
 //! relay could delay a broadcast.
 
 mod admission;
+mod backlogs;
 mod backpressure;
 #[cfg(feature = "plain")]
 mod batch;
 mod flood;
+mod gaps;
 mod seen;
 
-use rs2p_base::{Fanout, Identity, Link, NodeId, Time};
+use rs2p_base::{CloseReason, Fanout, Identity, Link, LinkId, NodeId, Time};
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, SubFlag, Value};
 
-pub(crate) use self::admission::is_expected;
+use self::admission::{is_expected, is_expired};
+use self::backlogs::Backlogs;
 pub(crate) use self::backpressure::{check_room, on_stalled_due};
 use self::backpressure::{receivers, send_to_peers};
-pub(crate) use self::flood::{flood, flood_where, relay};
+use self::gaps::Gaps;
 use self::seen::Seen;
 pub(crate) use self::seen::SeenCache;
 use crate::context::Cx;
+use crate::context::notice::{Gap, Mark};
 use crate::error::SendError;
 use crate::event::{PeerKind, Receipt};
 use crate::membership::Peers;
+use crate::messages::is_for_applications;
 use crate::status::BROADCAST_RATE;
 
 /// The broadcasts that a node has seen, and what it needs to send its own.
 #[derive(Debug)]
 pub(crate) struct Broadcast {
     seen: SeenCache,
+    backlogs: Backlogs,
+    gaps: Gaps,
     /// Signs this node's broadcasts.
     signer: Option<Box<Identity>>,
     relayed_above: Vec<SubFlag>,
@@ -46,6 +53,8 @@ impl Broadcast {
     ) -> Self {
         Self {
             seen,
+            backlogs: Backlogs::default(),
+            gaps: Gaps::default(),
             signer: signer.map(Box::new),
             relayed_above,
             next_nonce: 0,
@@ -98,7 +107,7 @@ impl Broadcast {
     }
 
     fn send_own(&mut self, cx: &mut Cx, peers: &Peers, now: Time, message: Message) -> Receipt {
-        let (receipt, is_any_full) = send_to_peers(cx, peers, now, message);
+        let (receipt, is_any_full) = send_to_peers(cx, peers, &mut self.backlogs, now, message);
         self.is_anyone_behind = is_any_full;
         cx.counts.sent += 1;
         receipt
@@ -116,9 +125,8 @@ impl Broadcast {
         let limits = cx.local().config().limits;
         let message = writer.finish(&limits)?;
         message.validate(&limits).map_err(SendError::Unreadable)?;
-        cx.check_broadcast_size(&message)?;
         let message = self.distinct(cx, now, message)?;
-        flood_where(cx, peers, now, message.clone(), None, may);
+        self.flood(cx, peers, now, message.clone(), None, may);
         cx.counts.sent += 1;
         Ok(message)
     }
@@ -147,6 +155,8 @@ impl Broadcast {
         loop {
             let signed = self.sign(cx, &message)?;
             let distinct = signed.as_ref().unwrap_or(&message);
+            // Receivers count the nonce and the signature, too.
+            cx.check_broadcast_size(distinct)?;
             if self.seen.insert(now, clock, written, &distinct.id()) {
                 return Ok(signed.unwrap_or(message));
             }
@@ -168,7 +178,7 @@ impl Broadcast {
         cx: &mut Cx,
         peers: &mut Peers,
         now: Time,
-        from: NodeId,
+        (link, from): (LinkId, NodeId),
         message: &Message,
     ) -> bool {
         let (clock, written, id) = (cx.network_time(now).as_secs(), message.time(), message.id());
@@ -179,6 +189,7 @@ impl Broadcast {
             }
             Seen::Maybe => {
                 cx.counts.expired += 1;
+                self.gaps.on_doubted(cx, now, link, message);
                 return false;
             }
             Seen::No => {}
@@ -187,13 +198,56 @@ impl Broadcast {
         if peers.len() > 1 && !peers.charge(now, from, cx.bounds.broadcast_interval) {
             cx.counts.over_rate += 1;
             cx.report_limit(now, &BROADCAST_RATE, peers.link_to(from));
+            self.on_dropped(cx, now, Gap::Skipped, message);
             return false;
         }
         let is_new = self.seen.insert(now, clock, written, &id);
         if is_new {
             peers.count_news(from);
+            self.gaps.on_arrived(now, link, message);
         }
         is_new
+    }
+
+    /// Whether a broadcast is worth a look at its payload.
+    pub(crate) fn is_expected(
+        &mut self,
+        cx: &mut Cx,
+        now: Time,
+        link: LinkId,
+        message: &Message,
+    ) -> bool {
+        let is_expected = is_expected(cx, now, link, message);
+        if !is_expected && is_expired(cx, now, message) {
+            self.on_dropped(cx, now, Gap::Possible, message);
+        }
+        is_expected
+    }
+
+    fn on_dropped(&mut self, cx: &mut Cx, now: Time, gap: Gap, message: &Message) {
+        if is_for_applications(message.sub_flag()) {
+            self.on_gap(cx, now, gap, &[Mark::of(message)]);
+        }
+    }
+
+    pub(crate) fn start(&mut self, now: Time) {
+        self.gaps.start(now);
+    }
+
+    pub(crate) fn on_gap(&mut self, cx: &mut Cx, now: Time, gap: Gap, marks: &[Mark]) {
+        self.gaps.on_gap(cx, &self.seen, now, gap, marks);
+    }
+
+    pub(crate) fn on_gaps_due(&mut self, cx: &mut Cx, peers: &Peers, now: Time) {
+        self.gaps.on_due(cx, &self.seen, peers, now);
+    }
+
+    pub(crate) fn report_backlogs(&mut self, cx: &mut Cx, peers: &Peers, now: Time) {
+        self.backlogs.report(cx, peers, now);
+    }
+
+    pub(crate) fn on_closed(&mut self, cx: &mut Cx, now: Time, link: LinkId, reason: &CloseReason) {
+        self.backlogs.on_closed(cx, now, link, reason);
     }
 
     /// Whether the layer above relays messages with this sub-flag.

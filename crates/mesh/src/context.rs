@@ -1,5 +1,7 @@
 //! What the parts of a mesh node share.
 
+pub(crate) mod notice;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -40,8 +42,16 @@ pub(crate) enum Timer {
     Dial,
     /// There are too few links and nobody to dial: a peer may know somebody.
     Ask,
-    /// A deferred message has waited long enough, or is to be asked for once more.
+    /// A deferred message has waited long enough.
     Deferred(RequestId),
+    /// A request for an address has had time to be answered.
+    Lookup(RequestId),
+    /// It is time to report on a seed, or to dial it.
+    Seeds,
+    /// Slow peers are due to learn what they were not sent.
+    Backlogs,
+    /// Missing broadcasts have had time to arrive from other peers.
+    Gaps,
     /// It has to show whether this link, which is kept of two, works.
     Settle(LinkId),
     /// It is time to look for a peer that has fallen silent.
@@ -139,7 +149,7 @@ impl Cx {
         // it on.
         let may_be_unreadable =
             |value: &Value| matches!(value, Value::Map(_) | Value::Array(_) | Value::Ext(..));
-        if payload.iter().any(may_be_unreadable) {
+        if payload.len() > limits.items as usize || payload.iter().any(may_be_unreadable) {
             message.validate(limits).map_err(SendError::Unreadable)?;
         }
         Ok(message)

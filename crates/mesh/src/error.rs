@@ -124,6 +124,15 @@ pub enum DeliverError {
         /// The timeout, in seconds.
         seconds: u64,
     },
+    /// The connection ended before the receiver had accepted this node as a peer.
+    #[error(
+        "{to} closed the connection without accepting this node: it may be at its limit of peers, or have banned this node"
+    )]
+    #[non_exhaustive]
+    Refused {
+        /// The receiver.
+        to: NodeId,
+    },
     /// The message could not be sent once the node was reached.
     #[error(transparent)]
     Send(#[from] SendError),

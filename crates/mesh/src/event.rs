@@ -62,6 +62,16 @@ pub enum MeshEvent {
         /// How long the isolation lasted.
         after: Duration,
     },
+    /// This node has missed broadcasts of applications or custom protocols, because it or a relay
+    /// received them too slowly. They are not sent again.
+    ///
+    /// If in doubt, the node reports a loss: if a peer has dropped more than it can list, or if
+    /// the copy from another peer is seconds late.
+    #[non_exhaustive]
+    Missed {
+        /// How many it can identify, and at least 1. There can be more.
+        count: u64,
+    },
     /// [`connect`](crate::Mesh::connect) has ended.
     ConnectResult {
         /// The id that the call returned.

@@ -12,7 +12,7 @@
 //!    sockets, the machine pauses for that, so they can use the node.
 //! 3. `relay` passes a broadcast to the other peers, and a response back to the node that asked.
 //! 4. Peers lists and their requests go to `membership`, and requests for addresses and their
-//!    responses to `unicast`.
+//!    responses to `unicast`. A notice goes to the part that it concerns.
 //! 5. `deliver` passes any other message to a handler, or emits it as an event.
 
 mod hooks;
@@ -24,19 +24,20 @@ use std::sync::Arc;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng as _};
 use rs2p_base::{
-    CloseReason, Endpoint, Input, Link, LinkEvent, LinkId, LocalNode, Machine, NetworkId, NodeId,
-    OutFrame, Output, ProtocolVersion, RequestId, Time,
+    Capability, CloseReason, Endpoint, Input, Link, LinkEvent, LinkId, LocalNode, Machine,
+    NetworkId, NodeId, OutFrame, Output, ProtocolVersion, RequestId, Time,
 };
 use rs2p_wire::{MainFlag, Message, MessageId, SubFlag};
 
 use self::hooks::Hooks;
-use crate::broadcast::{Broadcast, SeenCache, is_expected, on_stalled_due, relay};
+use crate::broadcast::{Broadcast, SeenCache, on_stalled_due};
 use crate::config::{Bounds, MeshConfig};
+use crate::context::notice::Notice;
 use crate::context::{Cx, Timer};
 use crate::event::{MeshEvent, Received};
 use crate::gate::{Gate, Verdict};
 use crate::membership::Membership;
-use crate::messages::{DUPLICATE, check, is_about_the_mesh};
+use crate::messages::{DUPLICATE, NOTICE, check, is_about_the_mesh};
 use crate::status::MeshStatus;
 use crate::unicast::Unicast;
 
@@ -84,7 +85,7 @@ impl Mesh {
         let instance = instance(seed, advertised.as_ref());
         let mut local =
             LocalNode::new(id, protocol, advertised, config.link).with_instance(instance);
-        for capability in &config.capabilities {
+        for capability in config.capabilities.iter().chain(&[Capability::NOTICES]) {
             local = local.with_capability(*capability);
         }
         for version in [Self::VERSION].iter().chain(versions) {
@@ -159,6 +160,15 @@ impl Mesh {
         &mut self.cx.rng
     }
 
+    #[inline]
+    fn start(&mut self, now: Time) {
+        if self.started.is_none() {
+            self.started = Some(now);
+            self.broadcast.start(now);
+            self.membership.watch_seeds(&mut self.cx, now);
+        }
+    }
+
     /// Handles the events of the links, and passes their other outputs on.
     fn drain(&mut self, now: Time) {
         while !self.hooks.is_busy()
@@ -171,6 +181,7 @@ impl Mesh {
                         && let Some(peer) = self.cx.links.get(*link).and_then(Link::peer)
                     {
                         let id = peer.id;
+                        self.broadcast.on_closed(&mut self.cx, now, *link, reason);
                         self.membership.lose_peer(&mut self.cx, now, id, *link, reason);
                     }
                     self.cx.output.push_back(output);
@@ -180,7 +191,10 @@ impl Mesh {
     }
 
     fn on_link_event(&mut self, now: Time, event: LinkEvent) {
-        let Self { cx, membership, .. } = self;
+        let Self { cx, membership, broadcast, .. } = self;
+        if let LinkEvent::Closed { link, reason, .. } = &event {
+            broadcast.on_closed(cx, now, *link, reason);
+        }
         match event {
             LinkEvent::Established { link } => self.ask_about_link(now, link),
             LinkEvent::Message { link, message } => self.on_message_in(now, link, message),
@@ -193,9 +207,10 @@ impl Mesh {
     }
 
     fn admit(&mut self, now: Time, link: LinkId) {
-        let Self { cx, membership, unicast, .. } = self;
+        let Self { cx, membership, broadcast, unicast, .. } = self;
         if let Some(peer) = membership.admit(cx, now, link) {
-            unicast.send_deferred(cx, membership.peers(), now, peer);
+            broadcast.report_backlogs(cx, membership.peers(), now);
+            unicast.send_deferred(cx, membership, now, peer);
             membership.on_admitted(cx, now, link);
         }
     }
@@ -228,11 +243,35 @@ impl Mesh {
                 unicast.on_request(cx, membership.peers(), broadcast, now, &received)
             }
             Some(SubFlag::Response) => unicast.on_response(cx, membership, now, link, message),
+            Some(NOTICE) => self.on_notice(now, &received),
             Some(DUPLICATE) => membership.on_notified(cx, now, link, message),
             Some(SubFlag::Broadcast | SubFlag::Whisper) => {
                 self.deliver(now, received, handler, MeshEvent::Message)
             }
             _ => self.deliver(now, received, handler, MeshEvent::Custom),
+        }
+    }
+
+    fn on_notice(&mut self, now: Time, received: &Received) {
+        let Self { cx, membership, broadcast, unicast, .. } = self;
+        let (link, peer) = (received.link(), received.neighbour());
+        // A refused link can still deliver what came before its handshake.
+        if !membership.peers().contains_key(&peer) {
+            return;
+        }
+        match Notice::read(received.message(), &received.limits) {
+            Some(Notice::Welcome(seeds)) => membership.on_welcome(cx, peer, seeds),
+            Some(Notice::Seed(key, ticket)) => membership.on_ticket(cx, now, link, key, ticket),
+            Some(Notice::Gap(gap, marks)) => broadcast.on_gap(cx, now, gap, &marks),
+            Some(Notice::Drain) => {
+                broadcast.report_backlogs(cx, membership.peers(), now);
+                Notice::Drained.send(cx, now, [link]);
+            }
+            Some(Notice::Drained) => membership.on_drained(now, link),
+            Some(Notice::Found(address, id)) => {
+                unicast.on_announced(cx, membership, now, link, (address, id))
+            }
+            None => cx.counts.malformed += 1,
         }
     }
 
@@ -249,7 +288,7 @@ impl Mesh {
                 &mut cx.problems,
             );
         }
-        if is_broadcast && !is_expected(cx, now, link, &message) {
+        if is_broadcast && !broadcast.is_expected(cx, now, link, &message) {
             return None;
         }
         let neighbour = cx.links.get(link).and_then(Link::peer).cloned()?;
@@ -262,7 +301,8 @@ impl Mesh {
                 return None;
             }
         };
-        if is_broadcast && !broadcast.admit(cx, membership.peers_mut(), now, neighbour.id, &message)
+        if is_broadcast
+            && !broadcast.admit(cx, membership.peers_mut(), now, (link, neighbour.id), &message)
         {
             return None;
         }
@@ -279,7 +319,8 @@ impl Mesh {
         match message.sub_flag() {
             flag if broadcast.is_relayed_above(flag) => {}
             Some(SubFlag::Response) => unicast.return_answer(cx, now, message),
-            _ => relay(cx, peers, now, message, received.neighbour()),
+            Some(SubFlag::Request) if !unicast.admit_request(cx, now, message) => {}
+            _ => broadcast.relay(cx, peers, now, message, received.neighbour()),
         }
     }
 
@@ -305,15 +346,19 @@ impl Mesh {
             Timer::Settle(link) => membership.on_settle_due(cx, now, link),
             Timer::LostPeers => membership.redial_lost(cx, now),
             Timer::Rewire => membership.begin_rewire(cx, now),
-            Timer::Retire(link) => cx.links.close(now, link, CloseReason::Replaced),
+            Timer::Retire(link) => membership.on_retire_due(cx, now, link),
             Timer::DuplicateLink(link) => cx.links.close(now, link, CloseReason::DuplicateLink),
             Timer::SecondLink(link) => membership.on_second_link_due(cx, now, link),
             Timer::DuplicateGone => membership.on_duplicate_gone(cx),
             Timer::Isolation => membership.on_isolation_due(cx, now),
             Timer::Admission(link) => membership.end_admission(cx, link, None),
             Timer::Stalled => on_stalled_due(cx, membership.peers(), now),
-            Timer::Deferred(request) => {
-                unicast.on_deferred_due(cx, membership.peers(), broadcast, now, request)
+            Timer::Seeds => membership.on_seeds_due(cx, now),
+            Timer::Backlogs => broadcast.report_backlogs(cx, membership.peers(), now),
+            Timer::Gaps => broadcast.on_gaps_due(cx, membership.peers(), now),
+            Timer::Deferred(request) => unicast.on_deferred_due(cx, request),
+            Timer::Lookup(request) => {
+                unicast.on_lookup_due(cx, membership.peers(), broadcast, now, request)
             }
         }
     }
@@ -324,7 +369,7 @@ impl Machine for Mesh {
     type Event = MeshEvent;
 
     fn handle_input(&mut self, now: Time, input: Input) {
-        self.started.get_or_insert(now);
+        self.start(now);
         match input {
             Input::Message { link, message } => {
                 if let Some(message) = self.cx.links.handle_message(now, link, message) {
@@ -345,7 +390,7 @@ impl Machine for Mesh {
     }
 
     fn handle_timeout(&mut self, now: Time) {
-        self.started.get_or_insert(now);
+        self.start(now);
         // A busy node reuses its queue, and an idle one returns the memory.
         self.cx.output.shrink_to_fit();
         self.cx.links.handle_timeout(now);

@@ -3,8 +3,10 @@
 //! This file has the state. `dialling` opens links, `links` turns them into peers, `exchange` finds
 //! further addresses, and `mixing` and `successors` replace peers. `access` and `exclusion` refuse
 //! nodes, and `second_link`, `settle` and `duplicates` handle two links with one id. `isolation` and
-//! `refusals` notice that the node has no peers, and why.
+//! `refusals` notice that the node has no peers, and why. `acceptance` waits for a new peer to accept
+//! this node, and `seeds` reconnects the parts of a network.
 
+mod acceptance;
 mod access;
 mod address_book;
 mod dialling;
@@ -19,6 +21,7 @@ mod peers;
 mod reach;
 mod refusals;
 mod second_link;
+mod seeds;
 mod settle;
 mod successors;
 mod versions;
@@ -26,15 +29,20 @@ mod versions;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rs2p_base::{DialId, Endpoint, LinkId, NodeId, RequestId, RevocationList, Time, VecMap};
+use rs2p_base::{
+    CloseReason, DialId, Endpoint, LinkId, NodeId, RequestId, RevocationList, Time, VecMap,
+};
 use rs2p_wire::Value;
 
+use self::acceptance::Admission;
 use self::address_book::AddressBook;
 use self::isolation::Isolation;
 use self::lost_peers::LostPeers;
 pub(crate) use self::peers::{Peer, Peers};
 use self::refusals::Refusals;
+use self::seeds::Seed;
 use self::successors::Successors;
+use crate::context::notice::SeedKey;
 use crate::gate::Gate;
 use crate::scope::Scope;
 use crate::versions::Incompatible;
@@ -60,6 +68,11 @@ pub(crate) struct Membership {
     /// How long to wait until peers are asked for more nodes.
     ask_wait: Duration,
     lost_peers: LostPeers,
+    seeds: Vec<Seed>,
+    /// The peers that have welcomed this node, with their seeds.
+    accepted_by: VecMap<NodeId, Box<[SeedKey]>>,
+    /// The links whose peer can still refuse this node.
+    admissions: VecMap<LinkId, Admission>,
     successors: Successors,
     rewire: Rewire,
     second_links: SecondLinks,
@@ -86,6 +99,9 @@ impl Membership {
             first_dial: None,
             ask_wait: ASK_FIRST,
             lost_peers: LostPeers::default(),
+            seeds: Vec::new(),
+            accepted_by: VecMap::new(),
+            admissions: VecMap::new(),
             successors: Successors::default(),
             rewire: Rewire::default(),
             second_links: SecondLinks::default(),
@@ -166,6 +182,8 @@ struct Dialled {
     is_retiring: bool,
     /// Until when it carries a transfer, and is not replaced.
     busy_until: Time,
+    /// Until when it waits for what the peer has queued, before it gives way.
+    drains_until: Time,
 }
 
 /// The swap of a link for another.
@@ -210,8 +228,16 @@ struct SecondLink {
 #[derive(Debug, Default)]
 struct Exclusion {
     lists: Vec<Arc<RevocationList>>,
-    /// Calls of `connect` whose peer can still refuse this node.
-    admissions: VecMap<LinkId, (NodeId, Vec<Call>)>,
+}
+
+/// Whether a link has ended without the wish of either node. A dead line that carries traffic looks
+/// like a slow reader.
+pub(crate) fn has_failed(reason: &CloseReason) -> bool {
+    use CloseReason::{Idle, Io, PeerClosedInFrame, SlowReader, Stalled};
+    matches!(
+        reason,
+        Io(_) | Idle { .. } | Stalled { .. } | SlowReader { .. } | PeerClosedInFrame { .. }
+    )
 }
 
 /// How long a node with too few links and nobody to dial waits until it first asks a peer for more.

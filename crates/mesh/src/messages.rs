@@ -1,7 +1,9 @@
 //! The sub-flags of the mesh, and the checks that every received message passes.
 
 use rs2p_base::{Endpoint, NodeId};
-use rs2p_wire::{Element, IdEncoding, Limits, MainFlag, Message, MessageError, SubFlag, Value};
+use rs2p_wire::{
+    Element, IdEncoding, Limits, MainFlag, Message, MessageError, RESERVED, SubFlag, Value,
+};
 
 /// Marks messages of named protocols: the name follows, then the packets.
 pub(crate) const PROTOCOL: SubFlag = SubFlag::Other(0x24);
@@ -15,8 +17,19 @@ pub(crate) const REVOCATIONS: &str = "revocations";
 /// compares two links to one peer.
 pub(crate) const DUPLICATE: SubFlag = SubFlag::Other(0x26);
 
+/// Marks a notice between the meshes of two peers.
+pub(crate) const NOTICE: SubFlag = SubFlag::Other(0x23);
+
+/// Whether applications receive such messages. The mesh, the dictionary and the ring repair the loss of their own.
+pub(crate) fn is_for_applications(flag: Option<SubFlag>) -> bool {
+    match flag {
+        None | Some(SubFlag::Broadcast | SubFlag::Whisper | PROTOCOL) => true,
+        Some(flag) => !RESERVED.contains(&u64::from(flag)),
+    }
+}
+
 pub(crate) fn is_about_the_mesh(flag: Option<SubFlag>) -> bool {
-    matches!(flag, Some(SubFlag::Peers | SubFlag::Request | SubFlag::Response | DUPLICATE))
+    matches!(flag, Some(SubFlag::Peers | SubFlag::Request | SubFlag::Response | DUPLICATE | NOTICE))
 }
 
 /// Whether everyone can read a message. One that goes no further is read here alone, and need not

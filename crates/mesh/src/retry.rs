@@ -46,6 +46,8 @@ impl Retryable for DeliverError {
     fn retry(&self) -> Retry {
         match self {
             Self::NotFound { .. } => Retry::Safe,
+            // A line that fails at this moment looks the same, and can have carried the message.
+            Self::Refused { .. } => Retry::IfIdempotent,
             Self::Send(error) => error.retry(),
         }
     }

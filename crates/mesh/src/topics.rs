@@ -86,6 +86,7 @@ impl Topics {
 
 impl Protocol for Topics {
     const NAME: &'static str = "topics";
+    const EMITS_BROADCASTS: bool = true;
     type Event = TopicMessage;
     type Timer = ();
 

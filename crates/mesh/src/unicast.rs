@@ -2,19 +2,22 @@
 //! `docs/protocol/mesh.md`.
 
 mod routes;
+mod wanted;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rs2p_base::{Endpoint, Fanout, Link, LinkId, NodeId, RequestId, Time};
-use rs2p_wire::{IdEncoding, MainFlag, Message, MessageId, SubFlag, Value, text_bytes};
+use rs2p_wire::{IdEncoding, MainFlag, Message, SubFlag, Value, text_bytes};
 
 use self::routes::Routes;
-use crate::broadcast::{Broadcast, SeenCache, flood};
+use self::wanted::{MERGEABLE, Wanted};
+use crate::broadcast::{Broadcast, SeenCache};
+use crate::context::notice::Notice;
 use crate::context::{Cx, Timer};
 use crate::error::{DeliverError, SendError};
 use crate::event::{MeshEvent, Received, is_js};
-use crate::membership::{Membership, Peers};
+use crate::membership::{Membership, Peer, Peers};
 use crate::messages::read_listed;
 use crate::scope::is_credible;
 
@@ -22,6 +25,8 @@ use crate::scope::is_credible;
 #[derive(Debug)]
 pub(crate) struct Unicast {
     deferred: BTreeMap<RequestId, Deferred>,
+    lookups: BTreeMap<NodeId, Lookup>,
+    wanted: Wanted,
     routes: Routes,
     search: Option<Search>,
 }
@@ -31,9 +36,19 @@ pub(crate) struct Unicast {
 struct Deferred {
     to: NodeId,
     payload: Vec<Value>,
-    /// Under which the receiver's address is asked for.
+}
+
+/// The search for the address of a node, for all messages that wait for it.
+#[derive(Debug)]
+struct Lookup {
+    /// Of its first message; identifies its timer.
+    request: RequestId,
+    /// Under which the address is asked for.
     asked_as: String,
-    until: Time,
+    /// How often it was asked for.
+    asked: usize,
+    /// Whether a message was added since.
+    has_grown: bool,
     /// How many more addresses of it are believed.
     dials_left: u8,
 }
@@ -51,26 +66,30 @@ struct Search {
 impl Unicast {
     /// `secret` keeps peers from choosing request ids that are mistaken for each other.
     pub(crate) fn new(secret: u64) -> Self {
-        Self { deferred: BTreeMap::new(), routes: Routes::new(secret), search: None }
+        Self {
+            deferred: BTreeMap::new(),
+            lookups: BTreeMap::new(),
+            wanted: Wanted::default(),
+            routes: Routes::new(secret),
+            search: None,
+        }
     }
 
     /// Sends a payload, which begins with its sub-flag, or defers it until there is a link.
     pub(crate) fn send(
         &mut self,
         cx: &mut Cx,
-        peers: &Peers,
+        membership: &mut Membership,
         broadcast: &mut Broadcast,
         now: Time,
         to: NodeId,
         payload: Vec<Value>,
     ) -> Result<RequestId, SendError> {
-        if peers.contains_key(&to) {
-            let id = whisper_to(cx, peers, now, to, &payload)?;
+        if membership.peers().contains_key(&to) {
             let request = cx.request_id();
-            cx.emit(MeshEvent::Delivered { request, result: Ok(id) });
-            return Ok(request);
+            return whisper_to(cx, membership, now, to, request, &payload).map(|()| request);
         }
-        if peers.is_empty() {
+        if membership.peers().is_empty() {
             return Err(SendError::NoPeers);
         }
         let limit = cx.bounds.max_deferred;
@@ -80,33 +99,56 @@ impl Unicast {
         // Judged now, while the caller can be told.
         cx.encode(now, MainFlag::Whisper, IdEncoding::Bin, &payload)?;
         let request = cx.request_id();
-        let until = now + cx.bounds.defer;
-        let asked_as = name_request(cx, now, request);
-        let deferred = Deferred { to, payload, asked_as, until, dials_left: MAX_DIALS };
-        self.deferred.insert(request, deferred);
-        cx.timers.set(Timer::Deferred(request), Some(until.min(now + ASK_AGAIN)));
-        self.ask_for(cx, peers, broadcast, now, request, IdEncoding::Bin)?;
+        self.deferred.insert(request, Deferred { to, payload });
+        cx.timers.set(Timer::Deferred(request), Some(now + cx.bounds.defer));
+        if let Some(lookup) = self.lookups.get_mut(&to) {
+            lookup.has_grown = true;
+            return Ok(request);
+        }
+        let asked_as = format!("{MERGEABLE}{}", name_request(cx, now, request));
+        let lookup =
+            Lookup { request, asked_as, asked: 0, has_grown: false, dials_left: MAX_DIALS };
+        self.lookups.insert(to, lookup);
+        let known = self.wanted.addresses(now, to);
+        if known.is_empty() {
+            self.on_lookup_due(cx, membership.peers(), broadcast, now, request);
+        } else {
+            cx.timers.set(Timer::Lookup(request), Some(now + ASK_AGAIN));
+            known.into_iter().for_each(|address| self.dial(cx, membership, to, address));
+        }
         Ok(request)
     }
 
     /// A node has become a peer: sends what waits for it.
-    pub(crate) fn send_deferred(&mut self, cx: &mut Cx, peers: &Peers, now: Time, to: NodeId) {
-        let waiting: Vec<RequestId> = self
-            .deferred
-            .iter()
-            .filter(|(_, deferred)| deferred.to == to)
-            .map(|(request, _)| *request)
-            .collect();
-        for request in waiting {
-            let Some(deferred) = self.deferred.remove(&request) else { continue };
+    pub(crate) fn send_deferred(
+        &mut self,
+        cx: &mut Cx,
+        membership: &mut Membership,
+        now: Time,
+        to: NodeId,
+    ) {
+        self.end_lookup(cx, to);
+        for (request, deferred) in self.deferred.extract_if(.., |_, it| it.to == to) {
             cx.timers.set(Timer::Deferred(request), None);
-            let result = whisper_to(cx, peers, now, to, &deferred.payload);
-            let result = result.map_err(DeliverError::Send);
-            cx.emit(MeshEvent::Delivered { request, result });
+            if let Err(error) = whisper_to(cx, membership, now, to, request, &deferred.payload) {
+                cx.emit(MeshEvent::Delivered { request, result: Err(error.into()) });
+            }
         }
     }
 
-    pub(crate) fn on_deferred_due(
+    pub(crate) fn on_deferred_due(&mut self, cx: &mut Cx, request: RequestId) {
+        let Some(Deferred { to, .. }) = self.deferred.remove(&request) else { return };
+        if self.deferred.values().all(|deferred| deferred.to != to) {
+            self.end_lookup(cx, to);
+        }
+        let seconds = cx.bounds.defer.as_secs();
+        let result = Err(DeliverError::NotFound { to, seconds });
+        cx.emit(MeshEvent::Delivered { request, result });
+    }
+
+    /// Asks for an address: once in each encoding, because py2p knows ids in binary only, and js2p as
+    /// text only. Asks again for later messages, and if relays can have dropped the request.
+    pub(crate) fn on_lookup_due(
         &mut self,
         cx: &mut Cx,
         peers: &Peers,
@@ -114,19 +156,77 @@ impl Unicast {
         now: Time,
         request: RequestId,
     ) {
-        let Some(deferred) = self.deferred.get(&request) else { return };
-        if now < deferred.until {
-            cx.timers.set(Timer::Deferred(request), Some(deferred.until));
-            if let Err(error) = self.ask_for(cx, peers, broadcast, now, request, IdEncoding::Str) {
-                cx.problems.note(now, error);
-            }
+        let Some((&to, lookup)) = self.lookups.iter_mut().find(|(_, it)| it.request == request)
+        else {
+            return;
+        };
+        cx.timers.set(Timer::Lookup(request), Some(now + ASK_AGAIN));
+        if self.wanted.is_disputed(now, to) && lookup.asked_as.starts_with(MERGEABLE) {
+            lookup.asked_as = name_request(cx, now, request);
+            (lookup.asked, lookup.dials_left) = (0, MAX_DIALS);
+        }
+        let is_merged = self.wanted.is_shared(now, to) && lookup.asked_as.starts_with(MERGEABLE);
+        if std::mem::take(&mut lookup.has_grown) {
+            lookup.dials_left = MAX_DIALS;
+        } else if lookup.asked >= 2 && !is_merged {
             return;
         }
-        let to = deferred.to;
-        self.deferred.remove(&request);
-        let seconds = cx.bounds.defer.as_secs();
-        let result = Err(DeliverError::NotFound { to, seconds });
-        cx.emit(MeshEvent::Delivered { request, result });
+        let encoding = [IdEncoding::Bin, IdEncoding::Str][lookup.asked % 2];
+        lookup.asked += 1;
+        let asked_as = lookup.asked_as.clone();
+        if self.wanted.admit(now, to, asked_as.as_bytes())
+            && let Err(error) = self.ask_where(cx, peers, broadcast, now, &asked_as, (to, encoding))
+        {
+            cx.problems.note(now, error);
+        }
+    }
+
+    fn end_lookup(&mut self, cx: &mut Cx, to: NodeId) {
+        if let Some(lookup) = self.lookups.remove(&to) {
+            cx.timers.set(Timer::Lookup(lookup.request), None);
+        }
+    }
+
+    /// Counts the request of another node. Returns whether it is to be relayed.
+    pub(crate) fn admit_request(&mut self, cx: &Cx, now: Time, message: &Message) -> bool {
+        let read = || {
+            let mut payload = message.elements(&cx.local().config().limits).ok()?;
+            let request = payload.nth(1)?.text_bytes()?;
+            Some((request, NodeId::from_text(payload.next()?.text_bytes()?).ok()?))
+        };
+        read().is_none_or(|(request, node)| self.wanted.admit(now, node, request))
+    }
+
+    /// A peer passes on an address that is in demand.
+    pub(crate) fn on_announced(
+        &mut self,
+        cx: &mut Cx,
+        membership: &mut Membership,
+        now: Time,
+        link: LinkId,
+        (address, id): (Endpoint, NodeId),
+    ) {
+        if cx.links.get(link).is_some_and(|link| is_credible(&address, link.remote(), cx.has_key))
+            && self.announce(cx, membership.peers(), now, &address, id)
+        {
+            self.dial(cx, membership, id, address);
+        }
+    }
+
+    /// Passes an address to all peers, if it is in demand and they lack it. Returns whether it did.
+    fn announce(
+        &mut self,
+        cx: &mut Cx,
+        peers: &Peers,
+        now: Time,
+        address: &Endpoint,
+        id: NodeId,
+    ) -> bool {
+        let is_due = self.wanted.learn(id, address);
+        if is_due {
+            Notice::Found(address.clone(), id).send(cx, now, peers.values().map(Peer::link));
+        }
+        is_due
     }
 
     /// The number of messages that wait for an address.
@@ -191,6 +291,7 @@ impl Unicast {
                 .map(|(it, _)| it.clone())
         };
         let Some(address) = address else { return };
+        self.announce(cx, peers, now, &address, id);
         // Other nodes give the same answer, and one copy is enough.
         let asked_as = text_bytes(request).unwrap_or_default();
         let _ = self.routes.back(now, asked_as, &(&address, id));
@@ -216,7 +317,14 @@ impl Unicast {
         if let Some((request, (address, id))) = read_answer(cx, message)
             && is_credible(&address, &teller, cx.has_key)
         {
-            self.on_found(cx, membership, now, &request, id, address);
+            if id == cx.id() {
+                return self.look_at_duplicate(cx, membership, now, &request, address);
+            }
+            let is_asked =
+                self.lookups.get(&id).is_some_and(|it| it.asked_as.as_bytes() == request);
+            if self.announce(cx, membership.peers(), now, &address, id) || is_asked {
+                self.dial(cx, membership, id, address);
+            }
         }
     }
 
@@ -266,22 +374,6 @@ impl Unicast {
         self.search = Some(Search { since: now, asked_as, dials_left: MAX_DIALS });
     }
 
-    /// Asks the network for the address of a deferred message's receiver. py2p knows ids in binary
-    /// only, js2p as text only.
-    fn ask_for(
-        &mut self,
-        cx: &mut Cx,
-        peers: &Peers,
-        broadcast: &mut Broadcast,
-        now: Time,
-        request: RequestId,
-        encoding: IdEncoding,
-    ) -> Result<(), SendError> {
-        let Some(deferred) = self.deferred.get(&request) else { return Ok(()) };
-        let (asked_as, to) = (deferred.asked_as.clone(), deferred.to);
-        self.ask_where(cx, peers, broadcast, now, &asked_as, (to, encoding))
-    }
-
     /// Asks the network for a node's address.
     fn ask_where(
         &mut self,
@@ -297,33 +389,17 @@ impl Unicast {
         let message = cx.encode(now, MainFlag::Broadcast, IdEncoding::Bin, &payload)?;
         let message = broadcast.distinct(cx, now, message)?;
         self.routes.note(now, asked_as.as_bytes(), None);
-        flood(cx, peers, now, message, None);
+        broadcast.flood(cx, peers, now, message, None, |_, _| true);
         Ok(())
     }
 
-    /// A response names the address of a node.
-    fn on_found(
-        &mut self,
-        cx: &mut Cx,
-        membership: &mut Membership,
-        now: Time,
-        asked_as: &[u8],
-        id: NodeId,
-        address: Endpoint,
-    ) {
-        let is_own = cx.local().advertised() == Some(&address);
-        if is_own || membership.is_dialling(&address) {
-            return;
+    /// Dials a node, if a message waits for it.
+    fn dial(&mut self, cx: &mut Cx, membership: &mut Membership, id: NodeId, address: Endpoint) {
+        let Some(lookup) = self.lookups.get_mut(&id).filter(|it| it.dials_left > 0) else { return };
+        if id != cx.id() && is_free(cx, membership, &address) {
+            lookup.dials_left -= 1;
+            membership.dial_known(cx, address, id);
         }
-        if id == cx.id() {
-            return self.look_at_duplicate(cx, membership, now, asked_as, address);
-        }
-        let is_wanted = |deferred: &&mut Deferred| {
-            deferred.to == id && deferred.asked_as.as_bytes() == asked_as && deferred.dials_left > 0
-        };
-        let Some(deferred) = self.deferred.values_mut().find(is_wanted) else { return };
-        deferred.dials_left -= 1;
-        membership.dial_known(cx, address, id);
     }
 
     /// Handles a report that a node at another address has this node's id.
@@ -338,6 +414,7 @@ impl Unicast {
         let is_asked = |search: &&mut Search| {
             search.asked_as.as_bytes() == asked_as
                 && search.dials_left > 0
+                && is_free(cx, membership, &address)
                 && now.since(search.since) < ANSWERED_WITHIN
         };
         if let Some(search) = self.search.as_mut().filter(is_asked) {
@@ -347,21 +424,27 @@ impl Unicast {
     }
 }
 
+fn is_free(cx: &Cx, membership: &Membership, address: &Endpoint) -> bool {
+    cx.local().advertised() != Some(address) && !membership.is_dialling(address)
+}
+
+/// Sends a message to a peer. Unless that fails, an event reports the result.
 fn whisper_to(
     cx: &mut Cx,
-    peers: &Peers,
+    membership: &mut Membership,
     now: Time,
     to: NodeId,
+    request: RequestId,
     payload: &[Value],
-) -> Result<MessageId, SendError> {
-    let link = peers.get(&to).and_then(|peer| cx.links.get(peer.link()));
-    let (link, encoding) =
-        link.map(|link| (link.id(), Link::encoding(link))).ok_or(SendError::NoPeers)?;
-    let message = cx.encode(now, MainFlag::Whisper, encoding, payload)?;
-    let id = message.id();
-    cx.links.try_send(now, link, &mut Fanout::new(message))?;
+) -> Result<(), SendError> {
+    let link = membership.peers().link_to(to).and_then(|link| cx.links.get(link));
+    let link = link.ok_or(SendError::NoPeers)?;
+    let message = cx.encode(now, MainFlag::Whisper, link.encoding(), payload)?;
+    link.check_room()?;
+    let link = link.id();
+    membership.deliver(cx, now, link, request, message);
     cx.counts.sent += 1;
-    Ok(id)
+    Ok(())
 }
 
 /// A text by which answers to a request to the network are known.
@@ -379,7 +462,7 @@ fn read_answer(cx: &Cx, message: &Message) -> Option<(Vec<u8>, (Endpoint, NodeId
     Some((request.text_bytes()?.to_vec(), read_listed(&found)?))
 }
 
-/// The node repeats a request in js2p's encoding if no answer arrives within this time.
+/// The node repeats a request if no answer arrives within this time.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// Addresses dialled for one message or search. Anyone may answer a request, and with anything.
 const MAX_DIALS: u8 = 4;

@@ -4,6 +4,7 @@ mod builder;
 mod encryption;
 mod hostile;
 mod mesh;
+mod missed;
 mod protocols;
 mod queues;
 mod socket;

@@ -363,10 +363,11 @@ where
         map: impl Fn(Cow<'_, M::Event>) -> Option<T> + Send + 'static,
         weigh: impl Fn(&T) -> usize + Send + 'static,
     ) -> Result<EventStream<T>, Stopped> {
-        self.subscribe_sized(config, move |event| map(event).map(|it| (weigh(&it), it)))
+        self.subscribe_sized(config, move |event| map(event).map(|it| (weigh(&it), it)), |_| 0)
     }
 
-    /// Like [`subscribe_owned`](Self::subscribe_owned), for a `map` that also returns the size.
+    /// Like [`subscribe_owned`](Self::subscribe_owned), for a `map` that also returns the size. `lost`
+    /// returns how many events one reports as lost, which the stream returns as `Lagged`.
     ///
     /// # Errors
     /// The node has stopped.
@@ -375,9 +376,10 @@ where
         &self,
         config: StreamConfig,
         map: impl Fn(Cow<'_, M::Event>) -> Option<(usize, T)> + Send + 'static,
+        lost: fn(&M::Event) -> u64,
     ) -> Result<EventStream<T>, Stopped> {
         let driver = &self.handle.driver.any;
-        let (subscriber, stream) = events::stream(config, driver.room.clone(), map);
+        let (subscriber, stream) = events::stream(config, driver.room.clone(), map, lost);
         self.handle.driver.with(|hosted, _| hosted.subscribe(subscriber)).ok_or(Stopped)?;
         Ok(stream)
     }

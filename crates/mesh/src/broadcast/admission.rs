@@ -8,11 +8,11 @@ use rs2p_wire::{Message, SubFlag};
 
 use super::seen::SeenCache;
 use crate::context::Cx;
-use crate::messages::DUPLICATE;
+use crate::messages::{DUPLICATE, NOTICE};
 use crate::status::BROADCAST_SIZE;
 
 /// Whether a broadcast is worth a look at its payload.
-pub(crate) fn is_expected(cx: &mut Cx, now: Time, link: LinkId, message: &Message) -> bool {
+pub(super) fn is_expected(cx: &mut Cx, now: Time, link: LinkId, message: &Message) -> bool {
     let is_oversized = message.body().len() > cx.bounds.max_broadcast || expands_too_far(message);
     let reason = if is_oversized {
         cx.report_limit(now, &BROADCAST_SIZE, Some(link));
@@ -29,7 +29,7 @@ pub(crate) fn is_expected(cx: &mut Cx, now: Time, link: LinkId, message: &Messag
 }
 
 /// Whether a broadcast is too old for the duplicate cache to recognise it.
-fn is_expired(cx: &Cx, now: Time, message: &Message) -> bool {
+pub(super) fn is_expired(cx: &Cx, now: Time, message: &Message) -> bool {
     let written = Time::from_secs(message.time());
     written + SeenCache::WINDOW < cx.network_time(now).whole_secs()
 }
@@ -50,7 +50,7 @@ const FREE_EXPANSION: usize = 64 << 10;
 /// probe. Legacy peers drop a neighbour that relays a list or such a request.
 fn is_for_neighbours(message: &Message) -> bool {
     match message.sub_flag() {
-        Some(SubFlag::Peers | DUPLICATE) => true,
+        Some(SubFlag::Peers | DUPLICATE | NOTICE) => true,
         Some(SubFlag::Request) => message.payload_len() < 3,
         _ => false,
     }

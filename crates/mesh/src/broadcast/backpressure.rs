@@ -8,8 +8,9 @@
 use std::time::Duration;
 
 use rs2p_base::{CloseReason, Fanout, Link, LinkId, QueueFull, Time};
-use rs2p_wire::Message;
+use rs2p_wire::{MainFlag, Message};
 
+use super::backlogs::Backlogs;
 use crate::context::{Cx, Timer};
 use crate::error::SendError;
 use crate::event::Receipt;
@@ -67,17 +68,25 @@ pub(crate) fn on_stalled_due(cx: &mut Cx, peers: &Peers, now: Time) {
 pub(super) fn send_to_peers(
     cx: &mut Cx,
     peers: &Peers,
+    backlogs: &mut Backlogs,
     now: Time,
     message: Message,
 ) -> (Receipt, bool) {
     let mut receipt = Receipt { id: message.id(), peers: 0, skipped: 0 };
+    let is_broadcast = message.kind() == MainFlag::Broadcast;
+    let full_from = if is_broadcast { backlogs.begin(cx, &message) } else { 0 };
     let mut fanout = Fanout::new(message);
     let mut is_any_full = false;
     let mut last = None;
     for peer in peers.values() {
-        if let Some(Err(full)) = cx.links.get(peer.link()).map(Link::check_room) {
-            is_any_full = true;
-            if is_far_behind(full) {
+        if let Some(link) = cx.links.get(peer.link()).filter(|link| link.queued() >= full_from) {
+            let room = link.check_room();
+            is_any_full |= room.is_err();
+            let is_skipped = room.is_err_and(is_far_behind);
+            if is_broadcast {
+                backlogs.note(cx, now, peer.link(), fanout.message(), is_skipped);
+            }
+            if is_skipped {
                 receipt.skipped += 1;
                 continue;
             }

@@ -110,6 +110,19 @@ impl SeenCache {
         self.contains_hash(self.hash.of(id))
     }
 
+    /// As [`contains`](Self::contains), by the part of an id that is hashed.
+    pub(crate) fn contains_prefix(&self, prefix: [u8; 16]) -> bool {
+        let mut id = [0; 32];
+        id[..16].copy_from_slice(&prefix);
+        self.contains(&id.into())
+    }
+
+    /// Whether a broadcast with this timestamp would still be here if it had arrived.
+    pub(crate) fn would_remember(&self, clock: u64, written: u64) -> bool {
+        clock.abs_diff(written) < Self::KEEP.as_secs() - Self::AHEAD
+            && self.dropped.is_none_or(|(dates, _)| written > dates.latest)
+    }
+
     #[inline]
     fn contains_hash(&self, hash: u64) -> bool {
         let has = |table: &HashTable<u64>| table.find(hash, |other| *other == hash).is_some();

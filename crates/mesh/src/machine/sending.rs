@@ -4,7 +4,7 @@ use rs2p_base::{Fanout, Link, LinkId, NodeId, QueueFull, RequestId, Signature, T
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, SubFlag, Value};
 
 use super::Mesh;
-use crate::broadcast::{check_room, flood_where};
+use crate::broadcast::check_room;
 use crate::error::SendError;
 use crate::event::{PeerKind, Receipt, Received};
 use crate::messages::payload;
@@ -134,7 +134,7 @@ impl Mesh {
     }
 
     /// Whispers to one node, and connects to it first if it is not a peer. [`MeshEvent::Delivered`](crate::MeshEvent::Delivered)
-    /// reports whether the message was sent, not whether it arrived.
+    /// reports whether the message was sent to a node that has accepted this one, not whether it arrived.
     ///
     /// # Errors
     /// There are no peers, too many messages wait for an address, the message exceeds a limit, or
@@ -156,7 +156,7 @@ impl Mesh {
         payload: Vec<Value>,
     ) -> Result<RequestId, SendError> {
         let Self { cx, membership, broadcast, unicast, .. } = self;
-        let request = unicast.send(cx, membership.peers(), broadcast, now, to, payload)?;
+        let request = unicast.send(cx, membership, broadcast, now, to, payload)?;
         self.drain(now);
         Ok(request)
     }
@@ -271,7 +271,7 @@ impl Mesh {
             self.cx.counts.relayed += 1;
             let from = Some(received.neighbour());
             let message = received.message().clone();
-            flood_where(&mut self.cx, self.membership.peers(), now, message, from, may);
+            self.broadcast.flood(&mut self.cx, self.membership.peers(), now, message, from, may);
             self.drain(now);
         }
     }

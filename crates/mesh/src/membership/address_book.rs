@@ -138,6 +138,10 @@ impl AddressBook {
         }
     }
 
+    pub(crate) fn seeds(&self) -> impl Iterator<Item = &Endpoint> {
+        self.entries.iter().filter(|(_, entry)| entry.is_seed).map(|(address, _)| address)
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }

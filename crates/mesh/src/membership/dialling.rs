@@ -42,12 +42,17 @@ impl Membership {
         let request = cx.request_id();
         let calls = vec![Call { request, node: None }];
         if self.gate.may_dial(now, self.book.get(&to).and_then(|entry| entry.id), &to) {
-            let dial = self.dial(cx, to, None, calls);
-            self.opening.get_mut(&dial).into_iter().for_each(|opening| opening.is_redial = true);
+            self.dial_again(cx, to, calls);
         } else {
             self.connect_done(cx, calls, &Err(ConnectError::Closed(CloseReason::Refused)));
         }
         request
+    }
+
+    /// Dials an address without counting on it, and without reporting a failure as a problem.
+    pub(super) fn dial_again(&mut self, cx: &mut Cx, to: Endpoint, calls: Vec<Call>) {
+        let dial = self.dial(cx, to, None, calls);
+        self.opening.get_mut(&dial).into_iter().for_each(|opening| opening.is_redial = true);
     }
 
     /// The dials that are expected to lead to peers.
@@ -74,6 +79,7 @@ impl Membership {
 
     pub(crate) fn add_seed(&mut self, cx: &mut Cx, now: Time, address: Endpoint) {
         self.book.seed(address);
+        self.watch_seeds(cx, now);
         self.dial_more(cx, now);
     }
 
@@ -313,7 +319,7 @@ impl Membership {
 
     /// Whether a link leads to this address: this node has dialled it, or a legacy peer announces it from the
     /// same machine. What rs2p peers announce proves nothing, but a second link can cost a legacy peer both.
-    fn leads_to(&self, link: &Link, address: &Endpoint) -> bool {
+    pub(super) fn leads_to(&self, link: &Link, address: &Endpoint) -> bool {
         self.dialled.get(&link.id()).is_some_and(|dialled| dialled.to == *address)
             || link.origin().is_outgoing() && link.remote() == address
             || legacy_address(link) == Some(address)

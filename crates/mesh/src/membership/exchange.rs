@@ -95,7 +95,9 @@ impl Membership {
     }
 
     pub(crate) fn on_peers(&mut self, cx: &mut Cx, now: Time, link: LinkId, message: &Message) {
-        self.end_admission(cx, link, None);
+        if let Some(admission) = self.admissions.get_mut(&link) {
+            admission.has_listed = true;
+        }
         let payload = message.elements(&cx.local().config().limits);
         let list = payload.ok().and_then(|mut payload| payload.nth(1)?.as_array());
         let Some(list) = list else { return };
@@ -116,6 +118,7 @@ impl Membership {
             self.book.named_by(address, is_outgoing, is_new);
             is_any_new |= is_new;
         }
+        self.on_seed_list(link, &listed);
         self.successors.count(&listed);
         if self.dialled.contains_key(&link) {
             let is_other = |id: &NodeId| *id != cx.id() && !self.peers.contains_key(id);

@@ -11,16 +11,13 @@ use std::time::Duration;
 use rs2p_base::{CloseReason, Fanout, Link, LinkId, NodeId, RevocationList, Time};
 use rs2p_wire::{IdEncoding, MainFlag, Value};
 
-use super::{Call, Membership};
-use crate::context::{Cx, Timer};
-use crate::error::ConnectError;
+use super::Membership;
+use crate::context::Cx;
 use crate::messages::{PROTOCOL, REVOCATIONS};
 use crate::status::Condition;
 
 /// How often an excluded node dials another one.
 const DIALS_APART: Duration = Duration::from_secs(60);
-/// How long `connect` waits for a peer to accept or refuse this node.
-const ADMITTED_AFTER: Duration = Duration::from_secs(2);
 
 impl Membership {
     pub(crate) fn revoked(&self) -> BTreeSet<NodeId> {
@@ -87,40 +84,6 @@ impl Membership {
         self.lose_peer(cx, now, peer, link, &reason);
         cx.links.close(now, link, reason);
         true
-    }
-
-    /// A link has become that of a peer. The peer refuses an excluded node only after the handshake, so calls of
-    /// `connect` wait for what it sends next.
-    pub(super) fn await_admission(
-        &mut self,
-        cx: &mut Cx,
-        now: Time,
-        link: LinkId,
-        peer: NodeId,
-        calls: Vec<Call>,
-    ) {
-        match &mut self.exclusion {
-            Some(exclusion) if calls.iter().any(|call| call.node.is_none()) => {
-                exclusion.admissions.insert(link, (peer, calls));
-                cx.timers.set(Timer::Admission(link), Some(now + ADMITTED_AFTER));
-            }
-            _ => self.connect_done(cx, calls, &Ok(peer)),
-        }
-    }
-
-    /// The peer has sent its peers list, or has had time for that, or the link is `closed`.
-    pub(crate) fn end_admission(
-        &mut self,
-        cx: &mut Cx,
-        link: LinkId,
-        closed: Option<&CloseReason>,
-    ) {
-        let waiting = self.exclusion.as_mut().and_then(|it| it.admissions.remove(&link));
-        let Some((peer, calls)) = waiting else { return };
-        cx.timers.set(Timer::Admission(link), None);
-        let refusal = closed.filter(|_| self.peers.link_to(peer).is_none()).cloned();
-        let refusal = self.exclusion_of(cx, Some(peer)).or(refusal).map(ConnectError::Closed);
-        self.connect_done(cx, calls, &refusal.map_or(Ok(peer), Err));
     }
 
     pub(super) fn lists(&self) -> impl Iterator<Item = &RevocationList> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rs2p_base::{CloseReason, Endpoint, Fanout, Link, LinkEvent, LinkId, NodeId, Origin, Time};
 use rs2p_wire::{MainFlag, Value};
 
+use super::has_failed;
 use super::peers::Peer;
 use super::{ASK_FIRST, Call, Dialled, Membership, Opening};
 use crate::context::{Cx, Timer};
@@ -37,6 +38,8 @@ impl Membership {
         let via = cx.links.get(link)?;
         let (handshake, origin, kind) = (via.peer().cloned()?, via.origin(), PeerKind::of(via));
         if self.is_second_link(cx, now, id, link) {
+            // Its messages are delivered while it waits.
+            self.welcome().send(cx, now, [link]);
             return None;
         }
         self.forget_incompatible(Some(id), handshake.address.as_ref());
@@ -75,6 +78,7 @@ impl Membership {
             tracing::info!(peer = %id, address = %info.address, outgoing = info.outgoing, "connected");
             cx.emit(MeshEvent::Connected(info));
         }
+        self.welcome().send(cx, now, [link]);
         self.greet(cx, now, link);
         self.send_peers(cx, now, link);
         if kind == PeerKind::Js2p && !origin.is_outgoing() {
@@ -140,7 +144,14 @@ impl Membership {
             }
         } else {
             let by_hand = !calls.is_empty();
-            let dialled = Dialled { to, since: now, by_hand, is_retiring: false, busy_until: now };
+            let dialled = Dialled {
+                to,
+                since: now,
+                by_hand,
+                is_retiring: false,
+                busy_until: now,
+                drains_until: now,
+            };
             self.dialled.insert(kept, dialled);
         }
         calls
@@ -210,6 +221,9 @@ impl Membership {
         tracing::info!(%peer, %reason, "disconnected");
         cx.emit(MeshEvent::Disconnected { peer, reason: reason.clone() });
         self.admit_second_links(cx, now, peer);
+        if !self.peers.contains_key(&peer) {
+            self.accepted_by.remove(&peer);
+        }
     }
 
     /// Handles [`Timer::Isolation`].
@@ -285,6 +299,9 @@ impl Membership {
             let is_gone = has_left(&reason) && peer.is_some_and(|id| !self.peers.contains_key(&id));
             let was_needed = !dialled.is_retiring && now.since(dialled.since) >= REPLACED_FROM;
             self.successors.on_closed(now, link, is_gone && was_needed);
+            if is_gone {
+                self.on_seed_left(cx, &dialled.to, was_needed);
+            }
             let (to, alone) = (&dialled.to, self.peers.is_empty());
             self.note_ended_link(to, now.since(dialled.since), &reason);
             match reason {
@@ -345,8 +362,7 @@ impl Membership {
 
 /// Whether a link has closed because its peer has failed or stopped.
 fn has_left(reason: &CloseReason) -> bool {
-    use CloseReason::{Idle, Io, PeerClosed, Stalled};
-    matches!(reason, PeerClosed | Io(_) | Idle { .. } | Stalled { .. })
+    *reason == CloseReason::PeerClosed || has_failed(reason)
 }
 
 /// Whether a link can close for this reason without being reported as a problem.

@@ -18,7 +18,8 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rs2p_base::{CloseReason, DialId, Endpoint, Handshake, Link, LinkId, NodeId, Time};
 
-use super::{Membership, REWIRE_FIRST, Rewire};
+use super::{Membership, REWIRE_FIRST, Rewire, has_failed};
+use crate::context::notice::Notice;
 use crate::context::{Cx, Timer};
 use crate::scope::is_credible;
 
@@ -28,6 +29,8 @@ const REWIRE_LAST: Duration = Duration::from_secs(600);
 const EXTRA_FOR: Duration = Duration::from_secs(180);
 /// How long the link that gives way is still listened to.
 const UNDER_WAY: Duration = Duration::from_secs(2);
+/// How long it is listened to at most, if its queues are long. Broadcasts expire after that.
+const DRAINED_WITHIN: Duration = Duration::from_secs(60);
 /// How long a link counts as busy after the last message of a transfer.
 const BUSY_FOR: Duration = Duration::from_secs(10);
 
@@ -43,13 +46,10 @@ impl Membership {
         peer: Option<&Handshake>,
         reason: &CloseReason,
     ) {
-        let fell_silent = matches!(
-            reason,
-            CloseReason::Io(_) | CloseReason::Idle { .. } | CloseReason::Stalled { .. }
-        );
-        let Some(peer) = peer.filter(|_| fell_silent && cx.bounds.max_outgoing > 0) else {
+        let Some(peer) = peer.filter(|_| has_failed(reason) && cx.bounds.max_outgoing > 0) else {
             return;
         };
+        self.doubt_seeds();
         let is_there = self.peers.get(&peer.id).is_some_and(|it| it.link != link);
         let dialled = self.dialled.get(&link).map(|dialled| &dialled.to);
         let claimed =
@@ -184,6 +184,25 @@ impl Membership {
         if let Some(dialled) = self.dialled.get_mut(&link).filter(|it| it.busy_until <= now) {
             dialled.is_retiring = true;
             cx.timers.set(Timer::Retire(link), Some(now + UNDER_WAY));
+            if cx.links.get(link).is_some_and(Notice::is_read_by) {
+                dialled.drains_until = now + DRAINED_WITHIN;
+                Notice::Drain.send(cx, now, [link]);
+            }
+        }
+    }
+
+    /// All that was queued on a link before the swap has arrived, in both directions.
+    pub(crate) fn on_drained(&mut self, now: Time, link: LinkId) {
+        if let Some(dialled) = self.dialled.get_mut(&link) {
+            dialled.drains_until = now;
+        }
+    }
+
+    pub(crate) fn on_retire_due(&self, cx: &mut Cx, now: Time, link: LinkId) {
+        if self.dialled.get(&link).is_some_and(|dialled| now < dialled.drains_until) {
+            cx.timers.set(Timer::Retire(link), Some(now + UNDER_WAY));
+        } else {
+            cx.links.close(now, link, CloseReason::Replaced);
         }
     }
 

@@ -21,6 +21,7 @@ use std::time::Duration;
 use rand::Rng as _;
 use rs2p_base::{CloseReason, Endpoint, Link, LinkId, NodeId, Origin, Time};
 
+use super::acceptance::PROBE;
 use super::{Membership, SecondLink};
 use crate::context::{Cx, Timer};
 use crate::messages::DUPLICATE;
@@ -75,7 +76,14 @@ impl Membership {
         self.send_probe(cx, now, second, numbers[1], false);
     }
 
-    fn send_probe(&mut self, cx: &mut Cx, now: Time, link: LinkId, number: u64, is_answer: bool) {
+    pub(super) fn send_probe(
+        &mut self,
+        cx: &mut Cx,
+        now: Time,
+        link: LinkId,
+        number: u64,
+        is_answer: bool,
+    ) {
         let Some(encoding) = cx.links.get(link).map(Link::encoding) else { return };
         let mut writer = cx.whisper_writer(now, encoding, 3, 12);
         writer.unsigned(DUPLICATE.into());
@@ -93,10 +101,13 @@ impl Membership {
         number: u64,
         is_answer: bool,
     ) {
+        let id = cx.links.get(link).and_then(|link| Some(link.peer()?.id));
+        let used = id.and_then(|id| self.peers.link_to(id)).unwrap_or(link);
         if !is_answer {
-            let id = cx.links.get(link).and_then(|link| Some(link.peer()?.id));
-            let used = id.and_then(|id| self.peers.link_to(id)).unwrap_or(link);
             return self.send_probe(cx, now, used, number, true);
+        }
+        if number == PROBE {
+            return self.end_admission(cx, used, None);
         }
         let is_its = |(_, it): &(_, &SecondLink)| it.probes.iter().any(|(own, _)| *own == number);
         let second = self.second_links.links.iter().find(is_its).map(|(second, _)| *second);

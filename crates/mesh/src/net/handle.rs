@@ -8,6 +8,7 @@ use rs2p_base::RequestId;
 use rs2p_base::net::{EventStream, Stopped, StreamConfig};
 
 use crate::error::MeshError;
+use crate::net::inbox::missed;
 use crate::net::socket::MeshSocket;
 use crate::node::{MeshNode, NodeEvent};
 use crate::protocol::{Context, Protocol};
@@ -147,7 +148,7 @@ impl<P: Protocol> Handle<P> {
             NodeEvent::Protocol(event) => Some((event.size, event.of::<P>()?.clone())),
             NodeEvent::Mesh(_) => None,
         };
-        self.mesh.node().subscribe_sized(StreamConfig::default(), own)
+        self.mesh.node().subscribe_sized(StreamConfig::default(), own, Self::lost)
     }
 
     /// Like [`events`](Self::events), with limits for the queued events. `weigh` returns the size
@@ -160,11 +161,15 @@ impl<P: Protocol> Handle<P> {
         config: StreamConfig,
         weigh: impl Fn(&P::Event) -> usize + Send + 'static,
     ) -> Result<EventStream<P::Event>, Stopped> {
-        let own = |event: &NodeEvent<AnyEvent>| match event {
-            NodeEvent::Protocol(event) => event.of::<P>().cloned(),
+        let own = move |event: Cow<'_, NodeEvent<AnyEvent>>| match &*event {
+            NodeEvent::Protocol(event) => event.of::<P>().map(|it| (weigh(it), it.clone())),
             NodeEvent::Mesh(_) => None,
         };
-        self.mesh.node().subscribe(config, own, weigh)
+        self.mesh.node().subscribe_sized(config, own, Self::lost)
+    }
+
+    fn lost(event: &NodeEvent<AnyEvent>) -> u64 {
+        if P::EMITS_BROADCASTS { missed(event) } else { 0 }
     }
 }
 

@@ -8,6 +8,7 @@ mod anything;
 mod broadcast;
 mod defects;
 mod duplicates;
+mod gaps;
 mod gate;
 mod groups;
 mod handlers;
@@ -24,7 +25,9 @@ mod queue;
 mod recorded;
 mod reply;
 mod revocations;
+mod seeds;
 mod storms;
+mod strangers;
 mod surplus;
 mod versions;
 

@@ -155,6 +155,7 @@ impl MeshPart {
                 | MeshEvent::DuplicateId { .. }
                 | MeshEvent::Incompatible(_)
                 | MeshEvent::Isolated
+                | MeshEvent::Missed { .. }
                 | MeshEvent::Reconnected { .. }
                 | MeshEvent::Message(_),
             ) => Some(event.clone()),
@@ -543,6 +544,7 @@ impl MeshPart {
                     }),
                 )
             }
+            MeshEvent::Missed { count, .. } => Some(Output::missed(*count)),
             MeshEvent::Isolated => {
                 let text = "no other node is reached; this node goes on trying".to_owned();
                 Some(Output::event("isolated").line([(Style::Bad, text)]))

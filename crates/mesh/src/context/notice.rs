@@ -1,0 +1,185 @@
+//! Notices: what the meshes of two peers report to each other. See `docs/protocol/mesh.md`.
+
+use rs2p_base::{Capability, Endpoint, Fanout, Link, LinkId, NodeId, Time};
+use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, Value};
+
+use crate::context::Cx;
+use crate::messages::{NOTICE, payload, read_listed};
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Notice {
+    /// The sender has accepted the receiver as a peer, and has these seeds.
+    Welcome(Vec<SeedKey>),
+    /// A node is a peer of this seed, or offers to dial it.
+    Seed(SeedKey, Ticket),
+    /// The receiver may lack these broadcasts.
+    Gap(Gap, Vec<Mark>),
+    /// The sender closes the link once all that is queued on it has arrived.
+    Drain,
+    /// The answer to [`Drain`](Self::Drain).
+    Drained,
+    /// The address of a node that several others have requested.
+    Found(Endpoint, NodeId),
+}
+
+/// A hash of a seed's address.
+pub(crate) type SeedKey = [u8; 8];
+
+/// Of the nodes that offer to dial a seed, the one with the lowest ticket does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Ticket(pub(crate) u16);
+
+impl Ticket {
+    /// That of a peer of the seed: no dial is needed.
+    pub(crate) const LINKED: Self = Self(0);
+}
+
+/// What the sender knows about the broadcasts that it lists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Gap {
+    /// They exist, and the receiver probably has them.
+    Possible = 0,
+    /// It has skipped them, or their link has failed.
+    Skipped = 1,
+    /// It has also dropped others, which it cannot list.
+    Unlisted = 2,
+}
+
+/// Identifies a broadcast.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Mark {
+    /// The first half of its id.
+    pub(crate) prefix: [u8; 16],
+    /// Its timestamp.
+    pub(crate) written: u64,
+}
+
+impl Mark {
+    const BYTES: usize = 24;
+
+    #[inline]
+    pub(crate) fn of(message: &Message) -> Self {
+        let prefix = message.id().as_bytes().first_chunk().copied().unwrap_or_default();
+        Self { prefix, written: message.time() }
+    }
+
+    fn read(bytes: &[u8]) -> Option<Self> {
+        Some(Self {
+            prefix: *bytes.first_chunk()?,
+            written: u64::from_be_bytes(*bytes.last_chunk()?),
+        })
+    }
+}
+
+impl Notice {
+    pub(crate) const MAX_SEEDS: usize = 32;
+    pub(crate) const MAX_MARKS: usize = 256;
+
+    /// Whether the peer of a link reads notices.
+    pub(crate) fn is_read_by(link: &Link) -> bool {
+        link.peer().is_some_and(|peer| peer.can(Capability::NOTICES))
+    }
+
+    /// Returns `None` for an invalid notice, and for one of a later release.
+    pub(crate) fn read(message: &Message, limits: &Limits) -> Option<Self> {
+        let mut packets = message.elements(limits).ok()?;
+        Some(match packets.nth(1)?.as_u64()? {
+            0 => {
+                let (keys, _) = packets.next()?.text_bytes()?.as_chunks();
+                Self::Welcome(keys.iter().take(Self::MAX_SEEDS).copied().collect())
+            }
+            1 => {
+                let key = packets.next()?.text_bytes()?.try_into().ok()?;
+                Self::Seed(key, Ticket(packets.next()?.as_u64()?.try_into().ok()?))
+            }
+            2 => {
+                let gap = match packets.next()?.as_u64()? {
+                    0 => Gap::Possible,
+                    1 => Gap::Skipped,
+                    2 => Gap::Unlisted,
+                    _ => return None,
+                };
+                let marks = packets.next()?.text_bytes()?.chunks_exact(Mark::BYTES);
+                Self::Gap(gap, marks.take(Self::MAX_MARKS).filter_map(Mark::read).collect())
+            }
+            3 => Self::Drain,
+            4 => Self::Drained,
+            5 => read_listed(&packets.next()?).map(|(address, id)| Self::Found(address, id))?,
+            _ => return None,
+        })
+    }
+
+    /// Sends it on those of the links whose peers read notices.
+    pub(crate) fn send(&self, cx: &mut Cx, now: Time, links: impl IntoIterator<Item = LinkId>) {
+        let payload = payload(NOTICE, self.packets());
+        let mut fanout = match cx.encode(now, MainFlag::Whisper, IdEncoding::Bin, &payload) {
+            Ok(message) => Fanout::new(message),
+            Err(error) => return cx.problems.note(now, error),
+        };
+        for link in links {
+            if cx.links.get(link).is_some_and(Self::is_read_by) {
+                cx.links.send(now, link, &mut fanout);
+            }
+        }
+    }
+
+    fn packets(&self) -> Vec<Value> {
+        match self {
+            Self::Welcome(keys) => vec![0.into(), Value::Binary(keys.concat())],
+            Self::Seed(key, ticket) => vec![1.into(), Value::Binary(key.into()), ticket.0.into()],
+            Self::Gap(gap, marks) => {
+                let bytes = |it: &Mark| it.prefix.into_iter().chain(it.written.to_be_bytes());
+                let marks = Value::Binary(marks.iter().flat_map(bytes).collect());
+                vec![2.into(), (*gap as u8).into(), marks]
+            }
+            Self::Drain => vec![3.into()],
+            Self::Drained => vec![4.into()],
+            Self::Found(address, id) => {
+                let id = IdEncoding::Bin.value(&id.to_string());
+                vec![5.into(), Value::Array(vec![address.to_value(), id])]
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(notice: &Notice) -> Message {
+        let (payload, limits) = (payload(NOTICE, notice.packets()), Limits::default());
+        Message::encode(MainFlag::Whisper, IdEncoding::Bin, "2", 1, &payload, &limits).unwrap()
+    }
+
+    #[test]
+    fn notices_have_these_bytes() {
+        let mark = Mark { prefix: *b"0123456789abcdef", written: 7 };
+        let found = Notice::Found("1.2.3.4:5".parse().unwrap(), "2sei".parse().unwrap());
+        let golden: [(Notice, &[u8]); 6] = [
+            (Notice::Welcome(vec![*b"seed key"]), b"#\x00\xc4\x08seed key"),
+            (Notice::Seed(*b"seed key", Ticket(9)), b"#\x01\xc4\x08seed key\x09"),
+            (
+                Notice::Gap(Gap::Skipped, vec![mark]),
+                b"#\x02\x01\xc4\x180123456789abcdef\0\0\0\0\0\0\0\x07",
+            ),
+            (Notice::Drain, b"#\x03"),
+            (Notice::Drained, b"#\x04"),
+            (found, b"#\x05\x92\x92\xa71.2.3.4\x05\xc4\x042sei"),
+        ];
+        for (notice, bytes) in golden {
+            let message = message(&notice);
+            assert_eq!(&message.body()[6..], bytes);
+            assert_eq!(Notice::read(&message, &Limits::default()), Some(notice));
+        }
+    }
+
+    #[test]
+    fn lists_are_read_up_to_their_limits() {
+        let read = |notice| Notice::read(&message(&notice), &Limits::default());
+        let welcome = |count| Notice::Welcome(vec![[1; 8]; count]);
+        assert_eq!(read(welcome(1_000)), Some(welcome(Notice::MAX_SEEDS)));
+        let gap =
+            |count| Notice::Gap(Gap::Possible, vec![Mark { prefix: [1; 16], written: 1 }; count]);
+        assert_eq!(read(gap(1_000)), Some(gap(Notice::MAX_MARKS)));
+    }
+}

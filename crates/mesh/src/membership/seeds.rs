@@ -1,0 +1,207 @@
+//! Keeps each seed in this node's part of the network: see "Seeds" in `docs/protocol/mesh.md`.
+//!
+//! The nodes that name a seed share the work, in rounds. If the seed is in their part, one of its
+//! peers reports that, and no node dials. Otherwise they draw tickets, and one node dials. A seed
+//! thus gets one dial per round from each other part, whatever its size.
+//!
+//! Reports pass only between nodes that name the seed. If they went to all, a network in which each
+//! node names another seed would pay the square of its size.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rs2p_base::{Endpoint, LinkId, NodeId, Time};
+
+use super::Membership;
+use crate::context::notice::{Notice, SeedKey, Ticket};
+use crate::context::{Cx, Timer};
+
+/// Milliseconds from one round until a peer of the seed begins the next one.
+const REPORT_AFTER: Range<u64> = 20_000..23_000;
+/// Milliseconds for which any other node then waits for that report.
+const OFFER_AFTER: Range<u64> = 7_000..17_000;
+/// How long a ticket takes to reach all nodes.
+const ROUND: Duration = Duration::from_secs(4);
+
+/// A seed of this node.
+#[derive(Debug)]
+pub(super) struct Seed {
+    address: Endpoint,
+    key: SeedKey,
+    next: (Time, Step),
+    /// When the last round began, and its lowest ticket.
+    round: Option<(Time, Ticket)>,
+    /// Whether it was in this part, and no link has failed since. A node whose peers name other
+    /// seeds gets no reports, and dials only without this.
+    is_reached: bool,
+    /// Whether this node has won the last round, and dialled.
+    is_dialled: bool,
+    /// A node that the seed has listed then, in case that it is full.
+    listed: Option<(Endpoint, NodeId)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Report,
+    Offer,
+    Dial,
+}
+
+impl Membership {
+    /// Begins the rounds for the seeds of the address book.
+    pub(crate) fn watch_seeds(&mut self, cx: &mut Cx, now: Time) {
+        if cx.bounds.max_outgoing == 0 {
+            return;
+        }
+        for address in self.book.seeds() {
+            if self.seeds.iter().all(|seed| seed.address != *address) {
+                let hash = NodeId::derive(&address.to_string(), &cx.local().protocol(), "seed");
+                self.seeds.push(Seed {
+                    address: address.clone(),
+                    key: hash.to_bytes().first_chunk().copied().unwrap_or_default(),
+                    next: (now + draw(cx, REPORT_AFTER), Step::Report),
+                    round: None,
+                    is_reached: false,
+                    is_dialled: false,
+                    listed: None,
+                });
+            }
+        }
+        // Nodes with the same long list choose the same seeds from it.
+        self.seeds.sort_unstable_by_key(|seed| seed.key);
+        self.seeds.truncate(Notice::MAX_SEEDS);
+        self.seeds.shrink_to_fit();
+        self.welcome().send(cx, now, self.peers.values().map(|peer| peer.link));
+        self.plan_seeds(cx);
+    }
+
+    pub(super) fn welcome(&self) -> Notice {
+        Notice::Welcome(self.seeds.iter().map(|seed| seed.key).collect())
+    }
+
+    pub(crate) fn on_seeds_due(&mut self, cx: &mut Cx, now: Time) {
+        while let Some(at) = self.seeds.iter().position(|seed| seed.next.0 <= now) {
+            let Seed { ref address, key, next: (_, step), is_reached, .. } = self.seeds[at];
+            let is_wanted = !is_reached || self.peers_that_name(key).next().is_some();
+            if self.is_linked_to(cx, address) {
+                self.pass_ticket(cx, now, at, Ticket::LINKED, None);
+            } else if !is_wanted || !self.may_dial_seed(cx, now, address) {
+                self.seeds[at].next = (now + draw(cx, REPORT_AFTER), Step::Report);
+            } else {
+                self.seeds[at].next = match step {
+                    Step::Report => (now + draw(cx, OFFER_AFTER), Step::Offer),
+                    Step::Offer => {
+                        let ticket = Ticket(cx.rng.random_range(1..=u16::MAX));
+                        self.pass_ticket(cx, now, at, ticket, None);
+                        (now + ROUND, Step::Dial)
+                    }
+                    Step::Dial => {
+                        self.seeds[at].is_dialled = true;
+                        self.dial_again(cx, self.seeds[at].address.clone(), Vec::new());
+                        (now + draw(cx, REPORT_AFTER).saturating_sub(ROUND), Step::Report)
+                    }
+                };
+            }
+        }
+        self.plan_seeds(cx);
+    }
+
+    pub(crate) fn on_ticket(
+        &mut self,
+        cx: &mut Cx,
+        now: Time,
+        from: LinkId,
+        key: SeedKey,
+        ticket: Ticket,
+    ) {
+        let Some(at) = self.seeds.iter().position(|seed| seed.key == key) else { return };
+        let seed = &self.seeds[at];
+        if seed.round.is_some_and(|(since, lowest)| now.since(since) < ROUND && lowest <= ticket) {
+            return;
+        }
+        if ticket != Ticket::LINKED && self.is_linked_to(cx, &seed.address) {
+            self.pass_ticket(cx, now, at, Ticket::LINKED, None);
+        } else {
+            self.pass_ticket(cx, now, at, ticket, Some(from));
+        }
+        self.plan_seeds(cx);
+    }
+
+    /// A link has failed, so any seed can be in another part now.
+    pub(super) fn doubt_seeds(&mut self) {
+        self.seeds.iter_mut().for_each(|seed| seed.is_reached = false);
+    }
+
+    /// A node that this one has dialled lists its peers.
+    pub(super) fn on_seed_list(&mut self, link: LinkId, listed: &[(Endpoint, NodeId)]) {
+        let Some(dialled) = self.dialled.get(&link) else { return };
+        let Some(seed) = self.seeds.iter_mut().find(|it| it.address == dialled.to) else { return };
+        seed.is_reached = true;
+        if seed.is_dialled && !listed.iter().any(|(_, id)| self.peers.contains_key(id)) {
+            seed.listed = listed.first().cloned();
+        }
+    }
+
+    /// The node at an address has ended a link that this node had opened.
+    pub(super) fn on_seed_left(&mut self, cx: &mut Cx, to: &Endpoint, has_lasted: bool) {
+        let Some(seed) = self.seeds.iter_mut().find(|it| it.address == *to) else { return };
+        if has_lasted {
+            seed.is_reached = false;
+        } else if let Some((address, id)) = seed.listed.take()
+            && self.peers.outgoing() < cx.bounds.max_outgoing.saturating_mul(2)
+        {
+            self.dial_known(cx, address, id);
+        }
+    }
+
+    /// Adopts the lowest ticket of a round, and waits for the next round.
+    fn pass_ticket(
+        &mut self,
+        cx: &mut Cx,
+        now: Time,
+        at: usize,
+        ticket: Ticket,
+        from: Option<LinkId>,
+    ) {
+        let seed = &mut self.seeds[at];
+        seed.round = Some((now, ticket));
+        seed.next = (now + draw(cx, REPORT_AFTER), Step::Report);
+        (seed.is_reached, seed.is_dialled, seed.listed) = (ticket == Ticket::LINKED, false, None);
+        let key = seed.key;
+        // In a full queue, a report would be out of date when it arrives.
+        let has_room = |link| cx.links.get(link).is_some_and(|link| link.check_room().is_ok());
+        let links: Vec<LinkId> =
+            self.peers_that_name(key).filter(|it| Some(*it) != from && has_room(*it)).collect();
+        if !links.is_empty() {
+            Notice::Seed(key, ticket).send(cx, now, links);
+        }
+    }
+
+    fn peers_that_name(&self, key: SeedKey) -> impl Iterator<Item = LinkId> {
+        let names = move |id| self.accepted_by.get(id).is_some_and(|keys| keys.contains(&key));
+        self.peers.iter().filter(move |(id, _)| names(id)).map(|(_, peer)| peer.link)
+    }
+
+    /// Whether the node at an address is this one, or a peer.
+    fn is_linked_to(&self, cx: &Cx, address: &Endpoint) -> bool {
+        let mut others = self.book.others(cx.local().advertised());
+        let Some((_, entry)) = others.find(|(other, _)| *other == address) else { return true };
+        entry.id.is_some_and(|id| self.peers.contains_key(&id))
+            || self.peers.links(&cx.links).any(|link| self.leads_to(link, address))
+    }
+
+    /// A node without peers dials its seeds anyway, and more often.
+    fn may_dial_seed(&self, cx: &Cx, now: Time, address: &Endpoint) -> bool {
+        let id = self.book.get(address).and_then(|entry| entry.id);
+        !self.peers.is_empty() && id != Some(cx.id()) && self.gate.may_dial(now, id, address)
+    }
+
+    fn plan_seeds(&self, cx: &mut Cx) {
+        cx.timers.set(Timer::Seeds, self.seeds.iter().map(|seed| seed.next.0).min());
+    }
+}
+
+fn draw(cx: &mut Cx, millis: Range<u64>) -> Duration {
+    Duration::from_millis(cx.rng.random_range(millis))
+}

@@ -1,0 +1,127 @@
+//! A node that misses broadcasts of a burst reports that, and no other node does.
+
+use std::num::NonZeroU32;
+
+use rs2p_base::{LinkConfig, LinkId};
+use rs2p_mesh::{MeshConfig, MeshEvent};
+
+use crate::mesh::harness::{Net, Who};
+use crate::mesh::{passive, seeded};
+
+/// Nodes 1 to 4 in a line, and the link on which node 3 does not read. A queue takes about 200 messages.
+fn line() -> (Net, LinkId) {
+    let mut net = Net::new();
+    for number in 1..=4 {
+        let link = LinkConfig {
+            soft_send_limit: 4 << 10,
+            keepalive_interval: None,
+            ..LinkConfig::default()
+        };
+        net.add(number, MeshConfig { link, ..passive() });
+    }
+    (1..4).for_each(|number| net.connect(number, number + 1));
+    let link = net.link(Who::Node(2), Who::Node(3));
+    net.hold(link);
+    (net, link)
+}
+
+fn burst(net: &mut Net, count: u64) {
+    for number in 0..count {
+        let packets = ["x".repeat(1 << 10).into(), number.into()];
+        assert_eq!(net.call(1, |mesh, now| mesh.broadcast(now, packets)).unwrap().skipped, 0);
+        net.run_for(1);
+    }
+    net.run_for(100);
+}
+
+/// How many broadcasts a node has received, and how many it has reported as missed.
+fn outcome(net: &mut Net, number: u8) -> (u64, u64) {
+    net.events(number).iter().fold((0, 0), |(received, missed), event| match event {
+        MeshEvent::Message(_) => (received + 1, missed),
+        MeshEvent::Missed { count, .. } => (received, missed + count),
+        _ => (received, missed),
+    })
+}
+
+#[test]
+fn a_slow_reader_and_the_node_behind_it_count_what_a_relay_has_skipped() {
+    let (mut net, link) = line();
+    burst(&mut net, 500);
+    assert_eq!(outcome(&mut net, 2), (500, 0));
+    net.release(link);
+    net.run_for(20_000);
+    for number in [3, 4] {
+        let (received, missed) = outcome(&mut net, number);
+        assert!(missed > 0 && received + missed == 500, "{received} and {missed}");
+    }
+    assert_eq!([1, 2].map(|number| outcome(&mut net, number)), [(0, 0); 2]);
+    assert_eq!(net.peer_numbers(3), [2, 4]);
+}
+
+#[test]
+fn what_another_peer_has_delivered_is_not_missed() {
+    let (mut net, link) = line();
+    net.connect(1, 4);
+    burst(&mut net, 300);
+    net.release(link);
+    net.run_for(20_000);
+    assert!(net.mesh(2).status(net.now).counts.skipped > 0);
+    assert_eq!(outcome(&mut net, 3), (300, 0));
+}
+
+#[test]
+fn a_reader_that_was_disconnected_learns_of_its_loss_when_it_returns() {
+    let (mut net, _) = line();
+    burst(&mut net, 20);
+    net.run_for(15_000);
+    // The fourth one has filled the queue.
+    assert_eq!(net.peer_numbers(2), [1]);
+    net.connect(2, 3);
+    net.run_for(20_000);
+    assert_eq!([3, 4].map(|number| outcome(&mut net, number)), [(0, 17); 2]);
+}
+
+#[test]
+fn broadcasts_that_expire_in_a_queue_are_missed() {
+    let (mut net, link) = line();
+    burst(&mut net, 2);
+    net.run_for(70_000);
+    net.release(link);
+    net.run_for(20_000);
+    assert_eq!(outcome(&mut net, 3), (0, 2));
+}
+
+#[test]
+fn broadcasts_beyond_the_rate_of_a_peer_are_missed() {
+    let mut net = Net::new();
+    let broadcast_rate = NonZeroU32::new(5).unwrap();
+    (1..=3).for_each(|number| net.add(number, MeshConfig { broadcast_rate, ..passive() }));
+    (1..3).for_each(|number| net.connect(number, number + 1));
+    burst(&mut net, 30);
+    net.run_for(20_000);
+    assert_eq!([2, 3].map(|number| outcome(&mut net, number)), [(10, 20); 2]);
+}
+
+#[test]
+fn a_link_that_gives_way_delivers_its_queue_first() {
+    let mut net = Net::new();
+    (1..=2).for_each(|number| net.add(number, passive()));
+    net.connect(1, 2);
+    net.add(3, MeshConfig { max_outgoing: 1, ..seeded(&[2]) });
+    net.run_for(500);
+    let dials = net.dials.len();
+    for _ in 0..500 {
+        if net.dials.len() == dials {
+            net.run_for(10);
+        }
+    }
+    let link = net.link(Who::Node(2), Who::Node(3));
+    net.hold(link);
+    burst(&mut net, 5);
+    net.run_for(6_000);
+    assert_eq!(outcome(&mut net, 3), (0, 0));
+    net.release(link);
+    net.run_for(3_000);
+    assert_eq!(outcome(&mut net, 3), (5, 0));
+    assert!(!net.links_of(Who::Node(2)).contains(&link));
+}
