@@ -1,6 +1,6 @@
 //! Broadcasts: which nodes should have received them, and which did.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -178,6 +178,16 @@ impl<K: Ord + fmt::Display> Broadcasts<K> {
             let (from, at, audience) = (broadcast.from, broadcast.at, audience.len() as u64);
             (!by.is_empty()).then_some(Missed { key, from, at, audience, by, received })
         })
+    }
+
+    /// The nodes that lack a broadcast of this phase although it could reach them, also if they were paused.
+    pub(super) fn incomplete(&self, nodes: &impl Population) -> BTreeSet<NodeIndex> {
+        let lacks_any = |node: &NodeIndex| {
+            self.broadcasts[self.first..].iter().any(|it| {
+                *node != it.from && it.reachable.contains(*node) && it.hops[node.0 as usize] == 0
+            })
+        };
+        nodes.counting().into_iter().filter(lacks_any).collect()
     }
 
     /// The broadcast of this phase that took longest to reach a node: the broadcast, its sender, when it

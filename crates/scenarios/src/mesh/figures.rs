@@ -5,6 +5,8 @@ figures! {
     "unsent", Result, "broadcasts", "Broadcasts that could not be sent";
     "heard", Result, "share", "Reachable nodes that received a broadcast";
     "heard_by_all", Result, "share", "Broadcasts that all reachable nodes received";
+    "untold", Result, "nodes", "Nodes that missed a broadcast and reported no loss";
+    "alarmed", Result, "nodes", "Nodes that reported a loss and missed no broadcast";
     "p50_ms", Result, "ms", "Broadcast latency, median";
     "p99_ms", Result, "ms", "Broadcast latency, 99th percentile";
     "max_ms", Result, "ms", "Broadcast latency, maximum";

@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_base::{Identity, NetworkId, NodeId, OutFrame};
+use rs2p_base::{Identity, LinkConfig, NetworkId, NodeId, OutFrame};
 use rs2p_mesh::{Mesh, MeshConfig, MeshEvent};
 use rs2p_simnet::{
-    Broken, Content, Distribution, Evidence, FigureInfo, NodeIndex, NodeInit, Pace, Span, Spread,
-    Tamper, Trial, Vocabulary, World, stream,
+    Broken, Content, Distribution, Effect, Evidence, FigureInfo, NodeIndex, NodeInit, NodeSet,
+    Pace, Rule, Span, Spread, Tamper, Trial, Vocabulary, World, stream,
 };
 use rs2p_wire::MessageId;
 use serde::Deserialize;
@@ -53,6 +53,9 @@ pub struct MeshLayer {
     traffic: Traffic,
     /// Nodes that have reported another node with their id.
     duplicates: BTreeSet<NodeIndex>,
+    /// Nodes that have reported missed broadcasts in this phase.
+    told: BTreeSet<NodeIndex>,
+    has_slow_readers: bool,
 }
 
 /// Options of the nodes; what is left out is as in [`MeshConfig::default`].
@@ -68,6 +71,9 @@ pub struct Options {
     clones: u32,
     /// Whether nodes sign their broadcasts, as in networks with a key.
     signed: bool,
+    /// All nodes name so many of the first ones as their seeds. By default, each names others.
+    common_seeds: Option<Spread<u64>>,
+    soft_send_limit: Option<Spread<u64>>,
 }
 
 /// What users do: they broadcast.
@@ -82,6 +88,26 @@ pub struct Workload {
     /// How long before the end of the phase the last one comes.
     #[serde(default = "ten_seconds")]
     quiet: Spread<Span>,
+    slow: Option<SlowReaders>,
+}
+
+/// Nodes that receive slowly, from the first broadcast to the end of the run.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SlowReaders {
+    /// So many of the nodes that joined last.
+    nodes: Spread<u64>,
+    /// Bytes per second on each link.
+    bandwidth: Spread<u64>,
+}
+
+impl SlowReaders {
+    fn rule(&self, world: &World<Mesh>) -> Rule {
+        let seed = world.sim.seed();
+        let to = world.sim.nodes().rev().take(self.nodes.draw(seed, "slow readers") as usize);
+        let effect = Effect::Bandwidth(self.bandwidth.draw(seed, "slow lines"));
+        Rule { from: NodeSet::all(), to: to.collect(), effect }
+    }
 }
 
 /// What has passed through the nodes so far: as the engine counts it, and as the nodes do that are
@@ -148,15 +174,26 @@ impl MeshLayer {
             Some("endless-memory") => usize::MAX,
             _ => self.max_seen(),
         };
-        MeshConfig {
+        let seeds = match self.common_seeds() {
+            Some(count) => (0..count as u32).map(|node| NodeIndex(node).address()).collect(),
             // Some of the nodes may be gone when it returns.
-            seeds: init.seeds(if init.lives > 0 { 2 } else { 1 }),
+            None => init.seeds(if init.lives > 0 { Self::SEEDS } else { 1 }),
+        };
+        let limit = self.options.soft_send_limit.map(|it| it.draw(self.seed, "queues") as usize);
+        let soft_send_limit = limit.unwrap_or(usual.link.soft_send_limit);
+        MeshConfig {
+            seeds,
+            link: LinkConfig { soft_send_limit, ..LinkConfig::default() },
             max_outgoing: self.options.max_outgoing.unwrap_or(usual.max_outgoing),
             max_peers: self.options.max_peers.unwrap_or(usual.max_peers),
             max_addresses: self.max_addresses(),
             max_seen,
             ..usual
         }
+    }
+
+    fn common_seeds(&self) -> Option<usize> {
+        self.options.common_seeds.map(|it| it.draw(self.seed, "common seeds") as usize)
     }
 
     fn node_of(&self, id: NodeId) -> Option<NodeIndex> {
@@ -186,7 +223,7 @@ impl MeshLayer {
             return Err(("memory is bounded", Broken::at(node, seen)));
         }
         let (known, limit) = (mesh.status(world.sim.now()).addresses, self.max_addresses());
-        if known > limit + Self::SEEDS {
+        if known > limit + self.common_seeds().unwrap_or(Self::SEEDS) {
             let seen = format!("it remembers {known} addresses, the limit is {limit}");
             return Err(("memory is bounded", Broken::at(node, seen)));
         }
@@ -228,6 +265,7 @@ impl Trial for MeshLayer {
         "mesh/core",
         "mesh/clones",
         "mesh/eclipse",
+        "mesh/swarm",
     ];
 
     fn new(options: &Options, seed: u64, bug: Option<&str>) -> Self {
@@ -246,6 +284,8 @@ impl Trial for MeshLayer {
             conspiracy: tampers::Conspiracy::default(),
             traffic: Traffic::default(),
             duplicates: BTreeSet::new(),
+            told: BTreeSet::new(),
+            has_slow_readers: false,
         }
     }
 
@@ -274,7 +314,7 @@ impl Trial for MeshLayer {
 
     fn bug(&mut self, node: NodeIndex) -> Option<Boxed> {
         if self.options.signed && self.bug.is_none() {
-            return Some(Box::new(tampers::Verifier));
+            return Some(Box::new(tampers::Verifier::default()));
         }
         tampers::bug(self.bug.as_deref()?, self.seed, node)
     }
@@ -289,6 +329,7 @@ impl Trial for MeshLayer {
 
     fn begin(&mut self, world: &World<Mesh>) {
         self.broadcasts.begin();
+        self.told.clear();
         self.before = Passed::of(world);
         (self.unsent, self.forged) = (0, 0);
     }
@@ -298,6 +339,10 @@ impl Trial for MeshLayer {
     }
 
     fn act(&mut self, world: &mut World<Mesh>, workload: &Workload, rng: &mut Xoshiro256PlusPlus) {
+        if let Some(slow) = workload.slow.as_ref().filter(|_| !self.has_slow_readers) {
+            self.has_slow_readers = true;
+            world.sim.add_rule(slow.rule(world));
+        }
         let Some((from, size)) = workload.draw(world, rng) else { return };
         let text = "x".repeat(size);
         let sent = world.call(from, |mesh, now| mesh.broadcast(now, [text.into()]));
@@ -332,6 +377,10 @@ impl Trial for MeshLayer {
                     }
                 }
             }
+            MeshEvent::Missed { .. } => {
+                self.told.insert(node);
+                Ok(())
+            }
             MeshEvent::DuplicateId { .. } => {
                 self.duplicates.insert(node);
                 Ok(())
@@ -361,6 +410,9 @@ impl Trial for MeshLayer {
         let mut figures = self.broadcasts.measure(world, Some(duplicates));
         figures.insert("relayed", since(passed.relayed, self.before.relayed));
         figures.insert("expired", since(passed.expired, self.before.expired));
+        let incomplete = self.broadcasts.incomplete(world);
+        figures.insert("untold", incomplete.difference(&self.told).count() as f64);
+        figures.insert("alarmed", self.told.difference(&incomplete).count() as f64);
         figures.insert("unsent", self.unsent as f64);
         figures.insert("forged", self.forged as f64);
         figures.insert("duplicates", self.duplicates.len() as f64);
@@ -369,7 +421,7 @@ impl Trial for MeshLayer {
 
     fn explain(&mut self, world: &World<Mesh>, figure: &str) -> Option<Evidence> {
         match figure {
-            "heard" | "heard_by_all" => evidence::missed(world, &self.broadcasts),
+            "heard" | "heard_by_all" | "untold" => evidence::missed(world, &self.broadcasts),
             "p50_ms" | "p99_ms" | "max_ms" => evidence::slowest(&self.broadcasts),
             "copies" | "relayed" | "hops" | "hops_max" => {
                 evidence::relayed(world, &self.broadcasts)

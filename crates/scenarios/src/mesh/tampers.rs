@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_base::{Authentication, Endpoint, Input, NodeId, Output, Time};
+use rs2p_base::{Authentication, CloseReason, Endpoint, Input, LinkId, NodeId, Output, Time};
 use rs2p_mesh::{Mesh, MeshEvent};
 use rs2p_simnet::{Fate, NodeIndex, Tamper, stream};
 use rs2p_wire::{Limits, MainFlag, Message, SubFlag, Value};
@@ -180,18 +180,29 @@ impl Tamper<Mesh> for Eclipse {
     }
 }
 
-/// Verifies signatures and senders, as the driver of a real node does. That driver also closes the
-/// link, so forgers have it easier here.
-pub(super) struct Verifier;
+/// Verifies signatures and senders, and closes the link of a forger, as the driver of a real node does.
+#[derive(Default)]
+pub(super) struct Verifier {
+    closing: Option<(LinkId, CloseReason)>,
+}
 
 impl Tamper<Mesh> for Verifier {
     fn input(&mut self, mesh: &mut Mesh, _: Time, input: Input) -> Option<Input> {
         if let Input::Message { link, message } = &input {
             let peer = mesh.link(*link).and_then(|link| Some(link.peer()?.id));
             let network = mesh.local().protocol_text().clone();
-            Authentication::new(peer, Some(network)).check(message, &Limits::default()).ok()?;
+            if let Err(reason) =
+                Authentication::new(peer, Some(network)).check(message, &Limits::default())
+            {
+                self.closing = Some((*link, reason));
+                return None;
+            }
         }
         Some(input)
+    }
+
+    fn poll_send(&mut self, _: &Mesh, _: Time) -> Option<Output<MeshEvent>> {
+        self.closing.take().map(|(link, reason)| Output::Close { link, reason })
     }
 }
 

@@ -37,6 +37,7 @@ scenarios! {
     mesh_core: "mesh/core", 40 => 1..3;
     mesh_clones: "mesh/clones", 40 => 1..6;
     mesh_eclipse: "mesh/eclipse", 10 => 1..5, 4 => 126..127;
+    mesh_swarm: "mesh/swarm", 3 => 1..21;
     sync_converge: "sync/converge", 6 => 1..11;
     sync_loss: "sync/loss", 6 => 1..11;
     sync_churn: "sync/churn", 16 => 1..4;
