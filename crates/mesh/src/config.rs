@@ -23,7 +23,7 @@ use crate::gate::PeerMatch;
 /// | decompressed size of a broadcast | 64 for each received byte, if it exceeds 64 KiB | as for connections; relays send it uncompressed as well | it is dropped | `oversized` |
 /// | new broadcasts of a peer (`broadcast_rate`) | 50,000 per second, twice as many at once | more than a processor core can relay to eight peers | they are dropped, and can arrive from other peers | `over_rate` |
 /// | remembered broadcasts | see `max_seen` | 2 MiB | the older half is forgotten; for 30 s, broadcasts with the same dates are dropped, unless they are at most 2 s old | `expired` |
-/// | messages that wait for a slow peer | 16 times `soft_send_limit`: 4 MiB | a peer that is a little slower misses nothing | it is skipped | `skipped` |
+/// | messages that wait for a slow peer | 16 times `soft_send_limit`: 4 MiB; 15 MiB for relayed ones | a peer that is a little slower misses nothing | it is skipped, and reports `MeshEvent::Missed` | `skipped` |
 /// | time for which a peer reads nothing while others do | 1 s; legacy peers 10 s | most interruptions are shorter | it is disconnected | `reason="slow_reader"` |
 /// | addresses of other nodes (`max_addresses`) | 64, without seeds | some for each peer | those of the source that named most are dropped | |
 /// | addresses from one source | 16 | more than a node dials | more are ignored | |
@@ -42,7 +42,7 @@ pub struct MeshConfig {
     /// Options of each connection.
     pub link: LinkConfig,
     /// Addresses for joining the network. The node dials them at its start and whenever it has too
-    /// few peers, and never forgets them.
+    /// few peers, and never forgets them. Parts of a network with a common seed meet within a minute.
     pub seeds: Vec<Endpoint>,
     /// Number of connections that the node opens automatically, to listed and to lost peers. Connections opened
     /// by [`connect`](crate::Mesh::connect) count towards it, but are not limited. For a few

@@ -5,7 +5,7 @@
 //!
 //! # Swarms
 //!
-//! In a `swarm`, the seed draws 3 to 7 nodes, small limits, a subset of the faults and of the
+//! In the `swarm` of a dictionary or ring, the seed draws 3 to 7 nodes, small limits, a subset of the faults and of the
 //! operations, the nodes that have users, and the mode of a ring. Tombstones are soon forgotten, so
 //! a short outage stands for an absence of days. Search with `--runs 2000`, and reduce a failure
 //! with `--shrink`.
@@ -39,6 +39,9 @@
 //!
 //! A broadcast counts for a node that was honest, ran all the time, and was reachable over open
 //! links when it was sent.
+//!
+//! `mesh/swarm` draws 3 to 32 nodes with common seeds, their traffic, outages and restarts. They have to be one
+//! network a minute later. Some then receive a burst on slow lines, and each node that misses a part has to report that.
 //!
 //! # Sync
 //!
@@ -132,7 +135,7 @@
 //!
 //! | layer | `[options]` | `[phase.workload]`, besides `every` |
 //! | --- | --- | --- |
-//! | `mesh` | `max_outgoing`, `max_peers`, `max_addresses`, `max_seen`, `clones`, `signed` | `size`, `quiet` |
+//! | `mesh` | `max_outgoing`, `max_peers`, `max_addresses`, `max_seen`, `clones`, `signed`, `common_seeds`, `soft_send_limit` | `size`, `quiet`; `slow = { nodes, bandwidth }`: the newest nodes receive slowly from now on |
 //! | `sync` | `leasing`, `lease`, `max_tombstones`, `signed`, `compare`, `max_ahead`, `max_keys`, `settle` | `keys`, `size`, `respect`, `set`, `delta`, `delete`, `renew`, `settled` |
 //! | `chord` | `replicas`, `successors`, `shortcuts`, `timeout`, `stabilise`, `tombstone_age`, and those below | `keys`, `size`, `signed`; the weights `get`, `set`, `delete`, `delta`, `pop`, `swap`, `explain`; `counters = 24`: users only increment so many counters; `settled = "0 s"`: users also act on nodes that have just started; `disturbed = true`: the phase counts as a partition; `mass_failure = true`: keys whose holders all crash are excused |
 //! | `kad` | `copies`, `alpha`, `paths`, `extended`, `caches`, `expire`, `republish`, `replicate`, `refresh` | `find`, `put`, `get`, `size`, `long`, `long_size`, `values`, `settled` |
