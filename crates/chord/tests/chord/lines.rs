@@ -77,10 +77,11 @@ fn a_member_on_a_thin_line_returns_when_the_others_need_it() {
     net.write_all(ring[2], 10, 0);
 }
 
-#[test]
-fn a_member_that_has_withdrawn_votes_if_its_heir_has_no_other_quorum() {
+/// The owner of "key" withdraws as its third replica crashes. Returns the owner and its heir.
+fn lose_two_replicas() -> (Net, NodeIndex, NodeIndex) {
     let mut net = local_ring(6, &both_modes()[1]);
     let ring = net.ring_from("key");
+    net.call(ring[0], |chord, _| chord.acknowledge_saved()).unwrap();
     let (owner, heir, third) = (ring[0], ring[1], ring[2]);
     net.sim.add_rule(Rule { from: NodeSet::all(), to: NodeSet::from_iter([owner]), effect: THIN });
     let value = Value::from("x".repeat(100_000));
@@ -91,6 +92,27 @@ fn a_member_that_has_withdrawn_votes_if_its_heir_has_no_other_quorum() {
     });
     assert!(is_noticed);
     net.sim.crash(third, Crash::Host);
+    (net, owner, heir)
+}
+
+#[test]
+fn an_heir_keeps_its_own_range_if_the_disk_of_its_only_other_voter_fails() {
+    let (mut net, owner, heir) = lose_two_replicas();
+    net.run_for(5 * SECOND);
+    let has_claimed = (0..60_000).any(|_| {
+        net.run_for(SECOND / 2_000);
+        net.chord(heir).lease().is_none()
+    });
+    assert!(has_claimed);
+    net.disks.get_mut(&owner).unwrap().is_full = true;
+    net.run_for(3 * SECOND);
+    assert!(net.chord(heir).lease().is_some());
+    assert!(net.get(heir, "key").is_err());
+}
+
+#[test]
+fn a_member_that_has_withdrawn_votes_if_its_heir_has_no_other_quorum() {
+    let (mut net, owner, heir) = lose_two_replicas();
     net.run_for(40 * SECOND);
     assert_eq!(net.chord(owner).serves(), Err(NotServing::SlowLine));
     net.set(heir, "key", 1).unwrap();
