@@ -36,7 +36,7 @@ pub(super) struct Standing {
     slow: u32,
     /// For how long its range has not been served, although it has a quorum.
     stuck: u32,
-    /// For how long it has lacked a majority.
+    /// For how long it has lacked a majority, and obtained no lease.
     blocked: u32,
     /// Replicas that only other members can reach, each with the tick at which one has last said so.
     present: VecMap<NodeId, (Contact, u64)>,
@@ -170,8 +170,9 @@ impl Standing {
             return false;
         };
         let is_blocked = !groups.blocked.is_empty();
-        self.blocked = if is_blocked { self.blocked.saturating_add(1) } else { 0 };
         let has_lease = mem::replace(&mut self.leases, cx.counts.leases) != cx.counts.leases;
+        // A new lease lasts until the clients that wait for it have tried again.
+        self.blocked = if is_blocked && !has_lease { self.blocked.saturating_add(1) } else { 0 };
         let is_stuck = replica.is_stuck() && !is_blocked && !has_lease;
         self.stuck = if is_stuck { self.stuck.saturating_add(1) } else { 0 };
         self.probe_indirectly(cx, peers, &groups);

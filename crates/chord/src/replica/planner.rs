@@ -96,6 +96,12 @@ impl Planner {
         self.committed.clear();
     }
 
+    /// The ring has assigned another range, of which the last failure says nothing. If several members withdraw in
+    /// turn, the pauses of their heirs would add up.
+    pub(super) fn on_assigned(&mut self) {
+        self.pause = 0;
+    }
+
     pub(super) fn on_withdrawn(&mut self) {
         *self = Self { footing: self.footing.after_withdrawal(), ..Self::default() };
     }

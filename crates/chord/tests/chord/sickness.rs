@@ -52,6 +52,27 @@ fn a_member_that_only_a_bridge_connects_with_its_replicas_withdraws() {
 }
 
 #[test]
+fn an_heir_serves_a_new_lease_before_it_makes_way_too() {
+    let mut net = Net::settled(7, 2, &ChordConfig { replicas: 4, ..both_modes()[1].clone() });
+    let ring = net.ring();
+    // Two groups are split evenly, so all members between them and the bridge withdraw in turn.
+    let sides = [[0, 1, 3], [2, 5, 6]].map(|side| side.map(|it| ring[it]));
+    let _cut = net.sim.partition_between(&sides[0], &sides[1]);
+    let mut leases = [(0, net.sim.elapsed()); 7];
+    for _ in 0..1_500 {
+        net.run_for(SECOND / 100);
+        for (node, (epoch, since)) in ring.iter().zip(&mut leases) {
+            if let Some(lease) = net.chord(*node).lease().filter(|it| it.epoch != *epoch) {
+                (*epoch, *since) = (lease.epoch, net.sim.elapsed());
+            } else if net.chord(*node).ring().is_none() {
+                assert!(net.sim.elapsed() - *since >= SECOND / 2, "node {node}");
+            }
+        }
+    }
+    assert!(net.marks("withdrawn") >= 5);
+}
+
+#[test]
 fn a_member_that_has_made_way_returns_if_its_heir_cannot_serve_either() {
     let mut net = Net::settled(9, 2, &both_modes()[1]);
     let ring = net.ring_from("key");
