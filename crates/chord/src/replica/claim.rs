@@ -263,7 +263,10 @@ impl Claim {
     }
 
     fn reach(&self, peers: &Peers, id: NodeId) -> Reach {
-        if self.recalled.contains(&id) && peers.answers(id) { Reach::Live } else { peers.reach(id) }
+        // The claimant's own range is out of service too, and waits no longer for a sick voter than for a dead one.
+        let is_overdue = self.has_claimed() && self.wait.ticks >= SUSPECT;
+        let is_recalled = self.recalled.contains(&id) && peers.answers(id) && !is_overdue;
+        if is_recalled { Reach::Live } else { peers.reach(id) }
     }
 
     /// A pre-vote changes nothing, so it also ends without a quorum.

@@ -31,15 +31,6 @@ impl Replica {
                 let report = acceptor.report(cx, peers, store, is_member, up_to(end));
                 out.push_back((from, ReplicaMessage::Report { number, report }));
             }
-            // Only a claim without another quorum asks a node that has withdrawn. Until it fails, the claimant's own
-            // range is out of service too.
-            ReplicaMessage::Prepare { number, end, .. }
-            | ReplicaMessage::Accept { number, end, proposal: Some(_), .. }
-                if !is_member && acceptor.disk.cannot_vote(cx) =>
-            {
-                let report = acceptor.report(cx, peers, store, is_member, up_to(end));
-                out.push_back((from, ReplicaMessage::Report { number, report }));
-            }
             ReplicaMessage::Prepare { number, end, epoch } => {
                 let report = acceptor.report(cx, peers, store, is_member, up_to(end));
                 if report.occupant.is_some() || !acceptor.grant(cx, up_to(end), epoch) {
