@@ -169,6 +169,8 @@ impl Transfers {
         mut absorb: impl FnMut(&mut Store, Slot, Record) -> bool,
     ) -> bool {
         let Some(transfer) = self.awaiting(reply) else { return false };
+        // A record that the sender no longer has is not listed, even if another node has sent it meanwhile.
+        let mut has_lost = (records.len() as u64) < count;
         records.retain(|(slot, it)| {
             transfer.range.contains(slot.point()) && !store.is_outdated(*slot, it.rank())
         });
@@ -185,10 +187,11 @@ impl Transfers {
         transfer.request = None;
         transfer.has_progressed = true;
         for (slot, rank) in transfer.missing.drain(..count as usize) {
-            if !has(store, slot, rank) && !store.is_outdated(slot, rank) {
-                // Only another page shows whether the sender has purged it, or handed it off.
-                transfer.is_last = false;
-            }
+            has_lost |= !has(store, slot, rank) && !store.is_outdated(slot, rank);
+        }
+        if has_lost {
+            // Only another page shows whether the sender has purged it, or handed it off.
+            transfer.is_last = false;
         }
         true
     }

@@ -2,9 +2,11 @@
 //!
 //! Meanwhile the sender writes, deletes, purges, hands its records off one by one, and gets them back. A request and its
 //! reply can each arrive at any later time. The receiver can restart, and begins with none, some or all of the old records.
+//! It can also get one record, or the whole range, from another node.
 
 use std::cell::RefCell;
 use std::hash::{Hash, Hasher};
+use std::mem;
 
 use bytes::Bytes;
 use rand::SeedableRng as _;
@@ -34,6 +36,8 @@ enum Action {
     Purge,
     HandOff { key: usize },
     GetBack,
+    Learn { key: usize },
+    LearnAll,
 }
 
 struct Setup<'a> {
@@ -96,21 +100,24 @@ impl<'a, 'b> World<'a, 'b> {
         self.sender.horizons().has_purged(RANGE)
     }
 
-    /// As a complete replica has it.
     fn fill_sender(&mut self) {
+        let sender = mem::take(&mut self.sender);
+        self.sender = self.filled(sender);
+    }
+
+    /// As a complete replica has it.
+    fn filled(&self, mut store: Store) -> Store {
         for (slot, record) in self.setup.slots.into_iter().zip(self.truth.clone()) {
             match record {
-                Some(it) => {
-                    _ = self.sender.merge(&mut self.setup.cx.borrow_mut(), slot, it).unwrap()
-                }
-                None => self.sender.remove(slot),
+                Some(it) => _ = store.merge(&mut self.setup.cx.borrow_mut(), slot, it).unwrap(),
+                None => store.remove(slot),
             }
         }
-        let epoch = self.epoch();
-        self.sender.change_horizons(|horizons| {
-            horizons.close(RANGE, (1, epoch));
-            horizons.on_purged(RANGE, epoch);
+        store.change_horizons(|horizons| {
+            horizons.close(RANGE, (1, self.epoch()));
+            horizons.on_purged(RANGE, self.epoch());
         });
+        store
     }
 
     fn write(&mut self, key: usize, record: Option<Record>) {
@@ -162,6 +169,16 @@ impl<'a, 'b> World<'a, 'b> {
                 self.sender.remove(self.setup.slots[key]);
             }
             Action::GetBack => self.fill_sender(),
+            Action::Learn { key } => {
+                if let Some(record) = self.truth[key].clone() {
+                    let cx = &mut self.setup.cx.borrow_mut();
+                    self.receiver.merge(cx, self.setup.slots[key], record).unwrap();
+                }
+            }
+            Action::LearnAll => {
+                let receiver = mem::take(&mut self.receiver);
+                self.receiver = self.filled(receiver);
+            }
         }
         // No later request has the same number.
         if self.transfer().is_none_or(|it| it.request.is_none()) {
@@ -338,8 +355,19 @@ fn a_key_that_is_purged_during_a_transfer_stays_deleted() {
     check(&[Action::Overwrite, Action::Delete, Action::Purge]);
 }
 
+#[test]
+fn a_record_that_another_node_has_sent_stays_although_the_sender_hands_it_off() {
+    check(&[Action::Learn { key: 1 }, Action::HandOff { key: 1 }]);
+}
+
 mod long {
-    use super::Action::{Delete, GetBack, HandOff, Overwrite, Purge, Restart};
+    use super::Action::{Delete, GetBack, HandOff, Learn, LearnAll, Overwrite, Purge, Restart};
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn a_transfer_is_safe_beside_another() {
+        super::check(&[Delete, Purge, HandOff { key: 1 }, GetBack, Learn { key: 1 }, LearnAll]);
+    }
 
     #[test]
     #[ignore = "slow: cargo xtask ci long runs it"]
