@@ -175,3 +175,21 @@ pub(crate) const LARGE: usize = 16 << 10;
 const MAX_QUEUED: usize = 8 << 20;
 /// Bytes that most messages do not exceed.
 const USUAL_SIZE: usize = 512;
+
+/// Runs a test as a node of a consistent ring, without peers.
+#[cfg(test)]
+pub(crate) fn with_cx(test: impl FnOnce(Cx<'_>)) {
+    let init = rs2p_mesh::MeshInit::new("model", "[::1]:1".parse().unwrap(), 1);
+    test(Cx {
+        now: Time::default(),
+        id: init.id,
+        incarnation: 0,
+        config: &ChordConfig { partition: crate::Partition::Consistency, ..ChordConfig::default() },
+        options: &Default::default(),
+        mesh: &mut init.mesh(),
+        rng: &mut <rand::rngs::Xoshiro256PlusPlus as rand::SeedableRng>::seed_from_u64(1),
+        counts: &mut Default::default(),
+        timers: &mut Deadlines::new(),
+        events: &mut Vec::new(),
+    });
+}

@@ -106,7 +106,7 @@ impl Handoff {
             }
             if replica.has_passed_on(slot, held) {
                 self.dropped += 1 + held.size() / BYTES_PER_DROP;
-                replica.discard(slot);
+                replica.discard(slot, None);
                 self.pass = Some((rest, Some(slot)));
                 cx.counts.moved += 1;
                 cx.wake(Timer::Handoff, PAUSE);
@@ -175,7 +175,8 @@ impl Handoff {
             }
             _ => return,
         }
-        replica.discard(slot);
+        let owner = call.result.as_ref().ok().and_then(|reply| reply.route.hops.last().copied());
+        replica.discard(slot, owner);
     }
 }
 

@@ -138,7 +138,7 @@ impl Mirrors {
                     .is_some_and(|held| held.is_spare() && held.rank() <= record.rank());
             let answer = call.result.as_ref().map(|reply| &reply.answer);
             if is_misplaced && matches!(answer, Ok(Answer::Accepted { is_replica: false })) {
-                replica.discard(slot);
+                replica.discard(slot, None);
                 cx.counts.moved += 1;
             }
             self.offers.on_completed(cx, replica.store(), &call, is_misplaced);

@@ -76,7 +76,7 @@ impl Sweep {
                 continue;
             }
             if mode == Mode::Off {
-                replica.discard(slot);
+                replica.discard(slot, None);
                 self.has_dropped = true;
             } else {
                 // Another owner takes it over. This node, as the owner, replicates it.
@@ -93,7 +93,7 @@ pub(super) fn drop_expired(cx: &Cx<'_>, replica: &mut Replica) {
         |slot: &Slot| !slot.is_withheld() && store.get(*slot).is_some_and(|it| it.is_spare());
     let expired = store.expired_copies(Time::from_secs(now.as_secs().saturating_sub(MISSED)));
     let expired: Vec<_> = expired.filter(is_spare).take(MAX_CHECKED).collect();
-    expired.into_iter().for_each(|slot| replica.discard(slot));
+    expired.into_iter().for_each(|slot| replica.discard(slot, None));
 }
 
 /// In seconds. A tombstone usually arrives sooner.

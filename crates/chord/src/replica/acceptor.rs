@@ -242,8 +242,9 @@ impl Acceptor {
             self.copies.on_mixed(range);
             return None;
         }
-        // A replica that began the epoch without all records may still have some that they had deleted.
-        let is_complete = range.from == cx.id || self.copies.has_begun(range, epoch);
+        // A replica that began the epoch without all records may still have some that they had deleted. One that lacks
+        // a round would take its records for deleted, if they were offered from an earlier epoch.
+        let is_complete = range.from == cx.id || self.copies.has_reached(range, epoch, batch.after);
         let mut purged = batch.purged;
         purged.retain(|(slot, _)| range.contains(slot.point()) && (is_complete || !slot.is_home()));
         if purged.iter().any(|(slot, _)| slot.is_home()) {

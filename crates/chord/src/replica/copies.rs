@@ -69,10 +69,13 @@ impl Copies {
         self.confirmed().map(|(copy, _)| copy.range)
     }
 
-    /// Whether this node had all records of a range when an epoch began.
-    pub(super) fn has_begun(&self, range: Range, epoch: Epoch) -> bool {
-        let is_meant = |it: &Replicated| (it.range.from, it.epoch) == (range.from, epoch);
-        self.0.iter().any(|it| is_meant(it) && it.rounds.is_some() && !range.exceeds(it.range))
+    /// Whether this node has the records with which an epoch began, and all of its rounds before this one.
+    pub(super) fn has_reached(&self, range: Range, epoch: Epoch, round: RoundNumber) -> bool {
+        self.0.iter().any(|it| {
+            (it.range.from, it.epoch) == (range.from, epoch)
+                && !range.exceeds(it.range)
+                && it.rounds.as_ref().is_some_and(|rounds| rounds.next >= round)
+        })
     }
 
     /// This node is a replica in a new epoch. `head`: the change of its store with which it had all

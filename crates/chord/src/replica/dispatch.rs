@@ -151,9 +151,10 @@ impl Replica {
                 }
             }
             ReplicaMessage::Changes { number, changes, until, is_last, horizons } => {
-                // Horizons can remove records.
-                let is_trusted = peers.is_live_member(from) || claimant.claim.is_some();
-                let horizons = if is_trusted { horizons } else { None };
+                // Horizons can remove records. Without them, a page would pass for one of a node that has purged nothing.
+                if horizons.is_some() && !peers.is_live_member(from) && claimant.claim.is_none() {
+                    return;
+                }
                 let page = Page { changes, until, is_last, horizons };
                 if acceptor.transfers.on_changes(store, (from, number), page) {
                     self.on_transferred(cx, from);

@@ -45,14 +45,18 @@ impl Replica {
         self.store.change_horizons(|it| it.clear(Range::WHOLE));
     }
 
-    /// Drops a record that is [spare](crate::space::Record::is_spare), or that its owner has accepted.
-    pub(crate) fn discard(&mut self, slot: Slot) {
+    /// Drops a record that is [spare](crate::space::Record::is_spare), or that its `owner` has accepted.
+    pub(crate) fn discard(&mut self, slot: Slot, owner: Option<NodeId>) {
         if slot.is_home() {
-            // From the end of one range that this node keeps to the beginning of the next.
             let (kept, point) = (self.kept(), slot.point());
             debug_assert!(!kept.iter().any(|it| it.contains(point)), "a replica drops a record");
-            let from = kept.iter().map(|it| it.to).min_by_key(|end| distance(*end, point));
-            let to = kept.iter().map(|it| it.from).min_by_key(|start| distance(point, *start));
+            // Only its own range loses the horizons. After a restart, this node still votes for others that it does
+            // not know to keep.
+            let bounds = kept.iter().flat_map(|it| [it.from, it.to]).chain(owner);
+            let bounds = Vec::from_iter(bounds.chain(self.acceptor.promises.bounds()));
+            let from = bounds.iter().copied().min_by_key(|it| distance(*it, point));
+            let to =
+                bounds.into_iter().filter(|it| *it != point).min_by_key(|it| distance(point, *it));
             let gap = from.zip(to).map_or(Range::WHOLE, |(from, to)| Range { from, to });
             self.store.change_horizons(|it| it.clear(gap));
         }
@@ -87,6 +91,10 @@ impl Replica {
     /// Removes tombstones from all replicas. With `needs_epoch`, later ones follow after the next claim.
     pub(crate) fn purge(&mut self, tombstones: Vec<(Slot, Version)>, needs_epoch: bool) {
         if let Some(owner) = &mut self.owner {
+            // No later round may have a record that the horizon of this one covers.
+            if tombstones.iter().any(|(slot, _)| slot.is_home()) {
+                self.store.change_horizons(|it| it.on_purged(owner.lease.range, owner.lease.epoch));
+            }
             owner.purge(tombstones);
             owner.is_outdated |= needs_epoch;
         }
@@ -105,3 +113,6 @@ impl Replica {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -9,14 +9,10 @@ use std::hash::{Hash, Hasher};
 use std::mem;
 
 use bytes::Bytes;
-use rand::SeedableRng as _;
-use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_base::{Deadlines, Time};
-use rs2p_mesh::MeshInit;
 use rs2p_wire::RawValue;
 
 use super::*;
-use crate::config::{ChordConfig, Partition};
+use crate::context::with_cx;
 use crate::model::{Model, explore};
 use crate::space::{Record, Table, Version, ZERO};
 
@@ -321,26 +317,15 @@ fn record(key: usize, epoch: u64) -> Record {
 fn check(events: &[Action]) {
     let mut states = 0;
     for old in [&[][..], &[0, 2], &[1], &[0, 1, 2]] {
-        let init = MeshInit::new("model", "[::1]:1".parse().unwrap(), 1);
-        let cx = Cx {
-            now: Time::default(),
-            id: init.id,
-            incarnation: 0,
-            config: &ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() },
-            options: &Default::default(),
-            mesh: &mut init.mesh(),
-            rng: &mut Xoshiro256PlusPlus::seed_from_u64(1),
-            counts: &mut Default::default(),
-            timers: &mut Deadlines::new(),
-            events: &mut Vec::new(),
-        };
-        let slots = KEYS.map(|key| Slot::of(Table::HOME, key.as_bytes()));
-        let setup = Setup { cx: RefCell::new(cx), slots, old, events };
-        let mut has_ended = false;
-        states += explore(World::new(&setup), usize::MAX, |world| {
-            has_ended |= world.is_done() && events.iter().all(|it| world.has_done(*it));
+        with_cx(|cx| {
+            let slots = KEYS.map(|key| Slot::of(Table::HOME, key.as_bytes()));
+            let setup = Setup { cx: RefCell::new(cx), slots, old, events };
+            let mut has_ended = false;
+            states += explore(World::new(&setup), usize::MAX, |world| {
+                has_ended |= world.is_done() && events.iter().all(|it| world.has_done(*it));
+            });
+            assert!(has_ended);
         });
-        assert!(has_ended);
     }
     println!("{states} states");
 }
