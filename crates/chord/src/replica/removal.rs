@@ -51,8 +51,10 @@ impl Replica {
             let (kept, point) = (self.kept(), slot.point());
             debug_assert!(!kept.iter().any(|it| it.contains(point)), "a replica drops a record");
             // Only its own range loses the horizons. After a restart, this node still votes for others that it does
-            // not know to keep.
-            let bounds = kept.iter().flat_map(|it| [it.from, it.to]).chain(owner);
+            // not know to keep. Its promises can predate a split, so an owner vouches only for the way to the point.
+            let next = distance(NodeId::from_words([u64::MAX; 6]), point);
+            let owned = owner.map(|from| Range { from, to: next });
+            let bounds = kept.iter().chain(&owned).flat_map(|it| [it.from, it.to]);
             let bounds = Vec::from_iter(bounds.chain(self.acceptor.promises.bounds()));
             let from = bounds.iter().copied().min_by_key(|it| distance(*it, point));
             let to =
@@ -61,6 +63,9 @@ impl Replica {
             self.store.change_horizons(|it| it.clear(gap));
         }
         self.store.remove(slot);
+        if self.acceptor.has_left && self.store.len() == 0 && self.kept().is_empty() {
+            self.store.change_horizons(|it| it.clear(Range::WHOLE));
+        }
     }
 
     /// A transfer has taken a step. With the last one, it retires the records that are outdated.

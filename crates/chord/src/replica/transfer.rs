@@ -20,6 +20,7 @@ use rs2p_base::NodeId;
 
 use super::copies::{Checkpoint, Copies};
 use super::message::{Outbox, ReplicaMessage};
+use crate::config::Partition;
 use crate::context::Cx;
 use crate::space::{HorizonList, Horizons, Range, Rank, Record, Slot};
 use crate::storage::Store;
@@ -35,6 +36,7 @@ pub(super) struct Transfers {
 #[derive(Debug)]
 struct Transfer {
     range: Range,
+    partition: Partition,
     /// The sender's changes are listed up to here.
     cursor: u64,
     /// Whether the sender had no later ones then, and has lost no record of that page since.
@@ -85,6 +87,7 @@ impl Transfers {
         }
         let new = || Transfer {
             range,
+            partition: cx.config.partition,
             cursor: 0,
             is_last: false,
             missing: Vec::new(),
@@ -139,17 +142,17 @@ impl Transfers {
             return true;
         }
         transfer.missing.clear();
+        transfer.horizons = page.horizons;
         let range = transfer.range;
         for (slot, rank) in page.changes.into_iter().filter(|it| range.contains(it.0.point())) {
             if store.get(slot).is_some_and(|held| held.surely_beats(rank)) {
                 transfer.note_listed(slot, rank);
-            } else if !store.is_outdated(slot, rank) {
+            } else if !transfer.is_outdated(store, slot, rank) {
                 transfer.missing.push((slot, rank));
             }
         }
         transfer.cursor = page.until;
         transfer.is_last = page.is_last;
-        transfer.horizons = page.horizons;
         true
     }
 
@@ -172,7 +175,7 @@ impl Transfers {
         // A record that the sender no longer has is not listed, even if another node has sent it meanwhile.
         let mut has_lost = (records.len() as u64) < count;
         records.retain(|(slot, it)| {
-            transfer.range.contains(slot.point()) && !store.is_outdated(*slot, it.rank())
+            transfer.range.contains(slot.point()) && !transfer.is_outdated(store, *slot, it.rank())
         });
         for (slot, record) in records {
             let rank = record.rank();
@@ -186,8 +189,8 @@ impl Transfers {
         }
         transfer.request = None;
         transfer.has_progressed = true;
-        for (slot, rank) in transfer.missing.drain(..count as usize) {
-            has_lost |= !has(store, slot, rank) && !store.is_outdated(slot, rank);
+        for (slot, rank) in Vec::from_iter(transfer.missing.drain(..count as usize)) {
+            has_lost |= !has(store, slot, rank) && !transfer.is_outdated(store, slot, rank);
         }
         if has_lost {
             // Only another page shows whether the sender has purged it, or handed it off.
@@ -266,6 +269,14 @@ impl Transfer {
     /// A record that changes again moves to the end of the list, so only the end proves anything.
     fn has_reached(&self, head: u64) -> bool {
         self.is_last && self.cursor >= head && self.missing.is_empty()
+    }
+
+    fn is_outdated(&self, store: &Store, slot: Slot, rank: Rank) -> bool {
+        let overrules = |list| {
+            self.partition == Partition::Consistency
+                && Horizons::of(self.range, list).are_later(store.horizons(), slot.point())
+        };
+        store.is_outdated(slot, rank) && !self.horizons.as_ref().is_some_and(overrules)
     }
 
     fn note_listed(&mut self, slot: Slot, rank: Rank) {

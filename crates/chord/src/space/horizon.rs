@@ -83,6 +83,12 @@ impl Horizons {
         self.0.at(point).closed.iter().any(|(from, to)| (*from..*to).contains(&epoch))
     }
 
+    /// Whether these come from a later purge. With consistency, they then overrule the others, which may have reached
+    /// only a minority: a later owner can have adopted an incomplete write that those take for deleted.
+    pub(crate) fn are_later(&self, others: &Self, point: NodeId) -> bool {
+        self.0.at(point).purged > others.0.at(point).purged
+    }
+
     pub(crate) fn has_purged(&self, range: Range) -> bool {
         self.0.overlapping(range).any(|(_, it)| it.purged > 0)
     }

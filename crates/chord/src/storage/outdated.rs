@@ -66,8 +66,12 @@ impl Store {
     ) -> usize {
         let covered =
             self.iter(range, None).filter(|(slot, it)| is_covered(horizons, *slot, it.rank()));
-        let slots: Vec<_> =
-            covered.map(|(slot, _)| slot).filter(|it| !listed.contains(it)).collect();
+        let stays = |slot: &Slot| {
+            listed.contains(slot)
+                || cx.config.partition == Partition::Consistency
+                    && self.horizons().are_later(horizons, slot.point())
+        };
+        let slots: Vec<_> = covered.map(|(slot, _)| slot).filter(|it| !stays(it)).collect();
         slots.iter().for_each(|slot| self.retire(cx, *slot));
         slots.len()
     }

@@ -46,7 +46,7 @@ fn a_node_that_hands_a_record_off_keeps_the_horizons_of_other_ranges() {
         replica.store.change_horizons(|it| *it = purged());
         assert!(replica.acceptor.grant(
             cx,
-            Range { from: points[0], to: points[3] },
+            Range { from: points[0], to: points[4] },
             Epoch::new(2)
         ));
         replica.discard(slots()[2], Some(points[1]));

@@ -345,6 +345,26 @@ fn a_record_that_another_node_has_sent_stays_although_the_sender_hands_it_off() 
     check(&[Action::Learn { key: 1 }, Action::HandOff { key: 1 }]);
 }
 
+#[test]
+fn a_later_purge_overrules_one_that_has_not_known_of_a_write() {
+    with_cx(|cx| {
+        let slots = KEYS.map(|key| Slot::of(Table::HOME, key.as_bytes()));
+        let setup = Setup { cx: RefCell::new(cx), slots, old: &[], events: &[] };
+        let mut world = World::new(&setup);
+        let earlier = world.sender.horizons().clone();
+        world.receiver.change_horizons(|it| it.unite(&earlier));
+        let exchanges = [Action::Request, Action::Answer, Action::Receive].repeat(9);
+        for action in [Action::Delete, Action::Purge].into_iter().chain(exchanges) {
+            if !world.is_done() {
+                world.apply(action);
+            }
+        }
+        // A listing from a node with the earlier horizons ends later.
+        world.receiver.remove_stale(&setup.cx.borrow(), RANGE, &earlier, &BTreeSet::new());
+        assert!(world.is_done() && world.receiver.get(slots[0]).is_some());
+    });
+}
+
 mod long {
     use super::Action::{Delete, GetBack, HandOff, Learn, LearnAll, Overwrite, Purge, Restart};
 
