@@ -77,19 +77,10 @@ fn update(
     if !old.1.is_outdated().map_err(|error| StoreError::database(path, error))? {
         return Ok(old);
     }
-    let io = |source| StoreError::io(path, source);
-    // Where the path is a link, the file is what must be replaced.
-    let replaced = fs::canonicalize(path).map_err(io).and_then(|target| {
-        let partial = free_partial_name(&target)?;
-        let new = create_copy(&partial, kind, &old.1)?;
-        let renamed = new.0.inherit(&old.0).and_then(|()| fs::rename(&partial, &target));
-        renamed.inspect_err(|_| drop(fs::remove_file(&partial))).map_err(io)?;
-        Ok(new)
-    });
-    match replaced {
+    match replace(path, kind, &old.0, &old.1) {
         Ok(new) => {
             // Until the new name is durable, a crash can bring the old file back.
-            sync_directory(path).map_err(io)?;
+            sync_directory(path).map_err(|source| StoreError::io(path, source))?;
             tracing::info!(path = %path.display(), format = FORMAT, "rewrote the store");
             Ok(new)
         }
@@ -98,6 +89,23 @@ fn update(
             Ok(old)
         }
     }
+}
+
+/// Gives the name of a file to a copy of it. The caller has to sync the directory.
+pub(crate) fn replace(
+    path: &Path,
+    kind: &str,
+    file: &StoreFile,
+    database: &Database,
+) -> Result<(StoreFile, Database), StoreError> {
+    let io = |source| StoreError::io(path, source);
+    // Where the path is a link, the file is what must be replaced.
+    let target = fs::canonicalize(path).map_err(io)?;
+    let partial = free_partial_name(&target)?;
+    let new = create_copy(&partial, kind, database)?;
+    let renamed = new.0.inherit(file).and_then(|()| fs::rename(&partial, &target));
+    renamed.inspect_err(|_| drop(fs::remove_file(&partial))).map_err(io)?;
+    Ok(new)
 }
 
 /// The name under which a file for `path` is written. Removes what a killed process has left there.

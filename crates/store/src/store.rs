@@ -1,5 +1,8 @@
 //! The durable map.
 
+#[cfg(feature = "follow")]
+mod scrub;
+
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -45,6 +48,8 @@ pub struct Store {
 struct Writing {
     last_failed: bool,
     compactions: Schedule,
+    #[cfg(feature = "follow")]
+    scrub: scrub::Scrub,
 }
 
 /// The file, which stays locked, and the database in it.
@@ -270,8 +275,12 @@ impl Store {
 
     /// Takes one bounded step of upkeep, and returns whether one was due. A failure loses nothing, so it is only logged.
     pub(crate) fn keep_up(&self, load: Load) -> bool {
-        let schedule = &mut self.writing().compactions;
-        let now = now();
+        let (mut writing, now) = (self.writing(), now());
+        #[cfg(feature = "follow")]
+        if self.scrub(&mut writing.scrub, now) {
+            return true;
+        }
+        let schedule = &mut writing.compactions;
         if schedule.is_paused(now) {
             return false;
         }

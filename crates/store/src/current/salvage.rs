@@ -11,11 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Included, Unbounded};
 use std::path::Path;
 
-use self::image::{Excerpt, Extent, Image, Tables};
+use self::image::{Excerpt, Image, Tables};
 use self::pieces::Pieces;
 use super::op::Op;
 use super::tree::Place;
 use super::{ENTRY, LOG_BYTES, NAME, checksum, log, tagged};
+use crate::database::raw::{self, Extent};
 use crate::error::StoreError;
 use crate::header::{self, FORMAT, HEADER_BYTES, Judgement};
 
@@ -70,7 +71,7 @@ impl Salvage {
             _ => None,
         };
         let log = image.excerpt(vec![Extent { start: HEADER_BYTES as u64, length: LOG_BYTES }]);
-        let tables = image.tables(image::number(&log.bytes, 0));
+        let tables = image.tables(raw::number(&log.bytes, 0));
         let mut pieces = Pieces::new(&image, &tables);
         let (entries, covered, is_whole) = (BTreeMap::new(), BTreeMap::new(), kind.is_some());
         let mut salvage = Self { image, kind, entries, covered, gaps: 0, is_whole };
@@ -127,7 +128,7 @@ impl Salvage {
     fn read_buckets(&mut self, tables: &Tables, pieces: &mut Pieces) {
         let index = &tables.index.rows;
         for (at, (start, number)) in index.iter().enumerate() {
-            let number = image::number(&self.image.read(number.start, number.length), 0);
+            let number = raw::number(&self.image.read(number.start, number.length), 0);
             let end = index.get(at + 1).map(|next| next.0.clone());
             let place = Place::new(start.clone(), end, number.unwrap_or(0));
             let bucket = self.image.excerpt(pieces.reachable(place.run));
@@ -202,7 +203,7 @@ impl Salvage {
 
     fn read_log(&mut self, tables: &Tables, log: &Excerpt) {
         let known = tables.checkpoint.as_ref().map(|it| it.first_tag);
-        let first_tag = known.or(image::number(&log.bytes, 0)).unwrap_or(0);
+        let first_tag = known.or(raw::number(&log.bytes, 0)).unwrap_or(0);
         let (current, others): (Vec<_>, Vec<_>) =
             log::whole_frames(&log.bytes).partition(|frame| frame.first_tag == first_tag);
         for mut frame in others {

@@ -133,7 +133,7 @@ async fn who_writes_after_the_disk_has_recovered_waits_for_no_pause() {
     let begin = tokio::time::Instant::now();
     let number = writer.write(one("second", "2")).unwrap();
     in_time(writer.saved(number)).await.unwrap();
-    assert!(begin.elapsed() < LONGEST_PAUSE / 2, "{:?}", begin.elapsed());
+    assert!(begin.elapsed() < retry::LONGEST_PAUSE / 2, "{:?}", begin.elapsed());
 }
 
 #[tokio::test]

@@ -5,9 +5,10 @@ use std::ops::RangeInclusive;
 
 use twox_hash::XxHash3_128;
 
-use super::image::{Excerpt, Extent, Image, Table, Tables, number};
+use super::image::{Excerpt, Image, Table, Tables};
 use super::verified;
 use crate::current::{ENTRY, NAME};
+use crate::database::raw::{Extent, number};
 use crate::layout::bucket::{CHECKSUM, Entry};
 use crate::layout::pages::{self, PIECE, Run};
 
