@@ -72,6 +72,7 @@ scenarios! {
     chord_old_disks: "chord/old-disks", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
     chord_power: "chord/power", 3 => 1..3, 5 => 1..3, 8 => 1..3, 16 => 1..3;
     chord_cuts: "chord/cuts", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
+    chord_counters: "chord/counters", 3 => 1..5, 5 => 1..5, 8 => 1..5;
     chord_clock: "chord/clock", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
     chord_replicas: "chord/replicas", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
     chord_consistency: "chord/consistency", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
