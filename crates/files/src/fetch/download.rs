@@ -122,6 +122,9 @@ impl Download {
         }
         let Some(head) = Head::parse(&offer.head, Manifest::MAX_BYTES) else {
             self.search.exclude(holder);
+            if let Some(transfer) = &mut self.transfer {
+                transfer.distrust(holder);
+            }
             return false;
         };
         if head.is_by(holder) {
@@ -212,6 +215,9 @@ impl Download {
     pub(super) fn exclude(&mut self, holder: NodeId) {
         self.lose(holder);
         self.search.exclude(holder);
+        if let Some(transfer) = &mut self.transfer {
+            transfer.distrust(holder);
+        }
     }
 
     /// The odds of the search that is due.

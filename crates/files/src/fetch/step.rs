@@ -43,6 +43,8 @@ pub(crate) struct Part {
     pub(super) index: u32,
     pub(super) holder: NodeId,
     pub(super) pieces: Vec<Bytes>,
+    /// Whether another holder has sent the first of them.
+    pub(super) is_mixed: bool,
     /// The equal parts that it has not been written to.
     pub(super) places: Vec<u32>,
     /// With these, each of its files is verified and written alone. It then has one place.

@@ -1,6 +1,7 @@
 //! The parts of one area on their way from the holders to a sink.
 //!
-//! All pieces of a part come from one holder, so a wrong hash shows who is to blame.
+//! A part is requested from one holder, so a wrong hash shows who is to blame. If that one is lost, the next one
+//! continues the part. Should such a *mixed* part be wrong, nobody is blamed, and the transfer mixes no further ones.
 //!
 //! A part that the sharer of a folder no longer has is *deferred* to other holders. If there are none, it is *salvaged*:
 //! the sharer sends it again, and its files are verified one by one.
@@ -24,6 +25,9 @@ pub(super) struct Transfer {
     assembling: BTreeMap<u32, Assembly>,
     /// The part of each holder that is not fully requested.
     begun: BTreeMap<NodeId, u32>,
+    /// The beginnings of parts that are back in the plan, where they come first.
+    interrupted: BTreeMap<u32, Assembly>,
+    may_mix: bool,
     arrived: Vec<Part>,
     /// The parts in the running step.
     writing: Vec<u32>,
@@ -49,6 +53,7 @@ struct Assembly {
     requested: usize,
     received: usize,
     pieces: Vec<Bytes>,
+    is_mixed: bool,
 }
 
 impl Transfer {
@@ -64,6 +69,8 @@ impl Transfer {
             sink: Some(sink),
             assembling: BTreeMap::new(),
             begun: BTreeMap::new(),
+            interrupted: BTreeMap::new(),
+            may_mix: true,
             arrived: Vec::new(),
             writing: Vec::new(),
             failed: BTreeSet::new(),
@@ -85,7 +92,13 @@ impl Transfer {
     pub(super) fn progress(&self) -> Progress {
         let complete = self.arrived.iter().map(|part| &part.index).chain(&self.writing);
         let complete = complete.map(|part| self.layout.length(*part));
-        let received: usize = self.assembling.values().map(|it| it.received).chain(complete).sum();
+        let received: usize = self
+            .assembling
+            .values()
+            .chain(self.interrupted.values())
+            .map(|it| it.received)
+            .chain(complete)
+            .sum();
         Progress { done: self.stored + received as u64, total: self.layout.len() }
     }
 
@@ -122,7 +135,12 @@ impl Transfer {
             return None;
         }
         let part = self.next_part(holder)?;
-        let assembly = Assembly { holder, first, requested: 0, received: 0, pieces: Vec::new() };
+        let (received, pieces, is_mixed) = match self.interrupted.remove(&part) {
+            Some(it) if it.holder == holder => (it.received, it.pieces, it.is_mixed),
+            Some(it) if self.may_mix => (it.received, it.pieces, true),
+            _ => (0, Vec::new(), false),
+        };
+        let assembly = Assembly { holder, first, requested: received, received, pieces, is_mixed };
         self.assembling.insert(part, assembly);
         self.begun.insert(holder, part);
         Some(part)
@@ -145,6 +163,7 @@ impl Transfer {
     }
 
     fn defer(&mut self, part: u32) {
+        self.interrupted.remove(&part);
         self.plan.detach(part);
         self.deferred.push(part);
     }
@@ -159,7 +178,7 @@ impl Transfer {
         assembly.received += bytes.len();
         assembly.pieces.push(bytes);
         if assembly.received == self.layout.length(index)
-            && let Some(Assembly { pieces, .. }) = self.assembling.remove(&index)
+            && let Some(Assembly { pieces, is_mixed, .. }) = self.assembling.remove(&index)
         {
             let hashes = self.hashes.clone().filter(|_| self.sharer == Some(holder));
             // The zeros in place of a lacking file can have the right hash.
@@ -170,6 +189,7 @@ impl Transfer {
                 index,
                 holder,
                 pieces,
+                is_mixed,
                 places: self.plan.places(index),
                 hashes,
             });
@@ -236,9 +256,19 @@ impl Transfer {
     pub(super) fn forget(&mut self, holder: NodeId) {
         self.begun.remove(&holder);
         let parts = self.assembling.extract_if(.., |_, assembly| assembly.holder == holder);
-        for (part, _) in parts.collect::<Vec<_>>().into_iter().rev() {
+        for (part, assembly) in parts.collect::<Vec<_>>().into_iter().rev() {
             self.plan.put_back(part);
+            let has_room = self.interrupted.len() * self.layout.part_size() < Self::MAX_BYTES;
+            // In a salvage, a wrong piece would fail its file.
+            if assembly.received > 0 && has_room && self.hashes.is_none() {
+                self.interrupted.insert(part, assembly);
+            }
         }
+    }
+
+    /// Drops the pieces that a [lost](Self::forget) holder has left, because it is faulty.
+    pub(super) fn distrust(&mut self, holder: NodeId) {
+        self.interrupted.retain(|_, assembly| assembly.holder != holder);
     }
 
     pub(super) fn next_write(&mut self) -> Option<Step> {
@@ -256,7 +286,10 @@ impl Transfer {
         self.failed.extend(failed);
         let mut blamed = Vec::new();
         for part in wrong {
-            if self.sharer == Some(part.holder) {
+            if part.is_mixed {
+                self.may_mix = false;
+                self.plan.put_back(part.index);
+            } else if self.sharer == Some(part.holder) {
                 self.defer(part.index);
             } else {
                 self.plan.put_back(part.index);
@@ -276,5 +309,53 @@ impl Transfer {
             && self.plan.is_empty()
             && self.assembling.is_empty()
             && self.arrived.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::fetch::step::Outcome;
+    use crate::{Manifest, Memory};
+
+    const HALF: usize = 16 << 10;
+
+    /// Of one part, in which each byte is 7.
+    fn transfer() -> Transfer {
+        let manifest = Manifest::of_bytes("file", &vec![7; 2 * HALF], 2 * HALF as u32).unwrap();
+        let layout = Layout::Stream(Arc::new(manifest));
+        let plan = Plan::for_empty(&layout);
+        Transfer::new(layout, Box::new(Memory::new(vec![0; 2 * HALF])), plan)
+    }
+
+    /// A holder sends half a part of this byte, and is lost. Returns the offset that it was asked for.
+    fn visit(transfer: &mut Transfer, holder: u8, byte: u8) -> usize {
+        let holder = NodeId::from_bytes([holder; NodeId::BYTES]);
+        let (offset, length) = transfer.request(holder, 0, HALF).unwrap();
+        transfer.on_piece(holder, 0, offset, vec![byte; length].into());
+        transfer.forget(holder);
+        if let Some(step) = transfer.next_write() {
+            let Ok(Outcome::Written(written)) = step.run() else { panic!("nothing is written") };
+            assert!(transfer.on_written(written).is_empty(), "a holder is blamed");
+        }
+        offset as usize
+    }
+
+    #[test]
+    fn the_next_holder_continues_the_part_of_a_lost_one() {
+        let mut transfer = transfer();
+        assert_eq!([1, 2].map(|holder| visit(&mut transfer, holder, 7)), [0, HALF]);
+        assert!(transfer.take_complete().is_some());
+    }
+
+    #[test]
+    fn a_wrong_beginning_gets_no_other_holder_blamed_and_misleads_only_once() {
+        let mut transfer = transfer();
+        let visits = [(1, 0), (2, 7), (1, 0), (2, 7), (2, 7)];
+        let offsets = visits.map(|(holder, byte)| visit(&mut transfer, holder, byte));
+        assert_eq!(offsets, [0, HALF, 0, 0, HALF]);
+        assert!(transfer.take_complete().is_some());
     }
 }
