@@ -12,7 +12,8 @@
 //! In a small network, a node may have dialled nobody. So it also follows three quarters of all peers, two at
 //! least, whichever side has connected, if no peer agrees with its own clock. If its clock is correct, a single
 //! honest peer is therefore enough to prevent a wrong correction. A correction stays while one peer confirms it, and
-//! none the node's own clock: a peer that fails does not undo it.
+//! none the node's own clock: a peer that fails does not undo it. It ends at once when the clock steps forward by as much,
+//! because the node would otherwise announce a time that is as far ahead as it was behind.
 
 use std::time::Duration;
 
@@ -27,6 +28,8 @@ const TOLERATED: u64 = 20;
 /// By how many seconds two measurements of the same clocks can differ.
 const INEXACT: u64 = 2;
 const JUDGED_EVERY: Duration = Duration::from_secs(1);
+/// After a step, links keep the old differences until the peers have answered their pings.
+const MEASURED_WITHIN: Duration = Duration::from_secs(3);
 /// Larger differences, in seconds, are only corrected if peers agree: an hour, and what clocks differ by.
 const MAX_CORRECTION: u64 = 3_600 + TOLERATED;
 
@@ -39,13 +42,39 @@ pub(crate) struct Clock {
     reported: i64,
     /// When that was last looked at.
     judged: Option<Time>,
+    /// While the clock is behind: when the node last ran, and when it is due to run again.
+    expected: Option<(Time, Time)>,
 }
 
 impl Clock {
     /// This node's clock, with the correction.
     pub(crate) fn network_time(&self, now: Time) -> Time {
+        if self.is_set(now) {
+            return now;
+        }
         let off = self.off.saturating_mul(1_000);
         Time::from_millis(now.as_millis().saturating_add_signed(off))
+    }
+
+    /// The node runs, and will do so again when its next timer is `due`.
+    pub(crate) fn expect(&mut self, now: Time, due: Option<Time>) {
+        self.follow_step(now);
+        self.expected = due.filter(|_| self.off > 0).map(|due| (now, due.max(now)));
+    }
+
+    /// Whether the clock has been put right: the node runs late, by as much as the correction.
+    fn is_set(&self, now: Time) -> bool {
+        self.expected.is_some_and(|(ran, due)| {
+            let (least, most) = (now.since(due).as_secs(), now.since(ran).as_secs());
+            least > TOLERATED
+                && (least - INEXACT..=most + INEXACT).contains(&self.off.unsigned_abs())
+        })
+    }
+
+    fn follow_step(&mut self, now: Time) {
+        if self.is_set(now) {
+            *self = Self { judged: Some(now + MEASURED_WITHIN), ..Self::default() };
+        }
     }
 
     /// The correction in seconds.
@@ -68,6 +97,7 @@ impl Clock {
         peers: impl Fn() -> L,
         problems: &mut Problems,
     ) {
+        self.follow_step(now);
         if self.judged.is_some_and(|judged| now.since(judged) < JUDGED_EVERY) {
             return;
         }
@@ -97,7 +127,7 @@ impl Clock {
         if difference.abs_diff(self.reported) <= INEXACT && off.abs_diff(self.off) <= INEXACT {
             return;
         }
-        (self.reported, self.off) = (difference, off);
+        (self.reported, self.off, self.expected) = (difference, off, None);
         if difference != 0 {
             let which = if difference < 0 { "ahead of" } else { "behind" };
             let by = difference.unsigned_abs();

@@ -96,6 +96,7 @@ impl<P: Protocol> MeshNode<P> {
         self.take_output(now);
         self.enter(now, P::flush);
         self.take_output(now);
+        self.mesh.watch_clock(now);
     }
 
     fn take_output(&mut self, now: Time) {

@@ -170,6 +170,14 @@ impl Mesh {
         self.drain(now);
     }
 
+    /// Ends the correction of a clock that has been put right. To be called after each step of the node.
+    pub(crate) fn watch_clock(&mut self, now: Time) {
+        if self.cx.clock.offset() > 0 {
+            let due = rs2p_base::Machine::poll_timeout(self);
+            self.cx.clock.expect(now, due);
+        }
+    }
+
     /// Fails while this node has no peers because they refuse it as a duplicate of another node's
     /// id. It can then neither send nor receive, so a layer should not accept writes or report that
     /// a key is absent.
