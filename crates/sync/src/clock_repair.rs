@@ -3,7 +3,7 @@
 //! A clock that jumps ahead is corrected by what peers say, but not before they have said it. What the user writes
 //! until then is dated in the future, and all other nodes reject it. Once the clock is right, the node makes these
 //! writes again. A clock that is behind, as that of a board that has just started, makes the records of an earlier run
-//! look the same. So the node waits for a peer that agrees with its clock, or without one for a while.
+//! look the same. So the node waits for peers that agree with its clock. If it has never had any, it waits for a while.
 //!
 //! Records of other nodes can be from the future as well, if this node's clock was as wrong as theirs. Every node
 //! can overwrite them. If nobody does, this node writes them again in its own name, with a lease of one second. For that, it
@@ -61,7 +61,7 @@ impl ClockRepair {
     /// Forgets the writes whose values no peer has. Peers reject their records, so the replicas would keep differing.
     pub(crate) fn end_search(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
         let (now, clock) = (cx.now(), clock(cx));
-        if self.searches_until.is_some() && !is_confirmed(cx, store) {
+        if self.searches_until.is_some() && !store.is_clock_confirmed(cx) {
             self.searches_until = Some(now + SEARCH);
         }
         if self.searches_until.take_if(|until| now >= *until).is_some() {
@@ -83,8 +83,8 @@ impl ClockRepair {
             return;
         }
         let me = store.me(cx);
-        let (has_waited, is_confirmed) = (self.has_waited(cx), is_confirmed(cx, store));
-        let is_right = has_waited && (is_confirmed || cx.mesh().peer_count() == 0);
+        let (has_waited, is_confirmed) = (self.has_waited(cx), store.is_clock_confirmed(cx));
+        let is_right = has_waited && (is_confirmed || !store.is_shared(cx));
         if store.dates.latest_own > latest && (is_confirmed || is_right) {
             store.dates.latest_own = clock;
             write_again(store, latest, |record| record.stamp.owner == me);
@@ -101,14 +101,6 @@ impl ClockRepair {
         let draw = || now + CLOCK_IS_SET.mul_f64(cx.rng().random_range(1.0..2.0));
         now >= *self.waits_until.get_or_insert_with(draw)
     }
-}
-
-/// Whether a peer's clock agrees with this node's network time.
-fn is_confirmed(cx: &mut Cx<'_>, store: &Store) -> bool {
-    let (now, mesh) = (cx.now(), cx.mesh());
-    let off = mesh.network_time(now).as_secs().cast_signed() - now.as_secs().cast_signed();
-    let mut clocks = mesh.peers().filter_map(|peer| mesh.link(peer.link)?.clock_skew());
-    clocks.any(|ahead| ahead.abs_diff(off) <= store.config.max_ahead.as_secs())
 }
 
 fn is_early(record: &Record, clock: u64) -> bool {

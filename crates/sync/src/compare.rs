@@ -165,7 +165,7 @@ impl Comparisons {
         };
         let horizon = (exchange.sent_horizon != store.horizon).then(|| {
             exchange.sent_horizon.clone_from(&store.horizon);
-            store.horizon.to_bytes()
+            store.horizon.announced(clock(cx))
         });
         let details = Details {
             progress,
@@ -229,6 +229,7 @@ impl Comparisons {
                     Some(horizon) => {
                         store.on_horizon(cx, &horizon);
                         exchange.horizon = horizon;
+                        exchange.claimed_time = Horizon::claimed_time(&bytes);
                     }
                     None => store.counts.malformed += 1,
                 }
@@ -265,7 +266,7 @@ impl Comparisons {
         if has_withheld || store.withheld.is_settled_by(&exchange.horizon) {
             store.clear_withheld(cx);
         }
-        store.inherit(&exchange.horizon);
+        exchange.pass_horizon_to(store, clock(cx));
         self.checker.take_if(|it| *it == peer);
         let is_caught_up = exchange.is_caught_up;
         store.counts.same += 1;
@@ -273,7 +274,7 @@ impl Comparisons {
         if self.exchanges.values().all(|it| it.theirs == root) {
             store.counts_when_same = store.counts;
         }
-        store.synced = store.synced.max(clock(cx));
+        store.on_synced(clock(cx));
         tracing::debug!(%peer, "the replicas are equal");
         if was_differing {
             tracing::info!(%peer, "the replicas are equal again");

@@ -43,8 +43,23 @@ impl Horizon {
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        let spans = self.all_spans().flat_map(|(owner, first, last)| [owner, first, last]);
-        [self.time, self.floor].into_iter().chain(spans).flat_map(u64::to_be_bytes).collect()
+        let mut numbers = vec![self.time.to_be_bytes(), self.floor.to_be_bytes()];
+        for (owner, first, last) in self.all_spans() {
+            numbers.extend_from_slice(&[owner, first, last].map(u64::to_be_bytes));
+        }
+        numbers.into_flattened()
+    }
+
+    /// As [`to_bytes`](Self::to_bytes), for a peer. A wrong clock may have dated the deletion ahead.
+    pub(crate) fn announced(&self, clock: u64) -> Vec<u8> {
+        let mut bytes = self.to_bytes();
+        bytes[..8].copy_from_slice(&self.time.min(clock).to_be_bytes());
+        bytes
+    }
+
+    /// The [`time`](Self::time) in these bytes, also if it is in the future.
+    pub(crate) fn claimed_time(bytes: &[u8]) -> u64 {
+        bytes.first_chunk().copied().map_or(0, u64::from_be_bytes)
     }
 
     /// The time of the latest deletion that was forgotten; 0 if there is none.

@@ -8,7 +8,7 @@ use crate::context::Cx;
 
 #[derive(Debug, Default)]
 pub(crate) struct Jumps {
-    /// When the next look at the values is due.
+    /// When the next look at the values is due, in network time: a correction can be a wrong jump, too.
     due: Option<Time>,
     holds_until: Time,
     needs_times: bool,
@@ -19,7 +19,8 @@ impl Jumps {
     pub(crate) fn wait(&mut self, cx: &mut Cx<'_>, left: Duration) -> Option<Duration> {
         // Fewer cannot outvote this node.
         let (now, has_peers) = (cx.now(), cx.mesh().peer_count() >= 2);
-        if self.due.take().is_some_and(|due| has_peers && now.since(due) > TOLERATED) {
+        let time = cx.network_time();
+        if self.due.take().is_some_and(|due| has_peers && time.since(due) > TOLERATED) {
             self.holds_until = now + HOLD;
         }
         self.needs_times = now < self.holds_until;
@@ -27,7 +28,7 @@ impl Jumps {
         let usual = left.min(LOOK_EVERY);
         // The mesh judges the clock at most once per second, and only when a message arrives.
         let wait = if self.needs_times { ASK_EVERY } else { usual };
-        self.due = (!wait.is_zero()).then(|| now + wait);
+        self.due = (!wait.is_zero()).then(|| time + wait);
         self.due.map(|_| wait)
     }
 

@@ -27,7 +27,7 @@ pub(crate) fn renew(
     let (me, ttl) = (writer.store.me(cx), restarted(cx, held.stamp.ttl));
     let write =
         Write { owner: &me, time, lease: writer.lease_of(key, Some(lease), clock(cx)), ttl };
-    let stamp = writer.same_rank(key, &held, &write, clock(cx));
+    let stamp = writer.same_rank(cx, &held, &write);
     let mut record = with_stamp(&held, stamp);
     if record.size(&[]) <= SMALL_VALUE {
         writer.send_store(cx, key, &mut record)?;
@@ -54,7 +54,7 @@ pub(crate) fn release(
         let ttl = held.stamp.expiry().map_or(0, |expiry| expiry.saturating_sub(time).max(1));
         let ttl = u32::try_from(ttl).unwrap_or(u32::MAX);
         let write = Write { owner: &me, time, lease: RELEASED, ttl };
-        let record = with_stamp(&held, writer.same_rank(&key, &held, &write, clock(cx)));
+        let record = with_stamp(&held, writer.same_rank(cx, &held, &write));
         announce_leases(writer, cx, vec![(key, record)]);
     }
     Ok(())

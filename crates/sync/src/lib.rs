@@ -88,6 +88,7 @@ mod limits;
 mod lock;
 mod lock_state;
 mod locking;
+mod merge_rule;
 mod merges;
 mod merkle;
 mod messages;

@@ -1,7 +1,5 @@
 //! What a replica knows of a key.
 
-use std::cmp::Ordering;
-
 use rs2p_base::Signature;
 use rs2p_wire::{RawValue, Sha256};
 
@@ -94,31 +92,17 @@ impl Record {
         self.stamp.lease == RELEASED
     }
 
-    /// Greater means that it wins. Equal records are the same on all nodes.
-    pub(crate) fn cmp(&self, other: &Self) -> Ordering {
-        let [own, theirs] = [self, other].map(|it| it.value.as_ref().map(RawValue::as_bytes));
-        self.stamp.cmp(&other.stamp).then_with(|| match (self.expired, other.expired) {
-            (None, None) => own.cmp(&theirs),
-            (Some(own), Some(theirs)) => own.digest.cmp(&theirs.digest),
-            (Some(own), None) if own.digest == Expired::TOO_EARLY => Ordering::Less,
-            (None, Some(theirs)) if theirs.digest == Expired::TOO_EARLY => Ordering::Greater,
-            // The other value is about to expire as well.
-            _ => Ordering::Equal,
-        })
-    }
-
     /// The start with which a node signs this value in place of the owner of a `merged` stamp. The lower start
     /// wins within the term, so it beats that stamp, and the takeovers of smaller maps.
     pub(crate) fn start_of_takeover(&self, merged: &Stamp) -> u64 {
         merged.start.saturating_sub(self.size(&[]) as u64)
     }
 
-    /// Whether `other` is a takeover of the same merge by a node that lacks some entries.
-    pub(crate) fn has_merged_more(&self, other: &Self) -> bool {
-        self.is_merged
-            && (other.stamp.term, other.stamp.time) == (self.stamp.term, self.stamp.time)
-            && other.stamp.start == other.start_of_takeover(&self.stamp)
-            && (1..self.size(&[])).contains(&other.size(&[]))
+    /// Whether this can be its value, or the one that has expired.
+    pub(crate) fn may_be_of(&self, key: &[u8], value: &RawValue) -> bool {
+        let Some(Expired { digest, .. }) = self.expired else { return self.live() == Some(value) };
+        let whole = Self::new(Some(value.clone()), self.stamp.clone(), self.source);
+        digest == Expired::TOO_EARLY || digest == whole.digest(key)
     }
 
     /// Bytes of a record of this key: key and value.

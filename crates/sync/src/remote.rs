@@ -8,23 +8,21 @@ use rs2p_wire::{Element, MainFlag, Message, RawValue, Value};
 
 use crate::compare::Comparisons;
 use crate::context::{Cx, limits};
-use crate::delta::{self, Entries, base_of, merge};
+use crate::delta::{self, Entries, merge};
 use crate::horizon::Horizon;
 use crate::key::position;
 use crate::legacy::{Hazards, Legacy, WriteKind, is_handed_over, judge_legacy, judge_legacy_delta};
+use crate::merge_rule::{self, Applied, Delta};
 use crate::merkle::Part;
 use crate::messages::{MAX_LEASES, NewLease, Trailer, read_leases, read_records};
 use crate::owner::Owner;
 use crate::proof::is_signed;
 use crate::record::{Record, content};
 use crate::source::Source;
-use crate::stamp::{NO_BASE, Stamp};
 use crate::store::{Store, Verdict};
 
 /// The penalty for a record that its owner has not signed. Ten of them cost the link.
 const FORGED: u32 = 10;
-/// Writes that are dated at most so many seconds apart can be simultaneous.
-const RACE: u64 = 2;
 
 /// Applies and relays what other nodes have written.
 pub(crate) struct Remote<'a> {
@@ -108,44 +106,33 @@ impl Remote<'_> {
         cx: &mut Cx<'_>,
         received: &Received,
         key: &[u8],
-        delta: Entries,
+        entries: Entries,
         Trailer { stamp, content: digest, signature }: Trailer,
     ) -> Verdict {
         let (held, limits, leasing) =
             (self.store.table.get(key), limits(cx), self.store.config.leasing);
-        let winner = held.as_ref().filter(|held| held.stamp.cmp(&stamp).is_ge());
-        let is_concurrent = is_concurrent(held.as_ref(), &stamp, leasing);
-        if winner.is_some_and(|held| !is_concurrent || held.live().is_none()) {
-            return Verdict::Lost;
-        }
-        let map = delta::entries(held.as_ref().and_then(Record::live));
-        let merged = if winner.is_some_and(|held| has_overtaken(&held.stamp, &stamp, leasing)) {
-            map.and_then(|map| delta::complete(&map, delta))
-        } else {
-            map.map(|map| merge(map, &delta))
+        let record = Record::new(None, stamp, self.store.source(received));
+        let delta = Delta { record, entries, digest };
+        let is_caught_up = self.comparisons.catch_up.is_complete;
+        let record = match merge_rule::apply(held.as_ref(), delta, leasing, is_caught_up, &limits) {
+            Applied::Lost => return Verdict::Lost,
+            Applied::Exact(mut record) => {
+                record.signature = signature.map(Box::new);
+                return self.store.adopt(cx, key, record, false);
+            }
+            Applied::Unknown => {
+                self.comparisons.fetch_keys(cx, self.store, received.neighbour(), [position(key)]);
+                return Verdict::Known;
+            }
+            Applied::United(record) => record,
         };
-        let merged = merged.and_then(|merged| delta::encode(merged, &limits).ok());
-        let mut record = Record::new(merged, stamp, self.store.source(received));
-        if winner.is_none() && record.live().is_some_and(|value| content(value) == digest) {
-            record.signature = signature.map(Box::new);
-            return self.store.adopt(cx, key, record, false);
-        }
-        // The author changed another value. Unless writers race, this node has missed a write.
-        let is_behind = winner.is_none() && (leasing || !self.comparisons.catch_up.is_complete);
-        if !is_concurrent || is_behind || record.value.is_none() {
-            self.fetch_if_newer(cx, received.neighbour(), key, &record);
-            return Verdict::Known;
-        }
         if self.store.signs && !is_signed_broadcast(cx, received) {
             self.store.counts.unsigned += 1;
             return Verdict::Forged;
         }
-        if winner.is_some_and(|held| held.value == record.value) {
-            return Verdict::Lost;
-        }
         // With leases, legacy peers have rejected the delta.
         let before = self.legacy.before_change(self.store, key).filter(|_| leasing);
-        let verdict = self.adopt_merged(cx, key, record, held.as_ref());
+        let verdict = self.adopt_merged(cx, key, record);
         self.legacy.pass_on(self.store, key, before.filter(|_| verdict == Verdict::Taken), None);
         verdict
     }
@@ -154,7 +141,7 @@ impl Remote<'_> {
     /// the entries that only the other one has.
     fn adopt(&mut self, cx: &mut Cx<'_>, key: &[u8], record: Record, is_proven: bool) -> Verdict {
         let is_sibling = |held: &Record| {
-            held.live().is_some() && record.live().is_some() && held.stamp.is_sibling(&record.stamp)
+            merge_rule::are_siblings(held, &record, || self.store.doubts_date(cx, held))
         };
         let Some(held) = self.store.table.get(key).filter(is_sibling) else {
             return self.store.adopt(cx, key, record, is_proven);
@@ -165,10 +152,8 @@ impl Remote<'_> {
             Verdict::Lost => (&held, &record),
             _ => return verdict,
         };
-        let maps = delta::entries(winner.live()).zip(delta::entries(loser.live()));
-        let united = maps.and_then(|(map, others)| delta::complete(&map, others));
         let (limits, context) = (limits(cx), cx.mesh().local().protocol_text().clone());
-        let Some(Ok(united)) = united.map(|united| delta::encode(united, &limits)) else {
+        let Some(united) = merge_rule::unite(winner, loser, &limits) else {
             return verdict;
         };
         let is_checked = !self.store.signs || is_proven || verdict == Verdict::Taken;
@@ -176,42 +161,14 @@ impl Remote<'_> {
             self.store.counts.unsigned += 1;
             return Verdict::Forged;
         }
-        let united = Record::new(Some(united), loser.stamp.clone(), record.source);
-        match self.adopt_merged(cx, key, united, Some(winner)) {
+        match self.adopt_merged(cx, key, Record { source: record.source, ..united }) {
             Verdict::Taken => Verdict::Taken,
             _ => verdict,
         }
     }
 
-    /// Holds a map with the entries of two writes, under the stamp of the one that wins. Nodes that merge them in
-    /// another order arrive at the same value.
-    fn adopt_merged(
-        &mut self,
-        cx: &mut Cx<'_>,
-        key: &[u8],
-        mut record: Record,
-        held: Option<&Record>,
-    ) -> Verdict {
-        if let Some(held) = held.filter(|held| held.live().is_some()) {
-            let mut loser = held.stamp.clone();
-            if held.stamp.cmp(&record.stamp).is_gt() {
-                std::mem::swap(&mut loser, &mut record.stamp);
-                record.chosen = held.chosen;
-            }
-            match (record.stamp.base(), loser.base()) {
-                // Its author did not know the map, nor that it expires.
-                (Some(NO_BASE), base) => {
-                    record.stamp.ttl = record.stamp.ttl.max(loser.ttl);
-                    record.stamp = record.stamp.with_base(base.unwrap_or(NO_BASE));
-                }
-                (None, Some(_)) => record.stamp = record.stamp.with_base(base_of(Some(held))),
-                _ => {}
-            }
-            // Of two values with the same stamp, the larger encoding wins. A changed entry can make it smaller.
-            if record.cmp(held).is_lt() {
-                record.stamp.start = record.stamp.start.saturating_sub(1);
-            }
-        }
+    /// Holds a map with the entries of two writes, which only its owner can sign.
+    fn adopt_merged(&mut self, cx: &mut Cx<'_>, key: &[u8], mut record: Record) -> Verdict {
         if record.stamp.owner.node_id() == self.store.id {
             self.store.sign(cx, key, &mut record);
         } else {
@@ -321,16 +278,6 @@ impl Remote<'_> {
         Some(taken)
     }
 
-    /// Asks a peer for a record whose value is not known, unless it would lose.
-    fn fetch_if_newer(&mut self, cx: &mut Cx<'_>, peer: NodeId, key: &[u8], new: &Record) {
-        let held = self.store.table.get(key);
-        if held.is_some_and(|held| held.stamp.cmp(&new.stamp).is_ge()) {
-            self.store.counts.lost += 1;
-        } else {
-            self.comparisons.fetch_keys(cx, self.store, peer, [position(key)]);
-        }
-    }
-
     /// Passes a broadcast on to the peers that can read it.
     fn relay(
         &mut self,
@@ -361,26 +308,4 @@ fn is_signed_broadcast(cx: &mut Cx<'_>, received: &Received) -> bool {
     let context = cx.mesh().local().protocol_text().clone();
     received.kind() == MainFlag::Broadcast
         && Authentication::new(None, Some(context)).check(received.message(), &limits(cx)).is_ok()
-}
-
-/// Whether a delta with this stamp counts in addition to what is held, although its author did not know of that.
-fn is_concurrent(held: Option<&Record>, delta: &Stamp, leasing: bool) -> bool {
-    match (delta.base(), held) {
-        (Some(base), _) => {
-            base == base_of(held)
-                || held.is_some_and(|held| held.live().is_some() && held.stamp.is_sibling(delta))
-        }
-        // Nodes of release 97e3e5a name no base. What is much later than their delta has replaced it.
-        (None, held) => {
-            !leasing && held.is_none_or(|held| held.stamp.time <= delta.time.saturating_add(RACE))
-        }
-    }
-}
-
-/// Whether the author of `held` probably knew of a delta that arrives after it, and can have changed its entries.
-fn has_overtaken(held: &Stamp, delta: &Stamp, leasing: bool) -> bool {
-    if held.owner == delta.owner {
-        return (held.time, held.count()) >= (delta.time, delta.count());
-    }
-    held.time > delta.time.saturating_add(RACE) || (leasing && held.term > delta.term)
 }

@@ -235,8 +235,10 @@ impl Write<'_> {
         if held.term >= highest {
             return self.stamp(highest, self.time, self.time, seq);
         }
-        // In a higher term, it could beat a write that has replaced it elsewhere.
-        self.stamp(held.term, self.time.min(held.start.saturating_sub(1)), self.time, seq)
+        // In a higher term, it could beat a write that has replaced it elsewhere. The start moves back as far as the
+        // time does, so a copy from a backup, which is redated later, loses against this one and the writes after it.
+        let start = held.start.saturating_sub(held.time.saturating_sub(self.time).max(1));
+        self.stamp(held.term, start.min(self.time), self.time, seq)
     }
 
     fn continues(&self, held: &Stamp, is_free: bool) -> bool {

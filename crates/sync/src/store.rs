@@ -1,5 +1,6 @@
 //! The records of a replica, and the rules for replacing them. Every change passes [`Store::put`].
 
+mod clocks;
 mod forgetting;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use crate::horizon::Horizon;
 use crate::journal::Journal;
 use crate::jumps::Jumps;
 use crate::key::{Key, position, to_bytes};
+use crate::merge_rule;
 use crate::messages::store_message;
 use crate::owner::{Owner, Owners};
 use crate::placeholder;
@@ -194,12 +196,11 @@ impl Store {
         // What others wrote in the future, every record can replace. Its own writes, this node makes again.
         let is_own = |held: &Record| self.id.is_some() && held.stamp.owner.node_id() == self.id;
         let held = self.table.get(key);
-        let held = held.as_ref().filter(|held| !self.is_ahead(held, clock) || is_own(held));
-        if held.is_some_and(|held| self.is_ahead(&record, clock) || held.has_merged_more(&record)) {
+        let held = held.as_ref().filter(|held| !self.is_misdated(cx, held) || is_own(held));
+        if held.is_some() && self.is_ahead(&record, clock) {
             return Verdict::Lost;
         }
-        // Of two equal records, the signed one wins.
-        match held.map(|held| record.cmp(held).then(held.is_merged.cmp(&record.is_merged))) {
+        match held.map(|held| merge_rule::rank(&record, held)) {
             Some(std::cmp::Ordering::Less) => return Verdict::Lost,
             Some(std::cmp::Ordering::Equal) => return Verdict::Known,
             _ => {}
@@ -233,7 +234,7 @@ impl Store {
             self.counts.no_room += 1;
             return Verdict::Refused;
         }
-        self.plan_repetition(key, &record);
+        self.plan_repetition(cx, key, &record);
         self.put(cx, key, record);
         Verdict::Taken
     }
@@ -323,31 +324,16 @@ impl Store {
         self.check_own_room(1, self.table.live_bytes().div_ceil(self.table.len().max(1))).is_err()
     }
 
-    /// This node may have written or deleted a key without knowing of an earlier write, because it had just joined or
-    /// was cut off. If that one left the key free, the later write counts: this node makes it again. So it does if
-    /// another node has leased a value that this one had replaced within the same term. A placeholder is only
-    /// repeated over a deletion.
-    fn plan_repetition(&mut self, key: &[u8], new: &Record) {
+    /// Plans to make the write of this node again that `new` replaces, if it [should count](merge_rule::is_repeated).
+    fn plan_repetition(&mut self, cx: &mut Cx<'_>, key: &[u8], new: &Record) {
         // Repeated writes have no such date, and are not repeated again.
         let Some(held) = self.table.get(key).filter(|held| held.chosen > self.dates.outdated)
         else {
             return;
         };
         let is_own = self.id.is_some() && held.stamp.owner.node_id() == self.id;
-        let is_earlier = new.stamp.time < held.chosen && new.is_free(held.chosen);
-        let has_rewritten = held.stamp.seq > 0 || held.chosen > held.stamp.start;
-        let [own, theirs] = [&held, new].map(|it| it.live().filter(|it| !placeholder::is(it)));
-        // A lock's placeholder or its deletion can stand for a value that has expired only on the other node.
-        let outlives = held.stamp.expiry().is_none_or(|expiry| expiry > new.stamp.time);
-        let differs = if theirs.is_some() { has_rewritten && own != theirs } else { outlives };
-        let is_leased = new.stamp.is_borrowed() || new.is_placeholder();
-        let is_replaced = is_leased && new.stamp.term == held.stamp.term && differs;
-        let is_repeated = if held.is_placeholder() {
-            is_earlier && new.live().is_none()
-        } else {
-            (own.is_some() || theirs.is_some()) && (is_earlier || is_replaced)
-        };
-        if is_own && is_repeated {
+        // A wrong date does not show which write was the later one.
+        if is_own && merge_rule::is_repeated(key, &held, new) && !self.doubts_date(cx, &held) {
             let (key, over) = (self.table.own_key(key), new.stamp.clone());
             self.repetitions.push(Repetition { key, record: held, over });
         }
@@ -474,11 +460,22 @@ impl Store {
     }
 
     /// The stamp of a write to a key, so that it wins over what is held here, and over all that it has replaced.
-    pub(crate) fn stamp(&self, key: &[u8], write: &Write<'_>, clock: u64) -> Stamp {
-        let held = self.table.get(key);
-        if let Some(known) = held.as_ref().filter(|held| !self.is_ahead(held, clock)) {
-            return write.over(&known.stamp, known.is_free(write.time));
+    pub(crate) fn stamp(&self, cx: &mut Cx<'_>, key: &[u8], write: &Write<'_>) -> Stamp {
+        match self.table.get(key) {
+            Some(held) if !self.is_misdated(cx, &held) => {
+                write.over(&held.stamp, held.is_free(write.time))
+            }
+            held => self.fresh_stamp(held.as_ref(), write, clock(cx)),
         }
+    }
+
+    /// The stamp of a write to a key that has no record, or a misdated one.
+    pub(crate) fn fresh_stamp(
+        &self,
+        held: Option<&Record>,
+        write: &Write<'_>,
+        clock: u64,
+    ) -> Stamp {
         let mut stamp = write.first();
         // A record from the future has replaced others, which this node does not know any more. Or the key was
         // deleted, and the deletion is forgotten.
@@ -497,18 +494,6 @@ impl Store {
     /// other; it is no reason to overwrite a value that is known.
     pub(crate) fn may_write(&self, held: &Record, me: &Owner, time: u64) -> bool {
         !self.config.leasing || held.stamp.owner == *me || held.is_free(time)
-    }
-
-    /// Whether a record was written while clocks were wrong, or by an author that lies about the time: it is dated
-    /// in the future, or has the highest term that nodes accept.
-    pub(crate) fn is_ahead(&self, record: &Record, clock: u64) -> bool {
-        let latest = self.latest(clock);
-        record.stamp.time > latest || record.stamp.term >= highest_term(latest, self.config.leasing)
-    }
-
-    /// The latest second at which a write of another node may be dated.
-    pub(crate) fn latest(&self, clock: u64) -> u64 {
-        clock.saturating_add(self.config.max_ahead.as_secs())
     }
 
     /// This node, as the owner of what it writes.

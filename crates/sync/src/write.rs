@@ -164,15 +164,22 @@ impl Writer<'_> {
         // A placeholder and its deletion beat no write of a user that this node has not seen.
         let is_of_lock =
             value.as_ref().or(live.and_then(Record::live)).is_some_and(placeholder::is);
-        let stamp = match held.as_ref().filter(|held| !self.store.is_ahead(held, clock)) {
+        let known = held.as_ref().filter(|held| !self.store.is_misdated(cx, held));
+        let mut stamp = match known {
             Some(known) if is_of_lock => write.just_over(&known.stamp, value.is_none()),
             None if is_of_lock && held.is_none() => write.lowest(self.store.forgotten),
-            _ if !is_delta => self.store.stamp(key, &write, clock),
+            _ if !is_delta => self.store.stamp(cx, key, &write),
             Some(known) => {
                 write.delta_over(&known.stamp, known.is_free(time), base_of(Some(known)))
             }
-            None => self.store.stamp(key, &write, clock).with_base(base_of(held.as_ref())),
+            None => self.store.stamp(cx, key, &write).with_base(base_of(held.as_ref())),
         };
+        // Before a crash, this node may have redated the same value, and then with an earlier start.
+        if let Some(known) =
+            known.filter(|it| it.chosen == 0 && it.stamp.base().is_none() && !is_of_lock)
+        {
+            stamp.term = stamp.term.max(known.stamp.term.saturating_add(1));
+        }
         let chosen = if is_of_lock && value.is_none() { 0 } else { stamp.time };
         Ok(Record { chosen, ..Record::new(value, stamp, Source::OWN) })
     }
@@ -186,11 +193,11 @@ impl Writer<'_> {
         force: bool,
     ) -> Result<u64, WriteError> {
         let (me, clock) = (self.store.me(cx), clock(cx));
-        // A record from the future was written while clocks were wrong. It has no lease.
-        let known = held.filter(|held| !self.store.is_ahead(held, clock));
+        let known = held.filter(|held| !self.store.is_misdated(cx, held));
         let time = self.time_of_write(known, &me, clock);
         if let Some(known) = known.filter(|known| !self.store.may_write(known, &me, time))
             && !force
+            && !self.store.is_ahead(known, clock)
             && !is_revoked(cx, &known.stamp.owner)
         {
             let (key, owner) = (Bytes::copy_from_slice(key), known.stamp.owner.clone());
@@ -212,18 +219,16 @@ impl Writer<'_> {
     }
 
     /// The stamp of a write that keeps the value of `held`, and its rank among other values.
-    pub(crate) fn same_rank(
-        &self,
-        key: &[u8],
-        held: &Record,
-        write: &Write<'_>,
-        clock: u64,
-    ) -> Stamp {
-        if self.store.is_ahead(held, clock) {
-            write.redated(&held.stamp, self.store.stamp(key, write, clock).term)
+    pub(crate) fn same_rank(&self, cx: &mut Cx<'_>, held: &Record, write: &Write<'_>) -> Stamp {
+        if self.store.is_misdated(cx, held) {
+            self.redated(held, write, clock(cx))
         } else {
             write.renewal(&held.stamp)
         }
+    }
+
+    fn redated(&self, held: &Record, write: &Write<'_>, clock: u64) -> Stamp {
+        write.redated(&held.stamp, self.store.fresh_stamp(Some(held), write, clock).term)
     }
 
     /// Sends a record to all nodes, under the signature that it then has.
@@ -284,7 +289,8 @@ impl Writer<'_> {
         Ok(signature.map(|(_, signature)| Signature::from_bytes(signature)))
     }
 
-    /// The time of a write, in seconds: not before that of the write it replaces, so that legacy peers accept it.
+    /// The time of a write, in seconds: not before that of the write it replaces, so that legacy peers accept it,
+    /// and the author of that one does not repeat it.
     fn time_of_write(&self, held: Option<&Record>, me: &Owner, clock: u64) -> u64 {
         let Some(held) = held.map(|held| &held.stamp) else { return clock };
         let time = clock.max(held.time);
@@ -324,7 +330,7 @@ impl Writer<'_> {
                     (self.store.me(cx), clock(cx), record.stamp);
                 let ttl = if record.value.is_some() { ttl } else { 0 };
                 let write = Write { owner: &me, time: clock, lease, ttl };
-                Record::new(record.value, self.same_rank(&key, &held, &write, clock), Source::OWN)
+                Record::new(record.value, self.redated(&held, &write, clock), Source::OWN)
             } else {
                 self.repeated(cx, &key, record, &held)
             };

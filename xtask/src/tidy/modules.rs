@@ -155,7 +155,7 @@ const SYNC: Layers = &[
     &["proof"],
     &["messages", "table", "journal", "jumps"],
     &["merkle", "order"],
-    &["slots"],
+    &["merge_rule", "slots"],
     &["delta"],
     &["fit"],
     &["record", "details", "withheld"],

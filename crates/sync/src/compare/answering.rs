@@ -62,6 +62,7 @@ impl Comparisons {
             exchange.is_interrupted = old.is_interrupted || old.fetch.is_some();
             exchange.answers.has_withheld = old.answers.has_withheld;
             (exchange.details, exchange.horizon) = (old.details, old.horizon);
+            exchange.claimed_time = old.claimed_time;
             self.send_state(cx, store, peer, Occasion::Request);
         }
     }

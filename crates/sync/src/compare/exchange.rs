@@ -22,6 +22,8 @@ pub(super) struct Exchange {
     /// From its last state; `None` for a node of release 97e3e5a.
     pub(super) details: Option<Details>,
     pub(super) horizon: Horizon,
+    /// Its time, as the peer has sent it.
+    pub(super) claimed_time: u64,
     /// The horizon of this node, as the peer knows it.
     pub(super) sent_horizon: Horizon,
     pub(super) answers: Answers,
@@ -49,6 +51,7 @@ impl Exchange {
             is_caught_up: false,
             details: None,
             horizon: Horizon::default(),
+            claimed_time: 0,
             sent_horizon: Horizon::default(),
             answers: Answers::default(),
             fetch: None,
@@ -59,6 +62,14 @@ impl Exchange {
             has_peer_completed: false,
             is_same: false,
             logged: None,
+        }
+    }
+
+    /// This node holds all that the peer holds. A horizon from the future is false: as a part of this node's own, it
+    /// would reach all nodes and stay for good, and bar the records that are still spreading.
+    pub(super) fn pass_horizon_to(&self, store: &mut Store, clock: u64) {
+        if self.claimed_time <= store.latest(clock) {
+            store.inherit(&self.horizon);
         }
     }
 

@@ -25,7 +25,7 @@ use super::history::{Outcome, PAUSE};
 use super::staged::Staged;
 use super::{Comparisons, Fetched, Occasion};
 use crate::catch_up::TIMEOUT;
-use crate::context::{Cx, Timer, has_bulk_room, limits};
+use crate::context::{Cx, Timer, clock, has_bulk_room, limits};
 use crate::difference::DifferenceCause;
 use crate::merkle::Part;
 use crate::messages::{self, MAX_PARTS, Question};
@@ -191,7 +191,7 @@ impl Comparisons {
             // The peer lacks something, or rejects it, or one of the two has written meanwhile.
             let (standing, is_idle) = (exchange.standing(root), exchange.has_peer_fetched());
             if fetch.outcome.rejection.is_none() && standing.withheld.is_none() {
-                store.inherit(&exchange.horizon);
+                exchange.pass_horizon_to(store, clock(cx));
             }
             let result = (fetch.outcome, fetch.received);
             exchange.history.on_completed(now, store, standing, result, is_idle);

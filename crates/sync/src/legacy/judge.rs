@@ -92,7 +92,7 @@ fn take_legacy(
         return store.refuse_ahead(cx, store.source(received));
     }
     let lease = if store.config.leasing { LEASE } else { 0 };
-    let stamp = store.stamp(key, &Write { owner, time, lease, ttl: 0 }, clock);
+    let stamp = store.stamp(cx, key, &Write { owner, time, lease, ttl: 0 });
     store.take(cx, key, Record::new(value, stamp, store.source(received)))
 }
 

@@ -23,7 +23,9 @@ pub fn salvage<E>(
     let horizons: Vec<_> = store.memories().iter().filter_map(|it| withheld(it)).collect();
     for key in store.keys() {
         let records = store.values(key).into_iter().filter_map(|it| reader.read_record(&it).ok());
-        let Some((record, has_expired)) = records.max_by(|a, b| a.0.cmp(&b.0)) else {
+        let Some((record, has_expired)) =
+            records.max_by(|a, b| crate::merge_rule::order(&a.0, &b.0))
+        else {
             omitted.unreadable += 1;
             continue;
         };

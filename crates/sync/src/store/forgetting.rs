@@ -167,7 +167,7 @@ impl Store {
     }
 
     /// The memory of a node is only saved together with a record.
-    fn save_memory(&mut self) {
+    pub(super) fn save_memory(&mut self) {
         if let Some(item) = self.table.tree.next(Part::ALL, None) {
             self.journal.note(&item.key);
         }

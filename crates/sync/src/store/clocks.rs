@@ -1,0 +1,58 @@
+//! Whether a record is dated wrongly, or this node's clock is wrong.
+
+use super::Store;
+use crate::context::{Cx, clock};
+use crate::record::Record;
+use crate::stamp::highest_term;
+
+impl Store {
+    /// Whether a record was written while clocks were wrong, or by an author that lies about the time. One that is
+    /// only [ahead](Self::is_ahead) keeps its rank if other nodes can hold it: this node's clock may be behind.
+    pub(crate) fn is_misdated(&self, cx: &mut Cx<'_>, record: &Record) -> bool {
+        let clock = clock(cx);
+        self.is_ahead(record, clock)
+            && (record.stamp.time <= self.latest(clock)
+                || self.is_clock_confirmed(cx)
+                || !self.is_shared(cx))
+    }
+
+    /// Whether a record is ahead by this node's clock, or by those of all its peers.
+    pub(crate) fn doubts_date(&self, cx: &mut Cx<'_>, record: &Record) -> bool {
+        let (now, clock, mesh) = (cx.now().as_secs(), clock(cx), cx.mesh());
+        let skew = mesh.peers().filter_map(|peer| mesh.link(peer.link)?.clock_skew()).max();
+        self.is_ahead(record, skew.map_or(clock, |it| now.saturating_add_signed(it).min(clock)))
+    }
+
+    /// Whether more peers agree with this node's network time than are ahead of it.
+    pub(crate) fn is_clock_confirmed(&self, cx: &mut Cx<'_>) -> bool {
+        let (now, mesh) = (cx.now(), cx.mesh());
+        let off = mesh.network_time(now).as_secs().cast_signed() - now.as_secs().cast_signed();
+        let clocks = || mesh.peers().filter_map(|peer| mesh.link(peer.link)?.clock_skew());
+        let agrees = |skew: &i64| skew.abs_diff(off) <= self.config.max_ahead.as_secs();
+        clocks().filter(agrees).count() > clocks().filter(|it| *it > off && !agrees(it)).count()
+    }
+
+    /// Whether a record is dated in the future, or has the highest term that nodes accept. It then has no lease.
+    pub(crate) fn is_ahead(&self, record: &Record, clock: u64) -> bool {
+        let latest = self.latest(clock);
+        record.stamp.time > latest || record.stamp.term >= highest_term(latest, self.config.leasing)
+    }
+
+    /// The latest second at which a write of another node may be dated.
+    pub(crate) fn latest(&self, clock: u64) -> u64 {
+        clock.saturating_add(self.config.max_ahead.as_secs())
+    }
+
+    /// Whether other nodes can hold these records. An earlier date would make them lose against what they have replaced.
+    pub(crate) fn is_shared(&self, cx: &mut Cx<'_>) -> bool {
+        self.synced > 0 || cx.mesh().peer_count() > 0 || !cx.mesh().known_peers().is_empty()
+    }
+
+    /// The replica is equal to that of a peer. After a restart, the node has to know that it is shared.
+    pub(crate) fn on_synced(&mut self, clock: u64) {
+        if self.synced == 0 {
+            self.save_memory();
+        }
+        self.synced = self.synced.max(clock);
+    }
+}

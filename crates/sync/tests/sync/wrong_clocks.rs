@@ -1,0 +1,149 @@
+//! No wrong clock brings back a value that was replaced, or ends one on other nodes.
+
+use rs2p_base::Time;
+use rs2p_mesh::MeshConfig;
+use rs2p_simnet::NodeIndex;
+use rs2p_sync::{Changes, SyncConfig, WriteOptions};
+use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, Value};
+
+use crate::sync::bench::{BEGIN, Bench, Kind, STATE, TERM, id, records};
+use crate::sync::network::{SECOND, network_that};
+use crate::sync::two::Two;
+
+fn start(number: u8, seconds: u64, file: Option<&Changes>) -> Bench {
+    let now = Time::from_secs(seconds);
+    let mut bench = Bench::at(now, id(number), SyncConfig::default(), MeshConfig::default());
+    bench.call(|sync, _| sync.keep_changes());
+    file.into_iter().for_each(|file| bench.restore(file));
+    bench
+}
+
+/// The nodes 1 and 2 connect, and compare their replicas.
+fn meet(mut nodes: [Bench; 2]) -> Two {
+    let peers = [0, 1].map(|at| nodes[at].join_as(id(2 - at as u8), Kind::Rs2p));
+    let mut two = Two::linked(nodes, peers);
+    two.settle();
+    two
+}
+
+#[test]
+fn each_write_beats_the_value_that_it_replaces_however_long_its_clock_is_behind() {
+    let map = |value: u8| vec![(Value::from("entry"), Value::from(value))];
+    for (behind, alone) in [(600, 0), (86_400, 0), (86_400, 3_000), (BEGIN - 10, 3_000)] {
+        let mut author = start(1, BEGIN, None);
+        for key in ["set", "deleted", "merged", "renewed"] {
+            author.set(key, Value::Map(map(1)));
+            author.call(|sync, cx| sync.release(cx, key)).unwrap();
+        }
+        let [author, mut writer] = meet([author, start(2, BEGIN, None)]).nodes;
+        let mut writer = start(2, BEGIN - behind, Some(&writer.save()));
+        writer.call(|sync, cx| sync.renew(cx, "renewed", SECOND)).unwrap();
+        writer.set("renewed", 2);
+        writer.set("set", 2);
+        writer.del("deleted");
+        writer.call(|sync, cx| sync.apply_delta(cx, "merged", &map(2))).unwrap();
+        writer.seconds(alone);
+        writer.call(|_, _| ());
+
+        let files = [author, writer].map(|mut node| node.save());
+        let two = meet([0, 1].map(|at| start(at as u8 + 1, BEGIN + 10, Some(&files[at]))));
+        let values = ["set", "renewed", "deleted", "merged"].map(|it| two.nodes[0].sync().get(it));
+        assert_eq!(values, [Some(2.into()), Some(2.into()), None, Some(Value::Map(map(2)))]);
+    }
+}
+
+#[test]
+fn a_write_from_the_future_in_a_backup_beats_none_of_the_later_ones() {
+    let mut node = start(1, BEGIN, None);
+    node.set("key", 1);
+    let mut node = start(1, BEGIN + 200, Some(&node.save()));
+    node.set("key", 2);
+    let backup = node.save();
+    let mut two = meet([start(1, BEGIN + 10, Some(&backup)), start(2, BEGIN + 10, None)]);
+    two.nodes[0].set("key", 3);
+    two.talk();
+
+    let peer = start(2, BEGIN + 30, Some(&two.nodes[1].save()));
+    let two = meet([start(1, BEGIN + 30, Some(&backup)), peer]);
+    assert_eq!(two.nodes[0].value("key").as_deref(), Some("3"));
+}
+
+#[test]
+fn a_write_beats_its_predecessor_also_as_that_was_redated_before_a_crash() {
+    let mut node = start(1, BEGIN + 200, None);
+    node.set("key", 1);
+    let file = node.save();
+    let mut two = meet([start(1, BEGIN, Some(&file)), start(2, BEGIN, None)]);
+
+    let mut node = start(1, BEGIN + 30, Some(&file));
+    node.join_as(id(3), Kind::Rs2p);
+    node.set("key", 2);
+    let two = meet([node, start(2, BEGIN + 30, Some(&two.nodes[1].save()))]);
+    assert_eq!(two.nodes[1].value("key").as_deref(), Some("2"));
+}
+
+#[test]
+fn a_date_in_the_future_gets_no_delta_merged_into_a_later_value_or_repeated_over_it() {
+    let later = Value::Map(vec![("later".into(), 1.into())]);
+    let term = ((BEGIN + 200) / 3_600) << 20;
+    for value in [later, Value::Nil] {
+        let mut node = start(1, BEGIN + 200, None);
+        node.call(|sync, cx| sync.apply_delta(cx, "key", &[("ahead".into(), 1.into())])).unwrap();
+        // One peer cannot correct the node's clock.
+        let (peer, name) = (node.join_as(id(2), Kind::Rs2p), id(2).to_string());
+        let payload = records("key", value.clone(), [term + 1, BEGIN, BEGIN, 0, 60]);
+        let message = Message::encode(
+            MainFlag::Whisper,
+            IdEncoding::Bin,
+            &name,
+            BEGIN,
+            &payload,
+            &Limits::default(),
+        );
+        node.send(peer, message.unwrap());
+        assert_eq!(node.sync().get("key").unwrap_or(Value::Nil), value);
+    }
+}
+
+#[test]
+fn an_author_whose_copy_has_expired_deletes_a_renewed_value_only_if_it_had_replaced_it() {
+    const BORROWED: u64 = 1 << 30;
+    for (renewed, expected) in [(2, Some("2")), (1, None)] {
+        let (mut bench, peer) = Bench::with(Kind::Rs2p);
+        bench.set("key", 1);
+        let options = WriteOptions::new().expire_after(5 * SECOND);
+        bench.call(|sync, cx| sync.set_with(cx, "key", 2, &options)).unwrap();
+        bench.seconds(10);
+        bench.whisper(peer, &records("key", renewed, [TERM, BEGIN - 1, BEGIN + 4, BORROWED, 60]));
+        assert_eq!(bench.value("key").as_deref(), expected);
+    }
+}
+
+#[test]
+fn a_horizon_from_the_future_bars_no_record_of_other_peers() {
+    for (time, expected) in [(BEGIN + 3_600, Some("1")), (BEGIN, None)] {
+        let (mut bench, peer) = Bench::with(Kind::Rs2p);
+        let state = [STATE.into(), 0.into(), Value::Binary(vec![0; 16]), true.into(), false.into()];
+        let details = [0.into(), false.into(), 0.into(), Value::Nil, 1.into(), 1.into()];
+        let horizon = Value::Binary(time.to_be_bytes().repeat(2));
+        bench.whisper(peer, &[&state[..], &details, &[horizon]].concat());
+        let other = bench.join(Kind::Rs2p);
+        bench.whisper(other, &records("key", 1, [TERM, BEGIN, BEGIN, 0, 60]));
+        assert_eq!(bench.value("key").as_deref(), expected);
+    }
+}
+
+#[test]
+fn a_clock_that_is_put_right_is_not_corrected_as_well() {
+    let (mut sim, wrong) = (network_that(false, 3, &SyncConfig::default()), NodeIndex(2));
+    // No clock goes back, so the others go ahead.
+    let ahead = 2_000 * SECOND;
+    (0..2).for_each(|node| sim.set_clock(NodeIndex(node), sim.now() + ahead));
+    sim.run_for(120 * SECOND);
+    sim.set_clock(wrong, sim.now() + ahead);
+    for _ in 0..100 {
+        let clock = sim.clock_of(wrong);
+        assert_eq!(sim.machine(wrong).unwrap().mesh().network_time(clock), clock);
+        sim.run_for(SECOND / 10);
+    }
+}
