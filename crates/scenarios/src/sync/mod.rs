@@ -124,8 +124,6 @@ const BACK: &str = "nobody goes back to what was replaced";
 impl SyncLayer {
     /// Unless the scenario says otherwise.
     const SETTLE: Span = Span::from_secs(30);
-    /// In seconds.
-    const MISDATED: u64 = 2;
 
     /// What a node holds of a key, as it says now.
     fn look_up(&mut self, world: &World<SyncNode>, node: NodeIndex, key: Key) -> Verdict {
@@ -146,15 +144,6 @@ impl SyncLayer {
         };
         let id = id.map_or_else(|| self.identify_foreign(world, node, key, &record), Ok)?;
         self.truth.note_expiry(id, record.expiry);
-        let age = (world.sim.elapsed() - self.truth.write(id).at).as_secs();
-        if self.is_swarm && record.time + age + Self::MISDATED < world.sim.now().as_secs() {
-            // No peer has corrected its author's clock, so it seems older than the write that it follows.
-            // What it has replaced can lose with it.
-            Vec::from_iter(self.truth.before(id))
-                .into_iter()
-                .for_each(|it| self.truth.withdraw(it));
-            self.truth.follow(id, None);
-        }
         if let Some(expiry) = record.expiry.filter(|_| record.is_expired && before.last == Some(id))
         {
             self.progress.on_expired(world, node, key, expiry)?;

@@ -39,6 +39,8 @@ pub(super) struct Write {
     pub(super) expiry: Option<u64>,
     term: u64,
     mark: Mark,
+    /// The [`NUMBER`] in its value, which a renewal keeps.
+    number: Option<u64>,
     /// Those who have held it and have not lost their memory since, a bit each.
     known_by: Vec<u64>,
 }
@@ -85,6 +87,10 @@ impl Record {
         Self { value, owner, term: 0, start: 0, time: 0, seq: 0, lease: 0, expiry, is_expired }
     }
 
+    fn number(&self) -> Option<u64> {
+        self.value.as_map()?.iter().find(|(name, _)| name.as_str() == Some(NUMBER))?.1.as_u64()
+    }
+
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
         let values = read_values(bytes, 1, &Limits::default()).ok()?;
         let [format, value, owner, term, start, time, seq, lease, ttl, ..] =
@@ -108,8 +114,8 @@ impl Record {
     }
 }
 
-/// Identifies a write on every node: key, owner, start, time, seq, and a digest of the value.
-type Mark = (Key, u32, u64, u64, u64, u64);
+/// Identifies a write on every node: key, owner, term and start, time, seq, and a digest of the value.
+type Mark = (Key, u32, (u64, u64), u64, u64, u64);
 
 impl Truth {
     /// Keys that users can write.
@@ -171,6 +177,7 @@ impl Truth {
             expiry,
             term,
             mark,
+            number: record.number(),
             known_by,
         });
         if self.of_key.len() <= key as usize {
@@ -224,14 +231,22 @@ impl Truth {
     }
 
     /// The write that a node has made again, because the first one was dated in the future, or lost against an
-    /// earlier one that had left the key free.
+    /// earlier one that had left the key free. A value that has expired meanwhile is made again as a deletion.
     fn repeated(&mut self, key: Key, mark: Mark, term: u64) -> Option<WriteId> {
         let (_, owner, _, time, _, value) = mark;
         let is_deletion = value == digest(&Value::Nil);
         let id = self.of_key(key).iter().rev().copied().find(|id| {
-            let Write { term: first, mark: (_, wrote, _, before, _, what), .. } = *self.write(*id);
-            what == value && (!is_deletion || wrote == owner && (before != time || first < term))
+            let Write { term: first, mark: (_, wrote, _, before, _, what), expiry, .. } =
+                *self.write(*id);
+            if !is_deletion {
+                return what == value;
+            }
+            let has_expired = expiry.is_some_and(|expiry| expiry <= time || before > time);
+            wrote == owner && (what == value || has_expired) && (before != time || first < term)
         })?;
+        if is_deletion && !self.write(id).is_deletion {
+            self.note_expiry(id, Some(time));
+        }
         self.by_mark.insert(mark, id);
         Some(id)
     }
@@ -246,18 +261,17 @@ impl Truth {
         })
     }
 
-    /// The last delta in a merged map that has a stamp of its own, because a node has signed or repeated it.
+    /// The last delta or renewal of a merged map that has a stamp of its own, because a node has signed or repeated it.
     fn merged(&self, key: Key, record: &Record) -> Option<WriteId> {
-        let is_number = |(name, _): &&(Value, Value)| name.as_str() == Some(NUMBER);
-        let number = record.value.as_map()?.iter().find(is_number)?.1.as_u64()?;
-        let id = self.of_key(key).iter().copied().find(|id| u64::from(*id) == number)?;
+        let number = Some(record.number()?);
+        let id = self.of_key(key).iter().copied().rfind(|id| self.write(*id).number == number)?;
         (record.seq >= Record::DELTA).then_some(id)
     }
 
     fn mark(&mut self, key: Key, record: &Record) -> Mark {
         let next = self.owners.len() as u32;
         let owner = *self.owners.entry(record.owner.clone()).or_insert(next);
-        (key, owner, record.start, record.time, record.seq, digest(&record.value))
+        (key, owner, (record.term, record.start), record.time, record.seq, digest(&record.value))
     }
 
     /// A node holds a write.
