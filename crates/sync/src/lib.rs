@@ -147,6 +147,8 @@ pub use typed::TypedError;
 pub use watch::Watch;
 
 // What stands in signatures of this crate, so that its users need no other one.
+#[cfg(feature = "sim")]
+pub use rs2p_base::net::sim;
 #[cfg(feature = "plain")]
 pub use rs2p_mesh::{
     Author, Change, EventStream, Handle, LockGuard, MeshBuilder, MeshError, MeshSocket, NetConfig,
