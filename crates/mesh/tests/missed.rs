@@ -1,4 +1,4 @@
-//! Missed broadcasts reach all kinds of readers of a socket.
+//! Missed broadcasts reach all kinds of readers of a socket, and compression causes none.
 #![cfg(feature = "plain")]
 
 use std::error::Error;
@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rs2p_base::net::RecvError;
 use rs2p_mesh::{MeshConfig, MeshEvent, MeshSocket, Topics};
+use rs2p_wire::Compression;
 use tokio::time::timeout;
 
 #[tokio::test]
@@ -29,4 +30,17 @@ async fn the_inbox_the_events_and_topics_report_missed_broadcasts() -> Result<()
         Ok(())
     })
     .await?
+}
+
+#[tokio::test]
+async fn a_broadcast_of_zeros_arrives_over_zlib() -> Result<(), Box<dyn Error>> {
+    let mut config = MeshConfig::default();
+    config.link.compression = vec![Compression::Zlib];
+    let sender = MeshSocket::builder().mesh_config(config).start().await?;
+    let reader = MeshSocket::builder().start().await?;
+    sender.connect(reader.address().ok_or("it listens")?).await?;
+    sender.send_bytes(vec![0; 500_000]).await?;
+    let received = timeout(Duration::from_secs(60), reader.recv()).await??;
+    assert_eq!(received.bytes().map(|it| it.len()), Some(500_000));
+    Ok(())
 }

@@ -16,7 +16,7 @@ pub(super) struct DecompressionBudget {
 
 impl DecompressionBudget {
     /// What each received byte adds. Snappy cannot exceed it; texts and records stay far below it.
-    const RATIO: u64 = 64;
+    pub(super) const RATIO: u64 = 64;
     /// What each second adds, for peers that sometimes send values of zeros.
     const PER_SECOND: u64 = 256 << 10;
 

@@ -8,9 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use rs2p_wire::MainFlag;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout};
 
+use super::decompression::DecompressionBudget;
 use super::driver::Driver;
 use super::send_queue::{Queued, SendQueue};
 use crate::link::out_frame::OutFrame;
@@ -81,7 +83,7 @@ impl Outbound {
         let mut sent = Sent::default();
         while let Some(queued) = batch.pop_front() {
             let Queued { frame, gather, .. } = &queued;
-            let bytes = self.compression.encode(frame);
+            let bytes = acceptable(frame, self.compression.encode(frame));
             let next = Sent {
                 frames: 1,
                 bytes: bytes.len(),
@@ -199,6 +201,17 @@ impl CompressionTime {
         let idle = now.checked_sub(Self::BURST).unwrap_or(now);
         self.next = Some(self.next.unwrap_or(idle).max(idle) + time * Self::SHARE);
     }
+}
+
+/// Receivers take a large broadcast that compresses too well for an attack, so it is sent uncompressed.
+fn acceptable<'a>(frame: &'a OutFrame, bytes: &'a Bytes) -> &'a Bytes {
+    /// Broadcasts of up to so many bytes can have any ratio.
+    const SMALL: usize = 64 << 10;
+    let plain = frame.message().frame().plain();
+    let is_refused = plain.len() > SMALL
+        && plain.len() as u64 / DecompressionBudget::RATIO > bytes.len() as u64
+        && frame.message().kind() == MainFlag::Broadcast;
+    if is_refused && !frame.is_always_compressed() { plain } else { bytes }
 }
 
 #[cfg(test)]
