@@ -156,8 +156,9 @@ class BaseSocket extends EventEmitter {
   }
 
   /** @param {Answer} event */
-  #onEvent({ event, peer, id, sender, time, flag, via, exact, packets }) {
-    if (event === "missed") throw new Rs2pError("incomplete", "the node has dropped events");
+  #onEvent({ event, peer, id, sender, time, flag, via, exact, packets, broadcasts }) {
+    if (event === "missed" && !broadcasts)
+      throw new Rs2pError("incomplete", "the node has dropped events");
     if (event === "disconnect") this.routing_table.delete(peer);
     if (event === "connect" && !this.routing_table.has(peer)) {
       if (this.routing_table.set(peer, this.#peer(peer)).size === 1) this.emit("connect", this);

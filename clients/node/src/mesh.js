@@ -88,10 +88,10 @@ class Mesh {
     return (await this.ask(["send_to", id, ...packets.map(valueWord)])).id;
   }
 
-  /** Messages from now on. Throws `incomplete` at a gap. @returns {Promise<Watch<Message>>} */
+  /** Messages from now on. Throws `incomplete` if read late. @returns {Promise<Watch<Message>>} */
   async messages() {
     return new Watch(this.control, (event) => {
-      if (event.event === "missed")
+      if (event.event === "missed" && !event.broadcasts)
         throw new Rs2pError("incomplete", "the reader is too slow: messages may be lost", event);
       if (event.event !== "message") return undefined;
       const { id, sender, via, time, flag, exact, packets } = event;

@@ -270,6 +270,15 @@ describe("with a scripted node", suite, () => {
     await fails((await client.messages()).next(), "incomplete");
   });
 
+  it("messages continue after a loss in the network", async (t) => {
+    const events = [
+      { event: "missed", count: 3, broadcasts: true },
+      { event: "message", packets: ["a"] },
+    ];
+    const client = await scripted(t, { watch: [{ reply: "watch" }, ...events] });
+    assert.deepEqual((await (await client.messages()).next()).value.packets, ["a"]);
+  });
+
   it("arguments of another shape are refused", async (t) => {
     const client = await scripted(t, {});
     await fails(client.set("a", 1, 1000), "usage");

@@ -147,6 +147,10 @@ def test_dropped_messages_are_an_error():
         rs2p._values.message_of({"event": "missed", "count": 3})
 
 
+def test_a_loss_in_the_network_is_no_error():
+    assert rs2p._values.message_of({"event": "missed", "count": 3, "broadcasts": True}) is None
+
+
 def test_a_watch_that_has_missed_changes_keeps_failing(start):
     with start().watch() as changes:
         changes._connection._buffer += b'{"event":"missed","count":0,"reason":"too slow"}\n'

@@ -98,11 +98,6 @@ pub trait Protocol: Sized + Send + 'static {
     /// then keeps its state.
     const DURABILITY: Option<Durability<Self>> = None;
 
-    /// Set it if the protocol passes broadcasts to the application as its events. Its streams then
-    /// return `RecvError::Lagged` when the node has [missed](MeshEvent::Missed) broadcasts, of this
-    /// protocol or another. [`on_event`](Self::on_event) receives that event in any case.
-    const EMITS_BROADCASTS: bool = false;
-
     /// The events that the protocol reports to the application.
     type Event: Clone + fmt::Debug + Send + Sync + 'static;
 

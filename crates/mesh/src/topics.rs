@@ -86,7 +86,6 @@ impl Topics {
 
 impl Protocol for Topics {
     const NAME: &'static str = "topics";
-    const EMITS_BROADCASTS: bool = true;
     type Event = TopicMessage;
     type Timer = ();
 

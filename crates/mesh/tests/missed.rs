@@ -1,17 +1,16 @@
-//! Missed broadcasts reach all kinds of readers of a socket, and compression causes none.
+//! Missed broadcasts are an event and no error, and compression causes none.
 #![cfg(feature = "plain")]
 
 use std::error::Error;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use rs2p_base::net::RecvError;
 use rs2p_mesh::{MeshConfig, MeshEvent, MeshSocket, Topics};
 use rs2p_wire::Compression;
 use tokio::time::timeout;
 
 #[tokio::test]
-async fn the_inbox_the_events_and_topics_report_missed_broadcasts() -> Result<(), Box<dyn Error>> {
+async fn missed_broadcasts_fail_neither_recv_nor_topics() -> Result<(), Box<dyn Error>> {
     let config =
         MeshConfig { max_outgoing: 0, broadcast_rate: NonZeroU32::MIN, ..MeshConfig::default() };
     let builder = || MeshSocket::builder().mesh_config(config.clone());
@@ -23,9 +22,8 @@ async fn the_inbox_the_events_and_topics_report_missed_broadcasts() -> Result<()
     let (mut topics, mut events) = (reader.events()?, reader.mesh().events()?);
     peers[0].send_many((0..100).map(|number| [number.into()])).await?;
     timeout(Duration::from_secs(60), async {
-        assert!(matches!(topics.recv().await, Err(RecvError::Lagged(1..))));
         while !matches!(events.recv().await?, MeshEvent::Missed { .. }) {}
-        assert!(matches!(reader.mesh().recv().await, Err(RecvError::Lagged(1..))));
+        assert!(timeout(Duration::from_millis(50), topics.recv()).await.is_err());
         assert_eq!(reader.mesh().recv().await?.packets(), [0.into()]);
         Ok(())
     })

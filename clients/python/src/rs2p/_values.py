@@ -93,7 +93,7 @@ def event_of(event: Object) -> Event:
 
 
 def message_of(event: Object) -> Message | None:
-    if event["event"] == "missed":
+    if event["event"] == "missed" and not event.get("broadcasts"):
         raise Incomplete(f"the reader is too slow: {event['count']} events were dropped", event)
     if event["event"] != "message":
         return None

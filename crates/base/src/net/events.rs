@@ -72,8 +72,7 @@ struct Queue<T> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum RecvError {
     /// The reader was too slow, and this many events were dropped. The stream continues with the
-    /// oldest remaining event. Streams of broadcasts also report those that were dropped on their way
-    /// to this node; the number is then a lower estimate.
+    /// oldest remaining event.
     #[error("{0} events were dropped because they were not read in time")]
     Lagged(u64),
     /// The node has stopped, and the reader has received all events.
@@ -241,22 +240,19 @@ pub(super) enum Offered {
     },
 }
 
-struct Mapped<E, T, F> {
+struct Mapped<T, F> {
     shared: Arc<Shared<T>>,
     map: F,
-    lost: fn(&E) -> u64,
 }
 
 /// A stream and the node's end of it. `map` picks and shapes events, and counts their bytes.
-/// `lost` returns how many events one reports as lost.
 pub(super) fn stream<E, T, F>(
     config: StreamConfig,
     room: Arc<Notify>,
     map: F,
-    lost: fn(&E) -> u64,
 ) -> (Box<dyn Subscriber<E>>, EventStream<T>)
 where
-    E: Clone + 'static,
+    E: Clone,
     T: Send + 'static,
     F: Fn(Cow<'_, E>) -> Option<(usize, T)> + Send + 'static,
 {
@@ -271,22 +267,22 @@ where
         panic: None,
     };
     let shared = Arc::new(Shared { queue: Mutex::new(queue) });
-    let subscriber = Mapped { shared: shared.clone(), map, lost };
+    let subscriber = Mapped { shared: shared.clone(), map };
     (Box::new(subscriber), EventStream { shared, room })
 }
 
-impl<E, T, F> Subscriber<E> for Mapped<E, T, F>
+impl<E, T, F> Subscriber<E> for Mapped<T, F>
 where
     E: Clone,
     T: Send,
     F: Fn(Cow<'_, E>) -> Option<(usize, T)> + Send,
 {
     fn offer(&self, event: &E) -> Offered {
-        self.push((self.lost)(event), || (self.map)(Cow::Borrowed(event)))
+        self.push(|| (self.map)(Cow::Borrowed(event)))
     }
 
     fn offer_owned(&self, event: E) -> Offered {
-        self.push((self.lost)(&event), || (self.map)(Cow::Owned(event)))
+        self.push(|| (self.map)(Cow::Owned(event)))
     }
 
     fn is_congested(&self) -> bool {
@@ -307,8 +303,8 @@ where
     }
 }
 
-impl<E, T, F> Mapped<E, T, F> {
-    fn push(&self, lost: u64, map: impl FnOnce() -> Option<(usize, T)>) -> Offered {
+impl<T, F> Mapped<T, F> {
+    fn push(&self, map: impl FnOnce() -> Option<(usize, T)>) -> Offered {
         let event = catch_unwind(AssertUnwindSafe(map)).unwrap_or_else(|panic| {
             self.shared.lock().panic = Some(panic);
             self.shared.close();
@@ -321,10 +317,6 @@ impl<E, T, F> Mapped<E, T, F> {
         // A paced stream overshoots by what one input brings, since the node stops reading then.
         let waits = queue.config.backpressure && !queue.given_up;
         let mut waker = None;
-        if lost > 0 {
-            queue.missed += lost;
-            waker = queue.waker.take();
-        }
         if let Some((weight, event)) = event {
             while !waits && self.shared.is_full(&queue) {
                 let Some((_, weight)) = queue.events.pop_front() else { break };
@@ -333,7 +325,7 @@ impl<E, T, F> Mapped<E, T, F> {
             }
             // Whoever found the queue empty is told; later events are found on the way.
             if queue.events.is_empty() {
-                waker = waker.or(queue.waker.take());
+                waker = queue.waker.take();
             }
             queue.bytes += weight;
             queue.events.push_back((event, weight));
@@ -352,12 +344,7 @@ mod tests {
     use super::*;
 
     fn numbers(config: StreamConfig) -> (Box<dyn Subscriber<u32>>, EventStream<u32>) {
-        stream(
-            config,
-            Arc::default(),
-            |number: Cow<'_, u32>| Some((10, number.into_owned())),
-            |_| 0,
-        )
+        stream(config, Arc::default(), |number: Cow<'_, u32>| Some((10, number.into_owned())))
     }
 
     #[tokio::test]

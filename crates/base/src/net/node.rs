@@ -363,11 +363,10 @@ where
         map: impl Fn(Cow<'_, M::Event>) -> Option<T> + Send + 'static,
         weigh: impl Fn(&T) -> usize + Send + 'static,
     ) -> Result<EventStream<T>, Stopped> {
-        self.subscribe_sized(config, move |event| map(event).map(|it| (weigh(&it), it)), |_| 0)
+        self.subscribe_sized(config, move |event| map(event).map(|it| (weigh(&it), it)))
     }
 
-    /// Like [`subscribe_owned`](Self::subscribe_owned), for a `map` that also returns the size. `lost`
-    /// returns how many events one reports as lost, which the stream returns as `Lagged`.
+    /// Like [`subscribe_owned`](Self::subscribe_owned), for a `map` that also returns the size.
     ///
     /// # Errors
     /// The node has stopped.
@@ -376,10 +375,9 @@ where
         &self,
         config: StreamConfig,
         map: impl Fn(Cow<'_, M::Event>) -> Option<(usize, T)> + Send + 'static,
-        lost: fn(&M::Event) -> u64,
     ) -> Result<EventStream<T>, Stopped> {
         let driver = &self.handle.driver.any;
-        let (subscriber, stream) = events::stream(config, driver.room.clone(), map, lost);
+        let (subscriber, stream) = events::stream(config, driver.room.clone(), map);
         self.handle.driver.with(|hosted, _| hosted.subscribe(subscriber)).ok_or(Stopped)?;
         Ok(stream)
     }

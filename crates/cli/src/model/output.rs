@@ -85,6 +85,15 @@ impl Output {
         Self::event("missed").field("count", count).line([(Style::Bad, text)])
     }
 
+    /// Broadcasts that were lost on their way to this node. Its events have no gap.
+    pub(crate) fn missed_broadcasts(count: u64) -> Self {
+        let text = format!("{count} or more broadcasts may not have reached this node");
+        Self::event("missed")
+            .field("count", count)
+            .field("broadcasts", true)
+            .line([(Style::Bad, text)])
+    }
+
     /// For people only.
     pub(crate) fn note(text: &str) -> Self {
         Self {

@@ -195,6 +195,7 @@ impl Printer {
             self.failure.get_or_init(|| Error::new(kind, incomplete.unwrap_or_default()));
         }
         if output.get("event").is_some_and(|event| event == "missed")
+            && output.get("broadcasts").is_none()
             && self.format != (Format::Data { events: false })
         {
             let text = "events were dropped: they came faster than they were read";

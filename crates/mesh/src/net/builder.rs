@@ -239,7 +239,8 @@ impl MeshBuilder {
         self
     }
 
-    /// Sets the capacity of the queue for [`MeshSocket::recv`]. Default: 1,024 messages, 64 MiB.
+    /// Sets the capacity of the queue for [`MeshSocket::recv`]. Default: 1,024 messages, 64 MiB,
+    /// and at most a 16th of the machine's memory.
     #[must_use]
     pub fn inbox(mut self, inbox: StreamConfig) -> Self {
         self.inbox = Some(inbox);

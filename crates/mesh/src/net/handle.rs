@@ -8,7 +8,6 @@ use rs2p_base::RequestId;
 use rs2p_base::net::{EventStream, Stopped, StreamConfig};
 
 use crate::error::MeshError;
-use crate::net::inbox::missed;
 use crate::net::socket::MeshSocket;
 use crate::node::{MeshNode, NodeEvent};
 use crate::protocol::{Context, Protocol};
@@ -148,7 +147,7 @@ impl<P: Protocol> Handle<P> {
             NodeEvent::Protocol(event) => Some((event.size, event.of::<P>()?.clone())),
             NodeEvent::Mesh(_) => None,
         };
-        self.mesh.node().subscribe_sized(StreamConfig::default(), own, Self::lost)
+        self.mesh.node().subscribe_sized(StreamConfig::default(), own)
     }
 
     /// Like [`events`](Self::events), with limits for the queued events. `weigh` returns the size
@@ -161,15 +160,11 @@ impl<P: Protocol> Handle<P> {
         config: StreamConfig,
         weigh: impl Fn(&P::Event) -> usize + Send + 'static,
     ) -> Result<EventStream<P::Event>, Stopped> {
-        let own = move |event: Cow<'_, NodeEvent<AnyEvent>>| match &*event {
-            NodeEvent::Protocol(event) => event.of::<P>().map(|it| (weigh(it), it.clone())),
+        let own = |event: &NodeEvent<AnyEvent>| match event {
+            NodeEvent::Protocol(event) => event.of::<P>().cloned(),
             NodeEvent::Mesh(_) => None,
         };
-        self.mesh.node().subscribe_sized(config, own, Self::lost)
-    }
-
-    fn lost(event: &NodeEvent<AnyEvent>) -> u64 {
-        if P::EMITS_BROADCASTS { missed(event) } else { 0 }
+        self.mesh.node().subscribe(config, own, weigh)
     }
 }
 

@@ -27,11 +27,7 @@ impl Inbox {
     pub(crate) fn new(node: &Node<Hosting>, config: StreamConfig) -> Result<Self, Stopped> {
         let config = StreamConfig { backpressure: true, ..config };
         let unread = StreamConfig { backpressure: false, ..config };
-        let messages = node.subscribe_sized(
-            unread,
-            |event| message(event).map(|it| (weight(&it), it)),
-            missed,
-        )?;
+        let messages = node.subscribe_owned(unread, message, weight)?;
         Ok(Self(Mutex::new(Reader { messages, config: Some(config) })))
     }
 
@@ -58,14 +54,6 @@ fn message(event: Cow<'_, NodeEvent<AnyEvent>>) -> Option<Received> {
         Cow::Owned(NodeEvent::Mesh(MeshEvent::Message(received))) => Some(received),
         Cow::Borrowed(NodeEvent::Mesh(MeshEvent::Message(received))) => Some(received.clone()),
         _ => None,
-    }
-}
-
-/// The number of broadcasts that an event reports as missed.
-pub(crate) fn missed(event: &NodeEvent<AnyEvent>) -> u64 {
-    match event {
-        NodeEvent::Mesh(MeshEvent::Missed { count }) => *count,
-        _ => 0,
     }
 }
 

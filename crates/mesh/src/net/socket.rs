@@ -56,7 +56,7 @@ use crate::status::MeshStatus;
 /// | A message to one node is larger than 16 MiB, or any message is nested too deeply | `SendError::Message` |
 /// | A map or timestamp cannot be read by all kinds of nodes | `SendError::Unreadable` |
 /// | A peer reads too slowly | `send` skips it, and counts it in `Receipt::skipped`. If the peer reads nothing for 1 s while others do, the node disconnects it. If most peers are slow, `send` waits |
-/// | This node receives a burst too slowly | `recv` returns `RecvError::Lagged`, and `events` has `MeshEvent::Missed` |
+/// | This node receives a burst too slowly | it logs a warning, and `events` has `MeshEvent::Missed`. `recv` continues |
 /// | The receiver of `send_to` is full, or has banned this node | `DeliverError::Refused` |
 /// | No node answers at an address | `ConnectError::Dial` |
 /// | The node there belongs to another subnet, or uses another transport | `ConnectError::Closed`, which names both networks |
@@ -457,8 +457,8 @@ impl MeshSocket {
     /// [`NetConfig::backpressure_timeout`]: rs2p_base::net::NetConfig::backpressure_timeout
     ///
     /// # Errors
-    /// Messages were dropped because they were not read in time, the node has [missed](MeshEvent::Missed)
-    /// broadcasts, or it has stopped.
+    /// Messages were dropped because they were not read in time, or the node has stopped. A loss in
+    /// the network is no error: [`events`](Self::events) reports it as [`MeshEvent::Missed`].
     pub async fn recv(&self) -> Result<Received, RecvError> {
         self.inbox.recv().await
     }

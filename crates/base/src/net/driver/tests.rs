@@ -37,7 +37,7 @@ async fn a_stopped_node_waits_for_no_reader() {
     );
     let driver = &typed.any;
     let paced = StreamConfig { events: 1, backpressure: true, ..StreamConfig::default() };
-    let (subscriber, _unread) = stream(paced, driver.room.clone(), |_| Some((0, ())), |_| 0);
+    let (subscriber, _unread) = stream(paced, driver.room.clone(), |_| Some((0, ())));
     typed.with(|hosted, _| hosted.subscribe(subscriber));
     driver.input(Input::Heard { link: LinkId(0) });
     assert!(driver.is_congested());
@@ -51,7 +51,7 @@ async fn other_streams_do_not_prolong_the_wait_for_a_reader() {
     let typed = TypedDriver::new(Echo(false), network, Vec::new(), NetConfig::default(), None);
     let paced = StreamConfig { events: 1, backpressure: true, ..StreamConfig::default() };
     let subscribe = || {
-        let (subscriber, events) = stream(paced, typed.any.room.clone(), |_| Some((0, ())), |_| 0);
+        let (subscriber, events) = stream(paced, typed.any.room.clone(), |_| Some((0, ())));
         typed.with(|hosted, _| hosted.subscribe(subscriber));
         events
     };
@@ -98,7 +98,7 @@ async fn the_events_of_timers_do_not_overfill_a_paced_stream() {
     let network = Arc::new(Memory::new());
     let typed = TypedDriver::new(ticker, network, Vec::new(), NetConfig::default(), None);
     let paced = StreamConfig { events: 4, backpressure: true, ..StreamConfig::default() };
-    let (subscriber, mut events) = stream(paced, typed.any.room.clone(), |_| Some((0, ())), |_| 0);
+    let (subscriber, mut events) = stream(paced, typed.any.room.clone(), |_| Some((0, ())));
     typed.with(|hosted, _| hosted.subscribe(subscriber));
     tokio::spawn(typed.any.clone().run_timer());
     for _ in 0..50 {

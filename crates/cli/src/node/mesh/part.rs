@@ -544,7 +544,7 @@ impl MeshPart {
                     }),
                 )
             }
-            MeshEvent::Missed { count, .. } => Some(Output::missed(*count)),
+            MeshEvent::Missed { count, .. } => Some(Output::missed_broadcasts(*count)),
             MeshEvent::Isolated => {
                 let text = "no other node is reached; this node goes on trying".to_owned();
                 Some(Output::event("isolated").line([(Style::Bad, text)]))
