@@ -27,7 +27,6 @@ use crate::context::notice::{Gap, Mark};
 use crate::error::SendError;
 use crate::event::{PeerKind, Receipt};
 use crate::membership::Peers;
-use crate::messages::is_for_applications;
 use crate::status::BROADCAST_RATE;
 
 /// The broadcasts that a node has seen, and what it needs to send its own.
@@ -198,7 +197,7 @@ impl Broadcast {
         if peers.len() > 1 && !peers.charge(now, from, cx.bounds.broadcast_interval) {
             cx.counts.over_rate += 1;
             cx.report_limit(now, &BROADCAST_RATE, peers.link_to(from));
-            self.on_dropped(cx, now, Gap::Skipped, message);
+            self.gaps.on_dropped(cx, &self.seen, now, link, message);
             return false;
         }
         let is_new = self.seen.insert(now, clock, written, &id);
@@ -219,23 +218,40 @@ impl Broadcast {
     ) -> bool {
         let is_expected = is_expected(cx, now, link, message);
         if !is_expected && is_expired(cx, now, message) {
-            self.on_dropped(cx, now, Gap::Possible, message);
+            self.gaps.on_expired(cx, &self.seen, now, link, message);
         }
         is_expected
     }
 
-    fn on_dropped(&mut self, cx: &mut Cx, now: Time, gap: Gap, message: &Message) {
-        if is_for_applications(message.sub_flag()) {
-            self.on_gap(cx, now, gap, &[Mark::of(message)]);
-        }
+    pub(crate) fn on_established(&mut self, cx: &Cx, link: LinkId) {
+        self.gaps.on_established(cx, link);
     }
 
     pub(crate) fn start(&mut self, now: Time) {
         self.gaps.start(now);
     }
 
-    pub(crate) fn on_gap(&mut self, cx: &mut Cx, now: Time, gap: Gap, marks: &[Mark]) {
-        self.gaps.on_gap(cx, &self.seen, now, gap, marks);
+    /// A list of ids costs its peer as much as a broadcast. Beyond the rate, only the loss counts.
+    pub(crate) fn on_gap(
+        &mut self,
+        cx: &mut Cx,
+        peers: &mut Peers,
+        now: Time,
+        (link, from): (LinkId, NodeId),
+        gap: Gap,
+        marks: &[Mark],
+    ) {
+        if peers.charge(now, from, cx.bounds.broadcast_interval) {
+            self.gaps.on_gap(cx, &self.seen, now, link, gap, marks);
+        } else {
+            cx.counts.over_rate += 1;
+            cx.report_limit(now, &BROADCAST_RATE, Some(link));
+            self.gaps.on_gap(cx, &self.seen, now, link, Gap::Unlisted, &[]);
+        }
+    }
+
+    pub(crate) fn on_loss(&mut self, cx: &mut Cx, now: Time, link: LinkId, noticed: u64) {
+        self.gaps.on_loss(cx, now, link, noticed);
     }
 
     pub(crate) fn on_gaps_due(&mut self, cx: &mut Cx, peers: &Peers, now: Time) {
@@ -247,6 +263,7 @@ impl Broadcast {
     }
 
     pub(crate) fn on_closed(&mut self, cx: &mut Cx, now: Time, link: LinkId, reason: &CloseReason) {
+        self.gaps.on_closed(link);
         self.backlogs.on_closed(cx, now, link, reason);
     }
 

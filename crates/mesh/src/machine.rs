@@ -196,7 +196,10 @@ impl Mesh {
             broadcast.on_closed(cx, now, *link, reason);
         }
         match event {
-            LinkEvent::Established { link } => self.ask_about_link(now, link),
+            LinkEvent::Established { link } => {
+                broadcast.on_established(cx, link);
+                self.ask_about_link(now, link);
+            }
             LinkEvent::Message { link, message } => self.on_message_in(now, link, message),
             LinkEvent::Malformed { link, error } => {
                 cx.problems.note(now, format_args!("{link}: {error}"));
@@ -261,8 +264,14 @@ impl Mesh {
         }
         match Notice::read(received.message(), &received.limits) {
             Some(Notice::Welcome(seeds)) => membership.on_welcome(cx, peer, seeds),
-            Some(Notice::Seed(key, ticket)) => membership.on_ticket(cx, now, link, key, ticket),
-            Some(Notice::Gap(gap, marks)) => broadcast.on_gap(cx, now, gap, &marks),
+            Some(Notice::Seed(key, ticket, drawn)) => {
+                membership.on_ticket(cx, now, link, key, (ticket, drawn))
+            }
+            Some(Notice::Gap(gap, marks)) => {
+                broadcast.on_gap(cx, membership.peers_mut(), now, (link, peer), gap, &marks);
+            }
+            Some(Notice::Loss(noticed)) => broadcast.on_loss(cx, now, link, noticed),
+            Some(Notice::Unmergeable(id)) => unicast.stop_merging(cx, membership.peers(), now, id),
             Some(Notice::Drain) => {
                 broadcast.report_backlogs(cx, membership.peers(), now);
                 Notice::Drained.send(cx, now, [link]);
@@ -319,7 +328,7 @@ impl Mesh {
         match message.sub_flag() {
             flag if broadcast.is_relayed_above(flag) => {}
             Some(SubFlag::Response) => unicast.return_answer(cx, now, message),
-            Some(SubFlag::Request) if !unicast.admit_request(cx, now, message) => {}
+            Some(SubFlag::Request) if !unicast.admit_request(cx, peers, now, message) => {}
             _ => broadcast.relay(cx, peers, now, message, received.neighbour()),
         }
     }

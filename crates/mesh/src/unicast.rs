@@ -105,7 +105,8 @@ impl Unicast {
             lookup.has_grown = true;
             return Ok(request);
         }
-        let asked_as = format!("{MERGEABLE}{}", name_request(cx, now, request));
+        let prefix = if all_read_notices(cx, membership.peers()) { MERGEABLE } else { "" };
+        let asked_as = format!("{prefix}{}", name_request(cx, now, request));
         let lookup =
             Lookup { request, asked_as, asked: 0, has_grown: false, dials_left: MAX_DIALS };
         self.lookups.insert(to, lookup);
@@ -161,7 +162,7 @@ impl Unicast {
             return;
         };
         cx.timers.set(Timer::Lookup(request), Some(now + ASK_AGAIN));
-        if self.wanted.is_disputed(now, to) && lookup.asked_as.starts_with(MERGEABLE) {
+        if self.wanted.is_unmergeable(now, to) && lookup.asked_as.starts_with(MERGEABLE) {
             lookup.asked_as = name_request(cx, now, request);
             (lookup.asked, lookup.dials_left) = (0, MAX_DIALS);
         }
@@ -188,13 +189,34 @@ impl Unicast {
     }
 
     /// Counts the request of another node. Returns whether it is to be relayed.
-    pub(crate) fn admit_request(&mut self, cx: &Cx, now: Time, message: &Message) -> bool {
+    pub(crate) fn admit_request(
+        &mut self,
+        cx: &mut Cx,
+        peers: &Peers,
+        now: Time,
+        message: &Message,
+    ) -> bool {
         let read = || {
             let mut payload = message.elements(&cx.local().config().limits).ok()?;
             let request = payload.nth(1)?.text_bytes()?;
             Some((request, NodeId::from_text(payload.next()?.text_bytes()?).ok()?))
         };
-        read().is_none_or(|(request, node)| self.wanted.admit(now, node, request))
+        let Some((request, node)) = read() else { return true };
+        let is_admitted = self.wanted.admit(now, node, request);
+        if request.starts_with(MERGEABLE.as_bytes())
+            && self.wanted.is_shared(now, node)
+            && !all_read_notices(cx, peers)
+        {
+            self.stop_merging(cx, peers, now, node);
+        }
+        is_admitted
+    }
+
+    /// Makes the nodes that still wait for an address request it separately.
+    pub(crate) fn stop_merging(&mut self, cx: &mut Cx, peers: &Peers, now: Time, id: NodeId) {
+        if self.wanted.stop_merging(id) {
+            Notice::Unmergeable(id).send(cx, now, peers.values().map(Peer::link));
+        }
     }
 
     /// A peer passes on an address that is in demand.
@@ -422,6 +444,10 @@ impl Unicast {
             membership.dial_any(cx, address);
         }
     }
+}
+
+fn all_read_notices(cx: &Cx, peers: &Peers) -> bool {
+    peers.links(&cx.links).all(Notice::is_read_by)
 }
 
 fn is_free(cx: &Cx, membership: &Membership, address: &Endpoint) -> bool {

@@ -27,6 +27,8 @@ const MAX_LOGGED: usize = 1_024;
 const MAX_ABSENT: usize = 64;
 /// A peer that has closed its link by itself gets a report if it returns within this time.
 const RETURNS_WITHIN: Duration = Duration::from_secs(30);
+/// Any other peer gets one within this time. It has had other links since, or reported its isolation.
+const KEEP: Duration = Duration::from_secs(600);
 
 /// The peers whose send queue is or was full of broadcasts.
 #[derive(Debug, Default)]
@@ -135,6 +137,7 @@ impl Backlogs {
 
     /// Sends all pending reports, and forgets the peers that have caught up.
     pub(super) fn report(&mut self, cx: &mut Cx, peers: &Peers, now: Time) {
+        self.peers.retain(|_, it| it.closed.is_none_or(|at| now.since(at) < KEEP));
         let present: Vec<(NodeId, LinkId)> =
             self.peers.keys().filter_map(|id| Some((*id, peers.link_to(*id)?))).collect();
         for (id, link) in present {

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rs2p_base::{LinkId, Time};
+use rs2p_base::{Link, LinkId, Time, VecMap};
 use rs2p_wire::Message;
 
 use super::seen::SeenCache;
@@ -27,8 +27,12 @@ const MAX_MARKS: usize = 16_384;
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
     missing: BTreeSet<Mark>,
-    /// Whether broadcasts are missing whose ids are unknown.
-    has_unlisted: bool,
+    /// If broadcasts with unknown ids are missing: on which link, and when a node first noticed.
+    unlisted: Option<(LinkId, u64)>,
+    /// The latest such second that was passed on. Only later ones count, so that none circulates.
+    passed: u64,
+    /// The clock skew at the handshake, of the peers that were behind by more than rounding explains.
+    behind: VecMap<LinkId, i64>,
     /// Since when any is missing.
     since: Option<Time>,
     /// Each peer can name them again, until they are too old.
@@ -41,6 +45,16 @@ pub(super) struct Gaps {
 impl Gaps {
     pub(super) fn start(&mut self, now: Time) {
         self.started = now;
+    }
+
+    pub(super) fn on_established(&mut self, cx: &Cx, link: LinkId) {
+        if let Some(skew) = cx.links.get(link).and_then(Link::clock_skew).filter(|it| *it < -1) {
+            self.behind.insert(link, skew);
+        }
+    }
+
+    pub(super) fn on_closed(&mut self, link: LinkId) {
+        self.behind.remove(&link);
     }
 
     #[inline]
@@ -57,7 +71,52 @@ impl Gaps {
         if self.latest.is_some_and(|(_, leading)| leading == link)
             && is_for_applications(message.sub_flag())
         {
-            self.has_unlisted = true;
+            self.unlisted = Some((link, cx.network_time(now).as_secs()));
+            self.plan(cx, now);
+        }
+    }
+
+    /// A broadcast is too old. That is a loss, unless the peer's clock explains it, or it is older
+    /// than this node.
+    pub(super) fn on_expired(
+        &mut self,
+        cx: &mut Cx,
+        seen: &SeenCache,
+        now: Time,
+        link: LinkId,
+        message: &Message,
+    ) {
+        // A slow queue also looks like a clock that is behind, but not at the handshake.
+        let skews = self.behind.get(&link).zip(cx.links.get(link).and_then(Link::clock_skew));
+        let is_explained = skews.is_some_and(|(first, last)| {
+            let clock = now.as_secs().saturating_add_signed(last.max(*first));
+            clock.saturating_sub(message.time()) <= SeenCache::WINDOW.as_secs()
+        });
+        if !is_explained && message.time() >= cx.network_time(self.started).as_secs() {
+            self.on_dropped(cx, seen, now, link, message);
+        }
+    }
+
+    pub(super) fn on_dropped(
+        &mut self,
+        cx: &mut Cx,
+        seen: &SeenCache,
+        now: Time,
+        link: LinkId,
+        message: &Message,
+    ) {
+        if is_for_applications(message.sub_flag()) {
+            self.on_gap(cx, seen, now, link, Gap::Skipped, &[Mark::of(message)]);
+        }
+    }
+
+    /// A peer has missed broadcasts that it cannot list. So has this node, unless another link leads.
+    pub(super) fn on_loss(&mut self, cx: &mut Cx, now: Time, link: LinkId, noticed: u64) {
+        let has_other_source =
+            self.latest.is_some_and(|(_, it)| it != link && cx.links.get(it).is_some());
+        let is_plausible = noticed <= (cx.network_time(now) + SeenCache::WINDOW).as_secs();
+        if noticed > self.passed && is_plausible && !has_other_source {
+            self.unlisted.get_or_insert((link, noticed));
             self.plan(cx, now);
         }
     }
@@ -67,22 +126,26 @@ impl Gaps {
         cx: &mut Cx,
         seen: &SeenCache,
         now: Time,
+        link: LinkId,
         gap: Gap,
         marks: &[Mark],
     ) {
         let [clock, started] = [now, self.started].map(|it| cx.network_time(it).as_secs());
-        self.has_unlisted |= gap == Gap::Unlisted;
+        let mut has_unlisted = gap == Gap::Unlisted;
         for mark in marks {
             if seen.contains_prefix(mark.prefix) || self.reported.contains(mark) {
                 continue;
             }
             if mark.written < started || !seen.would_remember(clock, mark.written) {
-                self.has_unlisted |= gap != Gap::Possible;
+                has_unlisted |= gap != Gap::Possible;
             } else if self.missing.len() + self.reported.len() < MAX_MARKS {
                 self.missing.insert(*mark);
             } else {
-                self.has_unlisted = true;
+                has_unlisted = true;
             }
+        }
+        if has_unlisted {
+            self.unlisted = Some((link, clock));
         }
         self.plan(cx, now);
     }
@@ -96,7 +159,8 @@ impl Gaps {
         }
         self.since = None;
         let missed = Vec::from_iter(std::mem::take(&mut self.missing));
-        if std::mem::take(&mut self.has_unlisted) || !missed.is_empty() {
+        let unlisted = self.unlisted.take();
+        if unlisted.is_some() || !missed.is_empty() {
             let count = missed.len().max(1) as u64;
             tracing::warn!(
                 count,
@@ -108,13 +172,22 @@ impl Gaps {
             Notice::Gap(Gap::Possible, marks.into()).send(cx, now, peers.values().map(Peer::link));
         }
         let clock = cx.network_time(now).as_secs();
+        // The peers ignore ids that are too old to check when they arrive.
+        let is_late =
+            missed.iter().any(|it| !seen.would_remember(clock + QUIET.as_secs(), it.written));
+        let (source, noticed) = unlisted.unzip();
+        if let Some(noticed) = noticed.or(is_late.then_some(clock)) {
+            self.passed = self.passed.max(noticed);
+            let others = peers.values().map(Peer::link).filter(|it| Some(*it) != source);
+            Notice::Loss(noticed).send(cx, now, others);
+        }
         self.reported.extend(missed);
         self.reported.retain(|mark| seen.would_remember(clock, mark.written));
         cx.timers.set(Timer::Gaps, (!self.reported.is_empty()).then_some(now + SeenCache::WINDOW));
     }
 
     fn plan(&mut self, cx: &mut Cx, now: Time) {
-        if self.since.is_none() && (self.has_unlisted || !self.missing.is_empty()) {
+        if self.since.is_none() && (self.unlisted.is_some() || !self.missing.is_empty()) {
             self.since = Some(now);
             cx.timers.set(Timer::Gaps, Some(now + QUIET));
         }

@@ -10,8 +10,8 @@ use crate::messages::{NOTICE, payload, read_listed};
 pub(crate) enum Notice {
     /// The sender has accepted the receiver as a peer, and has these seeds.
     Welcome(Vec<SeedKey>),
-    /// A node is a peer of this seed, or offers to dial it.
-    Seed(SeedKey, Ticket),
+    /// A node is a peer of this seed, or offers to dial it. That node's time identifies copies.
+    Seed(SeedKey, Ticket, Time),
     /// The receiver may lack these broadcasts.
     Gap(Gap, Vec<Mark>),
     /// The sender closes the link once all that is queued on it has arrived.
@@ -20,6 +20,10 @@ pub(crate) enum Notice {
     Drained,
     /// The address of a node that several others have requested.
     Found(Endpoint, NodeId),
+    /// Requests for this node cross a peer that does not pass on [`Found`](Self::Found).
+    Unmergeable(NodeId),
+    /// The sender has missed broadcasts that it cannot list. The first node noticed in this second.
+    Loss(u64),
 }
 
 /// A hash of a seed's address.
@@ -90,7 +94,8 @@ impl Notice {
             }
             1 => {
                 let key = packets.next()?.text_bytes()?.try_into().ok()?;
-                Self::Seed(key, Ticket(packets.next()?.as_u64()?.try_into().ok()?))
+                let ticket = Ticket(packets.next()?.as_u64()?.try_into().ok()?);
+                Self::Seed(key, ticket, Time::from_millis(packets.next()?.as_u64()?))
             }
             2 => {
                 let gap = match packets.next()?.as_u64()? {
@@ -105,6 +110,8 @@ impl Notice {
             3 => Self::Drain,
             4 => Self::Drained,
             5 => read_listed(&packets.next()?).map(|(address, id)| Self::Found(address, id))?,
+            6 => Self::Unmergeable(NodeId::from_text(packets.next()?.text_bytes()?).ok()?),
+            7 => Self::Loss(packets.next()?.as_u64()?),
             _ => return None,
         })
     }
@@ -126,7 +133,9 @@ impl Notice {
     fn packets(&self) -> Vec<Value> {
         match self {
             Self::Welcome(keys) => vec![0.into(), Value::Binary(keys.concat())],
-            Self::Seed(key, ticket) => vec![1.into(), Value::Binary(key.into()), ticket.0.into()],
+            Self::Seed(key, ticket, drawn) => {
+                vec![1.into(), Value::Binary(key.into()), ticket.0.into(), drawn.as_millis().into()]
+            }
             Self::Gap(gap, marks) => {
                 let bytes = |it: &Mark| it.prefix.into_iter().chain(it.written.to_be_bytes());
                 let marks = Value::Binary(marks.iter().flat_map(bytes).collect());
@@ -138,6 +147,8 @@ impl Notice {
                 let id = IdEncoding::Bin.value(&id.to_string());
                 vec![5.into(), Value::Array(vec![address.to_value(), id])]
             }
+            Self::Unmergeable(id) => vec![6.into(), IdEncoding::Bin.value(&id.to_string())],
+            Self::Loss(noticed) => vec![7.into(), (*noticed).into()],
         }
     }
 }
@@ -155,9 +166,12 @@ mod tests {
     fn notices_have_these_bytes() {
         let mark = Mark { prefix: *b"0123456789abcdef", written: 7 };
         let found = Notice::Found("1.2.3.4:5".parse().unwrap(), "2sei".parse().unwrap());
-        let golden: [(Notice, &[u8]); 6] = [
+        let golden: [(Notice, &[u8]); 8] = [
             (Notice::Welcome(vec![*b"seed key"]), b"#\x00\xc4\x08seed key"),
-            (Notice::Seed(*b"seed key", Ticket(9)), b"#\x01\xc4\x08seed key\x09"),
+            (
+                Notice::Seed(*b"seed key", Ticket(9), Time::from_millis(7)),
+                b"#\x01\xc4\x08seed key\x09\x07",
+            ),
             (
                 Notice::Gap(Gap::Skipped, vec![mark]),
                 b"#\x02\x01\xc4\x180123456789abcdef\0\0\0\0\0\0\0\x07",
@@ -165,6 +179,8 @@ mod tests {
             (Notice::Drain, b"#\x03"),
             (Notice::Drained, b"#\x04"),
             (found, b"#\x05\x92\x92\xa71.2.3.4\x05\xc4\x042sei"),
+            (Notice::Unmergeable("2sei".parse().unwrap()), b"#\x06\xc4\x042sei"),
+            (Notice::Loss(9), b"#\x07\x09"),
         ];
         for (notice, bytes) in golden {
             let message = message(&notice);

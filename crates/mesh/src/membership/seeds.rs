@@ -7,6 +7,7 @@
 //! Reports pass only between nodes that name the seed. If they went to all, a network in which each
 //! node names another seed would pay the square of its size.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -23,6 +24,10 @@ const REPORT_AFTER: Range<u64> = 20_000..23_000;
 const OFFER_AFTER: Range<u64> = 7_000..17_000;
 /// How long a ticket takes to reach all nodes.
 const ROUND: Duration = Duration::from_secs(4);
+/// Offers that a node passes on in one round. Of N random tickets, about ln N are the lowest so far.
+const MAX_OFFERS: u8 = 8;
+/// Tickets whose copies are recognised.
+const MAX_PASSED: usize = 32;
 
 /// A seed of this node.
 #[derive(Debug)]
@@ -32,6 +37,10 @@ pub(super) struct Seed {
     next: (Time, Step),
     /// When the last round began, and its lowest ticket.
     round: Option<(Time, Ticket)>,
+    /// How many tickets were passed on in that round.
+    passed_in_round: u8,
+    /// The latest tickets, and when they were drawn. A slow cycle returns them after their round.
+    passed: VecDeque<(Ticket, Time)>,
     /// Whether it was in this part, and no link has failed since. A node whose peers name other
     /// seeds gets no reports, and dials only without this.
     is_reached: bool,
@@ -39,6 +48,21 @@ pub(super) struct Seed {
     is_dialled: bool,
     /// A node that the seed has listed then, in case that it is full.
     listed: Option<(Endpoint, NodeId)>,
+}
+
+impl Seed {
+    /// The lowest ticket, while a round lasts.
+    fn lowest(&self, now: Time) -> Option<Ticket> {
+        self.round.filter(|(since, _)| now.since(*since) < ROUND).map(|(_, lowest)| lowest)
+    }
+
+    fn record(&mut self, now: Time, ticket: Ticket, drawn: Time) {
+        self.passed_in_round =
+            if self.lowest(now).is_some() { self.passed_in_round.saturating_add(1) } else { 1 };
+        self.round = Some((now, ticket));
+        self.passed.truncate(MAX_PASSED - 1);
+        self.passed.push_front((ticket, drawn));
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +86,8 @@ impl Membership {
                     key: hash.to_bytes().first_chunk().copied().unwrap_or_default(),
                     next: (now + draw(cx, REPORT_AFTER), Step::Report),
                     round: None,
+                    passed_in_round: 0,
+                    passed: VecDeque::new(),
                     is_reached: false,
                     is_dialled: false,
                     listed: None,
@@ -85,7 +111,7 @@ impl Membership {
             let Seed { ref address, key, next: (_, step), is_reached, .. } = self.seeds[at];
             let is_wanted = !is_reached || self.peers_that_name(key).next().is_some();
             if self.is_linked_to(cx, address) {
-                self.pass_ticket(cx, now, at, Ticket::LINKED, None);
+                self.pass_ticket(cx, now, at, (Ticket::LINKED, now), None);
             } else if !is_wanted || !self.may_dial_seed(cx, now, address) {
                 self.seeds[at].next = (now + draw(cx, REPORT_AFTER), Step::Report);
             } else {
@@ -93,7 +119,7 @@ impl Membership {
                     Step::Report => (now + draw(cx, OFFER_AFTER), Step::Offer),
                     Step::Offer => {
                         let ticket = Ticket(cx.rng.random_range(1..=u16::MAX));
-                        self.pass_ticket(cx, now, at, ticket, None);
+                        self.pass_ticket(cx, now, at, (ticket, now), None);
                         (now + ROUND, Step::Dial)
                     }
                     Step::Dial => {
@@ -113,17 +139,20 @@ impl Membership {
         now: Time,
         from: LinkId,
         key: SeedKey,
-        ticket: Ticket,
+        (ticket, drawn): (Ticket, Time),
     ) {
         let Some(at) = self.seeds.iter().position(|seed| seed.key == key) else { return };
         let seed = &self.seeds[at];
-        if seed.round.is_some_and(|(since, lowest)| now.since(since) < ROUND && lowest <= ticket) {
+        let is_surplus = ticket != Ticket::LINKED && seed.passed_in_round >= MAX_OFFERS;
+        if seed.lowest(now).is_some_and(|lowest| lowest <= ticket || is_surplus)
+            || seed.passed.contains(&(ticket, drawn))
+        {
             return;
         }
         if ticket != Ticket::LINKED && self.is_linked_to(cx, &seed.address) {
-            self.pass_ticket(cx, now, at, Ticket::LINKED, None);
+            self.pass_ticket(cx, now, at, (Ticket::LINKED, now), None);
         } else {
-            self.pass_ticket(cx, now, at, ticket, Some(from));
+            self.pass_ticket(cx, now, at, (ticket, drawn), Some(from));
         }
         self.plan_seeds(cx);
     }
@@ -161,11 +190,11 @@ impl Membership {
         cx: &mut Cx,
         now: Time,
         at: usize,
-        ticket: Ticket,
+        (ticket, drawn): (Ticket, Time),
         from: Option<LinkId>,
     ) {
         let seed = &mut self.seeds[at];
-        seed.round = Some((now, ticket));
+        seed.record(now, ticket, drawn);
         seed.next = (now + draw(cx, REPORT_AFTER), Step::Report);
         (seed.is_reached, seed.is_dialled, seed.listed) = (ticket == Ticket::LINKED, false, None);
         let key = seed.key;
@@ -174,7 +203,7 @@ impl Membership {
         let links: Vec<LinkId> =
             self.peers_that_name(key).filter(|it| Some(*it) != from && has_room(*it)).collect();
         if !links.is_empty() {
-            Notice::Seed(key, ticket).send(cx, now, links);
+            Notice::Seed(key, ticket, drawn).send(cx, now, links);
         }
     }
 

@@ -36,6 +36,8 @@ struct Demand {
     window: (Time, u8),
     /// Each with whether it was passed on since the window began.
     addresses: Vec<(Endpoint, bool)>,
+    /// The latest window in which requests have crossed a node that passes on no addresses.
+    crossed: Option<Time>,
 }
 
 impl Wanted {
@@ -81,9 +83,15 @@ impl Wanted {
         self.get(now, node).is_some_and(|demand| demand.is_shared)
     }
 
-    /// Whether wrong addresses can have displaced the correct one.
-    pub(super) fn is_disputed(&self, now: Time, node: NodeId) -> bool {
-        self.get(now, node).is_some_and(|demand| demand.addresses.len() == MAX_ADDRESSES)
+    /// Records that the address cannot reach all nodes. Returns whether to report that to the peers.
+    pub(super) fn stop_merging(&mut self, node: NodeId) -> bool {
+        self.0.get_mut(&node).is_some_and(|it| it.crossed.replace(it.window.0) != Some(it.window.0))
+    }
+
+    /// Whether the address cannot reach all nodes, or wrong ones can have displaced it.
+    pub(super) fn is_unmergeable(&self, now: Time, node: NodeId) -> bool {
+        self.get(now, node)
+            .is_some_and(|it| it.crossed.is_some() || it.addresses.len() == MAX_ADDRESSES)
     }
 
     pub(super) fn addresses(&self, now: Time, node: NodeId) -> Vec<Endpoint> {
@@ -108,7 +116,7 @@ mod tests {
             assert_eq!(admitted, [true, true, false, true]);
             let learn = |port| wanted.learn(node, &Endpoint::new("10.0.0.1", port).unwrap());
             assert_eq!([1, 1, 2, 3, 4].map(learn), [true, false, true, true, false]);
-            assert!(wanted.is_disputed(now, node) && wanted.0.len() <= MAX_NODES);
+            assert!(wanted.is_unmergeable(now, node) && wanted.0.len() <= MAX_NODES);
         }
     }
 }

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use rs2p_base::{LinkConfig, LinkId};
 use rs2p_mesh::{MeshConfig, MeshEvent};
 
-use crate::mesh::harness::{Net, Who};
+use crate::mesh::harness::{Net, Who, id};
 use crate::mesh::{passive, seeded};
 
 /// Nodes 1 to 4 in a line, and the link on which node 3 does not read. A queue takes about 200 messages.
@@ -124,4 +124,65 @@ fn a_link_that_gives_way_delivers_its_queue_first() {
     net.run_for(3_000);
     assert_eq!(outcome(&mut net, 3), (5, 0));
     assert!(!net.links_of(Who::Node(2)).contains(&link));
+}
+
+#[test]
+fn a_loss_that_is_too_old_to_list_reaches_the_nodes_behind_the_reader_once() {
+    // The larger burst ends the link.
+    for (count, pause) in [(2, 98_000), (2, 110_000), (20, 110_000)] {
+        let (mut net, link) = line();
+        (5..=6).for_each(|number| net.add(number, passive()));
+        for (from, to) in [(4, 5), (5, 6), (6, 4)] {
+            net.connect(from, to);
+        }
+        burst(&mut net, count);
+        net.run_for(pause);
+        if count == 2 {
+            net.release(link);
+        } else {
+            net.connect(2, 3);
+        }
+        net.run_for(60_000);
+        assert_eq!([1, 2].map(|number| outcome(&mut net, number).1), [0; 2]);
+        assert!(outcome(&mut net, 3).1 > 0);
+        assert_eq!([4, 5, 6].map(|number| outcome(&mut net, number)), [(0, 1); 3], "{pause}");
+    }
+}
+
+#[test]
+fn a_reader_that_returns_after_an_hour_with_other_links_has_missed_nothing() {
+    let (mut net, _) = line();
+    net.connect(1, 4);
+    burst(&mut net, 20);
+    net.run_for(3_600_000);
+    assert_eq!(net.peer_numbers(2), [1]);
+    net.connect(2, 3);
+    net.run_for(20_000);
+    assert_eq!(outcome(&mut net, 3), (20, 0));
+}
+
+#[test]
+fn a_peer_whose_clock_is_behind_causes_no_report() {
+    for seconds in [62, 99, 150] {
+        let mut net = Net::new();
+        net.set_ahead(1, -seconds);
+        (1..=3).for_each(|number| net.add(number, passive()));
+        (1..3).for_each(|number| net.connect(number, number + 1));
+        net.run_for(200_000);
+        burst(&mut net, 2);
+        net.run_for(20_000);
+        assert_eq!(net.mesh(2).status(net.now).counts.expired, 2);
+        assert_eq!([2, 3].map(|number| outcome(&mut net, number)), [(0, 0); 2]);
+    }
+}
+
+#[test]
+fn a_slow_queue_is_not_mistaken_for_a_clock_that_is_behind() {
+    let (mut net, link) = line();
+    net.call(2, |mesh, now| mesh.send_to(now, id(3), ["x".into()])).unwrap();
+    burst(&mut net, 2);
+    net.run_for(70_000);
+    net.release(link);
+    net.run_for(20_000);
+    assert_eq!(outcome(&mut net, 3), (1, 2));
 }

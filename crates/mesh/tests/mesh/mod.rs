@@ -19,6 +19,7 @@ mod known_peers;
 mod losses;
 mod mixing;
 mod network_time;
+mod notices;
 mod other_nodes;
 mod peers;
 mod queue;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rs2p_base::Identity;
 use rs2p_mesh::{DeliverError, MeshConfig, MeshEvent, SendError};
+use rs2p_wire::IdEncoding;
 
 use crate::mesh::harness::{Net, id};
 use crate::mesh::passive;
@@ -102,5 +103,27 @@ fn the_size_of_a_broadcast_includes_its_signature_and_its_nonce() {
         net.run_for(100);
         assert!((1..260).contains(&sent));
         assert_eq!(net.texts(2).len(), sent);
+    }
+}
+
+#[test]
+fn messages_of_all_nodes_to_one_cross_a_hub_that_reads_no_notices() {
+    // The senders are peers of the hub, or each is behind such a peer.
+    for spokes in [NODES, NODES / 2] {
+        let mut net = Net::new();
+        net.add_old(100, IdEncoding::Bin);
+        net.old_mut(100).is_hub = true;
+        let mut config = passive();
+        config.link.keepalive_interval = None;
+        for number in 1..=NODES {
+            net.add(number, config.clone());
+            net.connect(number, if number <= spokes { 100 } else { number - spokes });
+        }
+        for from in NODES - spokes + 1..NODES {
+            send(&mut net, from, NODES);
+            net.run_for(30);
+        }
+        net.run_for(3_000);
+        assert_eq!(net.texts(NODES).len(), usize::from(spokes) - 1);
     }
 }

@@ -28,6 +28,9 @@ pub(crate) struct OldPeer {
     pub(crate) ended: Vec<(Time, LinkId)>,
     /// What it wants done.
     pub(super) output: VecDeque<Output<MeshEvent>>,
+    /// Whether it floods requests and routes responses back, as rs2p 0.1 does. Only for trees.
+    pub(crate) is_hub: bool,
+    routes: Vec<(Value, LinkId)>,
     dials: u64,
 }
 
@@ -44,6 +47,8 @@ impl OldPeer {
             closed: Vec::new(),
             ended: Vec::new(),
             output: VecDeque::new(),
+            is_hub: false,
+            routes: Vec::new(),
             dials: 0,
         }
     }
@@ -66,6 +71,9 @@ impl OldPeer {
                 }
             }
             Input::Message { link, message } => {
+                if self.is_hub && message.kind() == MainFlag::Broadcast {
+                    self.route(link, &message);
+                }
                 let answer = self.answer(now, &message);
                 self.heard.push((now, link, message));
                 if let Some(answer) = answer {
@@ -78,6 +86,18 @@ impl OldPeer {
                 self.ended.push((now, link));
             }
             _ => {}
+        }
+    }
+
+    fn route(&mut self, from: LinkId, message: &Message) {
+        let request = message.payload(&Limits::default()).unwrap().remove(1);
+        if message.sub_flag() == Some(SubFlag::Request) {
+            self.routes.push((request, from));
+            for link in self.opened.clone().into_iter().filter(|link| *link != from) {
+                self.send(link, message.clone());
+            }
+        } else if let Some(&(_, link)) = self.routes.iter().find(|(it, _)| *it == request) {
+            self.send(link, message.clone());
         }
     }
 
