@@ -52,6 +52,19 @@ fn an_endless_wait_fails_the_test() {
     });
 }
 
+#[test]
+#[should_panic = "choose another name"]
+fn an_address_is_no_name_for_a_host() {
+    sim::run(1, async |sim| drop(sim.host("127.0.0.7")));
+}
+
+#[test]
+fn no_path_of_a_host_leads_to_real_files() {
+    sim::run(1, async |sim| {
+        assert_eq!(sim.host("a").path("/../store"), sim.host("a").path("store"))
+    });
+}
+
 #[tokio::test]
 #[should_panic = "use `#[test]`"]
 async fn a_simulation_within_a_runtime_names_the_remedy() {

@@ -100,8 +100,15 @@ pub struct Sim {
 
 impl Sim {
     /// The host with this name, which is created at the first call. The name resolves to the host's address.
+    ///
+    /// # Panics
+    /// The name is `localhost` or an IP address.
     #[must_use]
     pub fn host(&self, name: &str) -> Host {
+        assert!(
+            name != "localhost" && name.parse::<std::net::IpAddr>().is_err(),
+            "{name} already is an address: choose another name for the host"
+        );
         let (id, mut hosts) = (self.world.network().add_host(name), self.hosts.borrow_mut());
         if id.0 == hosts.len() {
             hosts.push(Host::new(self.world.clone(), id, name));

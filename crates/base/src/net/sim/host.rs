@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -48,16 +48,17 @@ impl Host {
         self.0.replace_with(|old| Process::new(old.world.clone(), old.host, &old.name));
     }
 
-    /// A path in this host's temporary folder, which survives crashes and ends with the simulation.
+    /// A path in this host's temporary folder, which survives crashes and ends with the simulation. A root and `..` are left out.
     ///
     /// # Panics
     /// The folder cannot be created.
     #[must_use]
     #[expect(clippy::expect_used, reason = "it fails a test")]
     pub fn path(&self, name: impl AsRef<Path>) -> PathBuf {
+        let within = name.as_ref().components().filter(|it| matches!(it, Component::Normal(_)));
         let folder = self.process().world.folder().map(|all| all.join(self.ip().to_string()));
         let folder = folder.and_then(|it| std::fs::create_dir_all(&it).map(|()| it));
-        folder.expect("cannot create a temporary folder").join(name)
+        folder.expect("cannot create a temporary folder").join(PathBuf::from_iter(within))
     }
 
     /// The host's own address.
