@@ -81,6 +81,7 @@ enum Step {
 }
 
 /// Breadth first, so that a failure shows a shortest history.
+#[expect(clippy::print_stdout, reason = "the manual quotes the sizes")]
 fn explore(bounds: Bounds) {
     for leasing in [true, false] {
         let mut model = Model { bounds, nodes: Transitions::new(leasing) };
