@@ -5,7 +5,7 @@ use std::future::pending;
 use futures_util::FutureExt as _;
 use rs2p::base::net::{Memory, StopCause};
 use rs2p::bytestag::DhtNode;
-use rs2p::chord::{ChordSocket, Partition};
+use rs2p::chord::{ChordSocket, Partition, Retry, Retryable as _};
 use rs2p::mesh::MeshSocket;
 use rs2p::sim;
 use rs2p::sync::{SyncSocket, WriteOptions};
@@ -130,5 +130,25 @@ fn a_crash_ends_tasks_without_releasing_their_locks() {
         assert!(member.mesh().peers().unwrap().is_empty());
         member.lock("job", 60 * SECOND).await.unwrap();
         assert!(sim.elapsed() >= 60 * SECOND);
+    });
+}
+
+#[test]
+fn increments_that_time_out_in_their_queue_have_not_counted() {
+    sim::run(1, async |sim| {
+        let ring = || ChordSocket::builder().partition(Partition::Consistency);
+        let one = sim.host("a").run(ring().start()).await.unwrap();
+        let _two = sim.host("b").run(ring().seeds(one.address()).start()).await.unwrap();
+        sleep(10 * SECOND).await;
+        sim.set_latency(SECOND / 10..=SECOND / 10);
+        let mut calls = tokio::task::JoinSet::new();
+        for node in vec![one.clone(); 100] {
+            calls.spawn(async move { node.increment("key", 1).await });
+        }
+        let errors = Vec::from_iter(calls.join_all().await.into_iter().filter_map(Result::err));
+        let safe = errors.iter().filter(|it| it.retry() == Retry::Safe).count();
+        assert!(safe >= 40 && errors.len() <= safe + 1, "{errors:?}");
+        let sum = one.increment("key", 0).await.unwrap().value as usize;
+        assert!((100 - errors.len()..=100 - safe).contains(&sum), "{sum}");
     });
 }

@@ -18,6 +18,7 @@ use crate::context::Cx;
 use crate::error::{KeyTooLong, ReadError, Refusal, TooManyOperations, Unavailable, WriteError};
 use crate::event::{self, Acknowledgement, ChordEvent, Path, SortedKeys};
 use crate::lock_state::LockHolder;
+use crate::ring::Revision;
 use crate::route::{Answer, Caller, Calls, Change, Completed, Item, Op, Order, Reply};
 use crate::space::{Expiry, LOCK_PREFIX, Signed, Slot, Table, lock_key};
 
@@ -358,7 +359,12 @@ impl Client {
                 self.run(cx, calls, next, op);
                 return;
             }
-            let result = write_result(cx, &next, op, Err(reason));
+            // Programs for 0.1.1 expect `NotAcknowledged` from its operations.
+            let result = if op.revision() > Revision::First && matches!(op, Op::Write { .. }) {
+                Err(WriteError::NotSent)
+            } else {
+                write_result(cx, &next, op, Err(reason))
+            };
             self.finish(cx, Some(ChordEvent::Written { request: next.request, result }));
         }
         self.queues.remove(key);
