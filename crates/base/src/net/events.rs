@@ -25,7 +25,7 @@ pub struct StreamConfig {
     /// event is queued regardless of its size. Default 64 MiB, and at most a 16th of the machine's memory.
     pub bytes: usize,
     /// Whether the node delays its links and timers while the stream is full, so that peers wait and
-    /// no event is lost. The node stops waiting for a reader that takes no event for
+    /// no event is lost. The node stops waiting for a stream that is still full after
     /// [`backpressure_timeout`](super::NetConfig::backpressure_timeout). Default `false`: the
     /// stream drops its oldest event and reports [`RecvError::Lagged`].
     pub backpressure: bool,
