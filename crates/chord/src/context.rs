@@ -184,7 +184,10 @@ pub(crate) fn with_cx(test: impl FnOnce(Cx<'_>)) {
         now: Time::default(),
         id: init.id,
         incarnation: 0,
-        config: &ChordConfig { partition: crate::Partition::Consistency, ..ChordConfig::default() },
+        config: &ChordConfig {
+            partition: crate::config::Partition::Consistency,
+            ..ChordConfig::default()
+        },
         options: &Default::default(),
         mesh: &mut init.mesh(),
         rng: &mut <rand::rngs::Xoshiro256PlusPlus as rand::SeedableRng>::seed_from_u64(1),

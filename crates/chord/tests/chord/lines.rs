@@ -129,7 +129,7 @@ fn no_line_counts_as_bad_if_all_are_thin() {
         });
         let writer = net.ring_from("key")[2];
         assert!(longest_write(&mut net, writer) > 2 * SECOND);
-        assert_eq!(net.marks("thin_line"), 0);
+        assert_eq!((net.marks("thin_line"), net.marks("withdrawn")), (0, 0));
         net.run_for(30 * SECOND);
         assert!(net.sim.all(|chord| chord.serves().is_ok()));
     }

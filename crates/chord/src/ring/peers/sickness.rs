@@ -82,7 +82,8 @@ impl Peers {
     /// A peer has no answer to its pings, although this node receives them.
     pub(in crate::ring) fn on_complaint(&mut self, cx: &mut Cx<'_>, id: NodeId) {
         self.ping(cx, id);
-        if let Some(peer) = self.peers.get_mut(&id) {
+        // The answers can be behind a large message. Only a trial shows whether that is the peer's fault.
+        if let Some(peer) = self.peers.get_mut(&id).filter(|it| !it.flow.is_moving(cx.now)) {
             peer.is_deaf = true;
             peer.owes = peer.owes.max(Some(LATE));
         }
