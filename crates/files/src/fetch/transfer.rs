@@ -1,7 +1,7 @@
 //! The parts of one area on their way from the holders to a sink.
 //!
-//! A part is requested from one holder, so a wrong hash shows who is to blame. If that one is lost, the next one
-//! continues the part. Should such a *mixed* part be wrong, nobody is blamed, and the transfer mixes no further ones.
+//! The node requests a part from one holder, so a wrong hash identifies a faulty holder. If the connection to it fails,
+//! another holder sends the rest. If such a *mixed* part has a wrong hash, the node blames neither, and stops mixing parts.
 //!
 //! A part that the sharer of a folder no longer has is *deferred* to other holders. If there are none, it is *salvaged*:
 //! the sharer sends it again, and its files are verified one by one.
