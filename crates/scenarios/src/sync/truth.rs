@@ -37,6 +37,8 @@ pub(super) struct Write {
     pub(super) lease_end: u64,
     /// When it expires, in the same unit.
     pub(super) expiry: Option<u64>,
+    /// Whether a node has dropped its value for that, by its own clock.
+    is_dropped: bool,
     term: u64,
     mark: Mark,
     /// The [`NUMBER`] in its value, which a renewal keeps.
@@ -175,6 +177,7 @@ impl Truth {
             over,
             lease_end,
             expiry,
+            is_dropped: false,
             term,
             mark,
             number: record.number(),
@@ -223,7 +226,9 @@ impl Truth {
             let with_value = |digest| (key, owner, start, time, seq, digest);
             let known = self.by_mark.range(with_value(0)..=with_value(u64::MAX));
             let mut known = known.map(|(_, id)| *id).filter(|id| !self.write(*id).is_deletion);
-            return known.next().or_else(|| self.stamped(key, mark, record));
+            let id = known.next().or_else(|| self.stamped(key, mark, record))?;
+            self.writes[id as usize].is_dropped = true;
+            return Some(id);
         }
         let known = self.by_mark.get(&mark).copied();
         let known = known.or_else(|| self.stamped(key, mark, record));
@@ -236,19 +241,27 @@ impl Truth {
         let (_, owner, _, time, _, value) = mark;
         let is_deletion = value == digest(&Value::Nil);
         let id = self.of_key(key).iter().rev().copied().find(|id| {
-            let Write { term: first, mark: (_, wrote, _, before, _, what), expiry, .. } =
-                *self.write(*id);
+            let Write { term: first, mark: (_, wrote, _, before, _, what), .. } = *self.write(*id);
             if !is_deletion {
                 return what == value;
             }
-            let has_expired = expiry.is_some_and(|expiry| expiry <= time || before > time);
-            wrote == owner && (what == value || has_expired) && (before != time || first < term)
+            wrote == owner
+                && (before != time || first < term)
+                && (what == value || self.is_expired_last_word(key, *id, time))
         })?;
         if is_deletion && !self.write(id).is_deletion {
             self.note_expiry(id, Some(time));
         }
         self.by_mark.insert(mark, id);
         Some(id)
+    }
+
+    /// Whether a write has expired at `time`, and its author remembers no later write of its own to the key.
+    fn is_expired_last_word(&self, key: Key, id: WriteId, time: u64) -> bool {
+        let Write { by, expiry, is_dropped, .. } = *self.write(id);
+        let mut later = self.of_key(key).iter().copied().filter(|other| *other > id);
+        (is_dropped || expiry.is_some_and(|expiry| expiry <= time))
+            && !later.any(|other| self.write(other).by == by && self.is_known_by(other, by))
     }
 
     /// The write whose stamp a map has that nodes have merged from concurrent deltas.
@@ -363,3 +376,37 @@ fn digest(value: &Value) -> u64 {
 
 /// The entry of a value that no other write has.
 pub(super) const NUMBER: &str = "number";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn write(truth: &mut Truth, time: u64, expiry: Option<u64>) -> Record {
+        let record = Record { time, expiry, ..Record::of_number(Some(truth.next())) };
+        truth.note(0, Duration::ZERO, NodeIndex(0), &record, None);
+        record
+    }
+
+    fn deletion(time: u64) -> Record {
+        Record { time, ..Record::of_number(None) }
+    }
+
+    #[test]
+    fn only_the_last_write_of_an_author_is_repeated_as_a_deletion() {
+        let mut truth = Truth::default();
+        write(&mut truth, 100, Some(110));
+        assert_eq!(truth.identify(0, &deletion(105)), None);
+        assert_eq!(truth.identify(0, &deletion(110)), Some(0));
+        write(&mut truth, 120, None);
+        assert_eq!(truth.identify(0, &deletion(130)), None);
+    }
+
+    #[test]
+    fn a_write_from_the_future_is_repeated_as_a_deletion_only_after_its_expiry() {
+        let mut truth = Truth::default();
+        let ahead = write(&mut truth, 900, Some(910));
+        assert_eq!(truth.identify(0, &deletion(100)), None);
+        truth.identify(0, &Record { value: Value::Nil, is_expired: true, ..ahead });
+        assert_eq!(truth.identify(0, &deletion(100)), Some(0));
+    }
+}
