@@ -184,6 +184,7 @@ impl Broadcast {
         match self.seen.look(now, clock, written, &id) {
             Seen::Yes => {
                 cx.counts.duplicates += 1;
+                self.gaps.on_duplicate(link);
                 return false;
             }
             Seen::Maybe => {

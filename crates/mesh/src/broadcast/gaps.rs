@@ -39,6 +39,9 @@ pub(super) struct Gaps {
     reported: BTreeSet<Mark>,
     /// When the latest new broadcast arrived, and on which link.
     latest: Option<(Time, LinkId)>,
+    /// The links that have carried broadcasts, and whether all of those were new. Such a link can be the only
+    /// path to a part of the network.
+    only_new: VecMap<LinkId, bool>,
     started: Time,
 }
 
@@ -55,11 +58,20 @@ impl Gaps {
 
     pub(super) fn on_closed(&mut self, link: LinkId) {
         self.behind.remove(&link);
+        self.only_new.remove(&link);
+    }
+
+    #[inline]
+    pub(super) fn on_duplicate(&mut self, link: LinkId) {
+        self.only_new.insert(link, false);
     }
 
     #[inline]
     pub(super) fn on_arrived(&mut self, now: Time, link: LinkId, message: &Message) {
         self.latest = Some((now, link));
+        if self.only_new.get(&link).is_none() {
+            self.only_new.insert(link, true);
+        }
         if !self.missing.is_empty() {
             self.missing.remove(&Mark::of(message));
         }
@@ -110,10 +122,10 @@ impl Gaps {
         }
     }
 
-    /// A peer has missed broadcasts that it cannot list. So has this node, unless another link leads.
+    /// A peer has missed broadcasts that it cannot list. So has this node, unless it has another source.
     pub(super) fn on_loss(&mut self, cx: &mut Cx, now: Time, link: LinkId, noticed: u64) {
-        let has_other_source =
-            self.latest.is_some_and(|(_, it)| it != link && cx.links.get(it).is_some());
+        let has_other_source = self.only_new.get(&link) != Some(&true)
+            && self.latest.is_some_and(|(_, it)| it != link && cx.links.get(it).is_some());
         let is_plausible = noticed <= (cx.network_time(now) + SeenCache::WINDOW).as_secs();
         if noticed > self.passed && is_plausible && !has_other_source {
             self.unlisted.get_or_insert((link, noticed));

@@ -150,6 +150,22 @@ fn a_loss_that_is_too_old_to_list_reaches_the_nodes_behind_the_reader_once() {
 }
 
 #[test]
+fn a_broadcast_in_the_other_direction_hides_no_loss() {
+    let (mut net, link) = line();
+    net.add(5, passive());
+    net.connect(4, 5);
+    net.release(link);
+    burst(&mut net, 1);
+    net.hold(link);
+    burst(&mut net, 2);
+    net.run_for(110_000);
+    net.call(5, |mesh, now| mesh.broadcast(now, ["back".into()])).unwrap();
+    net.release(link);
+    net.run_for(60_000);
+    assert_eq!([4, 5].map(|number| outcome(&mut net, number)), [(2, 1), (1, 1)]);
+}
+
+#[test]
 fn a_reader_that_returns_after_an_hour_with_other_links_has_missed_nothing() {
     let (mut net, _) = line();
     net.connect(1, 4);
