@@ -304,19 +304,20 @@ impl Shared {
         std::mem::take(&mut handed_over.is_busy).then_some(handed_over.number)
     }
 
-    /// Gives the writer the known peers, if they have changed and it is time.
+    /// Gives the writer the known peers, if they have changed and it is time. A list that has grown does not wait:
+    /// after a power cut, the new peer can be the only one that returns.
     fn hand_over_peers(&self, is_last: bool) -> Result<(), Stopped> {
         let mut handed_over = self.handed_over();
+        let Some(peers) = self.node.known_peers()? else { return Ok(()) };
+        let may_wait =
+            !is_last && handed_over.known_peers.as_ref().is_some_and(|it| peers.len() <= it.len());
         let now = Instant::now();
         let pause = match handed_over.peers_written {
-            Some((at, pause)) if !is_last && now < at + pause => return Ok(()),
+            Some((at, pause)) if may_wait && now < at + pause => return Ok(()),
             Some((at, pause)) if now < at + PEERS_AT_MOST_EVERY => pause * 2,
             _ => TICK,
         };
-        let known_peers = self.node.known_peers()?;
-        if let Some(peers) = known_peers
-            && handed_over.known_peers.as_ref() != Some(&peers)
-        {
+        if handed_over.known_peers.as_ref() != Some(&peers) {
             let mut changes = Changes::new();
             changes.set_meta(PEERS, peers.clone());
             handed_over.number = self.writer.write(changes).map_err(|_| Stopped)?;

@@ -76,7 +76,7 @@ pub trait Persistent: Send + Sync + 'static {
     }
 
     /// The peers through which the node rejoins after a restart, in the node's own encoding; `None`
-    /// while there are none. A list that keeps changing is written once a minute.
+    /// while there are none. A list that keeps changing is written once a minute, or when it grows.
     ///
     /// # Errors
     /// The node has stopped.

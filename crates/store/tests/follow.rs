@@ -224,6 +224,23 @@ async fn known_peers_outlive_a_life_in_which_there_were_none() {
 
 #[cfg(unix)]
 #[tokio::test]
+async fn a_second_peer_survives_a_power_cut_directly_after_the_first() {
+    let bench = Bench::new().await;
+    for peers in ["bob", "bob carol"] {
+        bench.call(|notes| notes.known_peers = Some(peers.into()));
+        for note in ["wakes the follower", "follows the peers"] {
+            bench.call(|notes| notes.write("note", note));
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            in_time(bench.follower.save()).await.unwrap();
+        }
+    }
+    let remains = bench.directory.path().join("remains");
+    std::fs::copy(path(bench.directory.path()), &remains).unwrap();
+    assert_eq!(open(&remains).await.known_peers.as_deref(), Some(&b"bob carol"[..]));
+}
+
+#[cfg(unix)]
+#[tokio::test]
 async fn a_file_that_is_deleted_after_the_last_write_is_written_again_at_the_end() {
     let bench = Bench::new().await;
     bench.call(|notes| notes.write("kept", "1"));
