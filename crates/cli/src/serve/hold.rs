@@ -46,6 +46,8 @@ pub(crate) async fn serve(
                 held.release().await;
                 Output::reply(UNLOCK)
             }
+            // The request can notice the end of the node before `ending` does.
+            Err(_) if host.is_closing() => return ControlFlow::Break(()),
             Err(error) => failed(error),
         },
     };
