@@ -48,6 +48,35 @@ fn a_cut_stalls_one_direction_until_it_heals() {
 }
 
 #[test]
+fn a_power_cut_loses_what_has_not_left_the_host() {
+    sim::run(1, async |sim| {
+        let a = sim.host("a");
+        let one = a.run(MeshSocket::builder().start()).await.unwrap();
+        let two = MeshSocket::builder().seeds(one.address()).start().await.unwrap();
+        sleep(SECOND).await;
+        sim.partition([&a]);
+        one.send(["lost".into()]).await.unwrap();
+        sleep(SECOND).await;
+        a.crash();
+        sim.heal();
+        assert!(timeout(3 * SECOND, two.recv()).await.is_err());
+        assert!(two.peers().unwrap().is_empty());
+    });
+}
+
+#[test]
+fn the_port_of_a_crashed_host_hides_no_open_one() {
+    sim::run(1, async |sim| {
+        let (a, b) = (sim.host("a"), sim.host("b"));
+        let start = || MeshSocket::builder().listen("0.0.0.0:1").start();
+        let _crashed = a.run(start()).await.unwrap();
+        a.crash();
+        let _open = b.run(start()).await.unwrap();
+        MeshSocket::builder().start().await.unwrap().connect("127.0.0.1:1").await.unwrap();
+    });
+}
+
+#[test]
 fn dials_and_listeners_fail_as_in_a_real_network() {
     sim::run(1, async |sim| {
         let (a, node) =

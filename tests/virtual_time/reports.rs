@@ -2,6 +2,7 @@
 
 use std::future::pending;
 
+use futures_util::FutureExt as _;
 use rs2p::base::{Identity, NetworkId};
 use rs2p::mesh::{Mesh, MeshConfig, MeshSocket};
 use rs2p::sim;
@@ -40,6 +41,14 @@ fn the_panic_of_a_task_fails_the_test() {
             panic!("no such job");
         });
         sleep(10 * SECOND).await;
+    });
+}
+
+#[test]
+#[should_panic = "[b at 0.000s] too late"]
+fn a_panic_in_the_last_step_fails_the_test() {
+    sim::run(7, async |sim| {
+        sim.host("b").run(async { panic!("too late") }).now_or_never();
     });
 }
 

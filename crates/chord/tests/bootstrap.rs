@@ -226,3 +226,17 @@ fn a_node_that_starts_before_its_seed_is_enlisted_when_that_is_there() {
         entry(&seed, &node, |value| !value.is_nil()).await;
     });
 }
+
+#[test]
+fn a_partitioned_host_enlists_only_when_its_line_returns() {
+    sim::run(1, async |sim| {
+        let a = sim.host("a");
+        let (seed, node) = (seed().await, a.run(node()).await);
+        sim.partition([&a]);
+        let enlisted = Bootstrap::new([seed.address().unwrap()]).keep_enlisted(&node);
+        let mut status = enlisted.status();
+        assert!(timeout(DEADLINE, status.wait_for(|it| it.is_enlisted)).await.is_err());
+        sim.heal();
+        timeout(2 * DEADLINE, status.wait_for(|it| it.is_enlisted)).await.unwrap().unwrap();
+    });
+}

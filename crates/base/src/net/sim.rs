@@ -85,7 +85,7 @@ pub fn run<T>(seed: u64, test: impl AsyncFnOnce(Sim) -> T) -> T {
     drop(runtime);
     drop(entered);
     world.remove_folder();
-    match result {
+    match world.failure().map_or(result, Err) {
         Ok(result) => result,
         Err(failure) => panic!("the simulation with the seed {seed} has failed: {failure}"),
     }

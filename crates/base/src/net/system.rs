@@ -113,11 +113,8 @@ impl System {
         runtime: &Handle,
     ) -> JoinHandle<R> {
         #[cfg(feature = "sim")]
-        if let Some(process) = self.process.clone() {
-            return runtime.spawn(async move {
-                let _entered = process.enter();
-                work()
-            });
+        if let Some(process) = &self.process {
+            return runtime.spawn(process.supervise(Box::pin(async { work() })));
         }
         runtime.spawn_blocking(work)
     }

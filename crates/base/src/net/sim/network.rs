@@ -45,6 +45,8 @@ pub(super) struct Network {
     names: BTreeMap<String, HostId>,
     sides: Vec<BTreeSet<HostId>>,
     cuts: BTreeSet<(HostId, HostId)>,
+    /// For each line, how often its sender has crashed while it was blocked.
+    power_cuts: BTreeMap<(HostId, HostId), u64>,
     /// The tasks that wait for a blocked line.
     stalled: Vec<Waker>,
     started: Instant,
@@ -62,6 +64,7 @@ impl Network {
             names: BTreeMap::new(),
             sides: Vec::new(),
             cuts: BTreeSet::new(),
+            power_cuts: BTreeMap::new(),
             stalled: Vec::new(),
             started,
             digest: DefaultHasher::new(),
@@ -128,8 +131,17 @@ impl Network {
         self.rng.random_bool(self.loss)
     }
 
-    /// Frees the ports of a host.
-    pub(super) fn unbind(&mut self, host: HostId) {
+    pub(super) fn power_cuts(&self, from: HostId, to: HostId) -> u64 {
+        self.power_cuts.get(&(from, to)).copied().unwrap_or(0)
+    }
+
+    /// Frees the ports of a host, and loses the bytes that wait for its blocked lines.
+    pub(super) fn on_crash(&mut self, host: HostId) {
+        for peer in self.names.values() {
+            if self.is_blocked(host, *peer) {
+                *self.power_cuts.entry((host, *peer)).or_default() += 1;
+            }
+        }
         self.listeners.unbind(host);
         self.datagrams.unbind(host);
     }
@@ -199,7 +211,8 @@ impl<T> Ports<T> {
         }
         let wildcards =
             self.bound.iter().filter(|(at, it)| it.is_wildcard && at.port() == to.port());
-        wildcards.map(|(_, port)| port).min_by_key(|port| port.host != from).or(exact)
+        let ports = wildcards.map(|(_, port)| port);
+        ports.min_by_key(|port| (port.queue().is_none(), port.host != from)).or(exact)
     }
 
     fn unbind(&mut self, host: HostId) {

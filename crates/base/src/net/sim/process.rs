@@ -64,7 +64,7 @@ impl Process {
     }
 
     /// Polls a future as part of this process. Its panic fails the simulation.
-    pub(super) fn supervise<F: Future + Unpin>(
+    pub(in crate::net) fn supervise<F: Future + Unpin>(
         self: &Arc<Self>,
         mut future: F,
     ) -> impl Future<Output = F::Output> + use<F> {
@@ -123,7 +123,7 @@ impl Process {
     /// Nodes and stores stop before the tasks are dropped, so that destructors can neither send nor save.
     pub(super) fn crash(&self) {
         let Some(owned) = self.owned.lock().take() else { return };
-        self.world.network().unbind(self.host);
+        self.world.network().on_crash(self.host);
         owned.on_crash.into_iter().for_each(|act| act());
         owned.tasks.iter().for_each(AbortHandle::abort);
     }

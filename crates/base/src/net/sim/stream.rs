@@ -81,7 +81,13 @@ struct Line {
 impl Line {
     fn open(self) -> (Reader, Writer) {
         let (pipe, delay) = (Arc::default(), Box::pin(sleep_until(Instant::now())));
-        (Reader { line: self.clone(), pipe: Arc::clone(&pipe), delay }, Writer { line: self, pipe })
+        let power_cuts = self.power_cuts();
+        let reader = Reader { line: self.clone(), pipe: Arc::clone(&pipe), delay, power_cuts };
+        (reader, Writer { line: self, pipe })
+    }
+
+    fn power_cuts(&self) -> u64 {
+        self.world.network().power_cuts(self.from, self.to)
     }
 
     /// Waits for one packet to arrive.
@@ -126,6 +132,8 @@ struct Reader {
     line: Line,
     pipe: Arc<Mutex<Pipe>>,
     delay: Pin<Box<Sleep>>,
+    /// Those of the line before this stream.
+    power_cuts: u64,
 }
 
 impl AsyncRead for Reader {
@@ -134,7 +142,7 @@ impl AsyncRead for Reader {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { line, pipe, delay } = self.get_mut();
+        let Self { line, pipe, delay, power_cuts } = self.get_mut();
         let mut pipe = pipe.lock();
         let Some((arrival, bytes)) = pipe.writes.front_mut() else {
             pipe.reader = Some(cx.waker().clone());
@@ -145,6 +153,9 @@ impl AsyncRead for Reader {
             ready!(delay.as_mut().poll(cx));
         }
         ready!(line.poll_unblocked(cx));
+        if line.power_cuts() > *power_cuts {
+            return Poll::Ready(Err(ErrorKind::ConnectionReset.into()));
+        }
         let length = bytes.len().min(buffer.remaining());
         buffer.put_slice(&bytes.split_to(length));
         if length > 0 && bytes.is_empty() {

@@ -74,11 +74,15 @@ impl World {
         self.changed.notify_one();
     }
 
+    pub(super) fn failure(&self) -> Option<String> {
+        self.failure.get().cloned()
+    }
+
     /// Waits for the first failure.
     pub(super) async fn failed(&self) -> String {
         loop {
-            if let Some(failure) = self.failure.get() {
-                return failure.clone();
+            if let Some(failure) = self.failure() {
+                return failure;
             }
             let limit = *self.time_limit.lock();
             if timeout(limit.saturating_sub(self.elapsed()), self.changed.notified()).await.is_err()

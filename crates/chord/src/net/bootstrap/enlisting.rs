@@ -7,6 +7,7 @@ use std::time::Duration;
 use rand::SeedableRng as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom as _;
+use rs2p_base::net::System;
 use rs2p_base::{Endpoint, NodeId};
 use rs2p_mesh::MeshSocket;
 use tokio::sync::watch;
@@ -43,7 +44,8 @@ impl Handle {
         run: impl Future<Output = ()> + Send + 'static,
     ) -> Enlisted {
         let Self { presence, status } = self;
-        Enlisted { presence, status, renewing: node.node().runtime().spawn(run) }
+        let system = node.node().call(|_, _| System::current()).unwrap_or(System::current());
+        Enlisted { presence, status, renewing: system.spawn_on(run, node.node().runtime()) }
     }
 }
 
