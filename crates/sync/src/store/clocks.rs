@@ -16,11 +16,14 @@ impl Store {
                 || !self.is_shared(cx))
     }
 
-    /// Whether a record is ahead by this node's clock, or by those of all its peers.
+    /// Whether a record is ahead by this node's clock, or by those of all its peers. An own write from the file gets
+    /// no tolerance once it is ahead of every clock: an earlier run may have redated it, and others replaced it since.
     pub(crate) fn doubts_date(&self, cx: &mut Cx<'_>, record: &Record) -> bool {
         let (now, clock, mesh) = (cx.now().as_secs(), clock(cx), cx.mesh());
         let skew = mesh.peers().filter_map(|peer| mesh.link(peer.link)?.clock_skew()).max();
-        self.is_ahead(record, skew.map_or(clock, |it| now.saturating_add_signed(it).min(clock)))
+        let theirs = skew.map_or(clock, |it| now.saturating_add_signed(it));
+        self.is_ahead(record, clock.min(theirs))
+            || (record.chosen > clock.max(theirs) && record.chosen <= self.dates.restored)
     }
 
     /// Whether more peers agree with this node's network time than are ahead of it.

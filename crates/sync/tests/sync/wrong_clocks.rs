@@ -69,6 +69,34 @@ fn a_write_from_the_future_in_a_backup_beats_none_of_the_later_ones() {
 }
 
 #[test]
+fn a_write_in_a_backup_is_not_repeated_over_its_deletion_shortly_before_its_date() {
+    let mut node = start(1, BEGIN + 200, None);
+    node.set("key", 1);
+    let backup = node.save();
+    let mut two = meet([start(1, BEGIN, Some(&backup)), start(2, BEGIN, None)]);
+    two.nodes[0].del("key");
+    two.talk();
+    let file = two.nodes[1].save();
+
+    for now in [BEGIN + 100, BEGIN + 150, BEGIN + 195] {
+        let two = meet([start(1, now, Some(&backup)), start(2, now, Some(&file))]);
+        assert_eq!(two.nodes[1].value("key"), None, "after {} s", now - BEGIN);
+    }
+}
+
+#[test]
+fn a_write_from_the_file_is_repeated_if_only_the_own_clock_is_behind_it() {
+    let mut peer = start(2, BEGIN, None);
+    peer.set("key", 1);
+    peer.del("key");
+    let mut node = start(1, BEGIN + 50, None);
+    node.set("key", 2);
+    let (file, theirs) = (node.save(), peer.save());
+    let two = meet([start(1, BEGIN + 20, Some(&file)), start(2, BEGIN + 60, Some(&theirs))]);
+    assert_eq!(two.nodes[1].value("key").as_deref(), Some("2"));
+}
+
+#[test]
 fn a_write_beats_its_predecessor_also_as_that_was_redated_before_a_crash() {
     let mut node = start(1, BEGIN + 200, None);
     node.set("key", 1);
