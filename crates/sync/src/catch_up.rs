@@ -2,6 +2,8 @@
 //!
 //! An rs2p peer has sent everything when a [comparison](crate::compare) with it has ended. Legacy peers send all
 //! they hold at once, so a pause ends that.
+//!
+//! Silence is counted in steps. If this node's clock jumps, or its process is suspended, that counts as one step.
 
 use std::time::Duration;
 
@@ -31,8 +33,9 @@ pub(crate) struct CatchUp {
 #[derive(Debug)]
 struct Pending {
     connected: Time,
-    /// When it last sent something that it held.
-    last: Time,
+    /// For how long it had sent nothing that it held, at the time `counted`.
+    silence: Duration,
+    counted: Time,
     is_legacy: bool,
     /// Whether this node has dialled it.
     #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only `SyncSocket` waits"))]
@@ -44,13 +47,13 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 /// A legacy peer that has sent nothing for so long has sent everything.
 const PAUSE: Duration = Duration::from_millis(300);
 /// How long a legacy peer may take to begin.
-const BEGINS: Duration = Duration::from_secs(1);
+const BEGINS: Duration = Duration::from_millis(1_200);
 
 impl CatchUp {
     /// A peer has sent something that it held.
     pub(crate) fn on_progress(&mut self, now: Time, peer: NodeId) {
         if let Some(pending) = self.pending.get_mut(&peer) {
-            pending.last = now;
+            (pending.silence, pending.counted) = (Duration::ZERO, now);
         }
     }
 
@@ -68,10 +71,10 @@ impl CatchUp {
 
     pub(crate) fn on_connected(&mut self, cx: &mut Cx<'_>, peer: &PeerInfo, is_legacy: bool) {
         let now = cx.now();
-        let is_outgoing = peer.outgoing;
-        let pending = Pending { connected: now, last: now, is_legacy, is_outgoing };
+        let (silence, is_outgoing) = (Duration::ZERO, peer.outgoing);
+        let pending = Pending { connected: now, silence, counted: now, is_legacy, is_outgoing };
         self.pending.insert(peer.id, pending);
-        cx.set_timer(Timer::CatchUp(peer.id), timeout(is_legacy));
+        cx.set_timer(Timer::CatchUp(peer.id), step(is_legacy));
     }
 
     pub(crate) fn stop_waiting(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
@@ -89,20 +92,19 @@ impl CatchUp {
     /// A peer may have been silent for a while.
     pub(crate) fn on_silence(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         let now = cx.now();
-        let Some(pending) = self.pending.get(&peer) else { return };
+        let Some(pending) = self.pending.get_mut(&peer) else { return };
+        let is_legacy = pending.is_legacy;
+        pending.silence += now.since(pending.counted).min(step(is_legacy));
+        pending.counted = now;
         let link = cx.mesh().link_to(peer);
         let heard = link.and_then(|link| Some(cx.mesh().link(link)?.last_heard()));
         // Legacy peers answer a handshake with a list of peers, and send what they hold after it.
-        let is_late = pending.is_legacy
-            && heard.is_none_or(|heard| heard <= pending.connected)
-            && now.since(pending.connected) < BEGINS;
-        let next = if is_late { now + PAUSE } else { pending.last + timeout(pending.is_legacy) };
-        if next > now {
-            cx.set_timer(Timer::CatchUp(peer), next.since(now));
-            return;
+        let is_late = is_legacy && heard.is_none_or(|heard| heard <= pending.connected);
+        let limit = if is_late { BEGINS } else { timeout(is_legacy) };
+        match limit.saturating_sub(pending.silence) {
+            Duration::ZERO => self.on_all_received(cx, peer, is_legacy),
+            left => cx.set_timer(Timer::CatchUp(peer), left.min(step(is_legacy))),
         }
-        let is_legacy = pending.is_legacy;
-        self.on_all_received(cx, peer, is_legacy);
     }
 
     /// Tells the application when there is nothing left to wait for.
@@ -125,6 +127,10 @@ impl CatchUp {
         }
         self.is_told = self.is_complete;
     }
+}
+
+fn step(is_legacy: bool) -> Duration {
+    if is_legacy { PAUSE } else { TIMEOUT / 5 }
 }
 
 fn timeout(is_legacy: bool) -> Duration {

@@ -107,6 +107,27 @@ fn a_peer_that_vanishes_while_it_sends_is_not_waited_for() {
 }
 
 #[test]
+fn a_jump_of_the_clock_does_not_end_the_wait_for_a_peer() {
+    for jump in [5, 20, 1_000] {
+        let mut sim = sim(1);
+        let first = add(&mut sim, &[]);
+        set(&mut sim, first, 0..20);
+        let new = add(&mut sim, &[first.address()]);
+        let step_until = |sim: &mut Sim<SyncNode>, is_done: fn(&SyncNode) -> bool| {
+            assert!((0..3_000).any(|_| {
+                sim.run_for(SECOND / 1_000);
+                is_done(sim.machine(new).unwrap())
+            }));
+        };
+        step_until(&mut sim, |node| node.mesh().peer_count() > 0);
+        assert_eq!(len(&sim, new), 0);
+        sim.set_clock(new, sim.now() + jump * SECOND);
+        step_until(&mut sim, |node| node.serves());
+        assert_eq!(len(&sim, new), 20, "after a jump of {jump} s");
+    }
+}
+
+#[test]
 fn a_node_whose_seeds_do_not_answer_is_not_caught_up() {
     let mut sim = sim(1);
     let first = add(&mut sim, &[]);
