@@ -236,7 +236,13 @@ impl Acceptor {
         for (slot, record) in
             batch.records.into_iter().filter(|(slot, _)| range.contains(slot.point()))
         {
-            is_stored &= store.merge(cx, slot, record).is_ok();
+            // An owner passes on the old records that it fetches. A transfer may have retired them since.
+            let is_retired = cx.config.partition == Partition::Availability
+                && record.version.epoch < epoch.get()
+                && store.is_outdated(slot, record.rank());
+            if range.from != cx.id && !is_retired {
+                is_stored &= store.merge(cx, slot, record).is_ok();
+            }
         }
         if !is_stored {
             self.copies.on_mixed(range);

@@ -5,7 +5,7 @@ use crate::context::with_cx;
 use crate::replica::message::Batch;
 use crate::replica::numbers::RoundNumber;
 use crate::replica::{Epoch, Group, ReplicaMessage};
-use crate::space::{Contact, Horizons, Table, ZERO};
+use crate::space::{Contact, Horizons, Record, Table, ZERO};
 
 fn purged() -> Horizons {
     let mut horizons = Horizons::default();
@@ -91,5 +91,32 @@ fn an_owner_has_the_horizon_of_a_purge_before_it_sends_the_round() {
         replica.create(cx);
         replica.purge(vec![(slots()[0], Version::default())], false);
         assert!(replica.store.horizons().has_purged(Range::WHOLE));
+    });
+}
+
+#[test]
+fn a_late_round_brings_back_no_record_that_a_transfer_has_retired() {
+    with_cx(|cx| {
+        let config = crate::ChordConfig::default();
+        let cx = &mut Cx { config: &config, ..cx };
+        for owner in [cx.id, ZERO] {
+            let Replica { mut acceptor, mut store, .. } = Replica::default();
+            let (range, epoch) = (Range { from: owner, to: owner }, Epoch::new(2));
+            assert!(acceptor.grant(cx, range, epoch));
+            let replicas = [owner, cx.id]
+                .map(|id| (Contact { id, ..cx.contact().unwrap() }, acceptor.disk.incarnation(cx)));
+            acceptor.promises.propose(range, &Group::new(epoch, replicas.into()));
+            store.change_horizons(|it| *it = purged());
+            let record = Record {
+                version: Version { epoch: 1, counter: 1 },
+                key: Some("a".into()),
+                ..Record::default()
+            };
+            let records = vec![(Slot::of(Table::HOME, b"a"), record)];
+            let rounds = (RoundNumber::FIRST, RoundNumber::FIRST.next());
+            let batch = Batch { records, ..Batch::default() };
+            assert!(acceptor.on_replicate(cx, &mut store, range, epoch, rounds, batch).is_some());
+            assert_eq!(store.len(), 0);
+        }
     });
 }
