@@ -261,6 +261,7 @@ impl Standing {
         let is_bad = self.is_overfull
             || self.start == Start::TestingDisk
             || replica.disk() == DiskState::Failed
+            || !self.present.is_empty()
             || self.stuck.max(self.blocked) >= LATE;
         if self.failing >= LATE && self.healing == 0 && is_bad {
             Some(Cause::Failing)

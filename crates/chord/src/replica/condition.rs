@@ -5,7 +5,7 @@
 //! | cause | it withdraws | it returns |
 //! | --- | --- | --- |
 //! | a write to its disk fails, or it holds twice its limits | after 0.5 s | when that has been over for 7 s |
-//! | its disk is slow: a reply has waited for 1.5 s | when its range is out of service, or after 5 s | likewise |
+//! | its disk is slow: a reply has waited for 1.5 s | when its range is out of service, it lacks a replica that a witness reaches, or after 5 s | likewise |
 //! | it lacks a majority, but a witness reaches the missing replicas | after 0.5 s without a new lease | 1.5 s after it reaches them, or no witness does; after 2.5 s if it has given up a working lease that nobody claims |
 //! | no round or claim completes despite a quorum, or two timers in a row are 750 ms late | after 2.5 s, or at once; not while one of its replicas is failing | when its trials have passed for 5 s |
 //! | a peer finds its line far slower than another | at once | when its trials with ballast have passed for 5 s |

@@ -22,7 +22,7 @@ use crate::ring::Peers;
 use crate::route::{Answer, Route};
 use crate::space::{Lease, Permission, Record, Slot, Version};
 use crate::storage::Store;
-use crate::timeouts::{COLLECT, LATE, ROUND_TIMEOUT};
+use crate::timeouts::{COLLECT, LATE, ROUND_TIMEOUT, STUCK};
 
 /// Answers that may be sent.
 pub(super) type Answers = VecDeque<(Route, Answer)>;
@@ -145,9 +145,9 @@ impl Owner {
         self.pace >= Pace::Waiting(LATE)
     }
 
-    /// Whether clients are turned away, because rounds do not complete or are not saved.
+    /// Whether rounds are not saved, or take so long that a few writes of one key in a row would time out.
     pub(super) fn is_overdue(&self) -> bool {
-        self.pace >= Pace::Waiting(ROUND_TIMEOUT) || self.unsaved > 0
+        self.pace >= Pace::Waiting(STUCK) || self.unsaved > 0
     }
 
     /// See [`Backlog::is_complete`].

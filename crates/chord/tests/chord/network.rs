@@ -29,6 +29,7 @@ pub(crate) struct Net {
 /// A disk that needs some time for each write.
 #[derive(Default)]
 pub(crate) struct Disk {
+    pub(crate) write_delay: Duration,
     pub(crate) is_full: bool,
     pub(crate) saved: MemoryStorage,
     /// When a write that is under way ends.
@@ -202,7 +203,8 @@ impl Net {
             match event {
                 ChordEvent::Unsaved => {
                     let due = self.sim.elapsed() + SECOND / 200;
-                    self.disks.entry(node).or_default().due.get_or_insert(due);
+                    let disk = self.disks.entry(node).or_default();
+                    disk.due.get_or_insert(due + disk.write_delay);
                     return;
                 }
                 ChordEvent::Unread => {

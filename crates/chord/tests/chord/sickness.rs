@@ -1,6 +1,8 @@
 //! A member that is half broken does no more harm than a dead one.
 
-use rs2p_chord::{ChordConfig, LockState, NotServing};
+use std::time::Duration;
+
+use rs2p_chord::{ChordConfig, LockState, NotServing, Partition};
 use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
 
 use crate::chord::disks::ring;
@@ -286,4 +288,30 @@ fn a_member_is_not_ready_while_its_merge_turns_clients_away() {
     });
     assert!(has_met && net.chord(ring[0]).lease().is_some());
     assert_eq!(net.chord(ring[0]).serves(), Err(NotServing::Syncing));
+}
+
+#[test]
+fn an_owner_withdraws_if_its_disk_is_slow_and_a_replica_is_cut_off() {
+    let config =
+        ChordConfig { partition: Partition::Consistency, replicas: 5, ..ChordConfig::default() };
+    let (mut net, _) = ring(5, 1, &config);
+    let ring = net.ring_from("key");
+    net.disks.get_mut(&ring[0]).unwrap().write_delay = 2 * SECOND;
+    let _cut = net.sim.partition_between(&ring[..1], &ring[2..3]);
+    net.set(ring[1], "key", 1).unwrap();
+    net.run_for(5 * SECOND);
+    assert_eq!(net.chord(ring[0]).lease(), None);
+}
+
+#[test]
+fn an_owner_is_not_ready_while_its_rounds_take_seconds() {
+    let (mut net, _) = ring(3, 1, &ChordConfig::default());
+    let owner = net.ring_from("key")[0];
+    net.disks.values_mut().for_each(|disk| disk.write_delay = SECOND * 7 / 2);
+    net.call(owner, |chord, cx| chord.set(cx, "key", &1.into()).unwrap());
+    net.run_for(SECOND * 3);
+    assert_eq!(net.chord(owner).serves(), Err(NotServing::Stalled));
+    net.disks.values_mut().for_each(|disk| disk.write_delay = Duration::ZERO);
+    net.run_for(SECOND * 30);
+    assert_eq!(net.chord(owner).serves(), Ok(()));
 }
