@@ -5,7 +5,6 @@ use rs2p_base::Time;
 use rs2p_wire::{Element, MessageWriter, RawValue};
 
 use super::expiry::Expiry;
-use super::lease::FORCED_EPOCHS;
 use super::signed::Signed;
 use super::slot::Slot;
 use super::stamp::Stamp;
@@ -37,8 +36,8 @@ pub struct Record {
     pub(crate) tie: u64,
     pub(crate) writers: Writers,
     pub(crate) expiry: Option<Expiry>,
-    /// The first and the last epoch of the values that it has replaced across a forced claim. Nodes that were missing
-    /// in that claim can still have them, and no horizon covers them until these nodes return.
+    /// The first and the last epoch of the values that it has replaced, as far as no claim has closed them. Nodes that
+    /// are away can still have these values, and no horizon covers them.
     pub(crate) replaced: Option<(u64, u64)>,
     /// `None` with consistency, in a signed record, and after a write by a release before 0.1.2.
     pub(crate) stamp: Option<Stamp>,
@@ -88,10 +87,12 @@ impl Record {
     }
 
     /// Precedes a write in the epoch of a lease.
-    pub(crate) fn note_replacing(&mut self, lease: u64) {
+    pub(crate) fn note_replacing(&mut self, lease: u64, is_closed: impl Fn(u64) -> bool) {
         let epoch = self.version.epoch;
-        if self.value.is_some() && epoch > 0 && lease.saturating_sub(epoch) >= FORCED_EPOCHS {
-            self.replaced = Some((self.replaced.map_or(epoch, |(first, _)| first), epoch));
+        if self.value.is_some() && epoch > 0 && epoch != lease && !is_closed(epoch) {
+            let earlier = self.replaced.into_iter().flat_map(<[u64; 2]>::from);
+            let first = earlier.filter(|it| !is_closed(*it)).min();
+            self.replaced = Some((first.unwrap_or(epoch), epoch));
         }
     }
 

@@ -99,6 +99,25 @@ fn a_write_that_has_waited_for_a_paused_owner_does_not_count_as_the_later_one() 
 }
 
 #[test]
+fn a_deleted_value_of_a_lone_member_does_not_return_with_an_old_store() {
+    let (mut net, _) = ring(7, 1, &forgetful());
+    let members = net.ring();
+    let cut = net.sim.partition(&members[..1]);
+    net.run_for(30 * SECOND);
+    net.write_all(members[0], 20, 0);
+    net.sim.heal(cut);
+    net.run_for(40 * SECOND);
+    net.read_all(&members[1..2], 20, 0);
+    crash(&mut net, &members[3..4]);
+    for number in 0..20 {
+        delete(&mut net, members[1], &format!("key {number}")).unwrap();
+    }
+    net.run_for(60 * SECOND);
+    restart(&mut net, &members[3..4], &forgetful());
+    assert_eq!(net.keys(members[1]), [""; 0]);
+}
+
+#[test]
 fn a_lone_member_keeps_the_tombstone_of_a_value_that_it_never_had() {
     let (mut net, members) = ring(3, 1, &forgetful());
     let cut = net.sim.partition(&members[..1]);
