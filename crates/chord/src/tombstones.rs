@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use rs2p_base::Time;
 
+use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::replica::Replica;
 use crate::ring::Peers;
+use crate::space::FORCED_EPOCHS;
 
 #[derive(Debug, Default)]
 pub(crate) struct Tombstones {
@@ -75,9 +77,17 @@ impl Tombstones {
             let has_aged = change <= self.expired
                 || held.deleted().is_some_and(|at| clock.since(at) > cx.config.tombstone_age);
             let is_closed = |epoch| replica.store().horizons().have_closed(slot.point(), epoch);
-            let is_needed = held.replaced().is_some_and(|it| !is_closed(it.0) || !is_closed(it.1))
-                || slot.is_home()
-                    && replica.history().is_some_and(|it| it.at(slot.point()).awaits_stores());
+            let epoch = held.version().epoch;
+            // The next claim closes the epoch of the lease, and those of a ring that has forced none.
+            let is_open = cx.config.partition == Partition::Availability
+                && epoch != lease.epoch
+                && lease.epoch >= FORCED_EPOCHS
+                && epoch > 0
+                && !is_closed(epoch);
+            let is_needed = slot.is_home()
+                && (is_open
+                    || held.replaced().is_some_and(|it| !is_closed(it.0) || !is_closed(it.1))
+                    || replica.history().is_some_and(|it| it.at(slot.point()).awaits_stores()));
             let is_old = has_aged && (!is_needed || replica.store().tombstones() > MANY);
             if is_old && lease.range.contains(slot.point()) {
                 if change > first_change {

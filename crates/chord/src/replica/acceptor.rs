@@ -237,8 +237,10 @@ impl Acceptor {
             batch.records.into_iter().filter(|(slot, _)| range.contains(slot.point()))
         {
             // An owner passes on the old records that it fetches. A transfer may have retired them since.
+            // The new write of a legacy peer also has an old epoch.
             let is_retired = cx.config.partition == Partition::Availability
-                && record.version.epoch < epoch.get()
+                && record.version.epoch != epoch.get()
+                && record.is_native()
                 && store.is_outdated(slot, record.rank());
             if range.from != cx.id && !is_retired {
                 is_stored &= store.merge(cx, slot, record).is_ok();

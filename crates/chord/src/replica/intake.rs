@@ -61,12 +61,13 @@ impl Intake {
             return Ok(false);
         }
         self.results.note(&record);
-        if record.version <= before
+        if (record.version <= before || before.epoch > 0 && before.epoch != record.version.epoch)
             && let Some(stored) = store.get(slot)
         {
-            // The store may have raised it.
+            // The store may have raised it, or noted what it replaces.
             record.version = stored.version();
             record.stamp = stored.stamp();
+            record.replaced = stored.replaced();
         }
         let is_single = record.is_spare(slot) && !self.has_legacy_peers && !replaces_legacy;
         if let Some(owner) = owner.filter(|it| !is_single && it.lease.range.contains(slot.point()))

@@ -51,11 +51,6 @@ impl Permit<'_> {
             .is_some_and(|it| it.cover(slot.point(), Epoch::new(version.epoch)))
     }
 
-    /// Whether this node has the outcome of all writes of an epoch at this point.
-    pub(crate) fn has_closed(&self, epoch: u64) -> bool {
-        self.store.horizons().have_closed(self.point, epoch)
-    }
-
     /// The stamp of a write at this hybrid time; `None` with consistency.
     pub(crate) fn stamp(&self, cx: &Cx<'_>, time: u64) -> Option<Stamp> {
         let branch = Some(self.owner.group.history.at(self.point).epoch.get());

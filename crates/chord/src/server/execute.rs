@@ -59,9 +59,6 @@ pub(super) fn write(
         }
         Lookup::New => {
             let expiry = record.expiry();
-            if cx.config.partition == Partition::Availability {
-                record.note_replacing(lease, |epoch| permit.has_closed(epoch));
-            }
             let is_applied = change.apply(&mut record.value, &cx.limits());
             if is_applied {
                 record.expiry = change.expiry(cx, expiry);

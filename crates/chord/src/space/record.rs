@@ -36,8 +36,8 @@ pub struct Record {
     pub(crate) tie: u64,
     pub(crate) writers: Writers,
     pub(crate) expiry: Option<Expiry>,
-    /// The first and the last epoch of the values that it has replaced, as far as no claim has closed them. Nodes that
-    /// are away can still have these values, and no horizon covers them.
+    /// The first and the last epoch of the records that it has replaced, as far as no claim has closed them. Nodes that
+    /// are away can still have values of these epochs, which no horizon covers.
     pub(crate) replaced: Option<(u64, u64)>,
     /// `None` with consistency, in a signed record, and after a write by a release before 0.1.2.
     pub(crate) stamp: Option<Stamp>,
@@ -86,14 +86,23 @@ impl Record {
         self.version.counter > 0 && self.writers.has_set_tie(self.tie % AMENDMENT)
     }
 
-    /// Precedes a write in the epoch of a lease.
-    pub(crate) fn note_replacing(&mut self, lease: u64, is_closed: impl Fn(u64) -> bool) {
-        let epoch = self.version.epoch;
-        if self.value.is_some() && epoch > 0 && epoch != lease && !is_closed(epoch) {
-            let earlier = self.replaced.into_iter().flat_map(<[u64; 2]>::from);
-            let first = earlier.filter(|it| !is_closed(*it)).min();
-            self.replaced = Some((first.unwrap_or(epoch), epoch));
-        }
+    /// Adds to [`replaced`](Self::replaced). More than two epochs do not fit, so 0 stands for them, which never closes.
+    pub(crate) fn note_replaced(
+        &mut self,
+        epochs: impl Iterator<Item = u64>,
+        is_closed: impl Fn(u64) -> bool,
+    ) {
+        let all = epochs.chain(self.replaced.into_iter().flat_map(<[u64; 2]>::from));
+        let mut open =
+            Vec::from_iter(all.filter(|it| *it != self.version.epoch && !is_closed(*it)));
+        open.sort_unstable();
+        open.dedup();
+        self.replaced = match open[..] {
+            [] => None,
+            [only] => Some((only, only)),
+            [first, last] => Some((first, last)),
+            [.., last] => Some((0, last)),
+        };
     }
 
     /// Precedes the replacement of an earlier write of another branch. The rank in a slot must never fall.

@@ -12,6 +12,7 @@ use super::held::{Held, Large, pack, placeholder};
 use super::outdated::Outdated;
 use super::persist::{Disk, Lent, Unsaved};
 use super::values::Values;
+use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::limits;
@@ -253,9 +254,15 @@ impl Store {
             if Stamp::compare(record.stamp, held.stamp()).then(by_rank).is_le() {
                 return Ok(false);
             }
+            let epochs = [record.version.epoch, held.version().epoch];
             if by_rank.is_le() {
                 cx.counts.marks.hit(Mark::Raised);
                 record.raise_above(held.version());
+            }
+            if slot.is_home() && cx.config.partition == Partition::Availability {
+                let earlier = held.replaced().into_iter().flat_map(<[u64; 2]>::from);
+                let epochs = epochs.into_iter().filter(|it| *it > 0).chain(earlier);
+                record.note_replaced(epochs, |it| self.horizons().have_closed(slot.point(), it));
             }
         }
         self.check(cx, slot, &record).inspect_err(|refusal| match refusal {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rs2p_chord::{
     Chord, ChordConfig, ChordEvent, ChordOptions, LockState, MemoryStorage, ReadError,
-    RecoverError, Unavailable, WriteError,
+    RecoverError, Table, Unavailable, WriteError,
 };
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
@@ -123,13 +123,17 @@ fn a_lone_member_keeps_the_tombstone_of_a_value_that_it_never_had() {
     let cut = net.sim.partition(&members[..1]);
     net.run_for(20 * SECOND);
     net.set(members[1], "key", 1).unwrap();
-    net.set(members[0], "key", 2).unwrap();
-    delete(&mut net, members[0], "key").unwrap();
+    for key in ["key", "its own"] {
+        net.set(members[0], key, 2).unwrap();
+        delete(&mut net, members[0], key).unwrap();
+    }
     net.run_for(90 * SECOND);
     net.sim.heal(cut);
     net.run_for(120 * SECOND);
     assert_eq!(net.get(members[1], "key"), Ok(None));
-    assert!(net.sim.all(|chord| chord.status().records == 0), "it is purged after the merge");
+    // The merge closes the epoch of the lone member, but not that of the value of the others.
+    assert_eq!(["its own", "key"].map(|key| net.holders(Table::HOME, key).len()), [0, 3]);
+    assert!(net.sim.all(|chord| chord.status().records == 1));
 }
 
 /// Five members with stores and no mirrors, of which the three replicas of "key 0" have crashed.

@@ -5,7 +5,7 @@ use crate::context::with_cx;
 use crate::replica::message::Batch;
 use crate::replica::numbers::RoundNumber;
 use crate::replica::{Epoch, Group, ReplicaMessage};
-use crate::space::{Contact, Horizons, Record, Table, ZERO};
+use crate::space::{Contact, Execution, Horizons, Record, Table, WriteId, ZERO};
 
 fn purged() -> Horizons {
     let mut horizons = Horizons::default();
@@ -107,16 +107,34 @@ fn a_late_round_brings_back_no_record_that_a_transfer_has_retired() {
                 .map(|id| (Contact { id, ..cx.contact().unwrap() }, acceptor.disk.incarnation(cx)));
             acceptor.promises.propose(range, &Group::new(epoch, replicas.into()));
             store.change_horizons(|it| *it = purged());
-            let record = Record {
+            let mut record = Record {
                 version: Version { epoch: 1, counter: 1 },
                 key: Some("a".into()),
                 ..Record::default()
             };
+            record.writers.insert(Execution::new(WriteId::default(), record.version, true, false));
             let records = vec![(Slot::of(Table::HOME, b"a"), record)];
             let rounds = (RoundNumber::FIRST, RoundNumber::FIRST.next());
             let batch = Batch { records, ..Batch::default() };
             assert!(acceptor.on_replicate(cx, &mut store, range, epoch, rounds, batch).is_some());
             assert_eq!(store.len(), 0);
         }
+    });
+}
+
+#[test]
+fn a_record_notes_each_open_epoch_that_it_has_replaced() {
+    with_cx(|cx| {
+        let config = crate::ChordConfig::default();
+        let cx = &mut Cx { config: &config, ..cx };
+        let (mut store, slot) = (Replica::default().store, Slot::of(Table::HOME, b"a"));
+        store.change_horizons(|it| *it = purged());
+        let noted = [1, 2, 3, 4, 5].map(|epoch| {
+            let version = Version { epoch, counter: epoch };
+            let record = Record { version, key: Some("a".into()), ..Record::default() };
+            assert_eq!(store.merge(cx, slot, record), Ok(true));
+            store.get(slot).unwrap().replaced()
+        });
+        assert_eq!(noted, [None, None, Some((2, 2)), Some((2, 3)), Some((0, 4))]);
     });
 }
