@@ -67,7 +67,7 @@ pub(crate) const LEASE_EXPIRED: u32 = 5;
 pub(crate) const COLLECT: Duration = Duration::from_millis(10);
 /// Rounds are collected for a replica that the majority does not need.
 pub(crate) const COLLECT_FOR_OTHERS: Duration = Duration::from_millis(25);
-/// No round has completed: clients are asked to try again.
+/// No round has completed: the owner is not ready, and clients are asked to try again.
 pub(crate) const ROUND_TIMEOUT: u32 = 16;
 
 // Sick members
@@ -78,7 +78,7 @@ pub(crate) const HUNG_DISK: u32 = 20;
 pub(crate) const PROBE_EVERY: u64 = 3;
 /// A disk has worked again, and the peers are told so.
 pub(crate) const HEALED: u32 = 8;
-/// A range is not served although it has a quorum: its member is not ready, and withdraws.
+/// A range is not served although it has a quorum, and its member withdraws. If slow disks delay a write so long, it is not ready.
 pub(crate) const STUCK: u32 = 10;
 /// The answer to an indirect probe holds.
 pub(crate) const INDIRECT_PROBE_LIFETIME: u64 = 12;

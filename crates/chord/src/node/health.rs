@@ -132,7 +132,9 @@ impl Node {
             return Err(NotServing::NoMajority { waits_for: self.waits_for() });
         }
         match lease {
-            Some(_) if self.replica.is_overdue() => Err(NotServing::Stalled),
+            Some(_) if self.replica.is_overdue() || self.replica.waits_for_disks(&self.peers) => {
+                Err(NotServing::Stalled)
+            }
             // A peer that has not greeted yet is most likely a client.
             Some(_)
                 if self.replica.is_merging(&self.peers, None)

@@ -120,6 +120,13 @@ impl Replica {
         self.owner.as_ref().is_some_and(Owner::is_stalled)
     }
 
+    /// Whether writes are too slow, and the disk of a replica still explains that.
+    pub(crate) fn waits_for_disks(&self, peers: &Peers) -> bool {
+        self.owner.as_ref().filter(|it| it.writes_slowly()).is_some_and(|owner| {
+            self.disk() >= DiskState::Slow || owner.group.ids().any(|id| peers.is_failing(id))
+        })
+    }
+
     /// See [`Owner::is_overdue`].
     pub(crate) fn is_overdue(&self) -> bool {
         self.owner.as_ref().is_some_and(Owner::is_overdue)

@@ -41,6 +41,8 @@ pub(super) struct Owner {
     /// Slots that the replicas lack since the lease began. Nothing is served until they are in a round.
     owed: Vec<Slot>,
     pace: Pace,
+    /// The ticks that the round of the last write has taken.
+    last_write: u32,
     /// If no majority has saved the last write: the heartbeats for which that counts.
     unsaved: u8,
     /// The requests whose answers wait in a round.
@@ -108,6 +110,7 @@ impl Owner {
             backlog,
             owed,
             pace: Pace::Waiting(0),
+            last_write: 0,
             unsaved: 0,
             pending: BTreeSet::new(),
             dirty: BTreeMap::new(),
@@ -145,9 +148,14 @@ impl Owner {
         self.pace >= Pace::Waiting(LATE)
     }
 
-    /// Whether rounds are not saved, or take so long that a few writes of one key in a row would time out.
+    /// Whether the last write has taken so long that a few in a row would time out.
+    pub(super) fn writes_slowly(&self) -> bool {
+        self.last_write >= STUCK
+    }
+
+    /// Whether clients are turned away, because rounds do not complete or are not saved.
     pub(super) fn is_overdue(&self) -> bool {
-        self.pace >= Pace::Waiting(STUCK) || self.unsaved > 0
+        self.pace >= Pace::Waiting(ROUND_TIMEOUT) || self.unsaved > 0
     }
 
     /// See [`Backlog::is_complete`].
@@ -387,6 +395,7 @@ impl Owner {
             for Waiting { point, route, mut answer } in round.waiting {
                 self.pending.remove(&request_of(&route));
                 if matches!(answer, Answer::Written { .. }) {
+                    self.last_write = round.ticks;
                     self.unsaved = if saved < majority { 2 } else { 0 };
                 }
                 match &mut answer {

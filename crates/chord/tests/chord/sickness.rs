@@ -309,8 +309,10 @@ fn an_owner_is_not_ready_while_its_rounds_take_seconds() {
     let owner = net.ring_from("key")[0];
     net.disks.values_mut().for_each(|disk| disk.write_delay = SECOND * 7 / 2);
     net.call(owner, |chord, cx| chord.set(cx, "key", &1.into()).unwrap());
-    net.run_for(SECOND * 3);
-    assert_eq!(net.chord(owner).serves(), Err(NotServing::Stalled));
+    for pause in [4, 1, 1, 1] {
+        net.run_for(SECOND * pause);
+        assert_eq!(net.chord(owner).serves(), Err(NotServing::Stalled));
+    }
     net.disks.values_mut().for_each(|disk| disk.write_delay = Duration::ZERO);
     net.run_for(SECOND * 30);
     assert_eq!(net.chord(owner).serves(), Ok(()));
