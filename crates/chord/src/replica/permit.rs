@@ -93,8 +93,11 @@ impl Permit<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         slot: Slot,
-        record: Record,
+        mut record: Record,
     ) -> Result<(), Refusal> {
+        if cx.config.partition == Partition::Availability {
+            self.store.note_replaced(slot, record.version.epoch, &mut record);
+        }
         self.intake.absorb(cx, self.store, Some(self.owner), slot, record).map(drop)
     }
 

@@ -12,7 +12,6 @@ use super::held::{Held, Large, pack, placeholder};
 use super::outdated::Outdated;
 use super::persist::{Disk, Lent, Unsaved};
 use super::values::Values;
-use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::limits;
@@ -251,18 +250,18 @@ impl Store {
         let row = held.map(Held::row);
         if let Some(held) = held {
             let by_rank = record.rank().cmp(&held.rank());
-            if Stamp::compare(record.stamp, held.stamp()).then(by_rank).is_le() {
+            let by_stamp = Stamp::compare(record.stamp, held.stamp());
+            if by_stamp.then(by_rank).is_le() {
                 return Ok(false);
             }
-            let epochs = [record.version.epoch, held.version().epoch];
+            let epoch = record.version.epoch;
             if by_rank.is_le() {
                 cx.counts.marks.hit(Mark::Raised);
                 record.raise_above(held.version());
             }
-            if slot.is_home() && cx.config.partition == Partition::Availability {
-                let earlier = held.replaced().into_iter().flat_map(<[u64; 2]>::from);
-                let epochs = epochs.into_iter().filter(|it| *it > 0).chain(earlier);
-                record.note_replaced(epochs, |it| self.horizons().have_closed(slot.point(), it));
+            // Within a branch, the owner has done that, whose horizons are not behind.
+            if by_stamp.is_gt() {
+                self.note_replaced(slot, epoch, &mut record);
             }
         }
         self.check(cx, slot, &record).inspect_err(|refusal| match refusal {
@@ -273,6 +272,14 @@ impl Store {
         self.insert(slot, row, record);
         self.note_unsaved(slot);
         Ok(true)
+    }
+
+    /// A record that was written in `epoch` is about to replace that of a slot: see [`Record::replaced`].
+    pub(crate) fn note_replaced(&self, slot: Slot, epoch: u64, record: &mut Record) {
+        let Some(held) = self.get(slot).filter(|_| slot.is_home()) else { return };
+        let earlier = held.replaced().into_iter().flat_map(<[u64; 2]>::from);
+        let epochs = [epoch, held.version().epoch].into_iter().filter(|it| *it > 0).chain(earlier);
+        record.note_replaced(epochs, |it| self.horizons().have_closed(slot.point(), it));
     }
 
     pub(crate) fn remove(&mut self, slot: Slot) {

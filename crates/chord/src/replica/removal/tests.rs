@@ -131,7 +131,8 @@ fn a_record_notes_each_open_epoch_that_it_has_replaced() {
         store.change_horizons(|it| *it = purged());
         let noted = [1, 2, 3, 4, 5].map(|epoch| {
             let version = Version { epoch, counter: epoch };
-            let record = Record { version, key: Some("a".into()), ..Record::default() };
+            let mut record = Record { version, key: Some("a".into()), ..Record::default() };
+            store.note_replaced(slot, epoch, &mut record);
             assert_eq!(store.merge(cx, slot, record), Ok(true));
             store.get(slot).unwrap().replaced()
         });
