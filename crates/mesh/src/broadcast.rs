@@ -4,6 +4,7 @@
 //! relay could delay a broadcast.
 
 mod admission;
+mod authored;
 mod backlogs;
 mod backpressure;
 #[cfg(feature = "plain")]
@@ -16,6 +17,7 @@ use rs2p_base::{CloseReason, Fanout, Identity, Link, LinkId, NodeId, Time};
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, SubFlag, Value};
 
 use self::admission::{is_expected, is_expired};
+use self::authored::Authored;
 use self::backlogs::Backlogs;
 pub(crate) use self::backpressure::{check_room, on_stalled_due};
 use self::backpressure::{receivers, send_to_peers};
@@ -33,6 +35,7 @@ use crate::status::BROADCAST_RATE;
 #[derive(Debug)]
 pub(crate) struct Broadcast {
     seen: SeenCache,
+    authored: Authored,
     backlogs: Backlogs,
     gaps: Gaps,
     /// Signs this node's broadcasts.
@@ -52,6 +55,7 @@ impl Broadcast {
     ) -> Self {
         Self {
             seen,
+            authored: Authored::default(),
             backlogs: Backlogs::default(),
             gaps: Gaps::default(),
             signer: signer.map(Box::new),
@@ -106,6 +110,7 @@ impl Broadcast {
     }
 
     fn send_own(&mut self, cx: &mut Cx, peers: &Peers, now: Time, message: Message) -> Receipt {
+        self.authored.on_sent(&message);
         let (receipt, is_any_full) = send_to_peers(cx, peers, &mut self.backlogs, now, message);
         self.is_anyone_behind = is_any_full;
         cx.counts.sent += 1;
@@ -228,6 +233,12 @@ impl Broadcast {
         self.gaps.on_established(cx, link);
     }
 
+    /// A link has become that of a peer.
+    pub(crate) fn on_admitted(&mut self, cx: &mut Cx, peers: &Peers, now: Time, link: LinkId) {
+        self.backlogs.report(cx, peers, now);
+        self.authored.on_admitted(cx, now, link);
+    }
+
     pub(crate) fn start(&mut self, now: Time) {
         self.gaps.start(now);
     }
@@ -265,6 +276,7 @@ impl Broadcast {
 
     pub(crate) fn on_closed(&mut self, cx: &mut Cx, now: Time, link: LinkId, reason: &CloseReason) {
         self.gaps.on_closed(link);
+        self.authored.on_closed(link, reason);
         self.backlogs.on_closed(cx, now, link, reason);
     }
 

@@ -212,7 +212,7 @@ impl Mesh {
     fn admit(&mut self, now: Time, link: LinkId) {
         let Self { cx, membership, broadcast, unicast, .. } = self;
         if let Some(peer) = membership.admit(cx, now, link) {
-            broadcast.report_backlogs(cx, membership.peers(), now);
+            broadcast.on_admitted(cx, membership.peers(), now, link);
             unicast.send_deferred(cx, membership, now, peer);
             membership.on_admitted(cx, now, link);
         }

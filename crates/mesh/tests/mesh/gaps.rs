@@ -82,6 +82,21 @@ fn a_reader_that_was_disconnected_learns_of_its_loss_when_it_returns() {
 }
 
 #[test]
+fn a_broadcast_into_a_dead_link_is_missed_when_its_sender_returns() {
+    let (mut net, held) = line();
+    net.release(held);
+    burst(&mut net, 2);
+    let link = net.link(Who::Node(1), Who::Node(2));
+    net.hold(link);
+    burst(&mut net, 1);
+    net.cut(link);
+    net.run_for(1_000);
+    net.connect(1, 2);
+    net.run_for(20_000);
+    assert_eq!([2, 3, 4].map(|number| outcome(&mut net, number)), [(2, 1); 3]);
+}
+
+#[test]
 fn broadcasts_that_expire_in_a_queue_are_missed() {
     let (mut net, link) = line();
     burst(&mut net, 2);
