@@ -97,6 +97,18 @@ impl Record {
             _ => None,
         }
     }
+
+    /// For the scenarios: the slot, key and version of an entry, even if its value is in another one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stored_version(name: &[u8], bytes: &[u8]) -> Option<(Slot, Bytes, crate::Version)> {
+        match Decoded::new(name, bytes)? {
+            Decoded::Whole { slot, record, .. } | Decoded::Row { slot, record, .. } => {
+                Some((slot, record.key?, record.version))
+            }
+            Decoded::State(_) | Decoded::Value { .. } => None,
+        }
+    }
 }
 
 /// Decodes what [`Store::set_state`] has saved under a name, if it is among these entries.

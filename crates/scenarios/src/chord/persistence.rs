@@ -36,10 +36,10 @@ struct Version {
 
 impl Version {
     /// The version of a home record with its key. Mirrors do not count: they restore a lost home only
-    /// if they are reachable in the minute after the loss. Nor do records with a value in another entry.
+    /// if they are reachable in the minute after the loss.
     fn of(name: &[u8], bytes: &[u8]) -> Option<Self> {
-        let (_, record) = Record::from_stored(name, bytes).filter(|(slot, _)| slot.is_home())?;
-        Some(Self { key: record.key?, version: record.version })
+        let (slot, key, version) = Record::stored_version(name, bytes)?;
+        slot.is_home().then_some(Self { key, version })
     }
 }
 
