@@ -76,7 +76,12 @@ impl Clocks {
             }
             self.witnesses.insert(id, witness);
         }
-        self.count_votes(cx, max_age)
+        let agreed = self.count_votes(cx, max_age)?;
+        // A single witness that disagrees may have failed since its vote, or corrected its clock.
+        if agreed.earliest != agreed.latest && max_age > FRESH {
+            return self.agreed(cx, peers, replica, FRESH);
+        }
+        Some(agreed)
     }
 
     /// `asked` is the number of the request.

@@ -167,6 +167,19 @@ fn a_replica_that_has_withdrawn_still_has_the_third_clock() {
 }
 
 #[test]
+fn the_wrong_clock_of_a_failed_witness_sets_no_expiry() {
+    let mut net = Net::settled(2, 4, &both_modes()[0]);
+    let ring = net.ring_from("session");
+    net.sim.set_clock(ring[1], net.sim.clock_of(ring[1]) + 3_000 * SECOND);
+    set_for(&mut net, ring[0], "session", 5 * SECOND);
+    net.sim.crash(ring[1], Crash::Host);
+    net.run_for(SECOND);
+    set_for(&mut net, ring[0], "session", 5 * SECOND);
+    net.run_for(25 * SECOND);
+    assert_eq!(net.get(ring[0], "session"), Ok(None));
+}
+
+#[test]
 fn operations_never_see_a_value_whose_time_has_passed() {
     let mut net = Net::settled(1, 5, &both_modes()[0]);
     let node = net.ring()[0];

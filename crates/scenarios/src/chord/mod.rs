@@ -106,6 +106,7 @@ pub struct ChordLayer {
     /// The rare branches so far, by node and life.
     marks: BTreeMap<(NodeIndex, u64), Marks>,
     clocks_are_doubted_until: Duration,
+    two_clocks_until: Duration,
     had_wrong_clock: bool,
     /// Phases that have begun.
     phases: u64,
@@ -272,6 +273,7 @@ impl Trial for ChordLayer {
             operator: Operator::default(),
             marks: BTreeMap::new(),
             clocks_are_doubted_until: Duration::ZERO,
+            two_clocks_until: Duration::ZERO,
             had_wrong_clock: false,
             phases: 0,
             is_frozen: false,

@@ -70,7 +70,11 @@ impl ChordLayer {
         let may_be_early = world.sim.elapsed() < self.clocks_are_doubted_until;
         // Of two clocks that disagree, an owner takes the one by which a value lives longer.
         let mut nodes = world.sim.nodes().filter_map(|node| world.machine(node)?.chord());
-        if may_be_early || !wrong.is_empty() && nodes.any(|it| it.status().storing_peers < 2) {
+        if !wrong.is_empty() && nodes.any(|it| it.status().storing_peers < 2) {
+            // A vote counts for a second, even if its node has failed, and this check can be a second apart on each side.
+            self.two_clocks_until = world.sim.elapsed() + Duration::from_secs(3);
+        }
+        if may_be_early || world.sim.elapsed() < self.two_clocks_until {
             self.operations.truth.doubt_clocks(may_be_early);
         }
     }
