@@ -67,6 +67,7 @@ impl Tombstones {
         else {
             return;
         };
+        let now = cx.mesh.network_time(cx.now);
         let cursor = std::mem::take(&mut self.cursor);
         let cursor =
             if std::mem::replace(&mut self.epoch, lease.epoch) == lease.epoch { cursor } else { 0 };
@@ -84,8 +85,11 @@ impl Tombstones {
                 && lease.epoch >= FORCED_EPOCHS
                 && epoch > 0
                 && !is_closed(epoch);
+            // After a wrong clock, only the tombstone raises the next write above the older copies.
+            let is_ahead = held.stamp().is_some_and(|stamp| stamp.is_after(now));
             let is_needed = slot.is_home()
                 && (is_open
+                    || is_ahead
                     || held.replaced().is_some_and(|it| !is_closed(it.0) || !is_closed(it.1))
                     || replica.history().is_some_and(|it| it.at(slot.point()).awaits_stores()));
             let is_old = has_aged && (!is_needed || replica.store().tombstones() > MANY);

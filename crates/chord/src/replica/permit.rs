@@ -51,9 +51,14 @@ impl Permit<'_> {
             .is_some_and(|it| it.cover(slot.point(), Epoch::new(version.epoch)))
     }
 
+    /// The epoch of the last forced claim of an available ring at this point, or 0.
+    pub(crate) fn branch(&self) -> u64 {
+        self.owner.group.history.at(self.point).epoch.get()
+    }
+
     /// The stamp of a write at this hybrid time; `None` with consistency.
     pub(crate) fn stamp(&self, cx: &Cx<'_>, time: u64) -> Option<Stamp> {
-        let branch = Some(self.owner.group.history.at(self.point).epoch.get());
+        let branch = Some(self.branch());
         (cx.config.partition == Partition::Availability).then_some(Stamp { time, branch })
     }
 

@@ -54,6 +54,13 @@ pub(super) fn write(
             }
             if is_versioned && needs_epoch(cx, lease, record) {
                 record.version.epoch = lease;
+            } else if is_versioned
+                && first.is_applied
+                && let Some(stamp) = record.stamp.filter(|_| record.version.epoch < permit.branch())
+            {
+                // The branch in which it was executed may lack it, and has higher ranks by now.
+                record.version.epoch = lease;
+                record.stamp = permit.stamp(cx, stamp.time);
             }
             (first, value.flatten())
         }
@@ -94,7 +101,10 @@ pub(super) fn write(
             (execution, value)
         }
     };
-    let (is_applied, version) = (execution.is_applied, execution.version());
+    let (is_applied, mut version) = (execution.is_applied, execution.version());
+    if version.epoch < permit.branch() && version.counter == record.version.counter {
+        version = record.version;
+    }
     Answer::Written { is_applied, version, replicas: 0, value }
 }
 

@@ -18,6 +18,10 @@ pub(crate) struct Stamp {
 }
 
 impl Stamp {
+    pub(crate) fn is_after(self, time: Time) -> bool {
+        self.time / PER_MILLISECOND > time.as_millis()
+    }
+
     /// The order of two writes; `Equal` if their ranks decide.
     pub(crate) fn compare(one: Option<Self>, other: Option<Self>) -> Ordering {
         match one.zip(other) {

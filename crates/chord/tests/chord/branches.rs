@@ -66,6 +66,35 @@ fn the_later_write_or_deletion_wins_whichever_side_has_made_it() {
 }
 
 #[test]
+fn a_write_that_only_a_forced_claim_completes_beats_an_earlier_one_of_the_other_side() {
+    let (mut net, _) = ring(3, 1, &ChordConfig::default());
+    let ring = net.ring_from("key");
+    let cut = net.sim.partition(&ring[..1]);
+    net.set(ring[1], "key", "earlier").unwrap();
+    assert_eq!(net.chord(ring[0]).status().counts.forced, 0);
+    net.set(ring[0], "key", "later").unwrap();
+    net.sim.heal(cut);
+    net.run_for(60 * SECOND);
+    assert_eq!(net.get(ring[1], "key"), Ok(Some("later".into())));
+}
+
+#[test]
+fn a_value_from_a_wrong_clock_beats_no_write_after_its_deletion() {
+    let config = ChordConfig { replicas: 2, ..forgetful() };
+    let (mut net, _) = ring(2, 1, &config);
+    let ring = net.ring_from("key");
+    net.sim.set_clock(ring[0], net.sim.clock_of(ring[0]) + 3_000 * SECOND);
+    net.set(ring[0], "key", "old").unwrap();
+    crash(&mut net, &ring[..1]);
+    delete(&mut net, ring[1], "key").unwrap();
+    net.run_for(60 * SECOND);
+    net.set(ring[1], "key", "new").unwrap();
+    net.sim.set_clock(ring[0], net.sim.clock_of(ring[1]));
+    restart(&mut net, &ring[..1], &config);
+    assert_eq!(net.get(ring[1], "key"), Ok(Some("new".into())));
+}
+
+#[test]
 fn a_majority_that_never_met_the_lone_member_keeps_its_later_writes() {
     let config = ChordConfig::default();
     let (mut net, members) = ring(3, 1, &config);
