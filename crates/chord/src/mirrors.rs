@@ -110,6 +110,11 @@ impl Mirrors {
         filling.is_some_and(|it| it.delays(cx.now, replica.store(), &mut self.offers, op))
     }
 
+    /// Whether operations wait for mirrors that do not answer.
+    pub(crate) fn are_overdue(&self) -> bool {
+        self.recoveries.is_stalled()
+    }
+
     pub(crate) fn on_message(&mut self, cx: &mut Cx<'_>, message: LossMessage) {
         match message {
             LossMessage::Lost { losses } if cx.config.partition == Partition::Availability => {

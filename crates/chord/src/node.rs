@@ -99,6 +99,10 @@ struct Node {
 impl Node {
     /// `None` if the message is malformed.
     fn on_message(&mut self, cx: &mut Cx<'_>, received: &Received) -> Option<()> {
+        if self.standing.is_late(cx.now) {
+            cx.timers.set(Timer::Standing, None);
+            self.review_standing(cx);
+        }
         let from = received.neighbour();
         let packet = received.message().elements(&cx.limits()).ok()?.nth(1)?;
         let is_broadcast = received.kind() == MainFlag::Broadcast;
@@ -209,7 +213,7 @@ impl Node {
             (NextHop::Peer(peer), _) => self.forward(cx, peer, request),
             (NextHop::Local, Op::Find { point, wants_neighbours: true })
                 if self.member.range().is_some_and(|range| range.contains(*point))
-                    && !self.locator.admit(cx.now, self.replica.lease().is_some()) =>
+                    && !self.admits(cx.now, *point) =>
             {
                 self.answer(cx, request.route, Answer::NotReady);
             }
@@ -257,6 +261,12 @@ impl Node {
             }
             _ => self.answer(cx, request.route, Answer::NotReady),
         }
+    }
+
+    /// Whether a node may learn now that its place is in this member's range.
+    fn admits(&mut self, now: Time, id: NodeId) -> bool {
+        let has_lease = self.replica.lease().is_some();
+        !has_lease && self.replica.may_need(id) || self.locator.admit(now, has_lease)
     }
 
     fn serve(&mut self, cx: &mut Cx<'_>, route: Route, op: Op) {

@@ -148,7 +148,7 @@ impl Replica {
     /// Gives up the members that are unreachable.
     pub(crate) fn recover(&mut self, cx: &mut Cx<'_>) {
         self.claimant.recovery.begin(cx);
-        self.claimant.on_recovery();
+        self.claimant.on_recovery(&mut self.outbox);
     }
 
     pub(crate) fn is_recovering(&self) -> bool {
@@ -286,6 +286,7 @@ impl Replica {
             }
             match self.outbox.pop_front() {
                 Some((to, message)) if to == cx.id => self.on_message(cx, peers, to, message),
+                Some((to, ReplicaMessage::Retract { .. })) if !peers.knows_branches(to) => {}
                 Some((to, message)) => cx.send(to, REPLICA, &message),
                 None if !mem::take(&mut self.claimant.is_due) => break,
                 None => match assigned {
@@ -340,7 +341,7 @@ impl Replica {
         predecessor: Option<&Contact>,
     ) {
         let Self { store, claimant, owner, acceptor, outbox: out, .. } = self;
-        claimant.start(cx, peers, range, predecessor, owner.as_ref());
+        claimant.start(cx, out, peers, range, predecessor, owner.as_ref());
         let Some(claim) = claimant.advance(cx, out, peers, store, acceptor, owner.as_ref()) else {
             return;
         };
@@ -370,7 +371,7 @@ impl Replica {
 
     /// A node that is no member claims nothing.
     fn withdraw(&mut self, cx: &Cx<'_>, peers: &Peers) {
-        self.claimant.abandon(&Failure::Outdated);
+        self.claimant.abandon(&mut self.outbox, &Failure::Outdated);
         self.claimant.planner.on_withdrawn();
         // The transfers of abandoned claims would delay the handover.
         self.acceptor.transfers.on_commit(cx.id);

@@ -67,7 +67,7 @@ pub(crate) const LEASE_EXPIRED: u32 = 5;
 pub(crate) const COLLECT: Duration = Duration::from_millis(10);
 /// Rounds are collected for a replica that the majority does not need.
 pub(crate) const COLLECT_FOR_OTHERS: Duration = Duration::from_millis(25);
-/// No round has completed: the owner is not ready, and clients are asked to try again.
+/// A round is incomplete, and the owner is not ready. If no other has completed either, clients are asked to try again.
 pub(crate) const ROUND_TIMEOUT: u32 = 16;
 
 // Sick members

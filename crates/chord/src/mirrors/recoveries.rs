@@ -67,6 +67,13 @@ impl Recoveries {
         Some((home, record?))
     }
 
+    /// Whether an operation has waited for several attempts.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.fetches
+            .values()
+            .any(|home| self.homes.get(home).is_some_and(|it| it.attempts >= ATTEMPTS))
+    }
+
     /// No range is lost any more.
     pub(super) fn forget(&mut self) {
         if self.fetches.is_empty() {

@@ -103,7 +103,7 @@ impl Node {
         let mut reached = Vec::new();
         match self.member.range() {
             Some(range) if own.is_empty() => reached = self.replica.known_groups(range),
-            Some(_) if self.has_majority(&own) => reached.push(own),
+            Some(_) if self.has_majority(&own) && !self.replica.lacks_votes() => reached.push(own),
             Some(_) => blocked.push(own),
             None => {}
         }
@@ -135,6 +135,7 @@ impl Node {
             Some(_) if self.replica.is_overdue() || self.replica.waits_for_disks(&self.peers) => {
                 Err(NotServing::Stalled)
             }
+            Some(_) if self.mirrors.are_overdue() => Err(NotServing::Syncing),
             // A peer that has not greeted yet is most likely a client.
             Some(_)
                 if self.replica.is_merging(&self.peers, None)

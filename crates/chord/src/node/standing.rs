@@ -150,6 +150,11 @@ impl Standing {
         }
     }
 
+    /// Whether the next tick is late. In an overloaded node, it can wait behind any number of messages.
+    pub(super) fn is_late(&self, now: Time) -> bool {
+        self.due.is_some_and(|due| now.since(due) >= TICK * GRACE)
+    }
+
     /// `groups` is `None` for a client. Returns whether the node has to withdraw now.
     pub(super) fn on_tick(
         &mut self,
@@ -158,7 +163,8 @@ impl Standing {
         replica: &mut Replica,
         groups: Option<Groups>,
     ) -> bool {
-        let is_late = self.due.take().is_some_and(|due| cx.now.since(due) >= TICK * GRACE);
+        let is_late = self.is_late(cx.now);
+        self.due = None;
         self.late = if is_late { self.late.saturating_add(1) } else { 0 };
         self.ticks += 1;
         self.slow = self.slow.saturating_sub(1);

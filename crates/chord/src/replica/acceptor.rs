@@ -209,6 +209,19 @@ impl Acceptor {
         self.copies.retain(|owner| !range.contains(owner) || is_replica && owner == range.from);
     }
 
+    pub(super) fn on_retract(
+        &mut self,
+        cx: &Cx<'_>,
+        store: &mut Store,
+        range: Range,
+        epoch: Epoch,
+    ) {
+        self.accepting.remove(&range.from);
+        self.promises.retract(range, epoch);
+        self.promises.trim(cx.id);
+        store.touch();
+    }
+
     /// Stores a round. `None` if this node cannot: the owner replaces it then. With it, the store has
     /// no change of the range from round `end` or a later one.
     pub(super) fn on_replicate(

@@ -41,6 +41,8 @@ pub(super) struct Claim {
     /// Completed passes of `Prefetch` and `CatchUp`, and the ticks of this one.
     passes: u32,
     pass_age: u32,
+    /// Ticks for which it has kept the range out of service, while it waited for voters.
+    pub(super) outage: u32,
     /// Voters without which it has gone on.
     pub(super) late: Vec<NodeId>,
     /// Replicas that have withdrawn, but count as live, because there is no quorum without them.
@@ -126,6 +128,7 @@ impl Claim {
             expiry: 0,
             passes: 0,
             pass_age: 0,
+            outage: 0,
             late: Vec::new(),
             recalled: Vec::new(),
             has_progressed: false,
@@ -143,6 +146,11 @@ impl Claim {
         self.step() == Step::PreVote && self.wait.age > 0
     }
 
+    /// The ticks since this step began.
+    pub(super) fn waited(&self) -> u32 {
+        self.wait.age
+    }
+
     /// Whether the range is out of service.
     pub(super) fn has_claimed(&self) -> bool {
         self.step() >= Step::Prepare
@@ -158,7 +166,7 @@ impl Claim {
         self.on_step();
     }
 
-    pub(super) fn log_failure(&self, cause: &Failure) {
+    pub(super) fn fail(self, out: &mut Outbox, cause: &Failure) {
         tracing::debug!(
             ?cause,
             step = ?self.step(),
@@ -166,6 +174,7 @@ impl Claim {
             awaited = short(self.proposer.awaited().map(|it| it.id)),
             "a claim has failed"
         );
+        out.extend(self.proposer.abandon());
     }
 
     pub(super) fn on_accepted(&mut self, from: NodeId, number: u64, is_done: bool) {
@@ -191,6 +200,9 @@ impl Claim {
         }
         self.wait.ticks += 1;
         self.wait.age += 1;
+        if self.has_claimed() && !self.proposer.is_chosen() {
+            self.outage += 1;
+        }
         if self.wait.age.is_multiple_of(IDLE_TRANSFER / 3) && !self.has_claimed() {
             self.remind(out, store);
         }
@@ -265,8 +277,20 @@ impl Claim {
     fn reach(&self, peers: &Peers, id: NodeId) -> Reach {
         // The claimant's own range is out of service too, and waits no longer for a sick voter than for a dead one.
         let is_overdue = self.has_claimed() && self.wait.ticks >= SUSPECT;
-        let is_recalled = self.recalled.contains(&id) && peers.answers(id) && !is_overdue;
-        if is_recalled { Reach::Live } else { peers.reach(id) }
+        if is_overdue && peers.is_failing(id) && self.needs_only_for_its_end(id) {
+            Reach::Dead
+        } else if !is_overdue && self.recalled.contains(&id) && peers.answers(id) {
+            Reach::Live
+        } else {
+            peers.reach(id)
+        }
+    }
+
+    /// Whether the other voters are a quorum for the beginning of the range, but not for all of it.
+    fn needs_only_for_its_end(&self, voter: NodeId) -> bool {
+        let others = self.proposer.reports().without(|id| id == voter);
+        let obtainable = others.obtainable(self.range(), Trust::Runs);
+        !self.is_forced() && obtainable.is_some_and(|range| range != self.range())
     }
 
     /// A pre-vote changes nothing, so it also ends without a quorum.

@@ -17,6 +17,7 @@
 //!   `consistency` confirms each read instead.
 //! - **No group is overlooked.** A group serves only after quorums of the groups before it have
 //!   saved its proposal. A claimant that asks an outdated group therefore learns of the next one.
+//!   Only its claimant retracts a proposal, when it gives up without a lease.
 //!   `Prepare` and `Accept` are the two phases of Paxos; the change of groups follows Gilbert, Lynch and
 //!   Shvartsman, "RAMBO", 2010.
 //! - **A reported write is final.** Successive owners can each leave an incomplete write on a
@@ -56,7 +57,7 @@ use crate::marks::Mark;
 use crate::ring::Peers;
 use crate::space::{Contact, Range, ceiling};
 use crate::storage::Store;
-use crate::timeouts::{AVOID_LATE, AVOID_STALLED};
+use crate::timeouts::AVOID_STALLED;
 
 #[derive(Debug, Default)]
 pub(super) struct Claimant {
@@ -69,12 +70,13 @@ pub(super) struct Claimant {
 
 impl Claimant {
     pub(super) fn needs_ticks(&self) -> bool {
-        self.claim.is_some() || self.planner.is_pausing()
+        self.claim.is_some() || self.planner.needs_ticks()
     }
 
     pub(super) fn on_report(
         &mut self,
         cx: &mut Cx<'_>,
+        out: &mut Outbox,
         from: NodeId,
         number: u64,
         report: Report,
@@ -90,27 +92,27 @@ impl Claimant {
         } else if let Some(claim) = &mut self.claim
             && !claim.proposer.on_report(from, number, report, is_promise)
         {
-            self.abandon(&Failure::Rejected);
+            self.abandon(out, &Failure::Rejected);
             self.planner.on_failed();
         }
         self.is_due = true;
     }
 
     /// This node has granted a claim.
-    pub(super) fn on_granted(&mut self, me: NodeId, range: Range) {
+    pub(super) fn on_granted(&mut self, out: &mut Outbox, me: NodeId, range: Range) {
         if let Some(claim) = &mut self.claim {
             claim.postpone(false);
             if range.from != me && claim.range().overlaps(range) {
-                self.abandon(&Failure::Displaced);
+                self.abandon(out, &Failure::Displaced);
             }
         }
         self.is_due = true;
     }
 
     /// A claim that has not taken the range out of service begins again, on the new terms.
-    pub(super) fn on_recovery(&mut self) {
+    pub(super) fn on_recovery(&mut self, out: &mut Outbox) {
         if self.recovery.is_active() && self.claim.as_ref().is_some_and(|it| !it.has_claimed()) {
-            self.abandon(&Failure::Outdated);
+            self.abandon(out, &Failure::Outdated);
         }
         self.is_due = true;
     }
@@ -136,6 +138,7 @@ impl Claimant {
     pub(super) fn start(
         &mut self,
         cx: &mut Cx<'_>,
+        out: &mut Outbox,
         peers: &mut Peers,
         range: Range,
         predecessor: Option<&Contact>,
@@ -146,7 +149,7 @@ impl Claimant {
         if let Some(claim) = &self.claim
             && (self.planner.should_yield(peers) || !claim.has_claimed() && !is_current(claim))
         {
-            self.abandon(&Failure::Outdated);
+            self.abandon(out, &Failure::Outdated);
         }
         if self.claim.is_none() {
             let is_recovering = self.recovery.is_active();
@@ -155,9 +158,9 @@ impl Claimant {
         }
     }
 
-    pub(super) fn abandon(&mut self, cause: &Failure) {
+    pub(super) fn abandon(&mut self, out: &mut Outbox, cause: &Failure) {
         if let Some(claim) = self.claim.take() {
-            claim.log_failure(cause);
+            claim.fail(out, cause);
         }
     }
 
@@ -180,17 +183,22 @@ impl Claimant {
                     self.claim = Some(claim);
                     self.is_due = true;
                 } else {
-                    claim.log_failure(&Failure::NothingToGain);
+                    claim.fail(out, &Failure::NothingToGain);
                     self.end_merge(cx, peers);
                     self.planner.on_failed();
                 }
             }
             Outcome::Failed(cause) => {
-                claim.log_failure(&cause);
-                if let Failure::TimedOut(voters) = cause {
-                    self.planner.avoid(cx, &voters, AVOID_STALLED);
+                if let Failure::TimedOut(voters) = &cause {
+                    self.planner.avoid(cx, voters, AVOID_STALLED);
                 }
-                self.planner.on_failed();
+                // A claim that has waited needs no pause as well.
+                if claim.outage > 0 {
+                    self.is_due = true;
+                } else {
+                    self.planner.on_failed();
+                }
+                claim.fail(out, &cause);
             }
             Outcome::Obtained => {
                 let commit = ReplicaMessage::Commit {
@@ -198,14 +206,8 @@ impl Claimant {
                     epoch: claim.proposer.group().epoch,
                 };
                 out.extend(claim.proposer.voters().map(|id| (id, commit.clone())));
-                self.planner.on_obtained(
-                    cx,
-                    claim.proposer.group().replicas.len(),
-                    claim.is_forced(),
-                );
+                self.planner.on_obtained(cx, &claim);
                 self.end_merge(cx, peers);
-                // The next claim would wait for them as well.
-                self.planner.avoid(cx, &claim.late, AVOID_LATE);
                 if claim.terms.ends_recovery {
                     let (range, epoch) = (claim.range(), claim.proposer.group().epoch);
                     let history = claim.proposer.reports().history(range, epoch, true);

@@ -57,6 +57,12 @@ impl Replica {
         self.assigned.is_some()
     }
 
+    /// Whether that range lacks a quorum, and a node is one of its known replicas.
+    pub(crate) fn may_need(&self, id: NodeId) -> bool {
+        self.claimant.planner.is_blocked()
+            && self.assigned.is_some_and(|range| self.known_groups(range).concat().contains(&id))
+    }
+
     /// Whether this node refuses writes that need more room.
     pub(crate) fn is_full(&self, config: &ChordConfig, options: &ChordOptions) -> bool {
         let is_full = self.store.fill(config, options) >= 1.0;
@@ -118,6 +124,11 @@ impl Replica {
 
     pub(crate) fn is_stalled(&self) -> bool {
         self.owner.as_ref().is_some_and(Owner::is_stalled)
+    }
+
+    /// Whether neither its rounds nor its claims find a majority. A replica that has restarted answers, but does not count.
+    pub(crate) fn lacks_votes(&self) -> bool {
+        self.is_stalled() && self.claimant.planner.is_blocked()
     }
 
     /// Whether writes are too slow, and the disk of a replica still explains that.

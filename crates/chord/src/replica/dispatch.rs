@@ -42,14 +42,14 @@ impl Replica {
                 }
                 let reply = ReplicaMessage::Promise { number, report };
                 acceptor.disk.reply_when_saved(cx, out, store, from, reply);
-                claimant.on_granted(cx.id, up_to(end));
+                claimant.on_granted(out, cx.id, up_to(end));
                 self.hand_over(up_to(end));
             }
             ReplicaMessage::Report { number, report } => {
-                claimant.on_report(cx, from, number, report, false)
+                claimant.on_report(cx, out, from, number, report, false)
             }
             ReplicaMessage::Promise { number, report } => {
-                claimant.on_report(cx, from, number, report, true)
+                claimant.on_report(cx, out, from, number, report, true)
             }
             ReplicaMessage::Accept { number, end, head, proposal } => {
                 acceptor
@@ -68,6 +68,9 @@ impl Replica {
                 acceptor.transfers.on_commit(from);
                 self.departure.on_commit(cx, peers, &acceptor.promises, from, epoch);
                 self.has_regrouped = true;
+            }
+            ReplicaMessage::Retract { end, epoch } => {
+                acceptor.on_retract(cx, store, up_to(end), epoch)
             }
             ReplicaMessage::Replicate { number, end, epoch, batch } => {
                 let is_renewal = batch.records.is_empty();
@@ -147,7 +150,7 @@ impl Replica {
                         number,
                         Recovered { members, forced, emptied: emptied.unwrap_or(0) },
                     );
-                    claimant.on_recovery();
+                    claimant.on_recovery(out);
                 }
             }
             ReplicaMessage::Changes { number, changes, until, is_last, horizons } => {

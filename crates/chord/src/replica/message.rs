@@ -58,6 +58,11 @@ pub(crate) enum ReplicaMessage {
         end: NodeId,
         epoch: Epoch,
     },
+    /// The proposal of this epoch has never served, and never will. Only for peers that know branches.
+    Retract {
+        end: NodeId,
+        epoch: Epoch,
+    },
     /// Renews the lease, and carries writes.
     Replicate {
         number: RoundNumber,
@@ -179,6 +184,7 @@ wire_enum!(ReplicaMessage {
     20 => Poll { number, epoch },
     21 => Polled { number, epoch },
     22 => Working {},
+    24 => Retract { end, epoch },
 });
 wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet });
 wire_struct!(Batch { records, purged; after });

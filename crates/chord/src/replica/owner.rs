@@ -153,9 +153,10 @@ impl Owner {
         self.last_write >= STUCK
     }
 
-    /// Whether clients are turned away, because rounds do not complete or are not saved.
+    /// Whether operations fail, because rounds take too long or are not saved.
     pub(super) fn is_overdue(&self) -> bool {
-        self.pace >= Pace::Waiting(ROUND_TIMEOUT) || self.unsaved > 0
+        let is_old = self.rounds.front().is_some_and(|round| round.ticks >= ROUND_TIMEOUT);
+        is_old && self.is_stalled() || self.unsaved > 0
     }
 
     /// See [`Backlog::is_complete`].

@@ -20,7 +20,7 @@ use crate::marks::Mark;
 use crate::ring::{Peers, Reach};
 use crate::space::{Contact, Range, distance};
 use crate::timeouts::{
-    AVOID_LATE, FORCE, FORCE_ALONE, FORCE_UNKNOWN, LONGEST_OUTAGE, LONGEST_PAUSE, STALLED,
+    AVOID_LATE, FORCE, FORCE_ALONE, FORCE_UNKNOWN, LATE, LONGEST_OUTAGE, LONGEST_PAUSE, STALLED,
     UNREACHABLE,
 };
 
@@ -35,6 +35,8 @@ pub(super) struct Planner {
     /// Attempts since the lease last was as it should be, and the ticks until the next one.
     attempts: u32,
     pause: u32,
+    /// Ticks until a working lease has served for as long as its claim has kept it out of service.
+    rest: u32,
     /// Those of the attempts that were forced, and the replicas for whose return the last one yields.
     forced: u32,
     missing: Vec<NodeId>,
@@ -45,6 +47,16 @@ pub(super) struct Planner {
     owners: Vec<(Range, NodeId)>,
     /// The committed epochs that earlier pre-votes have found. Old disks can make a quorum of a group before them.
     committed: Vec<(NodeId, Epoch)>,
+}
+
+/// A claim at the end of its pre-vote.
+#[derive(Clone, Copy)]
+struct Attempt {
+    wanted: Range,
+    /// The ticks that the pre-vote has taken.
+    waited: u32,
+    has_lease: bool,
+    may_force: bool,
 }
 
 impl Planner {
@@ -62,8 +74,8 @@ impl Planner {
         &self.blocking
     }
 
-    pub(super) fn is_pausing(&self) -> bool {
-        self.pause > 0 || self.footing.is_waiting()
+    pub(super) fn needs_ticks(&self) -> bool {
+        self.pause > 0 || self.rest > 0 || self.footing.is_waiting()
     }
 
     pub(super) fn detour(&self, point: NodeId) -> Option<NodeId> {
@@ -83,16 +95,20 @@ impl Planner {
 
     pub(super) fn on_tick(&mut self) {
         self.pause = self.pause.saturating_sub(1);
+        self.rest = self.rest.saturating_sub(1);
         self.footing.on_tick();
         self.blocked = self.blocked.map(|ticks| ticks.saturating_add(1));
     }
 
-    /// An attempt has obtained a lease with so many replicas.
-    pub(super) fn on_obtained(&mut self, cx: &Cx<'_>, replicas: usize, is_forced: bool) {
+    pub(super) fn on_obtained(&mut self, cx: &Cx<'_>, claim: &Claim) {
+        let replicas = claim.proposer.group().replicas.len();
         // With a single replica, every takeover is forced, and every owner is alone.
         if cx.config.replicas() > 1 || !self.footing.has_quorum() {
-            self.footing.on_obtained(replicas, is_forced);
+            self.footing.on_obtained(replicas, claim.is_forced());
         }
+        // The next claim would wait for them as well.
+        self.avoid(cx, &claim.late, AVOID_LATE);
+        self.rest = if claim.outage >= LATE { claim.outage.min(LONGEST_PAUSE) } else { 0 };
         self.committed.clear();
     }
 
@@ -146,7 +162,7 @@ impl Planner {
         {
             self.footing.set_merging(false);
             let (avoided, footing) = (mem::take(&mut self.avoided), mem::take(&mut self.footing));
-            *self = Self { avoided, footing, ..Self::default() };
+            *self = Self { avoided, footing, rest: self.rest, ..Self::default() };
             return None;
         }
         let was_alone = owner.is_some_and(|it| it.group.replicas.len() == 1);
@@ -154,7 +170,9 @@ impl Planner {
             self.footing.skipped().iter().filter(|it| peers.want(cx, it) != Reach::Live).count()
                 > 0;
         self.footing.set_merging(was_alone && lacks && peers.members().next().is_some());
-        if self.is_pausing() {
+        let serves = |it: &Owner| !was_alone && !it.is_stalled() && !range.exceeds(it.lease.range);
+        if self.pause > 0 || self.footing.is_waiting() || self.rest > 0 && owner.is_some_and(serves)
+        {
             return None;
         }
         self.attempts = self.attempts.saturating_add(1);
@@ -220,10 +238,17 @@ impl Planner {
         self.owners = owners.filter(|(_, id)| *id != cx.id && all.contains(*id)).collect();
 
         let may_force = is_recovering || cx.config.partition == Partition::Availability;
-        let Some((range, quorum)) = self.reach(cx, peers, &all, wanted, owner.is_some(), may_force)
-        else {
-            return false;
-        };
+        // A claim ends the whole lease, so a range with a sound quorum would wait for the sick voters of another.
+        let sound = all.without(|id| peers.is_failing(id));
+        if self.blocked < Some(STALLED)
+            && let Some(own) = sound.obtainable(wanted, Trust::Runs)
+            && all.obtainable(wanted, Trust::Runs).is_some_and(|range| range.exceeds(own))
+        {
+            all = sound;
+        }
+        let attempt =
+            Attempt { wanted, waited: claim.waited(), has_lease: owner.is_some(), may_force };
+        let Some((range, quorum)) = self.reach(cx, peers, &all, attempt) else { return false };
 
         let reported = all.0.iter().map(|(id, _)| *id);
         let members = self.choose(cx, reported.filter(|id| *id != cx.id && !peers.is_gone(*id)));
@@ -288,9 +313,7 @@ impl Planner {
         cx: &mut Cx<'_>,
         peers: &Peers,
         all: &Reports<'_>,
-        wanted: Range,
-        has_lease: bool,
-        may_force: bool,
+        Attempt { wanted, waited, has_lease, may_force }: Attempt,
     ) -> Option<(Range, Quorum)> {
         // An old disk can be from the time when this node was alone.
         let may_be_outdated = !has_lease && all.0.len() == 1 && cx.mesh.expects_peers();
@@ -311,7 +334,9 @@ impl Planner {
         };
         let is_whole = |it: &(Range, _)| it.0 == wanted;
         let certain = obtainable(Trust::Runs);
-        self.blocked = certain.filter(is_whole).is_none().then_some(self.blocked.unwrap_or(0));
+        // The delay of a forced claim begins only when the missing replicas are known to have failed.
+        let since = self.blocked.unwrap_or(if may_force { 0 } else { waited });
+        self.blocked = certain.filter(is_whole).is_none().then_some(since);
         self.blocking.clear();
         let Some(ticks) = self.blocked else { return certain };
         let parts = all.parts(wanted);

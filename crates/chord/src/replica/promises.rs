@@ -221,6 +221,15 @@ impl Promises {
         true
     }
 
+    /// Removes a proposal that the node at the beginning of a range has abandoned.
+    pub(super) fn retract(&mut self, range: Range, epoch: Epoch) {
+        let is_meant =
+            |group: &Group| group.epoch == epoch && group.ids().next() == Some(range.from);
+        if self.at(range.from).proposed.iter().any(is_meant) {
+            self.update(range, |it| it.promise.proposed.retain(|group| !is_meant(group)));
+        }
+    }
+
     /// Forgets a committed group, so that this node no longer counts in its quorum.
     pub(super) fn forget(&mut self, range: Range, epoch: Epoch) {
         self.forgotten = self.forgotten.max(epoch);

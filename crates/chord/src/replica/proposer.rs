@@ -157,8 +157,7 @@ impl Proposer {
             return false;
         }
         let Quorum::Of(trust) = quorum else { return true };
-        let mut others = self.reports();
-        others.0.retain(|(id, _)| !missing.contains(id));
+        let others = self.reports().without(|id| missing.contains(&id));
         others.obtainable(self.range, trust) == Some(self.range)
     }
 
@@ -314,6 +313,21 @@ impl Proposer {
         }
         self.head = head;
         self.begin(Step::Accept);
+    }
+
+    /// Ends the claim without a lease. Returns the messages that spare later claims a quorum of its group.
+    pub(super) fn abandon(self) -> Vec<(NodeId, ReplicaMessage)> {
+        if self.step != Step::Accept {
+            return Vec::new();
+        }
+        // At such a voter, the proposal has taken the place of an earlier one, which may have served.
+        let has_replaced = |report: &Report| {
+            let mut proposed = report.promises.iter().flat_map(|(_, it)| &it.proposed);
+            proposed.any(|it| it.replicas == self.group.replicas)
+        };
+        let retract = ReplicaMessage::Retract { end: self.range.to, epoch: self.group.epoch };
+        let voters = self.reports().0.into_iter().filter(|(_, report)| !has_replaced(report));
+        voters.map(|(id, _)| (id, retract.clone())).collect()
     }
 
     fn has_completed(&self, step: Step) -> bool {

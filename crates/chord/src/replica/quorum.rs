@@ -47,6 +47,10 @@ impl<'a> Reports<'a> {
         within.min_by_key(|(it, _)| distance(range.from, it.id))
     }
 
+    pub(super) fn without(&self, is_missing: impl Fn(NodeId) -> bool) -> Self {
+        Self(self.0.iter().copied().filter(|(id, _)| !is_missing(*id)).collect())
+    }
+
     pub(super) fn highest_epoch(&self) -> Epoch {
         let promises = self.0.iter().flat_map(|(_, report)| &report.promises);
         promises.map(|(_, promise)| promise.epoch).max().unwrap_or(Epoch::NONE)
@@ -85,7 +89,8 @@ impl<'a> Reports<'a> {
     /// The ticks until no owner that has not reported can have a lease in a claimed range.
     pub(super) fn lease_ticks(&self, claimed: Range) -> u32 {
         let of_group = |group: &&Group| {
-            let owner = group.replicas.first().filter(|it| self.of(it, Trust::Runs).is_none())?;
+            // An owner that has restarted with its disk has lost its lease with its last run.
+            let owner = group.replicas.first().filter(|it| self.of(it, Trust::Disks).is_none())?;
             // A replica that has restarted does not know its last round.
             let reports = group.replicas.iter().filter_map(|it| self.of(it, Trust::Runs));
             let is_known =

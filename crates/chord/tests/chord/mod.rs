@@ -23,6 +23,7 @@ mod majorities;
 mod mirrors;
 mod network;
 mod operations;
+mod outages;
 mod outdated;
 mod paged;
 mod partitions;

@@ -23,6 +23,8 @@ struct Plan {
     epoch: Epoch,
     replicas: &'static [usize],
     end: usize,
+    /// Whether it may give up with a retraction. Any claim can just stop.
+    retracts: bool,
 }
 
 #[derive(Clone)]
@@ -70,6 +72,7 @@ enum Action {
     Begin { claim: usize, behind: Option<usize> },
     Deliver { claim: usize, to: usize, request: usize },
     GoOn { claim: usize, voters: Set },
+    Abandon { claim: usize },
     Replicate { claim: usize, to: usize },
     Restart { node: usize, loses_disk: bool },
 }
@@ -125,6 +128,9 @@ impl World {
                     let done = set(proposer.voters().filter(|id| proposer.is_done(*id)));
                     let subsets = (1..=done).filter(|voters| voters & !done == 0);
                     actions.extend(subsets.map(|voters| Action::GoOn { claim, voters }));
+                    if attempt.plan.retracts && proposer.step == Step::Accept {
+                        actions.push(Action::Abandon { claim });
+                    }
                 }
                 Phase::Leased { stored, .. } if self.has_successor(claim) => {
                     let lacking = replicas.filter(|to| stored & 1 << to == 0);
@@ -153,6 +159,7 @@ impl World {
             Action::Begin { claim, behind } => self.begin(claim, behind),
             Action::Deliver { claim, to, request } => self.deliver(claim, to, request),
             Action::GoOn { claim, voters } => self.go_on(claim, voters),
+            Action::Abandon { claim } => self.abandon(claim),
             Action::Replicate { claim, to } => self.replicate(claim, to),
             Action::Restart { node, loses_disk } => {
                 self.restart(node, loses_disk);
@@ -208,8 +215,18 @@ impl World {
             ReplicaMessage::Commit { epoch, .. } => {
                 node.promises.commit(range, epoch).then_some(())?
             }
+            ReplicaMessage::Retract { epoch, .. } => node.promises.retract(range, epoch),
             _ => unreachable!(),
         }
+        Some(())
+    }
+
+    fn abandon(&mut self, claim: usize) -> Option<()> {
+        let Attempt { phase, sent, .. } = Rc::make_mut(&mut self.claims[claim]);
+        let Phase::Proposing(proposer) = std::mem::replace(phase, Phase::Ended) else {
+            return None;
+        };
+        sent.extend(proposer.abandon().into_iter().map(|(to, it)| (index(to), Rc::new(it))));
         Some(())
     }
 
@@ -422,7 +439,7 @@ fn contact(index: usize) -> Contact {
 const OLD_WRITE: Set = 1 << 8;
 
 const fn plan(epoch: u64, replicas: &'static [usize], end: usize) -> Plan {
-    Plan { epoch: Epoch::new(epoch), replicas, end }
+    Plan { epoch: Epoch::new(epoch), replicas, end, retracts: false }
 }
 
 /// Node 0 owns the whole ring.
@@ -453,6 +470,12 @@ fn two_claims_of_one_epoch_never_both_succeed() {
 #[test]
 fn a_single_replica_moves_twice_without_a_loss() {
     check(3, 0, 0, &[plan(1, &[0], 0), plan(2, &[1], 1), plan(3, &[2], 2)]);
+}
+
+#[test]
+fn a_retraction_hides_no_group_that_has_served() {
+    let retracted = Plan { retracts: true, ..plan(3, &[1], 1) };
+    check(2, 0, 0, &[plan(1, &[0], 0), plan(2, &[1], 1), retracted, plan(4, &[0], 0)]);
 }
 
 mod long {
