@@ -15,7 +15,7 @@ use super::held::Held;
 use super::store::Store;
 use crate::context::Cx;
 use crate::event::ChordEvent;
-use crate::space::{Horizons, Range, Record, Slot, Wire};
+use crate::space::{Horizons, Range, Record, Slot, Version, Wire};
 
 /// Entries of a [`Storage`] by their names; `None` for those that are to be removed.
 pub type StorageChanges = Vec<(Bytes, Option<Vec<u8>>)>;
@@ -101,7 +101,7 @@ impl Record {
     /// For the scenarios: the slot, key and version of an entry, even if its value is in another one.
     #[doc(hidden)]
     #[must_use]
-    pub fn stored_version(name: &[u8], bytes: &[u8]) -> Option<(Slot, Bytes, crate::Version)> {
+    pub fn stored_version(name: &[u8], bytes: &[u8]) -> Option<(Slot, Bytes, Version)> {
         match Decoded::new(name, bytes)? {
             Decoded::Whole { slot, record, .. } | Decoded::Row { slot, record, .. } => {
                 Some((slot, record.key?, record.version))
