@@ -14,7 +14,7 @@ use super::message::{Answer, Op, Reply, Request, Route};
 use super::seen::Seen;
 use crate::context::{Cx, LARGE, Timer};
 use crate::error::Unavailable;
-use crate::ring::{Peers, Reach};
+use crate::ring::{Peers, Reach, Revision};
 use crate::space::{Signed, Version, Wire as _};
 
 /// Requests in progress.
@@ -208,9 +208,13 @@ impl Calls {
         self.completed.pop_front()
     }
 
-    pub(crate) fn on_reply(&mut self, cx: &mut Cx<'_>, reply: Reply) {
+    pub(crate) fn on_reply(&mut self, cx: &mut Cx<'_>, mut reply: Reply) {
         let number = reply.route.number;
         let Some(call) = self.calls.get_mut(&number) else { return };
+        // Every release knows this operation, so a faulty node has damaged the request.
+        if matches!(reply.answer, Answer::Unsupported) && call.op.revision() == Revision::First {
+            reply.answer = Answer::NotReady;
+        }
         match (&reply.answer, &mut call.op) {
             (Answer::Moved { to }, _) if call.moved_to.is_none() => call.moved_to = Some(*to),
             (Answer::NotReady | Answer::Moved { .. }, op) => {

@@ -166,3 +166,16 @@ fn a_refusal_is_definite_only_if_no_other_attempt_has_left_the_node() {
         }
     }
 }
+
+#[test]
+fn a_write_that_every_release_knows_is_repeated_after_a_refusal() {
+    let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
+    let member = bench.join_as(id(101), Kind::Rs2p);
+    bench.stores(member, true);
+    let write = bench.set("key", 1);
+    let attempt = bench.requests(member, 2).remove(0);
+    bench.reply(member, &attempt, list![38]);
+    bench.run_for(SECOND / 10);
+    assert!(bench.write_of(write).is_none());
+    assert_eq!(bench.requests(member, 2).len(), 1);
+}
