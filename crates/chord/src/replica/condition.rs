@@ -57,7 +57,7 @@ impl Replica {
         self.assigned.is_some()
     }
 
-    /// Whether that range lacks a quorum, and a node is one of its known replicas.
+    /// Whether the assigned range lacks a quorum, and a node is one of its known replicas.
     pub(crate) fn may_need(&self, id: NodeId) -> bool {
         self.claimant.planner.is_blocked()
             && self.assigned.is_some_and(|range| self.known_groups(range).concat().contains(&id))

@@ -102,6 +102,7 @@ pub(super) fn write(
         }
     };
     let (is_applied, mut version) = (execution.is_applied, execution.version());
+    // A write that has moved into this branch reports its new version, unless a later one has replaced it.
     if version.epoch < permit.branch() && version.counter == record.version.counter {
         version = record.version;
     }
