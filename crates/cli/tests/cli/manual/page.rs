@@ -8,24 +8,33 @@ pub(super) struct Step {
     pub(super) command: String,
     /// The transcript shows an error as its result.
     pub(super) fails: bool,
+    /// The lines that the transcript shows below it.
+    pub(super) output: Vec<String>,
 }
 
 /// Where the reader enters a command.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) enum Place {
     Shell,
     /// The prompt of the node that was started last.
     Prompt,
+    /// The shell of another machine, which the comment `# on ..` names for the rest of its block.
+    Remote(String),
+    /// The line `ExecStart=` of a systemd unit.
+    Unit,
 }
 
 /// The commands below each heading.
 pub(super) fn sections(page: &str) -> Vec<Vec<Step>> {
     let mut sections: Vec<Vec<Step>> = vec![Vec::new()];
     let mut language = None;
-    let mut lines = page.lines().zip(1..);
+    let mut shell = Place::Shell;
+    let joined = join_lines(page);
+    let mut lines = joined.lines().zip(1..);
     while let Some((text, line)) = lines.next() {
         if let Some(name) = text.trim_start().strip_prefix("```") {
             language = language.is_none().then_some(name);
+            shell = Place::Shell;
             continue;
         }
         let Some(language) = language else {
@@ -36,7 +45,8 @@ pub(super) fn sections(page: &str) -> Vec<Vec<Step>> {
         };
         let steps = sections.last_mut().unwrap();
         let mut add = |place, command: &str| {
-            steps.push(Step { line, place, command: command.to_owned(), fails: false });
+            let command = command.to_owned();
+            steps.push(Step { line, place, command, fails: false, output: Vec::new() });
         };
         match language {
             "sh" => {
@@ -46,23 +56,27 @@ pub(super) fn sections(page: &str) -> Vec<Vec<Step>> {
                         command = format!("{command}\n{}", lines.next().unwrap().0);
                     }
                 }
-                if !command.is_empty() && !command.starts_with('#') {
-                    add(Place::Shell, &command);
+                if let Some(machine) = command.strip_prefix("# on ") {
+                    shell = Place::Remote(machine.to_owned());
+                } else if !command.is_empty() && !command.starts_with('#') {
+                    add(shell.clone(), &command);
                 }
             }
             "text" => match text.split_once(' ') {
                 Some(("$", command)) => add(Place::Shell, command),
                 Some((">", command)) => add(Place::Prompt, command),
-                Some(("error:" | "wrong", _)) => {
-                    if let Some(step) = steps.last_mut().filter(|step| line - step.line <= 2) {
-                        step.fails = true;
+                words => {
+                    let is_below = |step: &&mut Step| step.line + step.output.len() + 1 == line;
+                    if let Some(step) = steps.last_mut().filter(is_below) {
+                        let is_error = matches!(words, Some(("error:" | "wrong", _)));
+                        step.fails |= is_error && step.output.len() < 2;
+                        step.output.push(text.to_owned());
                     }
                 }
-                _ => {}
             },
             "ini" => {
                 if let Some(command) = text.strip_prefix("ExecStart=") {
-                    add(Place::Shell, command);
+                    add(Place::Unit, command);
                 }
             }
             // `http::manual` runs these as one script.
@@ -73,6 +87,29 @@ pub(super) fn sections(page: &str) -> Vec<Vec<Step>> {
     }
     sections.retain(|steps| !steps.is_empty());
     sections
+}
+
+/// Joins each line that ends in a backslash with the next one. Empty lines keep the numbering.
+pub(super) fn join_lines(text: &str) -> String {
+    let (mut joined, mut breaks) = (String::new(), 0);
+    for line in text.lines() {
+        let line = if breaks > 0 { line.trim_start() } else { line };
+        breaks += 1;
+        match line.strip_suffix('\\') {
+            Some(start) => joined += start,
+            None => joined += &(line.to_owned() + &"\n".repeat(std::mem::take(&mut breaks))),
+        }
+    }
+    joined
+}
+
+#[test]
+fn a_command_has_its_machine_its_continuation_and_its_output() {
+    let page = "```sh\n# on one\na \\\n  b\n```\n```text\n$ c\nd e\nf\n```\n```text\ng\n```";
+    let steps = sections(page).remove(0);
+    let found: Vec<_> = steps.iter().map(|step| (step.line, &step.place, &*step.command)).collect();
+    assert_eq!(found, [(3, &Place::Remote("one".to_owned()), "a b"), (7, &Place::Shell, "c")]);
+    assert_eq!(steps[1].output, ["d e", "f"]);
 }
 
 #[test]
