@@ -5,9 +5,11 @@ import signal
 import subprocess
 import sys
 import tempfile
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
 
 import pytest
+from relay import Relay
 from support import LIMIT, ROOT, states, until
 
 import rs2p
@@ -19,6 +21,8 @@ def home(monkeypatch):
     with tempfile.TemporaryDirectory(dir="/tmp", ignore_cleanup_errors=True) as path:
         for name in ("HOME", "XDG_DATA_HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR"):
             monkeypatch.setenv(name, path)
+        for name in ("NODE", "TOKEN", "TOKEN_FILE", "CA", "ALLOW_HTTP"):
+            monkeypatch.delenv(f"RS2P_{name}", raising=False)
         monkeypatch.setenv("PYTHONPATH", str(ROOT / "clients/python/src"))
         yield path
 
@@ -49,11 +53,24 @@ def keys(request, start):
 
 
 @pytest.fixture
+def token(home):
+    path = Path(home, "token")
+    path.touch(0o600)
+    path.write_text(f"# A comment\n{os.urandom(16).hex()} no-backup\n")
+    return path
+
+
+@pytest.fixture
+def relay(stack):
+    return lambda *arguments, **options: stack.enter_context(closing(Relay(*arguments, **options)))
+
+
+@pytest.fixture
 def spawn(stack):
-    def spawn(*command):
+    def spawn(*command, **options):
         pipe = subprocess.PIPE
         child = subprocess.Popen(
-            command, stdin=pipe, stdout=pipe, text=True, start_new_session=True
+            command, stdin=pipe, stdout=pipe, text=True, start_new_session=True, **options
         )
         stack.enter_context(child)
         stack.callback(child.kill)

@@ -1,6 +1,7 @@
 """Waiting, and the processes of a test."""
 
 import os
+import subprocess
 import time
 from pathlib import Path
 
@@ -46,3 +47,13 @@ def states(pid):
 
 def interop(path):
     return Path(os.environ["RS2P_INTEROP_PEERS"], path)
+
+
+def certificate(folder, names=None):
+    """Returns the paths of a new self-signed certificate and of its key."""
+    cert, key = (Path(folder, f"{names}.{it}".replace(":", "-")) for it in ("cert", "key"))
+    command = ["openssl", "req", "-x509", "-nodes", "-subj", "/CN=test", "-days", "30"]
+    command += ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
+    command += ["-addext", f"subjectAltName={names}"] if names else []
+    subprocess.run([*command, "-out", cert, "-keyout", key], check=True, capture_output=True)
+    return cert, key

@@ -153,7 +153,7 @@ def test_a_loss_in_the_network_is_no_error():
 
 def test_a_watch_that_has_missed_changes_keeps_failing(start):
     with start().watch() as changes:
-        changes._connection._buffer += b'{"event":"missed","count":0,"reason":"too slow"}\n'
+        changes._feed._request.deliver({"event": "missed", "count": 0, "reason": "too slow"}, 0)
         for _ in range(2):
             with pytest.raises(rs2p.Incomplete, match="too slow"):
                 changes.get(1)

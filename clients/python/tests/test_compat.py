@@ -7,7 +7,7 @@ import signal
 import socket
 
 import pytest
-from support import LIMIT, until
+from support import LIMIT, interop, until
 
 import rs2p
 from rs2p import compat
@@ -94,3 +94,27 @@ def test_a_node_that_advertises_no_address_has_the_one_on_which_it_listens(creat
     monkeypatch.setattr(rs2p.Node, "status", lambda _: {"advertised": None})
     node = create(compat.MeshSocket)
     assert "{}:{}".format(*node.out_addr) == node.node.address
+
+
+def test_a_dictionary_takes_leasing_in_either_place_and_has_the_methods_of_a_dict(stack, home):
+    network = compat.Protocol(os.path.basename(home), "Plaintext")
+    first = compat.SyncSocket("127.0.0.1", 0, False, network)
+    stack.callback(first.close)
+    second = compat.SyncSocket("127.0.0.1", 0, network, leasing=False)
+    stack.callback(second.close)
+    assert (first.setdefault("k", 1), first.setdefault("k", 2)) == (1, 1)
+    assert second.connect(*first.out_addr) is None
+    until(lambda: second.copy() == {b"k": 1})
+    second.clear()
+    until(lambda: not first.copy())
+
+
+def test_hashes_ids_and_constants_are_those_of_py2p(create, spawn):
+    first, second = create(compat.ChordSocket), create(compat.ChordSocket)
+    second.connect(*first.out_addr)
+    code = f"""
+from py2p import chord
+print([chord.get_hashes(b"key"), chord.max_outgoing, chord.b58decode_int({first.id!r})])
+"""
+    ours = [compat.get_hashes(b"key"), compat.max_outgoing, second.routing_table[first.id].id_10]
+    assert spawn(interop("py/bin/python"), "-Bc", code).stdout.read().strip() == str(ours)

@@ -1,11 +1,22 @@
 """Shared dictionaries, locks and messages between processes, without a server.
 
-`sync`, `chord` and `mesh` start a node as a child process, and `attach` uses a running one. The
-client only translates calls into the node's JSON interface. `rs2p.aio` has the same for asyncio,
-and `rs2p.compat` has the classes of py2p. The node logs to the logger `rs2p`.
+`sync`, `chord` and `mesh` start a node as a child process, and `attach` uses running ones by name
+or URL. `rs2p.aio` has the same for asyncio, and `rs2p.compat` has the classes of py2p. The node's
+warnings go to the logger `rs2p`.
 """
 
-from ._blocking import Dictionary, Guard, Node, Stream, attach, chord, mesh, sync
+from ._blocking import (
+    Dictionary,
+    Guard,
+    Lock,
+    Node,
+    Registration,
+    Stream,
+    attach,
+    chord,
+    mesh,
+    sync,
+)
 from ._errors import (
     Conflict,
     Error,
@@ -36,6 +47,7 @@ __all__ = [
     "Guard",
     "Incomplete",
     "Key",
+    "Lock",
     "LockLost",
     "Message",
     "NoPeers",
@@ -44,6 +56,7 @@ __all__ = [
     "NotSaved",
     "OtherNetwork",
     "OtherVersion",
+    "Registration",
     "Stream",
     "Timeout",
     "TooLarge",
@@ -56,3 +69,16 @@ __all__ = [
     "mesh",
     "sync",
 ]
+
+__version__: str
+
+
+def __getattr__(name: str) -> str:
+    if name != "__version__":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    from importlib import metadata  # This import is slow, and often not needed.
+
+    try:
+        return metadata.version("rs2p")
+    except metadata.PackageNotFoundError:
+        return "0+source"

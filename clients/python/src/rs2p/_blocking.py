@@ -1,26 +1,27 @@
-"""The blocking client."""
+"""The blocking client, for threads and for the greenlets of gevent and eventlet."""
 
 from __future__ import annotations
 
 import functools
-import select
 import threading
-from collections.abc import Callable, ItemsView, Iterator, MutableMapping, ValuesView
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, TypeVar
+from collections.abc import Callable, ItemsView, Iterator, MutableMapping, Sequence, ValuesView
+from contextlib import ContextDecorator
+from typing import TYPE_CHECKING, Any
 
 from . import _commands
-from ._client import TIMEOUT, Client, Hold, Subscription, hold_words, watch_words
-from ._connection import Connection, Steps, T
+from ._client import TIMEOUT, Client, attach_to, start
 from ._errors import NotFound
-from ._process import Process, Program
-from ._values import Event, Key, Message, Object, event_of, message_of
+from ._holds import Hold, Kept, Locker
+from ._process import Program
+from ._tasks import Steps, T, run
+from ._url import Access
+from ._values import Duration, Event, File, Key, Message, Object, event_of, message_of
+from ._watch import Feed, Subscription, changes_of
 
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec, Self
 
     P = ParamSpec("P")
-N = TypeVar("N", bound="Node")
 
 
 def sync(*, program: Program = None, client_timeout: float = TIMEOUT, **options: Any) -> Dictionary:
@@ -29,58 +30,53 @@ def sync(*, program: Program = None, client_timeout: float = TIMEOUT, **options:
     The options are those of the program, such as `connect="HOST:PORT"` or `no_leasing=True`; a list
     repeats one. Without `name`, `store` or `config`, the node keeps nothing on disk.
 
+    With `shared=True` and a `name`, several processes use one node. Any of them starts it when it
+    does not run, and it ends 10 s after the last one.
+
     `program` defaults to RS2P_BIN, then to the program of the wheel, then to the one on PATH. A
-    call raises `Unresponsive` after `client_timeout` seconds without a sign of life.
+    call raises `Unresponsive` after `client_timeout` seconds without a sign of life, and `Timeout`
+    after `call_timeout` seconds, if that is given.
     """
-    return _open(Dictionary, Process.node("sync", program, options), client_timeout)
+    return Dictionary(run(start("sync", program, client_timeout, options)))
 
 
 def chord(
     *, program: Program = None, client_timeout: float = TIMEOUT, **options: Any
 ) -> Dictionary:
     """Starts a node of a ring, in which a few nodes store each key. See `sync` for the options."""
-    return _open(Dictionary, Process.node("chord", program, options), client_timeout)
+    return Dictionary(run(start("chord", program, client_timeout, options)))
 
 
 def mesh(*, program: Program = None, client_timeout: float = TIMEOUT, **options: Any) -> Node:
     """Starts a node that only carries messages. See `sync` for the options."""
-    return _open(Node, Process.node("mesh", program, options), client_timeout)
+    return Node(run(start("mesh", program, client_timeout, options)))
 
 
 def attach(
-    name: str | None = None, *, program: Program = None, client_timeout: float = TIMEOUT
+    name: str | Sequence[str] | None = None,
+    *,
+    program: Program = None,
+    client_timeout: float = TIMEOUT,
+    call_timeout: Duration | None = None,
+    token: str | None = None,
+    token_file: File = None,
+    ca: File = None,
+    allow_http: bool | None = None,
 ) -> Dictionary:
-    """Uses a running node of this machine. A mesh node rejects the methods for keys."""
-    process = Process.status(name, program, client_timeout)
-    return _open(Dictionary, process, client_timeout, owns=False)
+    """Uses a running node of this machine by its name, or the members of a network by their URLs.
 
-
-def _open(kind: type[N], process: Process, timeout: float, owns: bool = True) -> N:
-    try:
-        return kind(process.result(timeout), process if owns else None, timeout)
-    except BaseException:
-        process.kill()
-        raise
-
-
-def _run(steps: Steps[T]) -> T:
-    try:
-        while True:
-            descriptor, writes, seconds = next(steps)
-            poll = select.poll()
-            poll.register(descriptor, select.POLLOUT if writes else select.POLLIN)
-            poll.poll(seconds * 1000)
-    except StopIteration as done:
-        result: T = done.value
-        return result
-    finally:
-        steps.close()
+    `name` defaults to RS2P_NODE, then to the only node that runs. URLs come as a list, or separated
+    by commas. The last four arguments are for URLs, and default to RS2P_TOKEN, RS2P_TOKEN_FILE,
+    RS2P_CA and RS2P_ALLOW_HTTP. A mesh node rejects the methods for keys.
+    """
+    access = Access(token, token_file, ca, allow_http)
+    return Dictionary(run(attach_to(name, program, client_timeout, call_timeout, access)))
 
 
 def _method(command: Callable[P, Steps[T]]) -> Callable[P, T]:
     @functools.wraps(command)
     def method(*args: P.args, **kwargs: P.kwargs) -> T:
-        return _run(command(*args, **kwargs))
+        return run(command(*args, **kwargs))
 
     return method
 
@@ -100,23 +96,26 @@ class Node(Client):
 
     def messages(self) -> Stream[Message]:
         """Receives messages from now on. The stream raises `Incomplete` once for each gap."""
-        return Stream(self, _run(self._dedicate("watch"))[0], message_of)
+        return self._subscribe(Feed(self._pool, ["watch_messages"]), message_of)
 
     def events(self) -> Stream[Event]:
         """Receives all events from now on. In their values, the keys of maps become text."""
-        return Stream(self, _run(self._dedicate("watch"))[0], event_of)
+        return self._subscribe(Feed(self._pool, ["watch"]), event_of)
 
     def close(self) -> None:
-        """Disconnects, and ends the node if this process has started it."""
-        self._disconnect()
-        if self._process:
-            self._process.stop(self._timeout)
+        """Frees locks and registered keys, and ends the node if it is this process's own."""
+        run(self._disconnect())
+        self._stop_node()
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def _subscribe(self, feed: Feed, parse: Callable[[Object], T | None]) -> Stream[T]:
+        run(feed.open())
+        return Stream(self, feed, parse)
 
 
 class _Keys(Node):
@@ -132,6 +131,11 @@ class _Keys(Node):
     clear = _method(_commands.clear)
     ls = _method(_commands.ls)
     copy = _method(_commands.copy)
+    get_many = _method(_commands.get_many)
+    set_many = _method(_commands.set_many)
+    increment = _method(_commands.increment)
+    ttl = _method(_commands.ttl)
+    touch = _method(_commands.touch)
 
 
 class Dictionary(_Keys, MutableMapping[Key, Any]):
@@ -143,34 +147,32 @@ class Dictionary(_Keys, MutableMapping[Key, Any]):
     def values(self) -> ValuesView[Any]:
         return self.copy().values()
 
-    def watch(self, prefix: Key = "", *, current: bool = False) -> Stream[Event]:
-        """Receives the changes of the keys with a prefix; with `current`, their values first."""
-        return Stream(self, _run(self._dedicate(*watch_words(prefix, current)))[0], event_of)
+    def watch(
+        self, prefix: Key = "", *, current: bool = False, reconnect: bool = False
+    ) -> Stream[Event]:
+        """Receives the changes of the keys with a prefix; with `current`, their values first.
 
-    @contextmanager
-    def lock(self, key: Key, *, lease: float = 30, wait: float | None = None) -> Iterator[Guard]:
-        """Holds a lock during a `with` block. It is not reentrant.
+        With `reconnect`, a lost connection gives `stale`, then the differences, and `resumed`.
+        """
+        return self._subscribe(changes_of(self._pool, prefix, current, reconnect), event_of)
+
+    def lock(self, key: Key, *, lease: Duration = 30, wait: Duration | None = None) -> Lock:
+        """Returns a lock for `with`, or for `acquire` and `release`. It is not reentrant.
 
         The node renews the lock, which outlasts a crashed holder by up to `lease` seconds. Raises
         `Conflict` if it is not free within `wait` seconds, and `LockLost` at the end of a block
         during which it was lost.
         """
-        connection, grant = _run(self._dedicate(*hold_words(key, lease, wait)))
-        try:
-            guard = Guard(connection, grant)
-            try:
-                guard.check()
-                yield guard
-            finally:
-                guard._release()
-                guard._follower.join()
-        finally:
-            connection.close()
-        if guard._loss:
-            raise guard._error()
+        return Lock(self, key, lease, wait)
+
+    def register(self, key: Key, value: Any, *, expire: Duration = 10) -> Registration:
+        """Sets a key that ends with `close`, or at most `expire` seconds after this process."""
+        registration = Registration(self)
+        run(registration._register(key, value, expire))
+        return registration
 
     def __getitem__(self, key: Key) -> Any:
-        value = _run(_commands.get(self, key))
+        value = run(_commands.get(self, key))
         if value is None:
             raise NotFound(f"there is no key {key!r}")
         return value
@@ -185,7 +187,7 @@ class Dictionary(_Keys, MutableMapping[Key, Any]):
         return iter(self.ls())
 
     def __len__(self) -> int:
-        return _run(_commands.count(self))
+        return run(_commands.count(self))
 
 
 class Stream(Subscription[T]):
@@ -193,13 +195,13 @@ class Stream(Subscription[T]):
 
     def get(self, timeout: float | None = None) -> T | None:
         """Returns the next item, or None after `timeout` seconds."""
-        return _run(self._next(timeout))
+        return run(self._next(timeout))
 
     def __iter__(self) -> Self:
         return self
 
     def __next__(self) -> T:
-        item = _run(self._next_unless_closed())
+        item = run(self._next_unless_closed())
         if item is None:
             raise StopIteration
         return item
@@ -214,9 +216,42 @@ class Stream(Subscription[T]):
 class Guard(Hold):
     """A lock with its fencing `token`. The event `lost` is set when the work has to stop."""
 
-    def __init__(self, connection: Connection, grant: Object) -> None:
-        super().__init__(connection, grant)
+    def __init__(self, client: Client) -> None:
         self.lost = threading.Event()
-        steps = self._follow(self.lost.set)
-        self._follower = threading.Thread(target=_run, args=[steps], daemon=True)
-        self._follower.start()
+        super().__init__(client, self.lost.set)
+
+
+class Lock(Locker[Guard], ContextDecorator):
+    """A lock of the network. Threads can share this object, and use it again."""
+
+    def acquire(self) -> Guard:
+        """Waits for the lock. Raises `Conflict` if it is not free within `wait`."""
+        return run(self._acquire(threading.get_ident(), Guard(self._client)))
+
+    def release(self) -> None:
+        """Frees the lock at once. Raises `LockLost` if it was lost before."""
+        run(self._release(threading.get_ident(), True))
+
+    def __enter__(self) -> Guard:
+        return self.acquire()
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        run(self._release(threading.get_ident(), kind is None))
+
+
+class Registration(Kept):
+    """A key that the node renews. The event `lost` is set if it does not any more."""
+
+    def __init__(self, client: Client) -> None:
+        self.lost = threading.Event()
+        super().__init__(client, self.lost.set)
+
+    def close(self) -> None:
+        """Deletes the key."""
+        run(self._release())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

@@ -1,220 +1,145 @@
-"""The connections to one node: a pool for commands, and one for each stream and lock."""
+"""What the blocking and the asyncio client share: their start, their calls and their end."""
 
 from __future__ import annotations
 
 import math
 import os
-import threading
 import weakref
-from collections.abc import Callable
-from time import monotonic, time
-from typing import Generic
+from collections.abc import Sequence
+from typing import Any
 
-from . import _fork
-from ._connection import Connection, NotSent, Steps, T
-from ._errors import Error, Incomplete, LockLost, Unreachable, error_of
-from ._process import Process, log
-from ._values import Key, Object, duration_word, key_word
+from ._errors import Unsupported, Usage
+from ._local import Named, Socket
+from ._pool import Address, Limits, Pool
+from ._process import Process, Program
+from ._shared import Shared
+from ._tasks import Steps, in_thread
+from ._url import Access, Url
+from ._values import Duration, Object, seconds_of
 
 #: Seconds without a sign of life after which a node counts as frozen.
 TIMEOUT = 15.0
 
 
 class Client:
-    def __init__(self, ready: Object, process: Process | None, timeout: float) -> None:
-        #: The id of the node, and the address at which it listens.
-        self.id: str = ready["id"]
-        self.address: str = ready["listen"]
-        #: The process id of a node that this client has started.
-        self.pid = process.pid if process else None
-        self._path: str = ready["socket"]
-        self._process = process
-        self._timeout = timeout
-        self._idle: list[Connection] = []
-        self._connections: weakref.WeakSet[Connection] = weakref.WeakSet()
-        self._is_closed = False
-        if process:
-            # Exit handlers of the application may still need the node.
-            weakref.finalize(self, process.abandon).atexit = False  # type: ignore[misc]
+    def __init__(self, pool: Pool) -> None:
+        self._pool = pool
+        self._process = pool.process
+        #: The process id of a node that this client has started for itself.
+        self.pid = pool.process.pid if pool.process else None
+        # Exit handlers of the application may still need the node.
+        weakref.finalize(self, pool.abandon).atexit = False  # type: ignore[misc]
+
+    @property
+    def id(self) -> str:
+        """The id of the node that the client has used last."""
+        return str(self._pool.identity["id"])
+
+    @property
+    def address(self) -> str:
+        """The address at which that node listens."""
+        return str(self._pool.identity["listen"])
 
     def __repr__(self) -> str:
         return f"<rs2p {type(self).__name__} at {self.address}>"
 
-    def _ask(self, *words: str) -> Steps[Object]:
-        """A connection has one caller, and ends if that caller does not take its answer."""
-        while True:
-            try:
-                idle = self._idle.pop()
-            except IndexError:
-                idle = None
-            connection = idle or (yield from self._connect())
-            try:
-                answer = yield from connection.ask(words, True)
-                break
-            except BaseException as error:
-                connection.close()
-                # A fork, or a restart of the node, ends idle connections.
-                if not (idle and isinstance(error, NotSent)):
-                    raise
-        if len(self._idle) < _MAX_IDLE:
-            self._idle.append(connection)
-        else:
-            connection.close()
-        if "error" in answer or answer.get("kind", "not_found") != "not_found":
-            raise error_of(answer)
-        return answer
+    def __reduce__(self) -> tuple[Any, ...]:
+        """A copy attaches to the same node, and does not own it."""
+        pool = self._pool
+        return _restore, (type(self), pool.addresses, pool.limits, pool.identity)
 
-    def _dedicate(self, *words: str) -> Steps[tuple[Connection, Object]]:
-        connection = yield from self._connect()
+    def _ask(self, *words: str, data: bytes | None = None) -> Steps[Object]:
+        return self._pool.ask(words, data, words[0] not in _READS)
+
+    def _disconnect(self) -> Steps[None]:
         try:
-            # This starts heartbeats. It also makes each answer longer, so commands use probes.
-            yield from connection.ask(["records", str(round(self._timeout * 1000 / 5))])
-            answer = yield from connection.ask(words)
-            if "error" in answer:
-                raise error_of(answer)
-        except BaseException:
-            if words[0] == "hold":
-                connection.send_unlock()  # The grant may be on its way.
-            connection.close()
-            raise
-        return connection, answer
+            yield from self._pool.release_all()
+        finally:
+            self._pool.close()
 
-    def _connect(self) -> Steps[Connection]:
-        with _fork.lock:
-            if self._is_closed:
-                raise Unreachable("the client is closed")
-            connection = Connection(self._path, self._timeout)
-            self._connections.add(connection)
+    def _stop_node(self) -> None:
+        if self._process:
+            self._process.stop(self._pool.limits.silence)
+
+
+def start(kind: str, program: Program, timeout: float, options: dict[str, Any]) -> Steps[Pool]:
+    options = dict(options)
+    limits = _limits(timeout, options.pop("call_timeout", None))
+    if options.pop("shared", False):
+        return (yield from _connect([Shared(kind, program, options)], limits))
+    process = Process.node(kind, program, options)
+    ready = yield from _result(process, limits)
+    pool = Pool([Socket(ready["socket"])], limits, process)
+    pool.identity = {"id": ready["id"], "listen": ready["listen"]}
+    return pool
+
+
+def attach_to(
+    name: str | Sequence[str] | None,
+    program: Program,
+    timeout: float,
+    call_timeout: Duration | None,
+    access: Access,
+) -> Steps[Pool]:
+    limits = _limits(timeout, call_timeout)
+    name = (os.environ.get("RS2P_NODE") or None) if name is None else name
+    if isinstance(name, str) and "://" in name:
+        name = [url.strip() for url in name.split(",")]
+    if not (name is None or isinstance(name, str)):
+        if not name:
+            raise Usage("the list of URLs is empty")
         try:
-            if (yield from connection.ask(["id"])).get("id") != self.id:
-                raise Unreachable("the node has ended, and another one has its name")
-        except BaseException:
-            connection.close()
-            raise
-        return connection
-
-    def _disconnect(self) -> None:
-        self._is_closed = True
-        with _fork.lock:
-            for connection in list(self._connections):
-                connection.close()
-
-
-class Subscription(Generic[T]):
-    def __init__(
-        self, client: Client, connection: Connection, parse: Callable[[Object], T | None]
-    ) -> None:
-        self._client = client  # An unreferenced client ends its node.
-        self._connection = connection
-        self._parse = parse
-        self._reading = threading.Lock()
-        self._end: Object | None = None
-
-    def close(self) -> None:
-        """Ends the iteration, also in another thread or task."""
-        self._connection.close()
-
-    def _next(self, timeout: float | None) -> Steps[T | None]:
-        deadline = math.inf if timeout is None else monotonic() + timeout
-        if self._reading.locked():
-            raise RuntimeError("another thread or task is reading this stream")
-        with self._reading:
-            while not self._connection.is_closed:
-                event = self._end or (yield from self._connection.read(deadline))
-                if event is None:
-                    return None
-                # The node ends such a subscription, but leaves its connection open.
-                if event["event"] == "missed" and event.get("reason"):
-                    self._end = event
-                    raise Incomplete(event["reason"], event)
-                if event["event"] != "heartbeat" and (item := self._parse(event)) is not None:
-                    return item
-        raise Unreachable("the stream is closed")
-
-    def _next_unless_closed(self) -> Steps[T | None]:
-        try:
-            return (yield from self._next(None))
-        except Unreachable:
-            if self._connection.is_closed:
-                return None
-            raise
+            return (yield from _connect([Url(it, access.with_defaults()) for it in name], limits))
+        except Unsupported:
+            if len(name) > 1 or access != Access():
+                raise
+        # The program finds the socket of an older node, which has to be on this machine.
+        name = name[0]
+    elif access != Access():
+        raise Usage("`token`, `token_file`, `ca` and `allow_http` need the URL of a node")
+    elif program is None:
+        return (yield from _connect([Named(name)], limits))
+    status = yield from _result(Process.status(name, program, limits.silence), limits)
+    return (yield from _connect([Socket(status["socket"])], limits))
 
 
-class Hold:
-    def __init__(self, connection: Connection, grant: Object) -> None:
-        #: The fencing token, which rises with each holder.
-        self.token = int(grant["token"])
-        #: A text if the node granted the lock before it had caught up with its peers.
-        self.warning: str | None = grant["warning"]
-        self._connection = connection
-        self._pid = os.getpid()
-        self._loss: str | None = None
-        self._is_released = False
-        self._renew(grant)
-        if self.warning:
-            log.warning("lock %s: %s", grant["key"], self.warning)
-
-    @property
-    def remaining(self) -> float:
-        """Seconds for which the lock is certain to last. Once it is 0, it stays 0."""
-        if self._loss or self._is_released or self._is_inherited():
-            return 0
-        # The grant may have been delayed, and a monotonic clock stops during a suspend.
-        steady, wall = self._deadlines
-        left: float = min(steady - monotonic(), wall - time())
-        if left <= 0:
-            self._loss = "it was not renewed in time"
-        return max(left, 0)
-
-    @property
-    def held(self) -> bool:
-        """Whether this process still holds the lock."""
-        return self.remaining > 0
-
-    def check(self) -> None:
-        """Raises `LockLost` unless this process still holds the lock."""
-        if not self.held:
-            raise self._error()
-
-    def _follow(self, on_loss: Callable[[], None]) -> Steps[None]:
-        """Reads renewals, until the lock is lost or the node confirms `unlock`."""
-        try:
-            while (left := self.remaining) or (self._is_released and not self._loss):
-                line = yield from self._connection.read(monotonic() + (left or math.inf))
-                if line is None:
-                    continue
-                if "reply" in line:
-                    return
-                if line.get("event") == "lock_renewed":
-                    self._renew(line)
-                elif line.get("event") == "lock_lost":
-                    self._loss = "its key was overwritten, or its lease has ended"
-        except Error as error:
-            self._loss = str(error)
-        on_loss()
-
-    def _renew(self, grant: Object) -> None:
-        self._deadlines = (monotonic() + grant["left_ms"] / 1000, grant["until_ms"] / 1000)
-
-    def _release(self) -> None:
-        self._is_released = self.held
-        self._connection.send_unlock()
-
-    def _is_inherited(self) -> bool:
-        return os.getpid() != self._pid
-
-    def _error(self) -> LockLost:
-        return LockLost(f"the lock is lost: {self._loss or 'this process does not hold it'}")
+def _limits(timeout: Duration, call_timeout: Duration | None) -> Limits:
+    call = math.inf if call_timeout is None else seconds_of(call_timeout)
+    limits = Limits(seconds_of(timeout), call)
+    if not (0 < limits.silence < math.inf and limits.call > 0):
+        raise Usage("`client_timeout` and `call_timeout` are seconds above 0")
+    return limits
 
 
-def hold_words(key: Key, lease: float, wait: float | None) -> list[str]:
-    limit = [] if wait is None else [duration_word(wait)]
-    return ["hold", key_word(key), duration_word(lease), *limit]
+def _result(process: Process, limits: Limits) -> Steps[Object]:
+    try:
+        return (yield from in_thread(lambda: process.result(limits.silence)))
+    except BaseException:
+        process.kill()
+        raise
 
 
-def watch_words(prefix: Key, current: bool) -> list[str]:
-    return ["watch", key_word(prefix), *(["--current"] if current else [])]
+def _connect(addresses: list[Address], limits: Limits) -> Steps[Pool]:
+    pool = Pool(addresses, limits)
+    try:
+        yield from pool.connect()
+    except BaseException:
+        pool.close()
+        raise
+    return pool
 
 
-#: A node serves 256 connections, which the workers of a server share.
-_MAX_IDLE = 8
+def _restore(kind: type[Client], addresses: list[Address], limits: Limits, known: Object) -> Client:
+    pool = Pool(addresses, limits)
+    pool.identity = known
+    return kind(pool)
+
+
+#: The commands that change nothing. Any other one is never repeated after it may have arrived.
+_READS = frozenset(
+    [
+        *["get", "get_many", "get_signed", "ttl", "entry", "entries", "lock_holder"],
+        *["ls", "ls_page", "keys", "values", "items", "items_page", "copy", "len", "export_page"],
+        *["id", "status", "health", "members", "peers", "help", "ring", "explain", "shared"],
+    ]
+)

@@ -2,32 +2,40 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import warnings
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ._client import Client
-from ._connection import Steps
 from ._errors import Conflict, NotFound, Usage
+from ._tasks import Steps
 from ._values import (
+    Duration,
     Key,
     Message,
     Object,
+    as_json,
     duration_word,
     items_of,
     key_of,
     key_word,
+    stored,
     value_of,
+    value_parts,
     value_word,
 )
 
 _REQUIRED: Any = object()
+_LASTING = ("hello", "hold", "keep", "lock", "watch", "watch_messages", "records", "quit", "exit")
 
 
 def command(self: Client, name: str, *words: str) -> Steps[Object]:
     """Runs a command of the JSON interface, and returns its reply as it is."""
-    if name in ("hold", "lock", "watch", "records", "quit", "exit"):
+    if name in _LASTING:
         raise Usage(f"`{name}` would change a connection that other callers share")
-    return self._ask(name, *words)
+    if name in ("stop", "wait", "cancel", "unlock"):
+        return (yield from self._pool.ask_alone([name, *words]))
+    return as_json((yield from self._ask(name, *words)))
 
 
 def status(self: Client) -> Steps[Object]:
@@ -86,15 +94,16 @@ def set(
     key: Key,
     value: Any,
     *,
-    expire: int | None = None,
-    lease: float | None = None,
+    expire: Duration | None = None,
+    lease: Duration | None = None,
     force: bool = False,
 ) -> Steps[None]:
     """Sets a key, which the network deletes after `expire` seconds.
 
     In a `sync` network, other nodes cannot write the key for `lease` seconds, except with `force`.
     """
-    yield from self._ask("set", key_word(key), _stored(value), *_options(expire, lease, force))
+    word, data = value_parts(stored(value))
+    yield from self._ask("set", key_word(key), word, *_options(expire, lease, force), data=data)
 
 
 def set_if(
@@ -103,17 +112,17 @@ def set_if(
     old: Any,
     new: Any,
     *,
-    expire: int | None = None,
-    lease: float | None = None,
+    expire: Duration | None = None,
+    lease: Duration | None = None,
 ) -> Steps[bool]:
     """Sets a key if its value is `old`, and returns whether it did.
 
-    None stands for an absent key in both places. In a ring, the order of a dict counts. A `sync`
-    node compares with its own replica only.
+    None stands for an absent key in both places. A `sync` node compares with its own replica only.
     """
-    words = [key_word(key), value_word(old), value_word(new), *_options(expire, lease, False)]
+    word, data = value_parts(new)
+    words = [key_word(key), value_word(old), word, *_options(expire, lease, False)]
     try:
-        yield from self._ask("set_if", *words)
+        yield from self._ask("set_if", *words, data=data)
     except Conflict as error:
         if "etag" not in error.answer:
             raise  # Another node has the lease.
@@ -131,10 +140,54 @@ def setdefault(self: Client, key: Key, default: Any = None) -> Steps[Any]:
 
 def update(self: Client, other: Any = (), /, **more: Any) -> Steps[None]:
     """Sets several keys: all or none on `sync`. In a ring, an error can leave some of them set."""
-    items = dict(other, **more).items()
-    words = [word for key, value in items for word in (key_word(key), _stored(value))]
+    if other and "expire" in more:
+        text = "as for a dict, `update` writes a key `expire`: `set_many` takes an expiry"
+        warnings.warn(text, stacklevel=4)
+    yield from set_many(self, dict(other, **more))
+
+
+def set_many(
+    self: Client, items: Mapping[Any, Any], *, expire: Duration | None = None
+) -> Steps[None]:
+    """As `update`. The network deletes the keys after `expire` seconds."""
+    words = [it for key in items for it in (key_word(key), value_word(stored(items[key])))]
     if words:
-        yield from self._ask("update", *words)
+        yield from self._ask("update", *_options(expire, None, False), *words)
+
+
+def get_many(self: Client, keys: Iterable[Key]) -> Steps[dict[Key, Any]]:
+    """Returns those of the keys that exist, with their values. This is no snapshot."""
+    if isinstance(keys, (str, bytes)):
+        raise TypeError("`get_many` takes several keys, such as a list")
+    words = [key_word(key) for key in keys]
+    return items_of((yield from self._ask("get_many", *words))) if words else {}
+
+
+def increment(self: Client, key: Key, by: int = 1, *, expire: Duration | None = None) -> Steps[int]:
+    """Adds to an integer in a ring atomically, and returns the result.
+
+    An absent key counts as 0. `expire` applies only if the key has no expiry yet.
+    """
+    if isinstance(by, bool) or not isinstance(by, int):
+        raise TypeError(f"a counter changes by an int, not by {type(by).__name__}")
+    answer = yield from self._ask("incr", key_word(key), f"{by:d}", *_options(expire, None, False))
+    return int(answer["value"])
+
+
+def ttl(self: Client, key: Key) -> Steps[float | None]:
+    """Returns the seconds until a key expires, or None if it never does. Raises `NotFound`."""
+    left = (yield from self._ask("ttl", key_word(key)))["ttl_ms"]
+    return None if left is None else float(left / 1000)
+
+
+def touch(self: Client, key: Key, expire: Duration | None) -> Steps[bool]:
+    """Gives a key a new time to live, or none for None. Returns whether the key exists."""
+    try:
+        word = "never" if expire is None else duration_word(expire)
+        yield from self._ask("expire", key_word(key), word)
+    except NotFound:
+        return False
+    return True
 
 
 def merge(self: Client, key: Key, delta: Mapping[Any, Any]) -> Steps[Any]:
@@ -184,13 +237,7 @@ def copy(self: Client, prefix: Key = "") -> Steps[dict[Key, Any]]:
     return items_of((yield from self._ask("items", key_word(prefix))))
 
 
-def _stored(value: Any) -> str:
-    if value is None:
-        raise Usage("None stands for an absent key, and cannot be stored: delete the key instead")
-    return value_word(value)
-
-
-def _options(expire: int | None, lease: float | None, force: bool) -> list[str]:
+def _options(expire: Duration | None, lease: Duration | None, force: bool) -> list[str]:
     words = [] if lease is None else [duration_word(lease)]
     if expire is not None:
         words.append(f"--expire={duration_word(expire)}")

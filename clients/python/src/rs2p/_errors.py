@@ -7,9 +7,13 @@ from typing import Any
 
 
 class Error(Exception):
-    """A failure. `answer` is the node's JSON object, and empty if the node has sent none."""
+    """A failure. `answer` is the node's JSON object, and empty if the node has sent none.
+
+    If `outcome_unknown` is true, the call was a write that has or may have taken effect.
+    """
 
     kind = "failed"
+    outcome_unknown = False
 
     def __init__(self, text: str, answer: dict[str, Any] | None = None) -> None:
         super().__init__(text)
@@ -18,6 +22,10 @@ class Error(Exception):
     def __str__(self) -> str:
         # KeyError would quote the text.
         return str(self.args[0])
+
+    def copy(self) -> Error:
+        """The same failure for another caller, without a traceback."""
+        return type(self)(str(self), self.answer)
 
 
 class Timeout(Error, socket.timeout):
@@ -108,6 +116,10 @@ class LockLost(Error):
     """The lock ended before its release, so another process may have held it meanwhile."""
 
     kind = "lock_lost"
+
+
+class Replaced(OtherNetwork, Unreachable):
+    """A node of another network has the name or URL of the client's node."""
 
 
 def error_of(answer: dict[str, Any]) -> Error:

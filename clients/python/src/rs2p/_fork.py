@@ -9,15 +9,24 @@ import os
 import socket
 import threading
 import weakref
-from typing import IO
+from typing import IO, Protocol
+
+
+class Inherited(Protocol):
+    def after_fork(self) -> None:
+        """Forgets the parent's threads, and replaces the mutexes that they may have held."""
+
 
 #: Delays a fork in another thread until a new descriptor is in `private`.
 lock = threading.RLock()
 private: weakref.WeakSet[socket.socket | IO[bytes]] = weakref.WeakSet()
+inherited: weakref.WeakSet[Inherited] = weakref.WeakSet()
 
 
 def _close_private() -> None:
     lock.release()
+    for state in list(inherited):
+        state.after_fork()
     for file in list(private):
         file.close()
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import logging
 import os
 import shutil
 import subprocess
@@ -12,14 +11,15 @@ import threading
 from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import IO, Any, Optional, Union
+from datetime import timedelta
+from typing import IO, Any
 
 from . import _fork
 from ._errors import Error, Unreachable, Unresponsive, Unsupported, Usage, error_of
-from ._values import Object
+from ._tasks import log
+from ._values import File, Object, duration_word
 
-Program = Optional[Union[str, "os.PathLike[str]"]]
-log = logging.getLogger("rs2p")
+Program = File
 
 
 class Process:
@@ -52,16 +52,7 @@ class Process:
 
     @classmethod
     def node(cls, kind: str, program: Program, options: dict[str, Any]) -> Process:
-        # The program never deletes the folder of a node, so only named nodes get one.
-        if not any(options.get(name) for name in ("name", "store", "config")):
-            options = {"memory": True, **options}
-        arguments = [kind, "--end-with-input"]
-        for name, values in options.items():
-            flag = "--" + name.replace("_", "-")
-            for value in values if isinstance(values, (list, tuple)) else [values]:
-                if value is not None and value is not False:
-                    arguments.append(flag if value is True else f"{flag}={value}")
-        return cls(program, arguments)
+        return cls(program, node_arguments(kind, options))
 
     @classmethod
     def status(cls, name: str | None, program: Program, timeout: float) -> Process:
@@ -70,8 +61,8 @@ class Process:
 
     def result(self, timeout: float) -> Object:
         """Waits for the event `ready`, or the reply to `status`."""
-        if not self._answered.wait(timeout + _GRACE):
-            raise Unresponsive(f"the program has not answered within {timeout + _GRACE:g} s")
+        if not self._answered.wait(timeout + GRACE):
+            raise Unresponsive(f"the program has not answered within {timeout + GRACE:g} s")
         if self._result is None:
             raise self._error()
         if not self._result.get("socket"):
@@ -84,12 +75,18 @@ class Process:
             return
         # Unlike after a signal, the node reports writes that have reached no peer.
         self._input.close()
-        if not self._ended.wait(timeout + _GRACE):
+        if not self._ended.wait(timeout + GRACE):
             self.kill()
-            raise Unresponsive(f"the node was killed, after {timeout + _GRACE:g} s without ending")
+            raise Unresponsive(f"the node was killed, after {timeout + GRACE:g} s without ending")
         # A node that was killed from outside counts as one that had ended before.
         if self._child.returncode > 0:
             raise self._error()
+
+    def end(self) -> Error | None:
+        """Why the node does not run any more. A forked child cannot know."""
+        if os.getpid() != self._parent or not self._ended.wait(_REAPING):
+            return None
+        return Unreachable(f"the node that this client has started has ended: {self._error()}")
 
     def kill(self) -> None:
         self._child.kill()
@@ -115,8 +112,12 @@ class Process:
                     self._answered.set()
                 elif line.startswith(b'{"event":"unreachable"'):
                     log.warning("%(command)s: %(reason)s", json.loads(line))
+        if os.getpid() != self._parent:
+            return
         self._logger.join()
         self._child.wait()
+        if self._result and self._child.returncode and not self._input.closed:
+            log.warning("process %d: %s", self.pid, self._error())
         self._input.close()
         self._ended.set()
         self._answered.set()
@@ -125,6 +126,21 @@ class Process:
         for line in _lines(logs):
             self._last_logs.append(line.decode(errors="replace"))
             log.warning("%s", self._last_logs[-1])
+
+
+def node_arguments(kind: str, options: dict[str, Any]) -> list[str]:
+    # The program never deletes the folder of a node, so only named nodes get one.
+    if not any(options.get(name) for name in ("name", "store", "config")):
+        options = {"memory": True, **options}
+    arguments = [kind, "--end-with-input"]
+    for name, values in options.items():
+        flag = "--" + name.replace("_", "-")
+        for value in values if isinstance(values, (list, tuple)) else [values]:
+            if isinstance(value, timedelta) or (name in _DURATIONS and type(value) in (int, float)):
+                value = duration_word(value)
+            if value is not None and value is not False:
+                arguments.append(flag if value is True else f"{flag}={value}")
+    return arguments
 
 
 def find_program(program: Program) -> str:
@@ -148,11 +164,22 @@ def _installed() -> str | None:
 
 
 def _lines(pipe: IO[bytes]) -> Iterator[bytes]:
-    # This reader does not own the descriptor, so a forked child can close `pipe`.
-    with pipe, open(pipe.fileno(), "rb", closefd=False) as buffered:
-        for line in buffered:
-            yield line.rstrip()
+    # A buffered reader has a lock that a fork could inherit, and gevent's pipes do not block.
+    line = bytearray()
+    with pipe, suppress(OSError, ValueError):  # A fork closes the pipe under a greenlet.
+        while chunk := pipe.read(65536):
+            *ends, beginning = chunk.split(b"\n")
+            for end in ends:
+                yield bytes(line + end).rstrip()
+                line.clear()
+            line += beginning
+    if line:
+        yield bytes(line)
 
 
+#: Seconds between the end of a node's socket and that of its process.
+_REAPING = 1.0
+#: Options whose number is in seconds.
+_DURATIONS = ("lease", "timeout", "http_timeout")
 #: Further seconds for a node to open or close its store, during which it sends no heartbeats.
-_GRACE = 60.0
+GRACE = 60.0

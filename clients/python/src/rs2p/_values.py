@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import json
 import math
+import os
 import struct
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Union
+from datetime import timedelta
+from typing import Any, Optional, Union
 
-from ._errors import Incomplete, Unsupported
+from ._errors import Incomplete, Unsupported, Usage
 
 Key = Union[str, bytes]
 Object = dict[str, Any]
+File = Optional[Union[str, "os.PathLike[str]"]]
+#: A number is in seconds.
+Duration = Union[float, timedelta]
 
 
 @dataclass(frozen=True)
@@ -31,7 +36,8 @@ class Event:
     - `caught_up`: all current values have been delivered.
     - `stale`, `resumed`: changes do not reach the node, or reach it again.
 
-    If changes were dropped, a watch raises `Incomplete` from then on, and `events` yields `missed`.
+    If changes were dropped, a watch without `reconnect` raises `Incomplete` from then on, and
+    `events` yields `missed`.
     """
 
     kind: str
@@ -68,10 +74,33 @@ def value_word(value: Any) -> str:
     return "json:exact:" + _to_json(_encode(value))
 
 
-def duration_word(seconds: float) -> str:
-    if not math.isfinite(seconds):
+def value_parts(value: Any) -> tuple[str, bytes | None]:
+    """The word for a value, and the bytes that travel beside it."""
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return "", bytes(value)
+    return value_word(value), None
+
+
+def stored(value: Any) -> Any:
+    if value is None:
+        raise Usage("None stands for an absent key, and cannot be stored: delete the key instead")
+    return value
+
+
+def seconds_of(duration: Duration) -> float:
+    return duration.total_seconds() if isinstance(duration, timedelta) else duration
+
+
+def duration_word(duration: Duration) -> str:
+    if not math.isfinite(seconds := seconds_of(duration)):
         raise ValueError(f"{seconds} is not a duration: use None for no limit")
     return f"{round(seconds * 1000)}ms"
+
+
+def as_json(line: Object) -> Object:
+    """A line in which a binary value has its form of the JSON interface."""
+    value = line.get("value")
+    return {**line, "value": _encode(value)} if isinstance(value, bytes) else line
 
 
 def key_of(key: str | Object) -> Key:
@@ -89,7 +118,7 @@ def items_of(answer: Object) -> dict[Key, Any]:
 
 def event_of(event: Object) -> Event:
     key = key_of(event["key"]) if "key" in event else None
-    return Event(event["event"], key, value_of(event), event)
+    return Event(event["event"], key, value_of(event), as_json(event))
 
 
 def message_of(event: Object) -> Message | None:
@@ -102,7 +131,11 @@ def message_of(event: Object) -> Message | None:
 
 
 def _encode(value: Any) -> Any:
-    if value is None or isinstance(value, (str, int)):
+    if value is None or isinstance(value, str):
+        return value
+    if isinstance(value, int):
+        if not -(2**63) <= value < 2**64:
+            raise Usage("an integer has at most 64 bits: store a larger one as text")
         return value
     if isinstance(value, float):
         return value if math.isfinite(value) else {"$f64": struct.pack(">d", value).hex()}

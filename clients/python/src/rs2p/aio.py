@@ -8,82 +8,134 @@ from __future__ import annotations
 
 import asyncio
 import functools
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator
-from contextlib import asynccontextmanager
+import math
+import weakref
+from collections import deque
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
+from contextlib import suppress
+from time import monotonic
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from . import _commands
-from ._client import TIMEOUT, Client, Hold, Subscription, hold_words, watch_words
-from ._connection import Connection, Steps, T
-from ._errors import Unresponsive
-from ._process import Process, Program
-from ._values import Event, Key, Message, Object, event_of, message_of
+from ._client import TIMEOUT, Client, attach_to, start
+from ._holds import Hold, Kept, Locker
+from ._pool import Pool
+from ._process import Program
+from ._tasks import Steps, T
+from ._url import Access
+from ._values import Duration, Event, File, Key, Message, Object, event_of, message_of
+from ._watch import Feed, Subscription, changes_of
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate, ParamSpec, Self
 
     P = ParamSpec("P")
 N = TypeVar("N", bound="Node")
-R = TypeVar("R", bound="Node | Stream[Any]")
+R = TypeVar("R", bound="Node | Stream[Any] | Registration")
 
-__all__ = ["Dictionary", "Guard", "Node", "Opening", "Stream", "attach", "chord", "mesh", "sync"]
+__all__ = [
+    "Dictionary",
+    "Guard",
+    "Lock",
+    "Node",
+    "Opening",
+    "Registration",
+    "Stream",
+    "attach",
+    "chord",
+    "mesh",
+    "sync",
+]
 
 
 def sync(
     *, program: Program = None, client_timeout: float = TIMEOUT, **options: Any
 ) -> Opening[Dictionary]:
     """Starts a node of a dictionary that every node stores. See `rs2p.sync` for the options."""
-    return Opening(
-        lambda: _open(Dictionary, Process.node("sync", program, options), client_timeout)
-    )
+    return Opening(lambda: _open(Dictionary, start("sync", program, client_timeout, options)))
 
 
 def chord(
     *, program: Program = None, client_timeout: float = TIMEOUT, **options: Any
 ) -> Opening[Dictionary]:
     """Starts a node of a ring, in which a few nodes store each key."""
-    return Opening(
-        lambda: _open(Dictionary, Process.node("chord", program, options), client_timeout)
-    )
+    return Opening(lambda: _open(Dictionary, start("chord", program, client_timeout, options)))
 
 
 def mesh(
     *, program: Program = None, client_timeout: float = TIMEOUT, **options: Any
 ) -> Opening[Node]:
     """Starts a node that only carries messages."""
-    return Opening(lambda: _open(Node, Process.node("mesh", program, options), client_timeout))
+    return Opening(lambda: _open(Node, start("mesh", program, client_timeout, options)))
 
 
 def attach(
-    name: str | None = None, *, program: Program = None, client_timeout: float = TIMEOUT
+    name: str | Sequence[str] | None = None,
+    *,
+    program: Program = None,
+    client_timeout: float = TIMEOUT,
+    call_timeout: Duration | None = None,
+    token: str | None = None,
+    token_file: File = None,
+    ca: File = None,
+    allow_http: bool | None = None,
 ) -> Opening[Dictionary]:
-    """Uses a running node of this machine. A mesh node rejects the methods for keys."""
-    status = functools.partial(Process.status, name, program, client_timeout)
-    return Opening(lambda: _open(Dictionary, status(), client_timeout, owns=False))
+    """Uses a running node by its name, or the members of a network by URL. See `rs2p.attach`."""
+    access = Access(token, token_file, ca, allow_http)
+    return Opening(
+        lambda: _open(Dictionary, attach_to(name, program, client_timeout, call_timeout, access))
+    )
 
 
-async def _open(kind: type[N], process: Process, timeout: float, owns: bool = True) -> N:
-    try:
-        ready = await asyncio.to_thread(process.result, timeout)
-        return kind(ready, process if owns else None, timeout)
-    except BaseException:
-        process.kill()
-        raise
+async def _open(kind: type[N], steps: Steps[Pool]) -> N:
+    return kind(await _run(steps))
+
+
+class _Waker:
+    """Resolves futures from other threads, with one system call for all that are due together."""
+
+    def __init__(self) -> None:
+        self._due: deque[asyncio.Future[None]] = deque()
+        self._is_scheduled = False
+
+    def wake(self, future: asyncio.Future[None]) -> None:
+        self._due.append(future)
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            _call_in(future.get_loop(), self._resolve_all)
+
+    def _resolve_all(self) -> None:
+        self._is_scheduled = False
+        while self._due:
+            _resolve(self._due.popleft())
+
+
+def _resolve(future: asyncio.Future[None]) -> None:
+    if not future.done():
+        future.set_result(None)
+
+
+def _call_in(loop: asyncio.AbstractEventLoop, function: Callable[[], None]) -> None:
+    with suppress(RuntimeError):  # The loop is closed.
+        loop.call_soon_threadsafe(function)
 
 
 async def _run(steps: Steps[T]) -> T:
     loop = asyncio.get_running_loop()
+    waker = _wakers.get(loop) or _wakers.setdefault(loop, _Waker())
     try:
         while True:
-            descriptor, writes, seconds = next(steps)
-            ready = asyncio.Event()
-            (loop.add_writer if writes else loop.add_reader)(descriptor, ready.set)
-            timer = loop.call_later(seconds, ready.set)
+            box, deadline = next(steps)
+            ready, timer = loop.create_future(), None
             try:
-                await ready.wait()
+                if box.subscribe(functools.partial(waker.wake, ready)):
+                    if deadline < math.inf:
+                        timer = loop.call_later(deadline - monotonic(), _resolve, ready)
+                    await ready
             finally:
-                timer.cancel()
-                (loop.remove_writer if writes else loop.remove_reader)(descriptor)
+                box.wake = None
+                if timer:
+                    timer.cancel()
     except StopIteration as done:
         result: T = done.value
         return result
@@ -96,22 +148,13 @@ def _method(
 ) -> Callable[Concatenate[Node, P], Coroutine[Any, Any, T]]:
     @functools.wraps(command)
     async def method(self: Node, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        timeouts = self._timeouts
-        async with self._permits:
-            # Queued commands would otherwise wait for a frozen node one after another.
-            if self._timeouts != timeouts:
-                raise Unresponsive("the node has not answered an earlier command")
-            try:
-                return await _run(command(self, *args, **kwargs))
-            except Unresponsive:
-                self._timeouts += 1
-                raise
+        return await _run(command(self, *args, **kwargs))
 
     return method
 
 
 class Opening(Generic[R]):
-    """A node or stream that `await` or `async with` opens."""
+    """A node, stream or registration that `await` or `async with` opens."""
 
     def __init__(self, start: Callable[[], Awaitable[R]]) -> None:
         self._start = start
@@ -128,12 +171,7 @@ class Opening(Generic[R]):
 
 
 class Node(Client):
-    """A node with its `id` and `address`, for the tasks of one event loop."""
-
-    def __init__(self, ready: Object, process: Process | None, timeout: float) -> None:
-        super().__init__(ready, process, timeout)
-        self._permits = asyncio.Semaphore(_MAX_COMMANDS)
-        self._timeouts = 0
+    """A node with its `id` and `address`, for the tasks of any event loops."""
 
     command = _method(_commands.command)
     status = _method(_commands.status)
@@ -147,17 +185,17 @@ class Node(Client):
 
     def messages(self) -> Opening[Stream[Message]]:
         """Receives messages from now on. The stream raises `Incomplete` once for each gap."""
-        return Opening(lambda: self._subscribe(["watch"], message_of))
+        return Opening(lambda: self._subscribe(Feed(self._pool, ["watch_messages"]), message_of))
 
     def events(self) -> Opening[Stream[Event]]:
         """Receives all events from now on. In their values, the keys of maps become text."""
-        return Opening(lambda: self._subscribe(["watch"], event_of))
+        return Opening(lambda: self._subscribe(Feed(self._pool, ["watch"]), event_of))
 
     async def close(self) -> None:
-        """Disconnects, and ends the node if this process has started it."""
-        self._disconnect()
+        """Frees locks and registered keys, and ends the node if it is this process's own."""
+        await _run(self._disconnect())
         if self._process:
-            await asyncio.to_thread(self._process.stop, self._timeout)
+            await asyncio.to_thread(self._stop_node)
 
     async def __aenter__(self) -> Self:
         return self
@@ -165,9 +203,9 @@ class Node(Client):
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    async def _subscribe(self, words: list[str], parse: Callable[[Object], T | None]) -> Stream[T]:
-        connection, _ = await _run(self._dedicate(*words))
-        return Stream(self, connection, parse)
+    async def _subscribe(self, feed: Feed, parse: Callable[[Object], T | None]) -> Stream[T]:
+        await _run(feed.open())
+        return Stream(self, feed, parse)
 
 
 class Dictionary(Node):
@@ -185,31 +223,34 @@ class Dictionary(Node):
     clear = _method(_commands.clear)
     ls = _method(_commands.ls)
     copy = _method(_commands.copy)
+    get_many = _method(_commands.get_many)
+    set_many = _method(_commands.set_many)
+    increment = _method(_commands.increment)
+    ttl = _method(_commands.ttl)
+    touch = _method(_commands.touch)
     contains = _method(_commands.contains)
     count = _method(_commands.count)
 
-    def watch(self, prefix: Key = "", *, current: bool = False) -> Opening[Stream[Event]]:
-        """Receives the changes of the keys with a prefix; with `current`, their values first."""
-        return Opening(lambda: self._subscribe(watch_words(prefix, current), event_of))
+    def watch(
+        self, prefix: Key = "", *, current: bool = False, reconnect: bool = False
+    ) -> Opening[Stream[Event]]:
+        """Receives the changes of the keys with a prefix. See `rs2p.Dictionary.watch`."""
+        feed = functools.partial(changes_of, self._pool, prefix, current, reconnect)
+        return Opening(lambda: self._subscribe(feed(), event_of))
 
-    @asynccontextmanager
-    async def lock(
-        self, key: Key, *, lease: float = 30, wait: float | None = None
-    ) -> AsyncIterator[Guard]:
-        """As `rs2p.Dictionary.lock`. Blocking the event loop beyond `remaining` loses the lock."""
-        connection, grant = await _run(self._dedicate(*hold_words(key, lease, wait)))
-        try:
-            guard = Guard(connection, grant)
-            try:
-                guard.check()
-                yield guard
-            finally:
-                guard._release()
-                await guard._follower
-        finally:
-            connection.close()
-        if guard._loss:
-            raise guard._error()
+    def lock(self, key: Key, *, lease: Duration = 30, wait: Duration | None = None) -> Lock:
+        """As `rs2p.Dictionary.lock`, for `async with`."""
+        return Lock(self, key, lease, wait)
+
+    def register(self, key: Key, value: Any, *, expire: Duration = 10) -> Opening[Registration]:
+        """Sets a key that ends with `close`, or at most `expire` seconds after this process."""
+
+        async def begin() -> Registration:
+            registration = Registration(self)
+            await _run(registration._register(key, value, expire))
+            return registration
+
+        return Opening(begin)
 
 
 class Stream(Subscription[T]):
@@ -238,11 +279,57 @@ class Stream(Subscription[T]):
 class Guard(Hold):
     """A lock with its fencing `token`. The event `lost` is set when the work has to stop."""
 
-    def __init__(self, connection: Connection, grant: Object) -> None:
-        super().__init__(connection, grant)
+    def __init__(self, client: Client) -> None:
         self.lost = asyncio.Event()
-        self._follower = asyncio.create_task(_run(self._follow(self.lost.set)))
+        super().__init__(client, _setter(self.lost))
 
 
-#: Commands in progress, each on a connection of its own. Further ones wait.
-_MAX_COMMANDS = 32
+class Lock(Locker[Guard]):
+    """A lock of the network. Tasks can share this object, and use it again."""
+
+    async def acquire(self) -> Guard:
+        """Waits for the lock. Raises `Conflict` if it is not free within `wait`."""
+        return await _run(self._acquire(asyncio.current_task(), Guard(self._client)))
+
+    async def release(self) -> None:
+        """Frees the lock at once. Raises `LockLost` if it was lost before."""
+        await _run(self._release(asyncio.current_task(), True))
+
+    async def __aenter__(self) -> Guard:
+        return await self.acquire()
+
+    async def __aexit__(self, kind: object, *_: object) -> None:
+        await _run(self._release(asyncio.current_task(), kind is None))
+
+    def __call__(self, function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any, Any, T]]:
+        @functools.wraps(function)
+        async def locked(*args: P.args, **kwargs: P.kwargs) -> T:
+            async with self:
+                return await function(*args, **kwargs)
+
+        return locked
+
+
+class Registration(Kept):
+    """A key that the node renews. The event `lost` is set if it does not any more."""
+
+    def __init__(self, client: Client) -> None:
+        self.lost = asyncio.Event()
+        super().__init__(client, _setter(self.lost))
+
+    async def close(self) -> None:
+        """Deletes the key."""
+        await _run(self._release())
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+def _setter(event: asyncio.Event) -> Callable[[], None]:
+    return functools.partial(_call_in, asyncio.get_running_loop(), event.set)
+
+
+_wakers: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Waker] = weakref.WeakKeyDictionary()

@@ -8,12 +8,14 @@ These things differ from py2p:
 - `connect` waits for the handshake, and `join` for the node's share of the data.
 - A message is a broadcast or a whisper, and its sub-flag is the same. Handlers do not receive the
   messages of the protocols.
+- `max_outgoing` is the node's number of dialled peers. Assigning to it has no effect.
 - `ifError` replaces only an absent value. A read without an answer raises.
 """
 
 from __future__ import annotations
 
 import enum
+import functools
 import hashlib
 import inspect
 import threading
@@ -22,7 +24,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent import futures
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar, overload
 
 from . import _blocking, _values
 from ._errors import (
@@ -36,11 +38,14 @@ from ._errors import (
     Unreachable,
     Unsupported,
 )
-from ._process import log
+from ._tasks import log
 from ._values import Event, Key
 
 S = TypeVar("S", bound="MeshSocket")
 Listener = Callable[..., Any]
+
+#: The number of peers that a mesh node dials by itself.
+max_outgoing: Final = 4
 
 
 class flags(enum.IntEnum):
@@ -86,6 +91,15 @@ class Connection:
         if flag != flags.whisper or type != flags.whisper:
             raise Unsupported("a message to one peer needs flags.whisper as both flags")
         self.server.node.send_to(self.id.decode(), *packets)
+
+
+class ChordConnection(Connection):
+    """A peer of a ring node."""
+
+    @property
+    def id_10(self) -> int:
+        """The id as a number."""
+        return functools.reduce(lambda number, it: number * 58 + _DIGITS.index(it), self.id, 0)
 
 
 @dataclass(frozen=True)
@@ -148,6 +162,8 @@ _MESH, _SYNC, _CHORD = (Protocol(name, "Plaintext") for name in ("mesh", "sync",
 class MeshSocket:
     """A mesh node. One thread runs its handlers, and emits `connect(self)` and `message(self)`."""
 
+    _peer: type[Connection] = Connection
+
     def __init__(
         self,
         addr: str,
@@ -188,7 +204,7 @@ class MeshSocket:
     @property
     def routing_table(self) -> dict[bytes, Connection]:
         peers = (
-            Connection(self, peer["id"].encode(), _host_and_port(peer["addr"]), peer["outgoing"])
+            self._peer(self, peer["id"].encode(), _host_and_port(peer["addr"]), peer["outgoing"])
             for peer in self.node.peers()
         )
         return {peer.id: peer for peer in peers}
@@ -317,7 +333,7 @@ class MeshSocket:
 
     def _on_message(self, it: _values.Message) -> None:
         message = Message(self, (it.flag, *it.packets), it.sender.encode(), it.id.encode(), it.time)
-        peer = Connection(self, it.via.encode())
+        peer = self._peer(self, it.via.encode())
         if not any(handler(message, peer) for handler in self._handlers):
             if len(self._inbox) >= _MAX_INBOX:
                 raise Full(f"a message was dropped, because {_MAX_INBOX} wait for `recv`")
@@ -345,6 +361,14 @@ class _KeySocket(MeshSocket):
     def update(self, update_dict: Mapping[Key, Any]) -> None:
         for key, value in update_dict.items():
             self.set(key, value)
+
+    def setdefault(self, key: Key, default: Any = None) -> Any:
+        with _leases():
+            return self.node.setdefault(key, default)
+
+    def clear(self) -> None:
+        with _leases():
+            self.node.clear()
 
     def pop(self, key: Key, *default: Any) -> Any:
         with _leases():
@@ -390,9 +414,36 @@ class _KeySocket(MeshSocket):
 
 
 class SyncSocket(_KeySocket):
-    """A replicated dictionary. Emits `update(self, key, value, meta)` and `delete(self, key)`."""
+    """A replicated dictionary. Emits `update(self, key, value, meta)` and `delete(self, key)`.
 
+    `leasing` can also be the third argument, as in the manual of js2p. The others then follow it.
+    """
+
+    @overload
     def __init__(
+        self,
+        addr: str,
+        port: int,
+        prot: Protocol = ...,
+        out_addr: tuple[str, int] | None = None,
+        debug_level: int = 0,
+        leasing: bool = True,
+        **options: Any,
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self, addr: str, port: int, leasing: bool, /, *args: Any, **options: Any
+    ) -> None: ...
+
+    def __init__(self, addr: str, port: int, *args: Any, **options: Any) -> None:
+        if args and isinstance(args[0], bool):
+            if "leasing" in options:
+                raise TypeError("`leasing` is given twice")
+            args, options["leasing"] = args[1:], args[0]
+        self._open(addr, port, *args, **options)
+
+    def _open(
         self,
         addr: str,
         port: int,
@@ -417,6 +468,8 @@ class SyncSocket(_KeySocket):
 
 class ChordSocket(_KeySocket):
     """A ring node that stores data after `join`. Emits `add(self, key)` and `delete(self, key)`."""
+
+    _peer = ChordConnection
 
     def __init__(
         self,
@@ -454,6 +507,13 @@ class ChordSocket(_KeySocket):
 
     def _start(self, **options: Any) -> _blocking.Node:
         return _blocking.chord(no_join=True, **options)
+
+
+def get_hashes(key: bytes) -> tuple[int, ...]:
+    """The five positions of a key on a legacy ring. Digests below 384 bits are scaled to that."""
+    names = ("sha1", "sha224", "sha256", "sha384", "sha512")
+    digests = (hashlib.new(name, key).digest().ljust(48, b"\0") for name in names)
+    return tuple(int.from_bytes(digest, "big") for digest in digests)
 
 
 def bootstrap(

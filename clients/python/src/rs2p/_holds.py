@@ -1,0 +1,303 @@
+"""Locks and kept keys, which the node renews, and which the client takes to another member."""
+
+from __future__ import annotations
+
+import math
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from time import monotonic, time
+from typing import Any, Generic, TypeVar
+
+from ._client import Client
+from ._errors import Error, LockLost, Unreachable
+from ._link import Line, Request
+from ._pool import PAUSE
+from ._tasks import Box, Steps, log, sleep
+from ._values import (
+    Duration,
+    Key,
+    Object,
+    duration_word,
+    key_word,
+    seconds_of,
+    stored,
+    value_parts,
+    value_word,
+)
+
+
+class Renewed:
+    """A stream that holds something until it is cancelled."""
+
+    def __init__(self, client: Client, on_loss: Callable[[], None]) -> None:
+        self._client = client  # An unreferenced client ends its node.
+        self._pool = client._pool
+        self._on_loss = on_loss
+        self._pid = os.getpid()
+        self._request: Request | None = None
+        self._lines: Box[Line] = Box()
+        self._is_resuming = False
+        self._is_released = False
+        self._done: Box[bool] = Box()
+
+    def _ask(self, words: list[str], data: bytes | None, deadline: float) -> Steps[Object]:
+        """Replaces the stream."""
+        lines: Box[Line] = Box()
+        request = Request(words, data, lambda line, _: lines.put(line))
+        request.moves, request.resumes = True, self._is_resuming
+        self._request, self._lines = request, lines
+        reply = yield from self._pool.attempt(request, deadline)
+        self._is_resuming = True
+        if self._is_released:
+            request.cancel()
+        return reply
+
+    def _cancel(self) -> None:
+        self._is_released = True
+        if self._request:
+            self._request.cancel()
+
+    def _confirms_release(self, line: Line) -> bool:
+        if isinstance(line, Error) or line.get("reason") or not self._is_released:
+            return False
+        if warning := line.get("warning"):
+            log.warning("%s", warning)
+        return True
+
+    def _is_inherited(self) -> bool:
+        return os.getpid() != self._pid
+
+
+class Hold(Renewed):
+    #: The fencing token, which rises with each holder.
+    token: int
+    #: A text if the node granted the lock before it had caught up with its peers.
+    warning: str | None
+
+    def __init__(self, client: Client, on_loss: Callable[[], None]) -> None:
+        super().__init__(client, on_loss)
+        self._loss: str | None = None
+        self._deadlines = (0.0, 0.0)
+        self._overdue_at = 0.0
+        self._words: list[str] = []
+
+    @property
+    def remaining(self) -> float:
+        """Seconds for which the lock is certain to last. Once it is 0, it stays 0."""
+        if self._loss or self._is_released or self._is_inherited():
+            return 0
+        if self._pool.is_closed:
+            self._loss = "the client is closed"
+        elif (left := self._left()) > 0:
+            return left
+        else:
+            self._loss = "it was not renewed in time"
+        return 0
+
+    @property
+    def held(self) -> bool:
+        """Whether this process still holds the lock."""
+        return self.remaining > 0
+
+    def check(self) -> None:
+        """Raises `LockLost` unless this process still holds the lock."""
+        if not self.held:
+            raise self._error()
+
+    def _acquire(self, key: Key, lease: Duration, wait: Duration | None) -> Steps[None]:
+        words = ["hold", key_word(key), duration_word(lease)]
+        pool, begun = self._pool, monotonic()
+        limit, patience = [] if wait is None else [duration_word(wait)], begun + pool.limits.silence
+        end = math.inf if wait is None else begun + seconds_of(wait)
+        try:
+            while True:
+                try:
+                    grant = yield from self._ask([*words, *limit], None, math.inf)
+                    break
+                except Error as error:
+                    if self._request and self._request.link and not error.answer:
+                        patience = monotonic() + pool.limits.silence  # A node has served until now.
+                    if not pool.can_repeat(error) or monotonic() >= patience:
+                        raise
+                yield from sleep(PAUSE)
+                limit = limit and [duration_word(max(end - monotonic(), 0))]
+            self._words, self.token, self.warning = words, int(grant["token"]), grant["warning"]
+            self._renew(grant)
+            self.check()
+            if self.warning:
+                log.warning("lock %s: %s", grant["key"], self.warning)
+            pool.tasks.spawn(self._follow())
+        except BaseException:
+            self._cancel()
+            raise
+
+    def _release(self) -> Steps[None]:
+        """Waits until the lock is free, or has run out."""
+        was_held = self.held
+        self._cancel()
+        if not self._is_inherited() and was_held:
+            yield from self._done.take(monotonic() + self._pool.limits.silence)
+
+    def _follow(self) -> Steps[None]:
+        try:
+            while self.held or (self._is_released and not self._loss and self._left() > 0):
+                line = yield from self._lines.take(self._next_look())
+                if line is None:
+                    assert self._request and self._request.link
+                    self._pool.leave(self._request.link)
+                elif isinstance(line, Error):
+                    if not (yield from self._move(line)):
+                        break
+                elif line["event"] == "lock_renewed":
+                    self._renew(line)
+                elif line["event"] == "lock_lost":
+                    self._loss = "its key was overwritten, or its lease has ended"
+                elif line["event"] == "end":
+                    if self._confirms_release(line):
+                        break
+                    self._lines.put(Unreachable(line.get("reason") or "the node has ended it"))
+        finally:
+            if self._loss:
+                self._on_loss()
+            self._done.put(True)
+
+    def _next_look(self) -> float:
+        """A renewal that is overdue is a reason to ask another member."""
+        now = monotonic()
+        return min(max(self._overdue_at, now + 2 * PAUSE), now + self._left())
+
+    def _move(self, error: Error) -> Steps[bool]:
+        """Continues at any member. Returns whether there is a stream to follow."""
+        link = self._request and self._request.link
+        if not (link and link.is_ring and link.has_numbers) or self._pool.process:
+            self._loss = self._loss or str(error)
+            return False
+        while self.held:
+            try:
+                words = [*self._words, f"--token={self.token}"]
+                self._pool.tasks.spawn(self._leave_if_slow())
+                self._renew((yield from self._ask(words, None, monotonic() + self._left())))
+                return True
+            except Error as failure:
+                if failure.kind in ("conflict", "unsupported", "other_network"):
+                    self._loss = None if self._is_released else str(failure)
+            yield from sleep(PAUSE)
+        if not self._loss:
+            with suppress(Error):  # The lock then ends with its lease.
+                yield from self._pool.ask(["lock_release", self._words[1], str(self.token)])
+        return False
+
+    def _leave_if_slow(self) -> Steps[None]:
+        """Leaves time for another member. This begins once `_move` has made its call."""
+        request = self._request
+        yield from sleep(self._left() / 2)
+        if request and request.link and not request.has_replied:
+            self._pool.leave(request.link)
+
+    def _renew(self, grant: Object) -> None:
+        assert self._request and self._request.link
+        left, link = grant["left_ms"] / 1000, self._request.link
+        if link.is_remote:
+            steady = link.local_time(grant["until_ms"] - grant["left_ms"]) + left * _CERTAIN
+            self._deadlines = (steady, time() + steady - monotonic())
+        else:
+            self._deadlines = (monotonic() + left, grant["until_ms"] / 1000)
+        self._overdue_at = self._deadlines[0] - left / 2
+
+    def _left(self) -> float:
+        # The grant may have been delayed, and a monotonic clock stops during a suspend.
+        steady, wall = self._deadlines
+        return min(steady - monotonic(), wall - time())
+
+    def _error(self) -> LockLost:
+        return LockLost(f"the lock is lost: {self._loss or 'this process does not hold it'}")
+
+
+G = TypeVar("G", bound=Hold)
+
+
+class Locker(Generic[G]):
+    """The holds of one lock object, by thread or task. A lost one lasts until its release."""
+
+    def __init__(self, client: Client, key: Key, lease: Duration, wait: Duration | None) -> None:
+        self._client = client
+        self._terms = key, lease, wait
+        self._guards: dict[object, G] = {}
+
+    def _acquire(self, owner: object, guard: G) -> Steps[G]:
+        if owner in self._guards:
+            raise RuntimeError("this thread or task holds the lock already")
+        yield from guard._acquire(*self._terms)
+        self._guards[owner] = guard
+        return guard
+
+    def _release(self, owner: object, reports_loss: bool) -> Steps[None]:
+        if not self._guards:
+            raise RuntimeError("the lock has not been acquired")
+        # As with the locks of the standard library, another thread or task can release it.
+        guard = self._guards.pop(owner, None) or self._guards.popitem()[1]
+        yield from guard._release()
+        if guard._loss and reports_loss:
+            raise guard._error()
+
+
+class Kept(Renewed):
+    def _register(self, key: Key, value: Any, expire: Duration) -> Steps[None]:
+        word, self._data = value_parts(stored(value))
+        self._words, self._value = ["keep", key_word(key), word, duration_word(expire)], value
+        try:
+            yield from self._pool.repeat(lambda limit: self._ask(self._words, self._data, limit))
+            self._pool.tasks.spawn(self._follow())
+        except BaseException:
+            self._cancel()
+            raise
+
+    def _release(self) -> Steps[None]:
+        """Waits until the key is deleted."""
+        was_released = self._is_released
+        self._cancel()
+        if not (was_released or self._is_inherited()):
+            yield from self._done.take(monotonic() + self._pool.limits.silence)
+
+    def _follow(self) -> Steps[None]:
+        try:
+            while (line := (yield from self._lines.take())) and not self._confirms_release(line):
+                kind = "end" if isinstance(line, Error) else line["event"]
+                if kind in ("end", "key_lost") and not (yield from self._move(kind == "key_lost")):
+                    break
+        finally:
+            self._done.put(True)
+
+    def _move(self, is_lost: bool) -> Steps[bool]:
+        """Continues at any member. Returns whether there is a stream to follow."""
+        pool, (_, key, _, expire) = self._pool, self._words
+        value, absent = value_word(self._value), value_word(None)
+        while not (self._is_released or pool.is_closed):
+            try:
+                if is_lost:
+                    words = ["set_if", key, absent, value, f"--expire={expire}"]
+                    yield from pool.ask(words, is_write=True)
+                    is_lost = False
+                yield from self._ask(self._words, self._data, math.inf)
+                return True
+            except Error as error:
+                # A conflict without an ETag is the lease of the last member, which runs out.
+                is_replaced = error.kind == "conflict" and "etag" in error.answer
+                is_final = is_replaced or error.kind in ("usage", "unsupported", "other_network")
+                if is_final or (pool.process and error.kind == "unreachable"):
+                    self._lose(str(error))
+                    return False
+            yield from sleep(5 * PAUSE)
+        with suppress(Error):  # The key then expires.
+            yield from pool.ask(["set_if", key, value, absent], is_write=True)
+        return False
+
+    def _lose(self, reason: str) -> None:
+        if not self._is_released:
+            log.warning("the key %s is not kept any more: %s", self._words[1], reason)
+            self._on_loss()
+
+
+#: The part of a lock's time that is certain by URL, where clocks differ in speed.
+_CERTAIN = 0.98

@@ -1,0 +1,121 @@
+"""Finds the control socket of a node of this machine, where the program puts it."""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+import tempfile
+import time
+from contextlib import suppress
+from pathlib import Path
+
+from ._errors import Unreachable, Unresponsive, Unsupported, Usage
+from ._wire import Wire
+
+
+class Socket:
+    """A control socket with a known path."""
+
+    def __init__(self, path: str) -> None:
+        self._path = Path(path)
+
+    def __str__(self) -> str:
+        return str(self._path)
+
+    def open(self, timeout: float) -> Wire:
+        if len(os.fsencode(self._path)) <= _LONGEST_PATH:
+            return Wire(socket.AF_UNIX, str(self._path), timeout)
+        # TMPDIR may be as long as the path.
+        with tempfile.TemporaryDirectory(dir="/tmp") as holder:
+            target = self._path.absolute().parent
+            Path(holder, "d").symlink_to(target)
+            return Wire(socket.AF_UNIX, f"{holder}/d/{self._path.name}", timeout)
+
+
+class Named:
+    """The node with a name, or else the only one that runs."""
+
+    def __init__(self, name: str | None) -> None:
+        if os.name != "posix":
+            raise Unsupported("the Python client needs Unix sockets, or the URL of a node")
+        if name is not None and (not name or "/" in name):
+            raise Usage(f"{name!r} is neither the name of a node nor a URL")
+        self.directories = _directories()
+        self.name = name or self._only_name()
+
+    def __str__(self) -> str:
+        return f"`{self.name}`"
+
+    def open(self, timeout: float) -> Wire:
+        """A node that runs without a socket is starting, or is about to open it again."""
+        deadline = time.monotonic() + timeout
+        while not (wire := self.try_open(timeout)):
+            if not self.is_running():
+                raise Unreachable(
+                    f"no node named {self} is running here. Start it with, for example: "
+                    f"rs2p sync --name {self.name}"
+                )
+            if time.monotonic() >= deadline:
+                raise Unresponsive(f"the node {self} has accepted no connection for {timeout:g} s")
+            time.sleep(POLL)
+        return wire
+
+    def try_open(self, timeout: float) -> Wire | None:
+        denied = None
+        for directory in self.directories:
+            try:
+                return Socket(f"{directory}/{self.name}.sock").open(timeout)
+            except PermissionError as error:
+                denied = error
+            except (BlockingIOError, ConnectionError, FileNotFoundError, NotADirectoryError):
+                continue
+        if denied:
+            raise Unreachable(f"the node {self} may belong to another user: {denied}")
+        return None
+
+    def is_running(self) -> bool:
+        return any(_is_locked(directory / f"{self.name}.lock") for directory in self.directories)
+
+    def _only_name(self) -> str:
+        for directory in self.directories:
+            names = sorted(file.stem for file in directory.glob("*.lock") if _is_locked(file))
+            if len(names) > 1:
+                raise Usage(f"several nodes are running here: choose one of {', '.join(names)}")
+            if names:
+                return names[0]
+        raise Unreachable("no node is running here. Start one, for example with: rs2p sync")
+
+
+def _directories() -> list[Path]:
+    """That of this login, and the one that all logins of the user share."""
+    session = Path(f"/run/user/{os.getuid()}")
+    runtime = os.environ.get("XDG_RUNTIME_DIR") or (session if session.is_dir() else None)
+    native = "Library/Application Support" if sys.platform == "darwin" else ".local/share"
+    data = Path(os.path.expanduser("~"), native, "rs2p")
+    declared = Path(os.environ.get("XDG_DATA_HOME", ""), "rs2p")
+    keeps_native = sys.platform == "darwin" and data.exists() and not declared.exists()
+    if declared.is_absolute() and not keeps_native:
+        data = declared
+    found = [Path(runtime, "rs2p").absolute()] if runtime else []
+    if data.is_absolute():
+        found.append(data / "run")
+    return found or [Path(tempfile.gettempdir(), "rs2p")]
+
+
+def _is_locked(path: Path) -> bool:
+    import fcntl  # Windows lacks it.
+
+    with suppress(OSError), path.open("rb") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+        # A fork in another thread would keep the lock, and the node could not start.
+        fcntl.flock(file, fcntl.LOCK_UN)
+    return False
+
+
+POLL = 0.02
+#: Bytes of the path in a socket address on macOS and the BSDs. Linux allows 107.
+_LONGEST_PATH = 103

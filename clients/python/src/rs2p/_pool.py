@@ -1,0 +1,447 @@
+"""Chooses the node for a call, and repeats the call where that is safe."""
+
+from __future__ import annotations
+
+import math
+import socket
+import threading
+from collections import deque
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from time import monotonic
+from typing import NamedTuple, Protocol, Union
+
+from . import _fork
+from ._errors import (
+    Error,
+    Full,
+    Replaced,
+    Timeout,
+    Unreachable,
+    Unresponsive,
+    Unsupported,
+    error_of,
+)
+from ._link import Link, Request
+from ._process import Process
+from ._shared import Shared
+from ._tasks import Box, Steps, T, Tasks, in_thread, log, sleep, start_thread
+from ._url import Url
+from ._values import Object
+from ._wire import Wire
+
+
+class Address(Protocol):
+    def open(self, timeout: float) -> Wire:
+        """Blocks until a connection is open."""
+
+
+class Limits(NamedTuple):
+    #: Seconds without a sign of life, and seconds for which a call looks for a node.
+    silence: float
+    call: float
+
+
+class Greeted(NamedTuple):
+    place: int
+    wire: Wire
+    greeting: Object
+
+
+Attempt = Union[Greeted, Error]
+
+
+class Pool:
+    """Has one link, except to a node without numbered calls, and while it leaves a member."""
+
+    def __init__(
+        self, addresses: Sequence[Address], limits: Limits, process: Process | None = None
+    ) -> None:
+        self.addresses, self.limits, self.process = addresses, limits, process
+        #: The `id`, `listen` and `network` of the latest node.
+        self.identity: Object = {}
+        #: Whether a call waits for a node that is down.
+        self.is_patient = isinstance(addresses[0], (Url, Shared))
+        self.is_closed = False
+        # A call has to have time left for another member.
+        self._silence = limits.silence / (3 if len(addresses) > 1 else 1)
+        self._place = 0
+        self._warned: deque[str] = deque(maxlen=100)
+        self._troubles: list[str] = []
+        self.after_fork()
+        with _fork.lock:
+            _fork.inherited.add(self)
+
+    def after_fork(self) -> None:
+        self.tasks = Tasks()
+        self._mutex = threading.RLock()
+        #: The links for new calls, and all that are open.
+        self._links: tuple[Link, ...] = ()
+        self._open: set[Link] = set()
+        self._waiters: dict[Box[Error | bool], None] = {}
+        self._is_dialling = False
+        self._next_move = 0.0
+
+    def ask(
+        self, words: Sequence[str], data: bytes | None = None, is_write: bool = False
+    ) -> Steps[Object]:
+        """Returns the reply to a call."""
+        if not self.is_patient:
+            return self.attempt(Request(words, data), monotonic() + self.limits.call, is_write)
+        return self.repeat(lambda it: self.attempt(Request(words, data), it, is_write), is_write)
+
+    def repeat(self, attempt: Callable[[float], Steps[T]], is_write: bool = False) -> Steps[T]:
+        """Makes attempts with a deadline, as long as each has certainly changed nothing."""
+        deadline = monotonic() + self.limits.call
+        patience = min(deadline, monotonic() + self.limits.silence)
+        failure: Error | None = None
+        while True:
+            try:
+                return (yield from attempt(deadline))
+            except Error as error:
+                if failure and not is_write and monotonic() >= deadline:
+                    raise failure from None  # It has the cause.
+                if not self.can_repeat(error) or monotonic() + PAUSE >= patience:
+                    raise
+                failure = error
+            yield from sleep(PAUSE)
+            # A write that is cut short has an unknown outcome.
+            deadline = deadline if is_write else patience
+
+    def attempt(self, request: Request, deadline: float, is_write: bool = False) -> Steps[Object]:
+        """Sends a call once, and returns its reply. The caller cancels a stream that has opened."""
+        try:
+            if not self._try_start(request, is_write):
+                yield from self._start(request, deadline, is_write)
+            answer = yield from request.take(deadline)
+        except BaseException:
+            if not request.resumes:
+                request.cancel()
+            raise
+        if isinstance(answer, dict):
+            if "error" not in answer and answer.get("kind", "not_found") == "not_found":
+                if isinstance(warning := answer.get("warning"), str) and not request.sink:
+                    self._warn(warning)
+                return answer
+            error = error_of(answer)
+            outcome = answer.get("outcome", "unknown" if error.kind in _UNCERTAIN else "none")
+            error.outcome_unknown = is_write and outcome == "unknown"
+        else:
+            error = answer or Timeout("the node has not answered within the time limit of the call")
+            error.outcome_unknown = is_write
+            if not request.resumes:
+                request.cancel()
+        if self.is_closed and request.is_cancelled:
+            raise closed()
+        if request.link and (isinstance(error, Timeout) or self.can_repeat(error)):
+            self.leave(request.link)
+        raise error
+
+    def ask_alone(self, words: Sequence[str]) -> Steps[Object]:
+        """Runs a command that acts on its connection, and is therefore no numbered call."""
+        if self.is_closed:
+            raise closed()
+        greeted = yield from in_thread(lambda: self._greet(self._place, has_numbers=False))
+        link, request = self._link_of(greeted), Request(words)
+        try:
+            link.serve()
+            answer = (yield from request.take()) if link.start(request, True) else link.error
+        finally:
+            link.close(closed())
+        assert answer
+        if isinstance(answer, Error) or "error" in answer:
+            raise answer if isinstance(answer, Error) else error_of(answer)
+        return answer
+
+    def can_repeat(self, error: Error) -> bool:
+        if not self.is_patient or self.is_closed or error.outcome_unknown:
+            return False
+        if not error.answer:
+            return error.kind in ("unreachable", "unresponsive")
+        has_choice = len(self.addresses) > 1 and not isinstance(error, Full)
+        is_safe = error.answer.get("retry", "error" not in error.answer)
+        return bool(is_safe) and (has_choice or error.kind == "unreachable")
+
+    def connect(self) -> Steps[None]:
+        """Tries each address once."""
+        self._adopt((yield from self._dial(None)))
+
+    def leave(self, link: Link) -> None:
+        """Moves to another member, if one is ready."""
+        with self._mutex:
+            is_due = not self._is_dialling and monotonic() >= self._next_move
+            if len(self.addresses) == 1 or link not in self._links or not is_due:
+                return
+            self._is_dialling = True
+        self.tasks.spawn(self._redial(link))
+
+    def release_all(self) -> Steps[None]:
+        """Refuses further calls, and waits until the node has freed all locks and kept keys."""
+        self.is_closed = True
+        self._wake_all(closed())
+        deadline = monotonic() + self.limits.silence
+        while monotonic() < deadline and (held := self._holding_requests()):
+            for request in held:
+                request.cancel()
+            yield from sleep(0.005)
+
+    def abandon(self) -> None:
+        """Closes soon. The garbage collector can call this at any point."""
+        self.is_closed = True
+        if self.process:
+            self.process.abandon()
+        if isinstance(shared := self.addresses[0], Shared):
+            shared.close()
+        for link in list(self._open):
+            link.hang_up()
+
+    def close(self) -> None:
+        self.is_closed = True
+        self._wake_all(closed())
+        for link in list(self._open):
+            link.close(closed())
+        if isinstance(shared := self.addresses[0], Shared):
+            shared.close()
+
+    def on_room(self, link: Link) -> None:
+        if self._waiters:
+            self._wake_one()
+        elif not link.has_numbers and sum(not it.requests for it in self._links) > _MAX_IDLE:
+            self._retire(link)
+
+    def on_health(self, link: Link) -> None:
+        health, known = link.health, self._troubles
+        troubles = [f"the node {link.name} warns: {it}" for it in health.get("warnings") or ()]
+        if health.get("ready") is False:
+            self.leave(link)
+            if not self.process:
+                troubles.append(f"the node {link.name} is not ready: {health.get('reason')}")
+        if link in self._links[:1]:
+            self._troubles = troubles
+            for trouble in troubles:
+                if trouble not in known:
+                    log.warning("%s", trouble)
+
+    def on_close(self, link: Link) -> None:
+        with self._mutex:
+            self._open.discard(link)
+            if link in self._links and link.has_numbers:
+                self._place = (self._place + 1) % len(self.addresses)
+            self._links = tuple(it for it in self._links if it is not link)
+        # Queued calls would otherwise wait for a frozen node one after another.
+        self._wake_all(link.error if isinstance(link.error, Unresponsive) else True)
+
+    def _holding_requests(self) -> list[Request]:
+        requests = (it for link in list(self._open) for it in list(link.requests.values()))
+        return [it for it in requests if it.words[0] in ("hold", "keep")]
+
+    def _try_start(self, request: Request, is_write: bool) -> bool:
+        if self.is_closed:
+            raise closed()
+        for link in self._links:  # noqa: SIM110, this loop is faster.
+            if link.start(request, is_write):
+                return True
+        return False
+
+    def _start(self, request: Request, deadline: float, is_write: bool) -> Steps[None]:
+        """Waits for a link with room."""
+        while True:
+            waiter: Box[Error | bool] = Box()
+            try:
+                with self._mutex:
+                    self._waiters[waiter] = None
+                if self._try_start(request, is_write):
+                    return
+                if self._claims_dial(request):
+                    self.tasks.spawn(self._redial(None))
+                news = yield from waiter.take(deadline)
+            finally:
+                with self._mutex:
+                    self._waiters.pop(waiter, None)
+                if waiter.items:
+                    self._wake_one()
+            if isinstance(news, Error):
+                raise news.copy()
+            if news is None:
+                raise Timeout("no node has taken the call within its time limit")
+
+    def _claims_dial(self, request: Request) -> bool:
+        with self._mutex:
+            if self._is_dialling or any(it.has_numbers and it.is_usable() for it in self._links):
+                return False
+            busy = sum(not it.streams and it.is_usable() for it in self._links)
+            self._is_dialling = request.sink is not None or busy < _MAX_SINGLE_CALLS
+            return self._is_dialling
+
+    def _redial(self, old: Link | None) -> Steps[None]:
+        news: Error | bool = True
+        try:
+            self._adopt((yield from self._dial(old)))
+            if old:
+                self._retire(old)
+        except Error as error:
+            news = True if old else error
+        finally:
+            self._next_move = monotonic() + _STAGGER
+            self._is_dialling = False
+            self._wake_all(news)
+
+    def _dial(self, old: Link | None) -> Steps[Greeted]:
+        """Finds a ready node. One that is not ready will do, unless it would replace `old`."""
+        count = len(self.addresses)
+        places = deque((self._place + step) % count for step in range(bool(old), count))
+        attempts: Box[Attempt] = Box()
+        pending, errors = 0, []
+        best: Greeted | None = None
+        try:
+            while places or pending:
+                if places:
+                    start_thread(self._attempt, places.popleft(), attempts.put)
+                    pending += 1
+                # A silent address must not delay the others.
+                attempt = yield from attempts.take(
+                    monotonic() + _STAGGER if places or best else math.inf
+                )
+                pending -= attempt is not None
+                if attempt is None:
+                    if best and not places:
+                        break
+                elif isinstance(attempt, Error):
+                    errors.append(attempt)
+                elif attempt.greeting.get("ready", True):
+                    if best:
+                        best.wire.socket.close()
+                    return attempt
+                elif best or old:
+                    attempt.wire.socket.close()
+                else:
+                    best = attempt
+        finally:
+            if pending:
+                self.tasks.spawn(_discard(attempts, pending))
+        if best:
+            return best
+        raise _summary(errors)
+
+    def _attempt(self, place: int, report: Callable[[Attempt], None]) -> None:
+        try:
+            report(self._greet(place))
+        except Exception as error:
+            report(error if isinstance(error, Error) else Error(repr(error)))
+
+    def _greet(self, place: int, has_numbers: bool = True) -> Greeted:
+        address, wire = self.addresses[place], None
+        try:
+            wire = address.open(self._silence)
+            return Greeted(place, wire, self._identify(address, wire, has_numbers))
+        except (Error, OSError) as error:
+            if wire:
+                wire.socket.close()
+            if isinstance(error, Error):
+                raise
+            if isinstance(error, socket.timeout):
+                text = f"the node {address} has shown no sign of life for {self._silence:g} s"
+                raise Unresponsive(text) from None
+            end = self.process.end() if self.process else None
+            raise end or Unreachable(f"no node answers at {address}: {error}") from None
+
+    def _identify(self, address: Address, wire: Wire, has_numbers: bool) -> Object:
+        interval = str(min(max(round(self._silence * 1000 / 5), 10), 60_000))
+        asked_at = monotonic()
+        greeting = wire.ask(["hello", interval]) if has_numbers else {}
+        if greeting.get("kind") in ("full", "unreachable"):
+            raise error_of(greeting)
+        if greeting.get("reply") != "hello":
+            if wire.is_remote:
+                raise Unsupported(f"{address} is too old for a client by URL, or lacks the command")
+            wire.ask(["records", interval])
+            greeting = wire.ask(["status"])
+            greeting.pop("network", None)
+        if "error" in greeting:
+            raise error_of(greeting)
+        if self.identity and self.identity["id"] != greeting["id"]:
+            self._check_successor(address, wire, greeting)
+        return {**greeting, "asked_at": asked_at}
+
+    def _check_successor(self, address: Address, wire: Wire, greeting: Object) -> None:
+        networks = self.identity.get("network"), greeting.get("network")
+        if all(networks) and networks[0] != networks[1]:
+            raise Replaced(f"the node at {address} belongs to another network than before")
+        # A node that is ready without a peer would report the keys of the earlier one as absent.
+        if not all(networks) or not (
+            self.is_patient
+            or not greeting["ready"]
+            or wire.ask({"call": 0, "words": ["peers"]}).get("peers")
+        ):
+            raise Unreachable("the node has ended, and another one without its data has its name")
+
+    def _adopt(self, greeted: Greeted) -> None:
+        link, greeting = self._link_of(greeted), greeted.greeting
+        self.identity = {it: greeting[it] for it in ("id", "listen", "network") if it in greeting}
+        with self._mutex:
+            self._place = greeted.place
+            self._open.add(link)
+            self._links = (link, *self._links)
+        link.serve()
+        if self.is_closed:
+            link.close(closed())
+        self.on_health(link)
+
+    def _link_of(self, greeted: Greeted) -> Link:
+        name = str(self.addresses[greeted.place])
+        try:
+            return Link(greeted.wire, greeted.greeting, name, self._silence, self)
+        except OSError as error:
+            greeted.wire.socket.close()
+            raise Unreachable(f"cannot use the connection to {name}: {error}") from error
+
+    def _retire(self, link: Link) -> None:
+        with self._mutex:
+            self._links = tuple(it for it in self._links if it is not link)
+        link.retire()
+
+    def _wake_one(self) -> None:
+        with self._mutex, suppress(StopIteration):
+            waiter = next(iter(self._waiters))
+            del self._waiters[waiter]
+            waiter.put(True)
+
+    def _wake_all(self, news: Error | bool) -> None:
+        with self._mutex:
+            waiters, self._waiters = self._waiters, {}
+        for waiter in waiters:
+            waiter.put(news)
+
+    def _warn(self, text: str) -> None:
+        if text not in self._warned:
+            self._warned.append(text)
+            log.warning("%s", text)
+
+
+def closed() -> Error:
+    return Unreachable("the client is closed")
+
+
+def _discard(attempts: Box[Attempt], count: int) -> Steps[None]:
+    for _ in range(count):
+        if isinstance(attempt := (yield from attempts.take()), Greeted):
+            attempt.wire.socket.close()
+
+
+def _summary(errors: list[Error]) -> Error:
+    """A passing failure if there is one, because a later attempt can then succeed."""
+    if len(errors) == 1:
+        return errors[0]
+    is_passing = any(it.kind in ("unreachable", "unresponsive", "full") for it in errors)
+    kind = Unreachable if is_passing or not errors else type(errors[0])
+    return kind("; ".join(map(str, errors)))
+
+
+#: Seconds between two attempts of a call, and between those to reach two addresses.
+PAUSE = 0.1
+_STAGGER = 0.5
+#: Kinds of error after which a write may have taken effect, if the node does not report that.
+_UNCERTAIN = ("timeout", "not_saved")
+#: A node without numbered calls serves 256 connections, which the workers of a server share.
+_MAX_SINGLE_CALLS = 32
+_MAX_IDLE = 4

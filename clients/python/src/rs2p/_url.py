@@ -1,0 +1,172 @@
+"""Reaches a node through its HTTP interface, with the rules of the program."""
+
+from __future__ import annotations
+
+import ipaddress
+import json
+import os
+import re
+import socket
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from ._errors import Error, Unreachable, Usage
+from ._values import File
+from ._wire import CHUNK, Wire
+
+
+@dataclass(frozen=True)
+class Access:
+    """Each connection reads the files again, so they can be replaced while the client runs."""
+
+    token: str | None = field(default=None, repr=False)
+    token_file: File = None
+    ca: File = None
+    allow_http: bool | None = None
+
+    def with_defaults(self) -> Access:
+        if self.token is not None and self.token_file is not None:
+            raise Usage("give either `token` or `token_file`")
+        token, file, allow_http = self.token, self.token_file, self.allow_http
+        if token is None and file is None:
+            token, file = os.environ.get("RS2P_TOKEN"), os.environ.get("RS2P_TOKEN_FILE")
+        if allow_http is None:
+            allow_http = os.environ.get("RS2P_ALLOW_HTTP", "").lower() in _TRUE
+        ca = self.ca or os.environ.get("RS2P_CA")
+        return Access(token, file and Path(file).absolute(), ca and Path(ca).absolute(), allow_http)
+
+    def read_token(self) -> str:
+        token = (self.token or "").strip()
+        if self.token_file:
+            try:
+                lines = Path(self.token_file).read_text("utf-8-sig").splitlines()
+            except (OSError, ValueError) as error:
+                raise Usage(f"cannot use the token file {self.token_file}: {error}") from None
+            words = [line.split() for line in lines if line.strip()]
+            # A generated password can begin with `#`.
+            tokens = (it[0] for it in words if len(words) == 1 or not it[0].startswith("#"))
+            token = next(tokens, "")
+        if not re.fullmatch("[!-~]{16,4096}", token):
+            raise Usage(
+                "a node at a URL needs its token, of 16 to 4,096 visible characters: give `token` "
+                "or `token_file`, or set RS2P_TOKEN_FILE. `rs2p status` on its machine has the file"
+            )
+        return token
+
+
+class Url:
+    def __init__(self, text: str, access: Access) -> None:
+        # These errors do not repeat the text, which may contain a token.
+        if re.search(r"[#?@]|[^!-~]", text):
+            raise Usage("the URL of a node has no `#`, `?`, `@` or space: give the token apart")
+        try:
+            parts = urlsplit(text)
+            self._port = parts.port or {"http": 80, "https": 443}[parts.scheme]
+            if parts.scheme not in ("http", "https") or not parts.hostname:
+                raise ValueError
+        except (KeyError, ValueError):
+            raise Usage("the URL of a node is http://HOST:PORT or https://HOST:PORT") from None
+        self._text, self._parts, self._host, self._access = text, parts, parts.hostname, access
+        if parts.scheme == "http" and not (access.allow_http or _is_loopback(self._host)):
+            raise Usage(
+                f"{text} would receive the token without encryption: use https://, or "
+                "allow_http=True if you trust the network"
+            )
+
+    def __str__(self) -> str:
+        return self._text
+
+    def open(self, timeout: float) -> Wire:
+        token = self._access.read_token()
+        wire = self._secure(timeout) if self._parts.scheme == "https" else self._dial(timeout)
+        try:
+            wire.write(
+                f"GET {self._parts.path.rstrip('/')}/v1/control HTTP/1.1\r\n"
+                f"Host: {self._parts.netloc}\r\nAuthorization: Bearer {token}\r\n"
+                "Connection: upgrade\r\nUpgrade: rs2p-control\r\n\r\n"
+            )
+            head = wire.read_until(b"\r\n\r\n")
+            if not re.match(rb"HTTP/1\.[01] 101", head):
+                raise self._refusal(head, wire)
+        except BaseException:
+            wire.socket.close()
+            raise
+        return wire
+
+    def _dial(self, timeout: float) -> Wire:
+        # No other name counts as this machine, so a resolver must not redirect this one.
+        names = ["127.0.0.1", "::1"] if self._host == "localhost" else [self._host]
+        places = [
+            (family, address)
+            for name in names
+            for family, *_, address in socket.getaddrinfo(name, self._port, type=socket.SOCK_STREAM)
+        ]
+        errors = []
+        for family, address in places:
+            try:
+                return Wire(family, address, timeout)
+            except OSError as error:
+                errors.append(error)
+        raise errors[0]
+
+    def _secure(self, timeout: float, checks_name: bool = True) -> Wire:
+        import ssl  # gevent has to patch this module before its first use.
+
+        ca = self._access.ca
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname = checks_name
+        try:
+            context.load_verify_locations(ca) if ca else context.load_default_certs()
+        except OSError as error:
+            raise Usage(f"cannot use the certificates in {ca}: {error}") from None
+        wire = self._dial(timeout)
+        try:
+            wire.start_tls(context, self._host)
+            assert wire.tls
+            # By default, openssl writes no names. The certificate alone then identifies the server.
+            if not checks_name and (
+                "subjectAltName" in (wire.tls.getpeercert() or {})
+                or wire.tls.getpeercert(True) not in context.get_ca_certs(True)
+            ):
+                raise self._insecure(f"its certificate is not for {self._host}")
+        except BaseException as error:
+            wire.socket.close()
+            if not isinstance(error, ssl.SSLError):
+                raise
+            if ca and checks_name and getattr(error, "verify_code", None) in _OTHER_NAME:
+                return self._secure(timeout, checks_name=False)
+            raise self._insecure(error) from None
+        return wire
+
+    def _insecure(self, reason: object) -> Error:
+        return Error(
+            f"no secure connection to {self}: {reason}. Use a name of its certificate, and give "
+            "its authority as `ca`. If it has no --http-cert, use http://"
+        )
+
+    def _refusal(self, head: bytes, wire: Wire) -> Error:
+        """Redirections are refusals, too: the token is only for the URL that the user gave."""
+        status = head[9:12].decode(errors="replace")
+        if status == "401":
+            return Usage(f"{self} does not accept the token: `rs2p status` there shows its file")
+        reason = "that is not the answer of a node of rs2p"
+        if length := re.search(rb"(?im)^content-length: *(\d{1,9})", head):
+            with suppress(KeyError, OSError, TypeError, ValueError):
+                reason = json.loads(wire.read(min(int(length[1]), CHUNK)))["error"]
+        # 502 and 504 are the answers of a proxy whose node is down.
+        kind = Unreachable if status in ("502", "503", "504") else Error
+        return (Usage if status == "403" else kind)(f"{self} answers {status}: {reason}")
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+#: OpenSSL's codes for a certificate of another host name or IP address.
+_OTHER_NAME = (62, 64)
+_TRUE = ("1", "true", "yes", "on")

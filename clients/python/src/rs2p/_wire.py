@@ -1,0 +1,114 @@
+"""A socket with optional TLS, and the blocking exchanges with which a connection begins."""
+
+from __future__ import annotations
+
+import json
+import socket
+from time import monotonic
+from typing import TYPE_CHECKING
+
+from . import _fork
+from ._values import Object
+
+if TYPE_CHECKING:
+    import ssl
+
+
+class Wire:
+    """TLS runs on buffers, because two threads cannot read and write one TLS socket."""
+
+    def __init__(self, family: int, address: object, timeout: float) -> None:
+        self.tls: ssl.SSLObject | None = None
+        self.is_remote = family != getattr(socket, "AF_UNIX", None)
+        #: Received text that nobody has taken yet.
+        self.buffer = bytearray()
+        self._deadline = monotonic() + timeout
+        with _fork.lock:
+            self.socket = socket.socket(family)
+            _fork.private.add(self.socket)
+        try:
+            self.socket.settimeout(timeout)
+            self.socket.connect(address)  # type: ignore[arg-type]
+            if self.is_remote:
+                self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        except BaseException:
+            self.socket.close()
+            raise
+
+    def duplicate(self, timeout: float) -> socket.socket:
+        """The same connection with another time limit."""
+        with _fork.lock:
+            other = self.socket.dup()
+            _fork.private.add(other)
+        other.settimeout(timeout)
+        return other
+
+    def start_tls(self, context: ssl.SSLContext, host: str) -> None:
+        import ssl  # gevent has to patch this module before its first use.
+
+        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._wants_more = ssl.SSLWantReadError
+        self.tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host)
+        while True:
+            try:
+                return self.tls.do_handshake()
+            except ssl.SSLWantReadError:
+                self.socket.sendall(self._outgoing.read(), NO_SIGPIPE)
+                self._incoming.write(self._receive())
+
+    def encrypt(self, data: bytes) -> bytes:
+        if not self.tls:
+            return data
+        self.tls.write(data)
+        return self._outgoing.read()
+
+    def decrypt(self, data: bytes) -> None:
+        """Adds to `buffer`."""
+        if not self.tls:
+            self.buffer += data
+            return
+        self._incoming.write(data)
+        try:
+            while (self._incoming.pending or self.tls.pending()) and (text := self.tls.read(CHUNK)):
+                self.buffer += text
+        except self._wants_more:
+            pass
+
+    def write(self, text: str) -> None:
+        self.socket.sendall(self.encrypt(text.encode()), NO_SIGPIPE)
+
+    def read(self, size: int) -> bytes:
+        while len(self.buffer) < size:
+            self.decrypt(self._receive())
+        data = bytes(self.buffer[:size])
+        del self.buffer[:size]
+        return data
+
+    def read_until(self, end: bytes) -> bytes:
+        while (found := self.buffer.find(end)) < 0:
+            if len(self.buffer) > CHUNK:
+                raise ConnectionError("its answer is too long for a node of rs2p")
+            self.decrypt(self._receive())
+        return self.read(found + len(end))
+
+    def ask(self, request: list[str] | Object) -> Object:
+        self.write(json.dumps(request) + "\n")
+        while True:
+            try:
+                line: Object = dict(json.loads(self.read_until(b"\n")))
+            except (TypeError, ValueError) as error:
+                raise ConnectionError("it does not answer as a node of rs2p does") from error
+            if "event" not in line:
+                return line
+
+    def _receive(self) -> bytes:
+        if (left := self._deadline - monotonic()) <= 0:
+            raise socket.timeout("timed out")
+        self.socket.settimeout(left)
+        if not (data := self.socket.recv(CHUNK)):
+            raise ConnectionError("it has closed the connection")
+        return data
+
+
+CHUNK = 65536
+NO_SIGPIPE = getattr(socket, "MSG_NOSIGNAL", 0)

@@ -1,0 +1,62 @@
+"""A proxy in front of a node, which breaks connections on demand."""
+
+import socket
+import threading
+from contextlib import suppress
+
+
+class Relay:
+    """`target` is a URL, or the path of a socket, for which the relay listens at `path`."""
+
+    def __init__(self, target, path=None, rewrite=lambda data: data):
+        self.family = socket.AF_UNIX if path else socket.AF_INET
+        self.target = target if path else ("127.0.0.1", int(target.rpartition(":")[2]))
+        self.rewrite = rewrite
+        self.is_down = False
+        #: While this is clear, the node's data waits in the relay.
+        self.answers = threading.Event()
+        self.answers.set()
+        self.sockets, self.accepted = [], 0
+        self.listener = socket.socket(self.family)
+        self.listener.bind(path or ("127.0.0.1", 0))
+        self.listener.listen(128)
+        self.url = None if path else f"http://127.0.0.1:{self.listener.getsockname()[1]}"
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def cut(self):
+        """Ends all connections, and further ones while `is_down`."""
+        self.is_down = True
+        while self.sockets:
+            end(self.sockets.pop())
+
+    def close(self):
+        self.cut()
+        self.answers.set()
+        end(self.listener)
+
+    def accept(self):
+        with suppress(OSError):
+            while client := self.listener.accept()[0]:
+                node = socket.socket(self.family)
+                self.sockets += [client, node]
+                if self.is_down or node.connect_ex(self.target):
+                    end(client)
+                    continue
+                self.accepted += 1
+                for ends in ((client, node, False), (node, client, True)):
+                    threading.Thread(target=self.copy, args=ends, daemon=True).start()
+
+    def copy(self, source, sink, is_answer):
+        with suppress(OSError):
+            while data := source.recv(65536):
+                if is_answer:
+                    self.answers.wait()
+                sink.sendall(data if is_answer else self.rewrite(data))
+        with suppress(OSError):
+            sink.shutdown(socket.SHUT_WR)
+
+
+def end(it):
+    with suppress(OSError):
+        it.shutdown(socket.SHUT_RDWR)
+    it.close()

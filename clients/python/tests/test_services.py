@@ -1,0 +1,26 @@
+"""The example services of both clients."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+from support import ROOT
+
+# All processes end with the first one of this namespace.
+ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]
+
+
+def test_the_manual_shows_the_service():
+    service = (ROOT / "clients/python/examples/service.py").read_text()
+    assert f"```python\n{service}```" in (ROOT / "docs/tutorial/python.md").read_text()
+
+
+@pytest.mark.timeout(600)
+def test_the_services_outlive_each_member_of_their_ring(home, monkeypatch):
+    monkeypatch.setenv("PATH", f"{os.environ['PATH']}:/usr/sbin:/sbin")
+    probe = " ".join([*ISOLATED, "ip link add near type veth peer name far"])
+    if subprocess.run(probe, shell=True, capture_output=True).returncode:
+        pytest.skip("the services need `ip`, and root or user namespaces")
+    script = ROOT / "clients/python/tests/run_services.py"
+    subprocess.run([*ISOLATED, sys.executable, "-u", script], cwd=home, check=True, timeout=570)

@@ -1,0 +1,225 @@
+"""Nodes by URL: access, and the way to another member."""
+
+import os
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from support import LIMIT, VALUES, certificate, next_of, until
+
+import rs2p
+
+
+@pytest.fixture
+def serve(start, token):
+    def serve(kind="chord", **options):
+        node = start(kind, http="127.0.0.1:0", http_token=token, **options)
+        node.url = node.status()["http"]
+        until(lambda: node.command("health")["ready"])
+        return node
+
+    return serve
+
+
+@pytest.fixture
+def attach(stack, token):
+    def attach(*servers, **options):
+        options = {"client_timeout": LIMIT, "token_file": token, **options}
+        client = rs2p.attach([it.url for it in servers], **options)
+        stack.callback(client._pool.close)
+        return client
+
+    return attach
+
+
+@pytest.fixture
+def ways(serve, relay):
+    """A ring of one member, and two ways to it, of which the second is down at first."""
+    node = serve()
+    first, second = relay(node.url), relay(node.url)
+    second.is_down = True
+    return node, first, second
+
+
+def test_a_client_needs_only_the_url_the_token_and_the_certificate(serve, token, home, monkeypatch):
+    cert, key = certificate(home, "IP:127.0.0.1")
+    node = serve(http_cert=cert, http_key=key)
+    variables = {"NODE": f"https://127.0.0.1:1,{node.url}", "TOKEN_FILE": token, "CA": cert}
+    for name, value in {**variables, "BIN": "/nonexistent"}.items():
+        monkeypatch.setenv(f"RS2P_{name}", str(value))
+    with rs2p.attach(client_timeout=LIMIT) as client:
+        for value in [*VALUES, os.urandom(900_000)]:
+            client["k"] = value
+            assert repr(client["k"]) == repr(value)
+        assert client.id == node.id
+
+
+def test_a_certificate_has_to_be_trusted_and_to_name_the_server(serve, attach, home):
+    (cert, key), (nameless, its_key) = certificate(home, "DNS:other.test"), certificate(home)
+    named, plain = serve(http_cert=cert, http_key=key), serve(http_cert=nameless, http_key=its_key)
+    for node, ca in [(named, cert), (named, None), (plain, cert)]:
+        with pytest.raises(rs2p.Error, match="no secure connection"):
+            attach(node, ca=ca)
+    assert attach(plain, ca=nameless).id == plain.id
+
+
+def test_a_wrong_token_is_refused_and_never_shown(serve, attach):
+    with pytest.raises(rs2p.Usage, match="does not accept the token") as caught:
+        attach(serve(), token="secret" * 4, token_file=None)
+    assert "secret" not in str(caught.value)
+
+
+def test_wrong_arguments_are_refused_before_any_connection(monkeypatch):
+    monkeypatch.setattr(rs2p._url.Url, "_dial", lambda *_: pytest.fail("it has dialled"))
+    local, token = "http://127.0.0.1:1", {"token": "t" * 16}
+    for name, options, text in [
+        ("http://ring.test", token, "without encryption"),
+        ("http://user:secret@127.0.0.1", token, "give the token apart"),
+        ("ftp://127.0.0.1:1", token, "HOST:PORT"),
+        ([], token, "empty"),
+        (local, {}, "needs its token"),
+        (local, {"token": "t" * 16 + "\r\nHost: other"}, "needs its token"),
+        (local, {**token, "token_file": "file"}, "either"),
+        (local, {**token, "call_timeout": 0}, "above 0"),
+        ("app", token, "need the URL"),
+    ]:
+        with pytest.raises(rs2p.Usage, match=text):
+            rs2p.attach(name, **options)
+
+
+def test_a_read_moves_on_but_a_write_that_may_have_arrived_does_not(ways, attach):
+    node, first, second = ways
+    client = attach(first, second)
+    second.is_down = False
+    first.answers.clear()
+    with ThreadPoolExecutor() as pool:
+        read, write = pool.submit(client.get, "k", 7), pool.submit(client.increment, "n")
+        until(lambda: node.get("n") == 1 and read.running())
+        first.cut()
+        assert isinstance(write.exception(), rs2p.Unreachable) and write.exception().outcome_unknown
+        assert read.result() == 7
+    assert client.increment("n") == 2
+
+
+def test_a_write_waits_for_a_member_and_fails_as_not_done(ways, attach):
+    node, first, _ = ways
+    client, hasty = attach(first), attach(first, call_timeout=1)
+    first.cut()
+    until(lambda: not client._pool._links and not hasty._pool._links)
+    with ThreadPoolExecutor() as pool:
+        write = pool.submit(client.increment, "n")
+        with pytest.raises((rs2p.Unreachable, rs2p.Timeout)) as caught:
+            hasty.increment("n")
+        assert not caught.value.outcome_unknown
+        first.is_down = False
+        assert write.result() == node["n"] == 1
+
+
+def test_a_silent_address_does_not_delay_the_others(ways, attach):
+    node, first, second = ways
+    first.answers.clear()
+    second.is_down = False
+    assert attach(first, second, client_timeout=3600).id == node.id
+
+
+def test_a_member_that_is_not_ready_is_passed_over(serve, start, attach, token):
+    ready = serve("sync")
+    waiting = start(http="127.0.0.1:0", http_token=token, connect="127.0.0.1:1")
+    waiting.url = waiting.status()["http"]
+    client = attach(waiting, ready)
+    until(lambda: client.id == ready.id)
+
+
+def test_a_member_of_another_network_is_refused(serve, relay, attach):
+    node = serve()
+    first = relay(node.url)
+    client, other = attach(first), serve(subnet="other")
+    first.target = ("127.0.0.1", int(other.url.rpartition(":")[2]))
+    first.cut()
+    first.is_down = False
+    with pytest.raises(rs2p.OtherNetwork):
+        client.get("k")
+
+
+@pytest.mark.parametrize("current", [False, True])
+def test_a_watch_delivers_what_has_changed_while_it_was_away(ways, attach, current):
+    node, first, _ = ways
+    node.update({"same": 1, "changed": 1, b"gone\xff": 1})
+    client = attach(first)
+    plain, changes = client.watch(), client.watch(current=current, reconnect=True)
+    if current:
+        next_of(changes, "caught_up")
+    node["seen"] = 1
+    assert changes.get(LIMIT) == rs2p.Event("update", "seen", 1)
+    first.cut()
+    assert changes.get(LIMIT).kind == "stale"
+    with pytest.raises(rs2p.Unreachable):
+        list(plain)
+    node.update(changed=2, new=b"\0")
+    del node[b"gone\xff"]
+    first.is_down = False
+    differences = set(iter(lambda: changes.get(LIMIT), rs2p.Event("resumed")))
+    updates = [rs2p.Event("update", "changed", 2), rs2p.Event("update", "new", b"\0")]
+    assert differences == {*updates, rs2p.Event("delete", b"gone\xff")}
+
+
+def test_a_lock_and_a_registration_outlive_their_member(serve, attach):
+    members = [serve(partition="consistency", create=True)]
+    members += [serve(partition="consistency", connect=members[0].address) for _ in range(2)]
+    until(lambda: all(len(it.status()["chord"]["replicas"]) == 3 for it in members))
+    client = attach(*members)
+    with client.lock("job", lease=3600) as guard, client.register("me", 1, expire=3600) as kept:
+        [granting] = [it for it in members if it.id == client.id]
+        members.remove(granting)
+        streams = guard._request, kept._request
+        os.kill(granting.pid, signal.SIGKILL)
+        for holder, old in zip((guard, kept), streams):
+            until(lambda it=holder, old=old: it._request is not old and it._request.has_replied)
+        assert guard.held and until(lambda: members[0].get("me")) == 1
+        with pytest.raises(rs2p.Conflict):
+            until(members[0].lock("job", wait=0).acquire)
+    with members[1].lock("job", wait=LIMIT) as successor:
+        assert successor.token > guard.token and "me" not in members[1]
+
+
+def test_a_registration_in_a_sync_network_continues_after_the_lease_of_its_node(serve, attach):
+    members = [serve("sync")]
+    members.append(serve("sync", connect=members[0].address))
+    client = attach(*members)
+    gone, other = members if client.id == members[0].id else members[::-1]
+    with client.register("me", 1, expire=5) as registration:
+        until(lambda: "me" in other)
+        os.kill(gone.pid, signal.SIGKILL)
+        until(lambda: other.command("entry", "me")["owner"] == other.id and other.get("me") == 1)
+        assert not registration.lost.is_set()
+
+
+def test_a_lock_leaves_a_silent_member_in_time(ways, attach):
+    _, first, second = ways
+    with attach(first, second, client_timeout=3600).lock("job", lease=20) as guard:
+        deadlines = guard._deadlines
+        second.is_down = False
+        first.answers.clear()
+        until(lambda: guard._deadlines > deadlines and second.accepted)
+
+
+def test_a_grant_that_arrives_late_does_not_last_longer(ways, attach):
+    node, first, _ = ways
+    lock = attach(first).lock("job", lease=60)
+    first.answers.clear()
+    with ThreadPoolExecutor() as pool:
+        guard = pool.submit(lock.acquire)
+        until(lambda: is_locked(node, "job"))
+        granted = time.monotonic()
+        time.sleep(5)
+        first.answers.set()
+        assert guard.result()._deadlines[0] < granted + 60 + 1
+    lock.release()
+
+
+def is_locked(node, key):
+    try:
+        return node.command("lock_holder", key)
+    except rs2p.NotFound:
+        return False
