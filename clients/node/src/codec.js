@@ -61,7 +61,7 @@ function encodeNumber(value) {
 
 /** A key, or a value in its exact form. @param {any} json @returns {any} */
 function decode(json) {
-  if (json === null || typeof json !== "object") return json;
+  if (json === null || typeof json !== "object" || json instanceof Buffer) return json;
   if (Array.isArray(json)) return json.map(decode);
   switch (tag(json)) {
     case "bin":
@@ -81,6 +81,21 @@ function decode(json) {
 
 /** @param {Answer} answer */
 const valueIn = (answer) => decode(answer.exact?.[0] ?? answer.value) ?? undefined;
+
+/** The pairs of a reply to `items`. @param {Answer} answer @returns {[string | Buffer, any][]} */
+const itemsIn = ({ items, exact }) =>
+  Array.from(items, ([key, value], index) => decode([key, exact?.[index] ?? value]));
+
+/** A line as a connection without calls would have received it. @param {Answer} answer */
+function plainForm(answer) {
+  const plain = { ...answer };
+  delete plain.call;
+  if (plain.value instanceof Buffer) {
+    delete plain.bytes;
+    plain.value = { bin: hex(plain.value) };
+  }
+  return plain;
+}
 
 /**
  * As `JSON.parse`, but an integer that it would round becomes a BigInt.
@@ -122,4 +137,6 @@ exports.valueWord = valueWord;
 exports.timeWord = timeWord;
 exports.decode = decode;
 exports.valueIn = valueIn;
+exports.itemsIn = itemsIn;
+exports.plainForm = plainForm;
 exports.parse = parse;

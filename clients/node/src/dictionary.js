@@ -1,19 +1,37 @@
 "use strict";
 
-const { decode, keyWord, timeWord, valueIn, valueWord } = require("./codec.js");
+const { decode, itemsIn, keyWord, timeWord, valueIn, valueWord } = require("./codec.js");
 const { Rs2pError, allow } = require("./error.js");
 const { Lock } = require("./lock.js");
 const { Mesh } = require("./mesh.js");
+const { CALL, only } = require("./options.js");
+const { Registration } = require("./registration.js");
+const { View } = require("./view.js");
 const { Watch } = require("./watch.js");
 
+/** @import { Request } from "./call.js" */
 /** @import { Key } from "./codec.js" */
 /** @import { LockOptions } from "./lock.js" */
+/** @import { CallOptions } from "./options.js" */
 
 /**
- * @typedef {object} WriteOptions
+ * @typedef {object} Expiry
  * @property {number} [expire] Milliseconds until the key is deleted; a multiple of 1,000.
+ */
+
+/**
+ * @typedef {object} Leasing
  * @property {number} [lease] `sync`: milliseconds for which other nodes cannot write the key.
  * @property {boolean} [force] `sync`: overrides the lease of another node.
+ */
+
+/** @typedef {CallOptions & Expiry & Leasing} WriteOptions */
+
+/**
+ * @typedef {object} WatchOptions
+ * @property {boolean} [current] The present values and `caught_up` come first.
+ * @property {boolean} [reconnect] If the node ends, the watch yields `stale`, then what has changed
+ *   meanwhile, and then `resumed`. It keeps a digest of each value for that.
  */
 
 /**
@@ -27,19 +45,42 @@ const { Watch } = require("./watch.js");
 
 /** A `sync` or `chord` node. If it may lack a key, a read rejects with `incomplete`. */
 class Dictionary extends Mesh {
-  /** The value, or `undefined` if the key is absent. @param {Key} key */
-  async get(key) {
-    return valueIn(await this.ask(["get", keyWord(key)]));
+  /** The value, or `undefined` if the key is absent. @param {Key} key @param {CallOptions} [options] */
+  async get(key, options) {
+    const word = keyWord(key);
+    const request = { words: ["get", word], keys: [word] };
+    return valueIn(await this.control.ask(request, only(options, CALL)));
   }
 
-  /** @param {Key} key */
-  async has(key) {
-    return (await this.get(key)) !== undefined;
+  /** @param {Key} key @param {CallOptions} [options] */
+  async has(key, options) {
+    return (await this.get(key, options)) !== undefined;
+  }
+
+  /**
+   * The keys that exist, as they were given, with their values. This is no snapshot.
+   * @template {Key} K
+   * @param {Iterable<K>} keys @param {CallOptions} [options] @returns {Promise<Map<K, any>>}
+   */
+  async getMany(keys, options) {
+    if (typeof keys === "string" || !keys?.[Symbol.iterator])
+      throw new Rs2pError("usage", "keys are an array, or another iterable");
+    const given = Array.from(keys, (key) => /** @type {const} */ ([key, keyWord(key)]));
+    const words = given.map(([, word]) => word);
+    const rest = only(options, CALL);
+    if (words.length === 0) return new Map();
+    const request = { words: ["get_many", ...words], keys: words, isNew: true };
+    const items = itemsIn(await this.control.ask(request, rest));
+    const found = new Map(items.map(([key, value]) => [keyWord(key), value]));
+    return new Map(
+      given.filter(([, it]) => found.has(it)).map(([key, it]) => [key, found.get(it)]),
+    );
   }
 
   /** @param {Key} key @param {unknown} value @param {WriteOptions} [options] */
   async set(key, value, options) {
-    await this.ask(["set", keyWord(key), storedWord(value), ...optionWords(options)]);
+    const rest = only(options, WRITE);
+    await this.control.ask(withValue(write("set", key), stored(value), rest), rest);
   }
 
   /**
@@ -49,78 +90,157 @@ class Dictionary extends Mesh {
    * @param {WriteOptions} [options]
    */
   async setIf(key, expected, value, options) {
-    const values = [expected ?? null, value ?? null].map(valueWord);
-    return this.ask(["set_if", keyWord(key), ...values, ...optionWords(options)]).then(
+    const rest = only(options, WRITE);
+    const request = withValue(
+      write("set_if", key, valueWord(expected ?? null)),
+      value ?? null,
+      rest,
+    );
+    return this.control.ask(request, rest).then(
       () => true,
       // A conflict without `etag` is the lease of another node.
       (error) =>
-        error.kind === "conflict" && "etag" in error.answer ? false : Promise.reject(error),
+        error?.kind === "conflict" && "etag" in error.answer ? false : Promise.reject(error),
     );
   }
 
-  /** Sets several keys. @param {Iterable<[Key, unknown]> | Record<string, unknown>} entries */
-  async update(entries) {
+  /**
+   * Sets several keys.
+   * @param {Iterable<[Key, unknown]> | Record<string, unknown>} entries
+   * @param {CallOptions & Expiry} [options]
+   */
+  async update(entries, options) {
+    const rest = only(options, EXPIRE);
     const pairs = Symbol.iterator in entries ? [...entries] : Object.entries(entries);
     if (entries instanceof Promise || !pairs.every((it) => Array.isArray(it) && it.length === 2))
       throw new Rs2pError("usage", "entries are an object, a Map or [key, value] pairs");
-    const words = pairs.flatMap(([key, value]) => [keyWord(key), storedWord(value)]);
-    if (words.length > 0) await this.ask(["update", ...words]);
+    if (pairs.length === 0) return;
+    const keys = pairs.map(([key]) => keyWord(key));
+    const words = keys.flatMap((key, index) => [key, valueWord(stored(pairs[index]?.[1]))]);
+    const request = { words: ["update", ...optionWords(rest), ...words], keys, writes: true };
+    await this.control.ask({ ...request, isNew: rest.expire !== undefined }, rest);
   }
 
-  /** Merges fields into a map, and returns the result. @param {Key} key @param {object} fields */
-  async merge(key, fields) {
-    return valueIn(await this.ask(["delta", keyWord(key), valueWord(fields)]));
+  /**
+   * Merges fields into a map, and returns the result.
+   * @param {Key} key @param {object} fields @param {CallOptions} [options]
+   */
+  async merge(key, fields, options) {
+    const request = write("delta", key, valueWord(fields));
+    return valueIn(await this.control.ask(request, only(options, CALL)));
   }
 
-  /** Returns whether the key existed. @param {Key} key @param {{ force?: boolean }} [options] */
+  /**
+   * `chord`: adds to an integer atomically, and returns the sum. An absent key counts as 0. `expire`
+   * applies only to a key without an expiry.
+   * @param {Key} key @param {number | bigint} by @param {CallOptions & Expiry} [options]
+   * @returns {Promise<number | bigint>} A `BigInt` if it is not a safe integer.
+   */
+  async increment(key, by = 1, options) {
+    if (typeof by !== "bigint" && !Number.isSafeInteger(by))
+      throw new Rs2pError("usage", "the amount is a safe integer or a BigInt");
+    const rest = only(options, EXPIRE);
+    const request = write("incr", key, `${by}`, ...optionWords(rest));
+    return (await this.control.ask({ ...request, commutes: true, isNew: true }, rest)).value;
+  }
+
+  /**
+   * Milliseconds until the key expires, or `null` if it never does. Rejects with `not_found` if the
+   * key is absent.
+   * @param {Key} key @param {CallOptions} [options] @returns {Promise<number | null>}
+   */
+  async ttl(key, options) {
+    const word = keyWord(key);
+    const request = { words: ["ttl", word], keys: [word], isNew: true };
+    return (await this.control.ask(request, only(options, CALL))).ttl_ms;
+  }
+
+  /**
+   * Gives a key a new time to live, and keeps its value. Returns whether the key exists.
+   * @param {Key} key
+   * @param {number | null} expire Milliseconds, a multiple of 1,000; `null` removes the expiry.
+   * @param {CallOptions} [options]
+   */
+  async touch(key, expire, options) {
+    if (expire !== null && typeof expire !== "number")
+      throw new Rs2pError("usage", "the time to live is a number of milliseconds, or null");
+    const request = write("expire", key, expire === null ? "never" : timeWord(expire));
+    const reply = this.control.ask({ ...request, isNew: true }, only(options, CALL));
+    return (await reply.catch(allow("not_found"))) !== undefined;
+  }
+
+  /**
+   * Sets a key that ends with its holder: `close` deletes it, and it expires if the process dies.
+   * `expire` is 10,000 by default.
+   * @param {Key} key @param {unknown} value @param {CallOptions & Expiry} [options]
+   */
+  async register(key, value, options) {
+    const { expire = 10_000, ...rest } = only(options, EXPIRE);
+    return Registration.open(this.control, key, stored(value), expire, rest);
+  }
+
+  /**
+   * Returns whether the key existed.
+   * @param {Key} key @param {CallOptions & { force?: boolean }} [options]
+   */
   async delete(key, options) {
-    const words = ["del", keyWord(key), ...optionWords(options)];
-    return (await this.ask(words).catch(allow("not_found"))) !== undefined;
+    const rest = only(options, [...CALL, "force"]);
+    const reply = this.control.ask(write("del", key, ...optionWords(rest)), rest);
+    return (await reply.catch(allow("not_found"))) !== undefined;
   }
 
-  /** Deletes a key, and returns its value or `undefined`. @param {Key} key */
-  async pop(key) {
-    return this.ask(["pop", keyWord(key)]).then(valueIn, allow("not_found"));
+  /** Deletes a key, and returns its value or `undefined`. @param {Key} key @param {CallOptions} [options] */
+  async pop(key, options) {
+    const reply = this.control.ask(write("pop", key), only(options, CALL));
+    return reply.then(valueIn, allow("not_found"));
   }
 
   /**
    * Deletes the keys with a prefix, and returns their number. An empty prefix needs `all`.
-   * @param {Key} prefix @param {{ all?: boolean, force?: boolean }} options
+   * @param {Key} prefix @param {CallOptions & { all?: boolean, force?: boolean }} [options]
    * @returns {Promise<number>}
    */
-  async clear(prefix, { all, force } = {}) {
-    const flags = [...(all ? ["--all"] : []), ...optionWords({ force })];
-    return (await this.ask(["clear", keyWord(prefix), ...flags])).deleted;
-  }
-
-  /** @returns {Promise<number>} */
-  async size() {
-    return (await this.ask(["len"])).len;
-  }
-
-  /** @param {Key} prefix @returns {Promise<(string | Buffer)[]>} */
-  async keys(prefix = "") {
-    return decode((await this.ask(["ls", keyWord(prefix)])).keys);
-  }
-
-  /** @param {Key} prefix @returns {Promise<[string | Buffer, any][]>} */
-  async entries(prefix = "") {
-    const { items, exact } = await this.ask(["items", keyWord(prefix)]);
-    return Array.from(items, ([key, value], index) => decode([key, exact?.[index] ?? value]));
+  async clear(prefix, options) {
+    const rest = only(options, [...CALL, "all", "force"]);
+    const request = write("clear", prefix, ...(rest.all ? ["--all"] : []), ...optionWords(rest));
+    return (await this.control.ask({ ...request, keys: "all" }, rest)).deleted;
   }
 
   /**
-   * Changes from now on. With `current`, the present values and `caught_up` come first.
-   * @param {Key} prefix
+   * The number of keys. With a prefix, this lists them.
+   * @param {Key} prefix @param {CallOptions} [options] @returns {Promise<number>}
+   */
+  async size(prefix = "", options) {
+    if (prefix !== "") return (await this.keys(prefix, options)).length;
+    return (await this.#list(["len"], options)).len;
+  }
+
+  /** @param {Key} prefix @param {CallOptions} [options] @returns {Promise<(string | Buffer)[]>} */
+  async keys(prefix = "", options) {
+    return decode((await this.#list(["ls", keyWord(prefix)], options)).keys);
+  }
+
+  /** @param {Key} prefix @param {CallOptions} [options] */
+  async entries(prefix = "", options) {
+    return itemsIn(await this.#list(["items", keyWord(prefix)], options));
+  }
+
+  /**
+   * Changes from now on. `signal` also ends the running watch, and `timeout` limits only its start.
+   * @param {Key} prefix @param {CallOptions & WatchOptions} [options]
    * @returns {Promise<Watch<Change>>}
    */
-  async watch(prefix = "", { current = false } = {}) {
-    const words = [keyWord(prefix), ...(current ? ["--current"] : [])];
-    return new Watch(this.control, ({ exact, ...change }) => {
+  async watch(prefix = "", options) {
+    const { current, reconnect, ...rest } = only(options, [...CALL, "current", "reconnect"]);
+    const words = ["watch", keyWord(prefix), ...(current || reconnect ? ["--current"] : [])];
+    const view = reconnect ? new View(Boolean(current)) : undefined;
+    return new Watch(this.control, { words, view, hasKeys: true }, (event) => {
+      const change = { ...event };
+      for (const name of ["call", "bytes", "exact"]) delete change[name];
       if ("key" in change) change.key = decode(change.key);
-      if ("value" in change) change.value = valueIn({ exact, ...change });
+      if ("value" in change) change.value = valueIn(event);
       return /** @type {Change} */ (change);
-    }).subscribe(...words);
+    }).subscribe(rest);
   }
 
   /** Waits for a lock, which the caller releases. @param {Key} key @param {LockOptions} [options] */
@@ -143,24 +263,49 @@ class Dictionary extends Mesh {
       await lock.release().catch(allow("lock_lost"));
     }
   }
+
+  /** @param {string[]} words @param {CallOptions} [options] */
+  #list(words, options) {
+    return this.control.ask({ words, keys: "all" }, only(options, CALL));
+  }
+}
+
+/** @param {string} command @param {Key} key @param {string[]} rest */
+function write(command, key, ...rest) {
+  const word = keyWord(key);
+  return { words: [command, word, ...rest], keys: [word], writes: true };
+}
+
+/**
+ * Appends a value and options. A binary value travels raw.
+ * @param {Request & { words: string[] }} request @param {unknown} value @param {WriteOptions} options
+ */
+function withValue(request, value, options) {
+  if (value instanceof Uint8Array) {
+    if (value.length > MAX_VALUE)
+      throw new Rs2pError("too_large", `the value is over the limit of ${MAX_VALUE} bytes`);
+    // A copy, because the caller can change its bytes before they are sent.
+    request.raw = { at: request.words.length, bytes: Buffer.from(value) };
+  }
+  request.words.push(request.raw ? "" : valueWord(value), ...optionWords(options));
+  return request;
 }
 
 /** Refuses `null`, with which a `sync` node would delete the key. @param {unknown} value */
-function storedWord(value) {
+function stored(value) {
   if (value === null) throw new Rs2pError("usage", "null cannot be stored: delete the key instead");
-  return valueWord(value);
+  return value;
 }
 
 /** @param {WriteOptions} options */
-function optionWords(options = {}) {
-  if (typeof options !== "object")
-    throw new Rs2pError("usage", "options are an object, such as { expire: 1000 }");
-  const { expire, lease, force, ...unknown } = options;
-  const [name] = Object.keys(unknown);
-  if (name) throw new Rs2pError("usage", `\`${name}\` is not an option of a write`);
+function optionWords({ expire, lease, force }) {
   const words = lease === undefined ? [] : [timeWord(lease)];
   if (expire !== undefined) words.push(`--expire=${timeWord(expire)}`);
   return force ? [...words, "--force"] : words;
 }
+
+const EXPIRE = [...CALL, "expire"];
+const WRITE = [...EXPIRE, "lease", "force"];
+const MAX_VALUE = 16 << 20;
 
 exports.Dictionary = Dictionary;

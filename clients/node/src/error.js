@@ -7,8 +7,11 @@
  *   | "other_network" | "other_version" | "lock_lost" | "no_program" | (string & {})} Kind
  */
 
-/** A failure. After `timeout`, `unresponsive` or `unreachable`, a write may still take effect. */
+/** A failure of a call, or of the node. */
 class Rs2pError extends Error {
+  /** Whether a write has failed that may nevertheless have taken effect, or may still do so. */
+  outcomeUnknown = false;
+
   /**
    * @param {Kind} kind
    * @param {string} message
@@ -27,8 +30,16 @@ class Rs2pError extends Error {
  * @type {(kind: Kind) => (error: Rs2pError) => undefined}
  */
 const allow = (kind) => (error) => {
-  if (error.kind !== kind) throw error;
+  if (error?.kind !== kind) throw error;
 };
+
+/** Whether the same call can succeed later, or on another member. @param {Rs2pError} error */
+const isPassing = ({ kind }) =>
+  ["unreachable", "unresponsive", "timeout", "full", "incomplete"].includes(kind);
+
+const closed = () => new Rs2pError("unreachable", "the client is closed");
 
 exports.Rs2pError = Rs2pError;
 exports.allow = allow;
+exports.isPassing = isPassing;
+exports.closed = closed;

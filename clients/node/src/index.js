@@ -4,12 +4,18 @@
 const { Ext, timeWord } = require("./codec.js");
 const { Control } = require("./control.js");
 const { Dictionary } = require("./dictionary.js");
+const { RemoteEndpoint } = require("./endpoint.js");
 const { Rs2pError } = require("./error.js");
 const { Lock } = require("./lock.js");
 const { Mesh } = require("./mesh.js");
+const { checkTimeout, only } = require("./options.js");
 const { Program } = require("./program.js");
+const { Registration } = require("./registration.js");
+const { Supervisor } = require("./supervisor.js");
 const { Watch } = require("./watch.js");
 
+/** @typedef {import("./endpoint.js").Access} Access */
+/** @typedef {import("./options.js").CallOptions} CallOptions */
 /** @typedef {import("./codec.js").Key} Key */
 /** @typedef {import("./dictionary.js").Change} Change */
 /** @typedef {import("./mesh.js").Message} Message */
@@ -19,14 +25,20 @@ const { Watch } = require("./watch.js");
  * @property {string} [program] The path of `rs2p`; by default `RS2P_BIN`, or else found on `PATH`.
  * @property {number} [timeout] Milliseconds after which a node without a sign of life counts as
  *   `unresponsive`; 15,000 by default. It does not limit a slow command of a working node.
+ *   By URL, it also limits how long a call looks for a member.
+ * @property {boolean} [ordered] Whether writes of different keys, sends and listings run in the
+ *   order of their calls. By default they do, except by URL. Calls for one key always do.
+ * @property {(text: string) => void} [onWarning] Receives the warnings of the node, instead of
+ *   `process.emitWarning`.
  */
 
 /**
  * Other names are options of the program in camel case, and `args` are passed as they are.
  * A node keeps nothing on disk unless it has `name`, `store`, `config` or `memory: false`.
+ * With `restart`, the client starts its node again after a crash.
  * @typedef {ClientOptions & { connect?: string | string[], listen?: string | number, name?: string,
- *   subnet?: string, key?: string, args?: string[],
- *   [option: string]: string | string[] | number | boolean | undefined }} Options
+ *   subnet?: string, key?: string, args?: string[], restart?: boolean,
+ *   [option: string]: string | string[] | number | boolean | ((text: string) => void) | undefined }} Options
  */
 
 /** Starts a node of a dictionary, in which each node stores all keys. @param {Options} [options] */
@@ -39,15 +51,41 @@ const chord = (options) => start(Dictionary, "chord", options);
 const mesh = (options) => start(Mesh, "mesh", options);
 
 /**
- * Connects to a running node of this machine. A mesh node rejects the methods for keys.
- * @param {string} [name] Needed if several nodes run.
- * @param {ClientOptions} options
+ * Connects to a running node of this machine, or to the members of a network by their URLs. A mesh
+ * node rejects the methods for keys.
+ * @param {string | string[]} [target] A name, which is needed if several nodes run; or URLs, also
+ *   in one string with commas. By default `RS2P_NODE`.
+ * @param {ClientOptions & Access} [options]
  */
-async function attach(name, { program, timeout = TIMEOUT } = {}) {
+async function attach(target, options) {
+  const given = target ?? process.env.RS2P_NODE ?? "";
+  if (!Array.isArray(given) && !/:\/\/|[#?@]/.test(given))
+    return attachByProgram(/** @type {string | undefined} */ (target), only(options, CLIENT));
+  const all = only(options, [...CLIENT, "token", "tokenFile", "ca", "allowHttp"]);
+  const urls = Array.isArray(given) ? given.map(String) : String(given).split(",");
+  const endpoints = urls.map((url) => new RemoteEndpoint(url.trim(), all));
+  const [first] = endpoints;
+  if (!first) throw new Rs2pError("usage", "the list of URLs is empty");
+  const { timeout, ...rest } = settings(all);
+  return connected(new Dictionary(new Control(endpoints, timeout, rest), {})).catch((error) => {
+    // A node of an earlier release names its control socket, which works on this machine.
+    if (error.kind !== "unsupported" || endpoints.length > 1 || !first.isLoopback) throw error;
+    return attachByProgram(first.name, all).catch(() => Promise.reject(error));
+  });
+}
+
+/** @param {string | undefined} name @param {ClientOptions} options */
+async function attachByProgram(name, options) {
+  const { timeout, ...rest } = settings(options);
   const args = ["status", "--json", `--timeout=${timeWord(timeout)}`];
   if (name !== undefined) args.push(`--node=${name}`);
-  const status = await new Program(program, args, timeout).description();
-  return new Dictionary(new Control(status.socket, timeout, status.id), { name, ...status });
+  const status = await new Program(options.program, args, timeout).description();
+  const node = await connected(
+    new Dictionary(new Control(status.socket, timeout, rest), { name, ...status }),
+  );
+  if (node.id === status.id) return node;
+  await node.close();
+  throw new Rs2pError("unreachable", "the node has ended, and another one has its name");
 }
 
 /**
@@ -56,7 +94,17 @@ async function attach(name, { program, timeout = TIMEOUT } = {}) {
  * @param {string} layer
  * @param {Options} options
  */
-async function start(Node, layer, { program, timeout = TIMEOUT, args = [], ...flags } = {}) {
+async function start(Node, layer, options = {}) {
+  const {
+    program,
+    timeout: limit,
+    ordered,
+    onWarning,
+    restart = false,
+    args = [],
+    ...flags
+  } = options;
+  const { timeout, ...rest } = settings({ timeout: limit, ordered, onWarning });
   flags.memory ??= !(flags.name || flags.store || flags.config);
   if (typeof flags.lease === "number") flags.lease = timeWord(flags.lease);
   const words = Object.entries(flags).flatMap(([name, value]) => {
@@ -64,21 +112,44 @@ async function start(Node, layer, { program, timeout = TIMEOUT, args = [], ...fl
     if (value === undefined || value === false) return [];
     return value === true ? [flag] : [value].flat().map((it) => `${flag}=${it}`);
   });
-  const child = new Program(
-    program,
-    [layer, "--json", "--end-with-input", ...words, ...args],
-    timeout,
-  );
-  const ready = await child.description();
-  const node = new Node(new Control(ready.socket, timeout, ready.id), ready, child);
-  await node.command("id").catch(async (error) => {
-    await node.close();
-    throw error;
+  const command = [layer, "--json", "--end-with-input", ...words, ...args];
+  const launch = () => new Program(program, command, timeout);
+  const supervisor = new Supervisor(launch, restart, rest.onWarning);
+  const ready = await supervisor.start();
+  const control = new Control([supervisor.endpoint], timeout, {
+    ...rest,
+    acceptsEmpty: restart,
+    isFinal: !restart,
+    explain: (error) => supervisor.explain(error),
   });
-  return node;
+  return connected(new Node(control, ready, supervisor));
 }
 
+/** Tries each endpoint once. @template {Mesh} T @param {T} node */
+async function connected(node) {
+  try {
+    await node["control"].ask({ words: ["id"], patience: 0 });
+    return node;
+  } catch (error) {
+    await node.close();
+    throw error;
+  }
+}
+
+/** @param {ClientOptions} options */
+function settings({ timeout = TIMEOUT, ordered, onWarning = emitWarning }) {
+  checkTimeout(timeout);
+  if (typeof onWarning !== "function") throw new Rs2pError("usage", "`onWarning` is a function");
+  // An exception of the application must not end the connection whose line is being read.
+  const warn = (/** @type {string} */ text) => queueMicrotask(() => onWarning(text));
+  return { timeout, ordered, onWarning: warn };
+}
+
+const emitWarning = (/** @type {string} */ text) => process.emitWarning(text, "Rs2pWarning");
+
 const TIMEOUT = 15_000;
+/** The names of `ClientOptions`. */
+const CLIENT = ["program", "timeout", "ordered", "onWarning"];
 
 exports.sync = sync;
 exports.chord = chord;
@@ -87,6 +158,7 @@ exports.attach = attach;
 exports.Dictionary = Dictionary;
 exports.Mesh = Mesh;
 exports.Lock = Lock;
+exports.Registration = Registration;
 exports.Watch = Watch;
 exports.Ext = Ext;
 exports.Rs2pError = Rs2pError;

@@ -1,12 +1,15 @@
 "use strict";
 
-const { decode, valueWord } = require("./codec.js");
+const { decode, plainForm, valueWord } = require("./codec.js");
 const { Rs2pError } = require("./error.js");
+const { CALL, only } = require("./options.js");
 const { Watch } = require("./watch.js");
 
 /** @import { Answer } from "./codec.js" */
 /** @import { Control } from "./control.js" */
-/** @import { Program } from "./program.js" */
+/** @import { Link } from "./link.js" */
+/** @import { CallOptions } from "./options.js" */
+/** @import { Supervisor } from "./supervisor.js" */
 
 /**
  * @typedef {object} Message
@@ -21,102 +24,139 @@ const { Watch } = require("./watch.js");
 
 /** A node with peers and messages. It keeps the process running until `close`. */
 class Mesh {
-  #program;
+  #supervisor;
 
-  /** @param {Control} control @param {Answer} description @param {Program} [program] */
-  constructor(control, description, program) {
+  /** @param {Control} control @param {Answer} description @param {Supervisor} [supervisor] */
+  constructor(control, description, supervisor) {
     /** @protected */
     this.control = control;
-    this.#program = program;
-    /** @type {string} */
+    this.#supervisor = supervisor;
+    /** The node that takes the calls. @type {string} */
     this.id = description.id;
     /** What `attach` takes. @type {string | undefined} */
     this.name = description.name;
     /** `HOST:PORT` on which the node listens. @type {string} */
     this.address = description.listen;
     /** The node's process, if this client has started it. */
-    this.pid = program?.pid;
-  }
-
-  /** Runs any command of the JSON interface, on a connection of its own. @param {string[]} words */
-  async command(...words) {
-    const connection = this.control.connect();
-    return connection.ask(words).finally(() => connection.end());
-  }
-
-  /** Runs a command after the earlier ones. @protected @param {string[]} words */
-  async ask(words) {
-    return this.control.shared("commands").ask(words);
-  }
-
-  /** Waits until the earlier reads, writes and sends are answered. */
-  async flush() {
-    await this.ask(["id"]);
-  }
-
-  status() {
-    return this.command("status");
-  }
-
-  /** @returns {Promise<{ id: string, addr: string, outgoing: boolean }[]>} */
-  async peers() {
-    return (await this.command("peers")).peers;
-  }
-
-  /** @param {string} address @returns {Promise<string>} The peer's id. */
-  async connect(address) {
-    return (await this.command("connect", address)).peer;
-  }
-
-  /** @param {string} id */
-  async disconnect(id) {
-    await this.ask(["disconnect", id]);
-  }
-
-  /** Sends to all nodes. @param {unknown[]} packets @returns {Promise<string>} The message's id. */
-  async send(...packets) {
-    return (await this.ask(["send", ...packets.map(valueWord)])).id;
-  }
-
-  /** Sends to the peers only. @param {unknown[]} packets @returns {Promise<string>} */
-  async whisper(...packets) {
-    return (await this.ask(["whisper", ...packets.map(valueWord)])).id;
-  }
-
-  /** @param {string} id @param {unknown[]} packets @returns {Promise<string>} */
-  async sendTo(id, ...packets) {
-    return (await this.ask(["send_to", id, ...packets.map(valueWord)])).id;
-  }
-
-  /** Messages from now on. Throws `incomplete` if read late. @returns {Promise<Watch<Message>>} */
-  async messages() {
-    return new Watch(this.control, (event) => {
-      if (event.event === "missed" && !event.broadcasts)
-        throw new Rs2pError("incomplete", "the reader is too slow: messages may be lost", event);
-      if (event.event !== "message") return undefined;
-      const { id, sender, via, time, flag, exact, packets } = event;
-      const reply = this.sendTo.bind(this, sender);
-      return { id, sender, via, time, flag, packets: decode(exact ?? packets), reply };
-    }).subscribe();
-  }
-
-  /** All events from now on, as the JSON interface has them. @returns {Promise<Watch<Answer>>} */
-  async events() {
-    return new Watch(this.control, (event) => event).subscribe();
+    this.pid = supervisor?.pid;
+    control.members.onNode = ({ id = this.id, listen = this.address }) => {
+      this.id = id;
+      this.address = listen;
+    };
+    if (supervisor) supervisor.onStart = () => (this.pid = supervisor.pid);
   }
 
   /**
-   * Disconnects, and stops a node that this client has started. Unanswered calls reject, and so
-   * does this one if the node ends with a failure, such as never having reached its network.
+   * Runs any command of the JSON interface, independently of other calls. It is never repeated.
+   * @param {string[]} words
+   */
+  async command(...words) {
+    const plain = this.control.members.isRemote ? undefined : "own";
+    // Such a command would outlast this call on the shared connection.
+    if (!plain && STREAMS.includes(`${words[0]}`))
+      throw new Rs2pError(
+        "usage",
+        "by URL, use `watch`, `messages`, `lock` or `register` for this",
+      );
+    return plainForm(await this.control.ask({ words: words.map(String), writes: true, plain }));
+  }
+
+  /** Waits until the earlier reads, writes and sends are answered. @param {CallOptions} [options] */
+  async flush(options) {
+    await this.control.ask({ words: ["id"], keys: "earlier" }, only(options, CALL));
+  }
+
+  /** @param {CallOptions} [options] */
+  async status(options) {
+    return plainForm(await this.control.ask({ words: ["status"] }, only(options, CALL)));
+  }
+
+  /**
+   * @param {CallOptions} [options]
+   * @returns {Promise<{ id: string, addr: string, outgoing: boolean }[]>}
+   */
+  async peers(options) {
+    return (await this.control.ask({ words: ["peers"] }, only(options, CALL))).peers;
+  }
+
+  /** @param {string} address @param {CallOptions} [options] @returns {Promise<string>} The peer's id. */
+  async connect(address, options) {
+    // A node without call ids would delay other calls on a shared connection.
+    const plain = this.control.members.latest?.hasCalls ? undefined : "own";
+    const words = ["connect", String(address)];
+    return (await this.control.ask({ words, plain }, only(options, CALL))).peer;
+  }
+
+  /** @param {string} id @param {CallOptions} [options] */
+  async disconnect(id, options) {
+    const words = ["disconnect", String(id)];
+    await this.control.ask({ words, writes: true, keys: [] }, only(options, CALL));
+  }
+
+  /** Sends to all nodes. @param {unknown[]} packets @returns {Promise<string>} The message's id. */
+  send(...packets) {
+    return this.#send(["send"], packets);
+  }
+
+  /** Sends to the peers only. @param {unknown[]} packets @returns {Promise<string>} */
+  whisper(...packets) {
+    return this.#send(["whisper"], packets);
+  }
+
+  /** @param {string} id @param {unknown[]} packets @returns {Promise<string>} */
+  sendTo(id, ...packets) {
+    return this.#send(["send_to", String(id)], packets);
+  }
+
+  /**
+   * Messages from now on. Throws `incomplete` if read late.
+   * @param {CallOptions} [options] @returns {Promise<Watch<Message>>}
+   */
+  async messages(options) {
+    const source = {
+      words: (/** @type {Link} */ link) => [link.hasCalls ? "watch_messages" : "watch"],
+      wants: (/** @type {Answer} */ { event, broadcasts }) =>
+        event === "message" || (event === "missed" && !broadcasts),
+    };
+    return new Watch(this.control, source, (event) => {
+      if (event.event === "missed")
+        throw new Rs2pError("incomplete", "the reader is too slow: messages may be lost", event);
+      const { id, sender, via, time, flag, exact, packets } = event;
+      const reply = this.sendTo.bind(this, sender);
+      return { id, sender, via, time, flag, packets: decode(exact ?? packets), reply };
+    }).subscribe(only(options, CALL));
+  }
+
+  /**
+   * All events from now on, as the JSON interface has them.
+   * @param {CallOptions} [options] @returns {Promise<Watch<Answer>>}
+   */
+  async events(options) {
+    return new Watch(this.control, { words: ["watch"] }, plainForm).subscribe(only(options, CALL));
+  }
+
+  /**
+   * Releases the client's locks and registered keys, disconnects, and stops a node that this client
+   * has started. Unanswered calls reject. So does this one if the node ends with a failure, such as
+   * never having reached its network, or if it has crashed and no call has shown that.
    */
   async close() {
-    this.control.close();
-    await this.#program?.stop();
+    this.#supervisor?.endRestarts();
+    await this.control.close();
+    await this.#supervisor?.stop(this.control.hasReportedLoss);
+  }
+
+  /** @param {string[]} command @param {unknown[]} packets @returns {Promise<string>} */
+  async #send(command, packets) {
+    const words = [...command, ...packets.map(valueWord)];
+    return (await this.control.ask({ words, writes: true, keys: [] })).id;
   }
 
   [Symbol.asyncDispose]() {
     return this.close();
   }
 }
+
+const STREAMS = ["watch", "watch_messages", "hold", "keep"];
 
 exports.Mesh = Mesh;

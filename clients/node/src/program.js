@@ -10,13 +10,16 @@ class Program {
   #child;
   #timeout;
   #log = "";
+  /** Warnings before the node has started. @type {string[]} */
+  #early = [];
+  /** @type {(text: string) => void} */
+  #warn = (text) => (this.#early = [...this.#early.slice(-99), text]);
+  #isStopping = false;
   /** Why the process has ended. @type {Promise<Rs2pError>} */
   #ended;
 
   /** @param {string | undefined} program @param {string[]} args @param {number} timeout */
   constructor(program, args, timeout) {
-    if (!(timeout >= 1 && timeout < 2 ** 30))
-      throw new Rs2pError("usage", "`timeout` is out of range");
     const { RS2P_BIN, ...env } = process.env;
     const file = program || RS2P_BIN || "rs2p";
     // Detached, so that a handler of Ctrl-C can still use the node.
@@ -28,26 +31,41 @@ class Program {
         resolve(new Rs2pError("no_program", `${message}. ${INSTALL}`)),
       );
       child.on("close", (status, signal) => {
-        const text = `${file} has ended (${signal ?? `status ${status}`}): ${this.#log.trim()}`;
+        const log = this.#log.trim() && `: ${this.#log.trim()}`;
+        const text = `${file} has ended (${signal ?? `status ${status}`})${log}`;
         resolve(new Rs2pError(KINDS[status ?? 0] ?? "failed", text));
       });
     });
     child.stderr
       .setEncoding("utf8")
       .on("data", (text) => (this.#log = (this.#log + text).slice(-4096)));
+    eachLine(child.stderr, (line) => line.trim() && this.#warn(line.replace(LOG_PREFIX, "")));
   }
 
-  /** The first line, which describes a node. Later output is dropped. @returns {Promise<Answer>} */
+  /** Resolves if the process fails before `stop`. @returns {Promise<Rs2pError>} */
+  crash() {
+    const hasCrashed = () => !this.#isStopping && this.#child.exitCode !== 0;
+    return new Promise((resolve) => this.#ended.then((error) => hasCrashed() && resolve(error)));
+  }
+
+  /** Passes on the node's log, from its beginning. @param {(text: string) => void} warn */
+  reportTo(warn) {
+    this.#warn = warn;
+    for (const text of this.#early.splice(0)) warn(text);
+  }
+
+  /** The first line, which describes a node. @returns {Promise<Answer>} */
   async description() {
-    const output = this.#child.stdout.setEncoding("utf8");
     let timer;
     try {
       const line = await new Promise((resolve, reject) => {
-        let text = "";
-        output.on(
-          "data",
-          (chunk) => (text += chunk).includes("\n") && resolve(text.split("\n")[0]),
-        );
+        eachLine(this.#child.stdout.setEncoding("utf8"), (line) => {
+          resolve(line);
+          if (line.startsWith('{"event":"unreachable"') && line.endsWith("}")) {
+            const { command, reason } = JSON.parse(line);
+            this.#warn(`${command}: ${reason}`);
+          }
+        });
         this.#ended.then(reject);
         const error = new Rs2pError(
           "unresponsive",
@@ -67,7 +85,6 @@ class Program {
       throw error;
     } finally {
       clearTimeout(timer);
-      output.removeAllListeners("data").resume();
     }
   }
 
@@ -75,6 +92,7 @@ class Program {
   async stop() {
     const child = this.#child;
     if (child.exitCode !== null || child.signalCode !== null) return;
+    this.#isStopping = true;
     child.stdin.destroy();
     // A member of a ring may first hand over its records.
     const timer = setTimeout(() => child.kill("SIGKILL"), 2 * this.#timeout);
@@ -84,6 +102,24 @@ class Program {
     if (child.exitCode) throw error;
   }
 }
+
+/**
+ * Reads all output, because a node whose output is not read slows down. Very long lines are cut.
+ * @param {import("node:stream").Readable} output @param {(line: string) => unknown} use
+ */
+function eachLine(output, use) {
+  let rest = "";
+  output.on("data", (/** @type {string} */ chunk) => {
+    const lines = chunk.split("\n");
+    lines[0] = rest.length < MAX_LINE ? rest + lines[0] : rest;
+    rest = lines.pop() ?? "";
+    lines.forEach(use);
+  });
+}
+
+const MAX_LINE = 1 << 20;
+/** The time and level of a warning in the node's log. */
+const LOG_PREFIX = /^\S+Z +WARN /;
 
 /** By exit status. @type {Record<number, string>} */
 const KINDS = { 2: "usage", 3: "unreachable", 8: "other_network" };

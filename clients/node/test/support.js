@@ -36,6 +36,7 @@ async function start(t, layer, options) {
     listen: "127.0.0.1:0",
     subnet: (t.subnet ??= unique()),
     timeout: LONG,
+    onWarning() {},
     ...options,
   });
   t.after(() => node.close());

@@ -1,0 +1,98 @@
+// The events that wait for a reader. The connection is shared, so a slow reader cannot stop it.
+"use strict";
+
+/** @import { Answer } from "./codec.js" */
+
+/** @typedef {{ event: Answer, size: number, key?: string }} Entry */
+
+/** A queue of limited size. */
+class Backlog {
+  /** @type {Set<Entry>} */
+  #entries = new Set();
+  /** An iterator of a set also visits later entries, as long as it has not reached the end. */
+  #oldest = this.#entries.values();
+  /** The latest change of each key. @type {Map<string, Entry>} */
+  #changes = new Map();
+  #size = 0;
+  #deletions = 0;
+  #dropped = 0;
+
+  get isEmpty() {
+    return this.#entries.size === 0;
+  }
+
+  /** Adds an event. Over the limit, the oldest ones become an event `missed`. @param {Answer} event */
+  push(event) {
+    this.#add({ event, size: sizeOf(event) });
+    while (this.#entries.size > MAX_EVENTS || (this.#size > MAX_SIZE && this.#entries.size > 1)) {
+      this.#take();
+      this.#dropped++;
+    }
+  }
+
+  /**
+   * Adds an event of a watch of keys. Over the limit, a change replaces the one before it, so the
+   * queue grows only with the data. Returns false if too many deletions wait.
+   * @param {Answer} event
+   */
+  pushChange(event) {
+    // A current value stays, because the reader would otherwise lack its key at `caught_up`.
+    const key = "key" in event && !event.current ? keyId(event) : undefined;
+    const entry = { event, size: sizeOf(event), key };
+    if (key !== undefined) {
+      const earlier = this.#changes.get(key);
+      const isFull = this.#entries.size >= MAX_EVENTS || this.#size > MAX_SIZE;
+      if (earlier && isFull) this.#remove(earlier);
+      this.#changes.set(key, entry);
+    }
+    this.#add(entry);
+    return this.#deletions <= MAX_DELETIONS;
+  }
+
+  /** @returns {Answer | undefined} */
+  shift() {
+    const count = this.#dropped;
+    this.#dropped = 0;
+    if (count > 0) return { event: "missed", count };
+    return this.isEmpty ? undefined : this.#take();
+  }
+
+  /** @param {Entry} entry */
+  #add(entry) {
+    this.#entries.add(entry);
+    this.#size += entry.size;
+    if (entry.event.event === "delete") this.#deletions++;
+  }
+
+  #take() {
+    const entry = /** @type {Entry} */ (this.#oldest.next().value);
+    this.#remove(entry);
+    return entry.event;
+  }
+
+  /** @param {Entry} entry */
+  #remove(entry) {
+    this.#entries.delete(entry);
+    this.#size -= entry.size;
+    if (entry.event.event === "delete") this.#deletions--;
+    if (entry.key !== undefined && this.#changes.get(entry.key) === entry)
+      this.#changes.delete(entry.key);
+  }
+}
+
+/** Distinguishes the keys of events. @param {Answer} event */
+const keyId = ({ key }) => (typeof key === "string" ? `t${key}` : `b${key.bin}`);
+
+/** About its bytes in memory. @param {unknown} json @returns {number} */
+function sizeOf(json) {
+  if (typeof json === "string" || json instanceof Buffer) return json.length;
+  if (typeof json !== "object" || json === null) return 8;
+  return Object.entries(json).reduce((sum, [name, it]) => sum + name.length + sizeOf(it), 16);
+}
+
+const MAX_EVENTS = 16_384;
+const MAX_SIZE = 128 << 20;
+const MAX_DELETIONS = 1 << 18;
+
+exports.Backlog = Backlog;
+exports.keyId = keyId;

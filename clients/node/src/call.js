@@ -1,0 +1,266 @@
+"use strict";
+
+const { plainForm } = require("./codec.js");
+const { Rs2pError, isPassing } = require("./error.js");
+const { onAbort } = require("./options.js");
+
+/** @import { Answer } from "./codec.js" */
+/** @import { Link } from "./link.js" */
+/** @import { Members } from "./members.js" */
+/** @import { CallOptions } from "./options.js" */
+
+/**
+ * @typedef {object} Request
+ * @property {string[] | ((link: Link) => string[])} words
+ * @property {{ at: number, bytes: Buffer }} [raw] A binary value that stands for one word.
+ * @property {boolean} [writes] It must not run twice.
+ * @property {string[] | "all" | "earlier"} [keys] What it reads or writes, if it runs in the order
+ *   of calls. With `earlier`, it follows all such calls, and delays none.
+ * @property {boolean} [commutes] Its order among others of this kind does not matter.
+ * @property {boolean} [isNew] A node without call ids lacks the command.
+ * @property {boolean} [releases] It can run while the client closes.
+ * @property {"shared" | "own"} [plain] It needs a connection without call ids.
+ * @property {number} [patience] A lower limit than `timeout` for finding a member by URL.
+ * @property {Stream} [stream]
+ */
+
+/**
+ * What a call does with the lines from its reply on.
+ * @typedef {object} Stream
+ * @property {(answer: Answer) => void} onLine
+ * @property {(error?: Rs2pError) => void} onEnd Without an error, the node has confirmed `cancel`.
+ * @property {() => Departure} departure
+ * @property {boolean} [holds] The node holds a lock or a key for it.
+ */
+
+/**
+ * What happens to a call when the client prefers another member: it stays, or it is lost with or
+ * without telling the node.
+ * @typedef {"stay" | "cancel" | "abandon"} Departure
+ */
+
+/** One call, from the caller to its last line. By URL, it moves to another member if that is safe. */
+class Call {
+  /** @type {(answer: Answer) => void} */
+  #resolve = () => {};
+  /** @type {(error: unknown) => void} */
+  #reject = () => {};
+  /** @type {NodeJS.Timeout | undefined} */
+  #timer;
+  /** Ends the search for a member. @type {NodeJS.Timeout | undefined} */
+  #searchTimer;
+  #unlisten = () => {};
+  /** When its time began to count. */
+  #since = performance.now();
+  #isCancelled = false;
+  #timeout;
+  #members;
+  #onOver;
+  /** Where it runs. @type {Link | undefined} */
+  link;
+  /** Its id on that link. */
+  id = 0;
+  /** When it was last sent, by `performance.now`. */
+  sentAt = 0;
+  attempts = 0;
+  hasReplied = false;
+  isOver = false;
+  /** The node's time limit in milliseconds, if this call has reached it. @type {number | undefined} */
+  limit;
+
+  /**
+   * @param {Members} members @param {Request} request @param {CallOptions} options
+   * @param {(call: Call, error?: unknown) => void} onOver
+   */
+  constructor(members, request, { signal, timeout }, onOver) {
+    this.request = request;
+    this.#members = members;
+    this.#timeout = timeout;
+    this.#onOver = onOver;
+    /** Rejects errors and partial replies. @type {Promise<Answer>} */
+    this.reply = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
+    if (timeout !== undefined) this.#timer = setTimeout(() => this.#expire(timeout), timeout);
+    if (signal) this.#unlisten = onAbort(signal, () => this.#abort(signal.reason));
+  }
+
+  /**
+   * Begins, after the calls that it had to wait for.
+   * @param {number} [limit] The node's time limit, if one of those has reached it. The node would
+   *   begin to count only now, so each call in a queue would add a whole limit.
+   */
+  begin(limit) {
+    if (limit !== undefined && this.#timeout === undefined) {
+      const expire = () => this.#expire((this.limit = limit));
+      const left = this.#since + limit - performance.now();
+      if (left < limit / 10) return expire();
+      this.#timer = setTimeout(expire, left);
+    }
+    this.#members.route(this);
+  }
+
+  /** @param {Link} link */
+  send(link) {
+    // The time limit does not apply to a slow command of the first member that takes it.
+    if (this.attempts === 0 && this.#searchTimer) this.#stopSearchTimer();
+    try {
+      link.start(this);
+    } catch (error) {
+      return this.#fail(error);
+    }
+    this.link = link;
+    this.sentAt = performance.now();
+    this.attempts++;
+  }
+
+  /** No member can take it yet. */
+  wait() {
+    const { stream, patience } = this.request;
+    if (!this.#members.isRemote || stream || patience === 0 || this.#timeout !== undefined) return;
+    const { timeout } = this.#members;
+    this.#searchTimer ??= setTimeout(() => this.#expire(timeout), Math.max(1, this.#patience()));
+  }
+
+  /** No member has accepted a connection. @param {Rs2pError} error */
+  refuse(error) {
+    if (!isPassing(error) || !this.#mayRepeat()) this.#fail(error);
+  }
+
+  /** A line of the node. @param {Answer} answer */
+  receive(answer) {
+    if (this.isOver) return;
+    const { stream } = this.request;
+    if (typeof answer.warning === "string") this.#members.warn(answer.warning);
+    if (answer.event === "end") {
+      if (this.#isCancelled && !answer.reason) return this.#end();
+      return this.#fail(
+        new Rs2pError("unreachable", answer.reason ?? "the node has ended the call"),
+      );
+    }
+    if (answer.event !== undefined) return stream?.onLine(answer);
+    if (answer.error !== undefined || answer.incomplete !== undefined) return this.#onError(answer);
+    this.hasReplied = true;
+    this.#resolve(answer);
+    if (!stream) return this.#end();
+    this.#stopTimers();
+    stream.onLine(answer);
+  }
+
+  /** Its connection has ended. @param {Rs2pError} error @param {boolean} wasSent */
+  lose(error, wasSent) {
+    if (this.isOver) return;
+    this.#leave();
+    if (wasSent && this.request.writes) this.#fail(unknownOutcome(error));
+    else if (!this.hasReplied && isPassing(error) && this.#mayRepeat()) this.#members.route(this);
+    else this.#fail(error);
+  }
+
+  /** @returns {Departure} */
+  departure() {
+    if (this.isOver) return "abandon";
+    return this.request.stream?.departure() ?? (this.request.writes ? "stay" : "cancel");
+  }
+
+  /** Asks the node to end a stream that has replied. */
+  cancel() {
+    if (this.isOver || this.#isCancelled) return;
+    this.#isCancelled = true;
+    this.link?.cancel(this);
+  }
+
+  /** Ends the call without waiting for the node. @param {Rs2pError} error */
+  giveUp(error) {
+    this.#abort(this.link && this.request.writes ? unknownOutcome(error) : error);
+  }
+
+  /** @param {Answer} answer */
+  #onError(answer) {
+    const { kind = "failed", outcome, retry } = answer;
+    const error = new Rs2pError(kind, answer.error ?? answer.incomplete, plainForm(answer));
+    const mayHaveRun = outcome === undefined ? UNCERTAIN.includes(kind) : outcome !== "none";
+    error.outcomeUnknown = mayHaveRun && this.request.writes === true;
+    if (kind === "timeout") this.limit = performance.now() - this.sentAt;
+    const { link } = this;
+    this.#leave();
+    if (retry !== true || !this.#mayRepeat()) return this.#fail(error);
+    this.limit = undefined;
+    this.#members.reroute(this, link, error);
+  }
+
+  #leave() {
+    // A stream can wait for long, as for a lock. Only its time without a member counts.
+    if (this.request.stream && this.link) this.#since += performance.now() - this.sentAt;
+    this.link = undefined;
+  }
+
+  #mayRepeat() {
+    return this.#members.isRemote && !this.#members.isClosing && this.#patience() > 0;
+  }
+
+  /** Milliseconds for which it can still look for a member. */
+  #patience() {
+    const limit = Math.min(
+      this.#timeout ?? this.#members.timeout,
+      this.request.patience ?? Infinity,
+    );
+    return this.#since + limit - performance.now();
+  }
+
+  /** @param {number} limit */
+  #expire(limit) {
+    const cause = this.link ? undefined : this.#members.problem;
+    const text = `the call has not ended within ${Math.round(limit)} ms`;
+    this.giveUp(
+      new Rs2pError(cause?.kind ?? "timeout", cause ? `${text}: ${cause.message}` : text),
+    );
+  }
+
+  /** @param {unknown} error */
+  #abort(error) {
+    if (this.isOver) return;
+    const { link } = this;
+    this.#fail(error);
+    if (!this.#isCancelled) link?.cancel(this);
+  }
+
+  /** @param {unknown} error */
+  #fail(error) {
+    this.#reject(error);
+    this.#end(error);
+  }
+
+  /** @param {unknown} [error] */
+  #end(error) {
+    if (this.isOver) return;
+    this.isOver = true;
+    this.#stopTimers();
+    this.#members.forget(this);
+    this.#onOver(this, error);
+    if (this.hasReplied) this.request.stream?.onEnd(/** @type {Rs2pError | undefined} */ (error));
+  }
+
+  #stopTimers() {
+    clearTimeout(this.#timer);
+    this.#stopSearchTimer();
+    this.#unlisten();
+  }
+
+  #stopSearchTimer() {
+    clearTimeout(this.#searchTimer);
+    this.#searchTimer = undefined;
+  }
+}
+
+/** @param {Rs2pError} error */
+function unknownOutcome({ kind, message, answer }) {
+  const error = new Rs2pError(kind, `${message}; the write may still take effect`, answer);
+  error.outcomeUnknown = true;
+  return error;
+}
+
+/** The kinds after which a write may take effect, for answers that do not state their outcome. */
+const UNCERTAIN = ["timeout", "unreachable", "unresponsive", "not_saved", "incomplete"];
+
+exports.Call = Call;

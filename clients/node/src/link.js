@@ -1,0 +1,236 @@
+"use strict";
+
+const { Connection, encodeWords } = require("./connection.js");
+const { Rs2pError, closed } = require("./error.js");
+const { PlainCalls } = require("./plain.js");
+
+/** @import { Call } from "./call.js" */
+/** @import { Answer } from "./codec.js" */
+/** @import { Endpoint } from "./endpoint.js" */
+
+/**
+ * @typedef {object} LinkListener
+ * @property {(link: Link) => void} onChange The link has ended, or its health has changed.
+ * @property {(text: string) => void} onWarning
+ */
+
+/** The calls to one node, on one connection. It ends if the node shows no sign of life. */
+class Link {
+  /** The calls whose last line has not arrived. @type {Map<number, Call>} */
+  #calls = new Map();
+  #lastCall = 0;
+  /** Awaits the answer to a line without a call id. @type {((answer: Answer) => void) | undefined} */
+  #asker;
+  /** @type {PlainCalls | undefined} */
+  #plain;
+  /** Cancelled locks and keys that the node has not released yet. @type {Map<Call, Promise<void>>} */
+  #releases = new Map();
+  /** @type {Map<Call, () => void>} */
+  #onReleased = new Map();
+  /** @type {string[]} */
+  #warnings = [];
+  #silentTicks = 0;
+  #isReady = true;
+  #isRetired = false;
+  #connection;
+  #listener;
+  #timeout;
+  #timer;
+  /** The reply to `hello`, or only the `id` of a node without calls. @type {Answer} */
+  node = {};
+  /** Whether the node takes calls with ids. Released nodes up to 0.1.1 do not. */
+  hasCalls = false;
+  /** Added to a time of the node's clock, it gives one of this machine that is not later. */
+  clockOffset = 0;
+
+  /** @param {Endpoint} endpoint @param {number} timeout @param {LinkListener} listener */
+  constructor(endpoint, timeout, listener) {
+    this.endpoint = endpoint;
+    this.#listener = listener;
+    this.#timeout = timeout;
+    this.#connection = new Connection(
+      endpoint,
+      (answer) => this.#receive(answer),
+      (error) => this.#onEnd(error),
+    );
+    // Counts ticks instead of time, so that a blocked event loop is not blamed on the node.
+    this.#timer = setInterval(() => this.#tick(), timeout / TICKS).unref();
+  }
+
+  /** Why it has ended. */
+  get error() {
+    return this.#connection.error;
+  }
+
+  get isHealthy() {
+    return this.#isReady && this.#silentTicks <= SUSPECT_TICKS;
+  }
+
+  get isRing() {
+    return this.node.layer === "chord";
+  }
+
+  /** Completes the handshake. */
+  async open() {
+    const heartbeat = Math.min(60_000, Math.max(10, Math.round(this.#timeout / TICKS)));
+    const sentAt = Date.now();
+    const hello = await this.#ask(["hello", `${heartbeat}`]);
+    if (hello.error && (hello.kind ?? "usage") !== "usage")
+      throw new Rs2pError(hello.kind, hello.error, hello);
+    if (this.endpoint.isRemote) this.clockOffset = sentAt - (hello.now_ms ?? sentAt);
+    this.hasCalls = hello.layer !== undefined;
+    if (this.hasCalls) this.#noteHealth(hello);
+    else if (this.endpoint.isRemote)
+      throw new Rs2pError("unsupported", `${this.endpoint.name} ${TOO_OLD}`);
+    this.node = this.hasCalls ? hello : { id: (await this.#ask(["id"])).id };
+  }
+
+  /** Throws, and sends nothing, if the node would not take it. @param {Call} call */
+  start(call) {
+    const { request } = call;
+    if (request.isNew && !this.hasCalls) throw new Rs2pError("unsupported", `the node ${TOO_OLD}`);
+    const words = typeof request.words === "function" ? request.words(this) : request.words;
+    if (!this.hasCalls || request.plain)
+      return (this.#plain ??= new PlainCalls(this.endpoint, this.node.id)).start(call, words);
+    const bytes = request.raw ? `,"bytes":${request.raw.bytes.length}` : "";
+    this.#connection.write(
+      `{"call":${this.#lastCall + 1},"words":${encodeWords(words)}${bytes}}\n`,
+    );
+    if (request.raw) this.#connection.write(request.raw.bytes);
+    this.#calls.set((call.id = ++this.#lastCall), call);
+    // A single call does not wait for others to share its system call.
+    if (this.#calls.size === 1) this.#connection.flush();
+  }
+
+  /** Ends a call on the node, which releases what it holds. @param {Call} call */
+  cancel(call) {
+    /** @type {Promise<void> | undefined} */
+    let released;
+    if (this.#calls.get(call.id) !== call) released = this.#plain?.cancel(call);
+    else {
+      this.#connection.write(`{"cancel":${call.id}}\n`);
+      if (call.request.stream?.holds)
+        released = new Promise((resolve) => this.#onReleased.set(call, resolve));
+    }
+    if (released)
+      this.#releases.set(
+        call,
+        released.finally(() => this.#releases.delete(call)),
+      );
+  }
+
+  /** Resolves when the node has released everything that was cancelled. */
+  released() {
+    return Promise.all(this.#releases.values());
+  }
+
+  /** Hands back the calls that another member can take, and ends when the others have. */
+  retire() {
+    this.#isRetired = true;
+    const error = new Rs2pError("unreachable", `the client has left ${this.endpoint.name}`);
+    for (const [id, call] of [...this.#calls]) {
+      const how = call.departure();
+      if (how === "stay") continue;
+      if (how === "cancel") this.#connection.write(`{"cancel":${id}}\n`);
+      this.#forget(id, call);
+      call.lose(error, true);
+    }
+    this.#endIfUnused();
+  }
+
+  end(error = closed()) {
+    this.#connection.end(error);
+  }
+
+  /** @param {string[]} words @returns {Promise<Answer>} */
+  async #ask(words) {
+    const answer = await new Promise((resolve) => {
+      if (this.error) return resolve(undefined);
+      this.#asker = resolve;
+      this.#connection.write(`${encodeWords(words)}\n`);
+    });
+    if (this.error && !answer?.error) throw this.error;
+    return answer;
+  }
+
+  /** @param {Answer} answer */
+  #receive(answer) {
+    if (answer.call === undefined) return this.#receiveOwn(answer);
+    const call = this.#calls.get(answer.call);
+    if (!call) return;
+    const { event } = answer;
+    // By URL, the node renews only for a client that shows signs of life.
+    if (event === "lock_renewed" || event === "key_renewed") this.#connection.write("\n");
+    const isLast = event ? event === "end" : !call.request.stream || answer.error !== undefined;
+    if (isLast) this.#forget(answer.call, call);
+    call.receive(answer);
+    if (this.#isRetired) this.#endIfUnused();
+  }
+
+  /** A line that belongs to no call. @param {Answer} answer */
+  #receiveOwn(answer) {
+    if (answer.event === "health") {
+      this.#noteHealth(answer);
+      this.#listener.onChange(this);
+    }
+    if (answer.event !== undefined) return;
+    const asker = this.#asker;
+    this.#asker = undefined;
+    if (asker) asker(answer);
+    else if (answer.error) this.end(new Rs2pError(answer.kind ?? "failed", answer.error, answer));
+  }
+
+  /** @param {Answer} health */
+  #noteHealth({ ready, warnings = [] }) {
+    this.#isReady = ready !== false;
+    for (const text of warnings) if (!this.#warnings.includes(text)) this.#listener.onWarning(text);
+    this.#warnings = warnings;
+  }
+
+  /** @param {number} id @param {Call} call */
+  #forget(id, call) {
+    this.#calls.delete(id);
+    if (this.#onReleased.size === 0) return;
+    this.#onReleased.get(call)?.();
+    this.#onReleased.delete(call);
+  }
+
+  #endIfUnused() {
+    if (this.#calls.size > 0) return;
+    this.#connection.flush();
+    this.end();
+  }
+
+  #tick() {
+    const wasHealthy = this.isHealthy;
+    this.#silentTicks = this.#connection.activity > 0 ? 0 : this.#silentTicks + 1;
+    this.#connection.activity = 0;
+    // A node without calls sends no heartbeats.
+    if (!this.hasCalls && this.node.id && !this.#asker && this.#silentTicks > 0)
+      this.#ask(["status"]).catch(() => {});
+    if (this.#silentTicks > TICKS) {
+      const node = this.endpoint.isRemote ? this.endpoint.name : "the node";
+      this.end(new Rs2pError("unresponsive", `${node} has not answered for ${this.#timeout} ms`));
+    } else if (wasHealthy !== this.isHealthy) this.#listener.onChange(this);
+  }
+
+  /** @param {Rs2pError} error */
+  #onEnd(error) {
+    clearInterval(this.#timer);
+    this.#listener.onChange(this);
+    this.#asker?.({});
+    for (const [id, call] of [...this.#calls]) {
+      this.#forget(id, call);
+      call.lose(error, true);
+    }
+    this.#plain?.end(error);
+  }
+}
+
+/** Checks for a sign of life per timeout. */
+const TICKS = 10;
+/** After more silent checks, another member is preferred. */
+const SUSPECT_TICKS = 2;
+const TOO_OLD = "runs an earlier release of rs2p, which lacks this function: upgrade it";
+
+exports.Link = Link;

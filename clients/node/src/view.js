@@ -1,0 +1,93 @@
+"use strict";
+
+const { createHash } = require("node:crypto");
+const { keyId } = require("./backlog.js");
+
+/** @import { Answer } from "./codec.js" */
+
+/**
+ * What the reader of a watch knows. Nodes keep no history, so after a gap the watch lists all keys
+ * again, and this class passes on the differences.
+ */
+class View {
+  /** @type {Map<string, { key: unknown, digest: string }>} */
+  #known = new Map();
+  /** After a gap: the known keys that the node has not listed yet. @type {Set<string> | undefined} */
+  #unconfirmed;
+  /** Whether the node has reported `stale`, and so will report `resumed`. */
+  #isNodeStale = false;
+  /** Whether the reader waits for `caught_up`. */
+  #wantsListing;
+  /** Whether values are only noted, because they are older than the watch. */
+  isQuiet;
+
+  /** @param {boolean} current Whether the reader wants the current values. */
+  constructor(current) {
+    this.#wantsListing = current;
+    this.isQuiet = !current;
+  }
+
+  /** The events for the reader at the beginning of a gap. @param {string} reason @returns {Answer[]} */
+  interrupt(reason) {
+    const isNews = !this.#unconfirmed;
+    this.#unconfirmed = new Set(this.#known.keys());
+    this.isQuiet = this.#isNodeStale = false;
+    return isNews ? [{ event: "stale", reason }] : [];
+  }
+
+  /** The events for the reader that follow from one of the node. @param {Answer} event @returns {Answer[]} */
+  apply(event) {
+    if ("key" in event) return this.#onChange(event);
+    if (event.event === "caught_up") return this.#onCaughtUp(event);
+    if (event.event === "stale") {
+      this.#isNodeStale = true;
+      // The watch returns to its caller now. A value that is listed later may be newer than that.
+      this.isQuiet = false;
+    }
+    if (event.event !== "resumed") return [event];
+    this.#isNodeStale = false;
+    return this.#unconfirmed ? [] : [event];
+  }
+
+  /** @param {Answer} event */
+  #onChange(event) {
+    const id = keyId(event);
+    this.#unconfirmed?.delete(id);
+    if (event.event === "delete") {
+      this.#known.delete(id);
+      return [event];
+    }
+    const { current, ...change } = event;
+    const [before, digest] = [this.#known.get(id)?.digest, digestOf(event)];
+    this.#known.set(id, { key: event.key, digest });
+    if (current && (this.isQuiet || before === digest)) return [];
+    return [this.#wantsListing ? event : change];
+  }
+
+  /** Only a complete listing shows that a key is gone. @param {Answer} event */
+  #onCaughtUp(event) {
+    /** @type {Answer[]} */
+    const events = [];
+    for (const id of this.#unconfirmed ?? []) {
+      events.push({ event: "delete", key: this.#known.get(id)?.key });
+      this.#known.delete(id);
+    }
+    if (this.#wantsListing) events.push(event);
+    if (this.#unconfirmed && !this.#isNodeStale) events.push({ event: "resumed" });
+    this.#unconfirmed = undefined;
+    this.#wantsListing = this.isQuiet = false;
+    return events;
+  }
+}
+
+/** @param {Answer} event */
+function digestOf({ exact, value }) {
+  const hash = createHash("sha256");
+  if (value instanceof Buffer) return hash.update("bytes").update(value).digest("base64");
+  const text = JSON.stringify(exact ?? [value], (_, it) =>
+    typeof it === "bigint" || Object.is(it, -0) ? { $number: String(it) } : it,
+  );
+  return hash.update(text).digest("base64");
+}
+
+exports.View = View;

@@ -1,0 +1,185 @@
+// When a call moves to another member, against scripted members.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const http = require("node:http");
+const { describe, it } = require("node:test");
+const rs2p = require("rs2p");
+const { RemoteEndpoint } = require("../src/endpoint.js");
+const { ScriptedNode, TOKEN, scriptedMembers } = require("./scripted.js");
+const { LONG, until } = require("./support.js");
+
+const fails = (promise, kind, rest) => assert.rejects(promise, { kind, ...rest });
+const NOT_READY = { event: "health", ready: false, warnings: [] };
+const lease = 10 * LONG;
+const grant = { reply: "hold", token: "7", left_ms: 0.9 * lease, until_ms: 0 };
+
+describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
+  it("after a death, reads and unsent writes move on, and a sent write does not", async (t) => {
+    const [client, a, b] = await scriptedMembers(t, [{}, {}]);
+    const unknown = fails(client.set("a", 1), "unreachable", { outcomeUnknown: true });
+    const [unsent, read] = [client.set("a", 2), client.get("b")];
+    await a.call(1);
+    b.answers.set = b.answers.get = () => ({ reply: "any", value: "b" });
+    a.kill();
+    assert.deepEqual(await Promise.all([unknown, unsent, read]), [undefined, undefined, "b"]);
+    assert.deepEqual(b.log.sort(), ["get b", "set a"]);
+    assert.ok(b.calls.some(({ words }) => words[2] === "json:exact:2"));
+    assert.equal(client.id, b.hello.id);
+  });
+
+  it("a write is repeated only if the node says that nothing has happened", async (t) => {
+    const [client, a, b] = await scriptedMembers(t, [{}, {}]);
+    a.answers.incr = () => ({ error: "late", kind: "timeout", outcome: "unknown", retry: false });
+    await fails(client.increment("n"), "timeout", { outcomeUnknown: true });
+    a.answers.incr = () => ({ error: "text", kind: "failed", outcome: "none", retry: false });
+    await fails(client.increment("n"), "failed", { outcomeUnknown: false });
+    assert.equal(a.calls.length, 2);
+    a.answers.incr = () => ({ error: "busy", kind: "full", outcome: "none", retry: true });
+    b.answers.incr = () => ({ reply: "incr", value: 1 });
+    assert.equal(await client.increment("n"), 1);
+    assert.equal(b.calls.length, 1);
+  });
+
+  it("a ready member is preferred, and the one before it finishes its writes", async (t) => {
+    const nodes = await scriptedMembers(t, [{ ready: false }, {}]);
+    const [client] = nodes;
+    const [a, b] = [false, true].map((ready) => nodes.find((it) => it.hello?.ready === ready));
+    await until(() => client.id === b.hello.id);
+    const write = client.set("a", 1);
+    await b.call(0);
+    a.hello.ready = true;
+    b.announce(NOT_READY);
+    await until(() => client.id === a.hello.id);
+    b.calls[0].send({ reply: "set" });
+    await write;
+    await until(() => b.sockets.size === 0);
+  });
+
+  it("a member that is not ready is used if there is no other", async (t) => {
+    const [client, a] = await scriptedMembers(t, [{ ready: false }, { ready: false }]);
+    a.answers.get = () => ({ reply: "get", value: 1 });
+    assert.equal(await client.get("a"), 1);
+  });
+
+  it("a silent member is left", async (t) => {
+    const [client, a, b] = await scriptedMembers(t, [{}, {}], { timeout: 10_000 });
+    a.hello = undefined;
+    b.answers.get = () => ({ reply: "get", value: 1 });
+    assert.equal(await client.get("a", { timeout: LONG }), 1);
+  });
+
+  it("a member of another network is never used", async (t) => {
+    const warnings = [];
+    const [client, a, b] = await scriptedMembers(t, [{}, {}], {
+      onWarning: (it) => warnings.push(it),
+    });
+    b.hello.network = "other";
+    a.kill();
+    const abort = new AbortController();
+    const read = assert.rejects(client.get("a", { signal: abort.signal }), { name: "AbortError" });
+    await until(() => warnings.some((it) => it.includes("another network")));
+    await fails(client.set("b", 1, { timeout: 20 }), /^(unreachable|other_network)$/, {
+      outcomeUnknown: false,
+    });
+    abort.abort();
+    await read;
+    assert.deepEqual(b.log, []);
+  });
+
+  it("a lock is released through another member, and not by leaving its own", async (t) => {
+    const [client, a, b] = await scriptedMembers(t, [{}, {}]);
+    a.answers.hold = () => grant;
+    const lock = await client.lock("job", { lease });
+    a.announce(NOT_READY);
+    await until(() => a.sockets.size === 0);
+    assert.ok(lock.held);
+    b.answers.lock_release = () => ({ reply: "lock_release" });
+    await client.close();
+    assert.equal(lock.signal.reason.kind, "lock_lost");
+    assert.deepEqual([a.cancelled, b.log, b.calls[0].words[2]], [[], ["lock_release job"], "7"]);
+  });
+
+  it("a lock counts from the request, so a late grant has to be confirmed", async (t) => {
+    const [client, a] = await scriptedMembers(t, [{}]);
+    a.answers.hold = () => ({ ...grant, left_ms: 1 });
+    a.answers.lock_renew = () => ({ reply: "lock_renew", left_ms: 0.9 * lease });
+    await client.withLock("job", (lock) => assert.ok(lock.remaining > lease / 2), { lease });
+    a.answers.lock_renew = () => ({ error: "it has ended", kind: "conflict" });
+    await fails(client.withLock("job", assert.fail, { lease }), "lock_lost");
+  });
+
+  it("a wait for a lock and a registered key move on", async (t) => {
+    const [client, a, b] = await scriptedMembers(t, [{}, {}], { onWarning() {} });
+    a.answers.keep = b.answers.keep = () => ({ reply: "keep" });
+    b.answers.hold = () => grant;
+    const registration = await client.register("me", 1);
+    const waiting = client.lock("job", { lease });
+    await a.call(1);
+    a.announce(NOT_READY);
+    await (await waiting).release();
+    await until(() => b.log.includes("keep me") && a.sockets.size === 0);
+    assert.deepEqual(a.cancelled, [a.calls[1].call]);
+    b.calls.find(({ words }) => words[0] === "keep").send({ event: "key_lost" }, { event: "end" });
+    await until(() => registration.signal.aborted);
+    await registration.close();
+    assert.equal(b.calls.length, 2);
+  });
+
+  it("each warning of a node is passed on once", async (t) => {
+    const warnings = [];
+    const onWarning = (text) => warnings.push(text);
+    const [client, a] = await scriptedMembers(t, [{ warnings: ["disk"] }], { onWarning });
+    a.announce({ event: "health", ready: true, warnings: ["disk", "clock"] });
+    a.answers.set = () => ({ reply: "set", warning: "alone" });
+    await client.set("a", 1);
+    assert.deepEqual(warnings, [`${a.url}: disk`, `${a.url}: clock`, "alone"]);
+  });
+
+  it("wrong URLs are refused without being repeated", async () => {
+    const attach = (url, options) => rs2p.attach(url, { token: TOKEN, ...options });
+    for (const url of [
+      "http://me:secret@localhost",
+      "http://localhost/?secret",
+      "secret://localhost",
+    ])
+      await assert.rejects(
+        attach(url),
+        (it) => it.kind === "usage" && !it.message.includes("secret"),
+      );
+    await fails(attach([]), "usage");
+    await fails(attach("http://localhost:1", { token: "two\nlines of a token" }), "usage");
+    await fails(attach("https://localhost:1", { ca: Buffer.from("no PEM") }), "usage");
+  });
+
+  it("the token leaves this machine without encryption only on request", () => {
+    for (const url of [
+      "http://127.0.0.2:1",
+      "http://[::1]",
+      "http://LocalHost/",
+      "https://a.example",
+    ])
+      assert.equal(new RemoteEndpoint(url, {}).name, url);
+    for (const url of [
+      "http://192.0.2.1",
+      "http://localhost.example",
+      "http://127.0.0.1.example",
+    ]) {
+      assert.throws(() => new RemoteEndpoint(url, {}), { kind: "usage", message: /allowHttp/ });
+      assert.equal(new RemoteEndpoint(url, { allowHttp: true }).name, url);
+    }
+  });
+
+  it("a redirection is not followed, and a released node is named as such", async (t) => {
+    const node = await ScriptedNode.remote(t);
+    const server = http.createServer((_, it) => it.writeHead(307, { location: node.url }).end());
+    t.after(() => server.close());
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const options = { token: TOKEN, timeout: LONG, onWarning() {} };
+    const url = `http://127.0.0.1:${server.address().port}`;
+    await fails(rs2p.attach(url, options), "failed", { message: /307/ });
+    node.hello = { error: "unknown command", kind: "usage" };
+    await fails(rs2p.attach([node.url, node.url], options), "unsupported", { message: /upgrade/ });
+  });
+});
