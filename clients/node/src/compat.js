@@ -1,6 +1,7 @@
 // The three socket classes of js2p, on top of the client.
 "use strict";
 
+const { createHash } = require("node:crypto");
 const { EventEmitter } = require("node:events");
 const { decode, keyWord, valueWord } = require("./codec.js");
 const { Rs2pError, allow } = require("./error.js");
@@ -30,6 +31,29 @@ class Protocol {
     this.subnet = subnet;
     this.encryption = encryption;
     this.options = options;
+  }
+}
+
+/** The writer of a value, and the time of the write in seconds since 1970. */
+class metatuple {
+  /** @param {string} [owner] @param {number} [timestamp] */
+  constructor(owner, timestamp) {
+    this.owner = owner;
+    this.timestamp = timestamp;
+  }
+}
+
+/** A peer of a `ChordSocket`. The node owns the connection itself. */
+class ChordConnection {
+  /** @param {Peer} peer */
+  constructor({ id, send }) {
+    this.id = id;
+    this.send = send;
+  }
+
+  /** The id as a number. */
+  get id_10() {
+    return fromBase58(this.id);
   }
 }
 
@@ -161,13 +185,13 @@ class BaseSocket extends EventEmitter {
       throw new Rs2pError("incomplete", "the node has dropped events");
     if (event === "disconnect") this.routing_table.delete(peer);
     if (event === "connect" && !this.routing_table.has(peer)) {
-      if (this.routing_table.set(peer, this.#peer(peer)).size === 1) this.emit("connect", this);
+      if (this.routing_table.set(peer, this.peer(peer)).size === 1) this.emit("connect", this);
     }
     if (event !== "message") return;
     packets = [flag, ...decode(exact ?? packets)];
     const reply = (/** @type {unknown[]} */ it) => this.run((node) => node.sendTo(sender, ...it));
     const message = { id, sender, time, packets, reply, protocol: this.protocol };
-    if (this.#handlers.some((handler) => handler(message, this.#peer(via)))) return;
+    if (this.#handlers.some((handler) => handler(message, this.peer(via)))) return;
     if (this.#queue.push(message) > MAX_UNREAD) {
       this.#queue.shift();
       this.#note(new Rs2pError("full", "the oldest unread message was dropped"));
@@ -175,8 +199,8 @@ class BaseSocket extends EventEmitter {
     this.emit("message", this);
   }
 
-  /** @param {string} id @returns {Peer} */
-  #peer(id) {
+  /** @protected @param {string} id @returns {Peer} */
+  peer(id) {
     return {
       id,
       send: (type, [flag, ...packets]) => {
@@ -221,10 +245,17 @@ class SyncSocket extends BaseSocket {
   #pending = new Map();
 
   /**
-   * @param {string} addr @param {number} port @param {Protocol} protocol @param {boolean} leasing
-   * @param {Address} [out]
+   * `protocol` and `leasing` can be in either order, because js2p's manual and its code differ.
+   * @param {string} addr @param {number} port
+   * @param {Protocol | boolean} [third] @param {Protocol | boolean} [fourth] @param {Address} [out]
    */
-  constructor(addr, port, protocol = new Protocol("sync"), leasing = true, out) {
+  constructor(addr, port, third, fourth, out) {
+    const isSwapped = typeof third === "boolean" || (third === undefined && isProtocol(fourth));
+    const [protocol = new Protocol("sync"), leasing = true] = isSwapped
+      ? [fourth, third]
+      : [third, fourth];
+    if (!isProtocol(protocol) || isProtocol(leasing))
+      throw new Rs2pError("usage", "after the port come a Protocol and a boolean for `leasing`");
     super((options) => rs2p.sync({ noLeasing: !leasing, ...options }), [addr, port], protocol, out);
   }
 
@@ -291,7 +322,7 @@ class SyncSocket extends BaseSocket {
       await this.#refresh(node, change.key);
       if (change.event === "delete") return this.emit("delete", this, change.key);
       const { key, value, owner, timestamp } = change;
-      return this.emit("update", this, key, value, { owner, timestamp });
+      return this.emit("update", this, key, value, new metatuple(owner, timestamp));
     });
   }
 
@@ -335,13 +366,22 @@ class ChordSocket extends BaseSocket {
     super((options) => rs2p.chord({ noJoin: true, ...options }), [addr, port], protocol, out);
   }
 
+  /** The id as a number, once `ready` has resolved. */
+  get id_10() {
+    return this.id === undefined ? undefined : fromBase58(this.id);
+  }
+
   async join() {
     await this.run((node) => node.command("join"));
   }
 
-  /** Rejects if the ring does not answer. @param {Key} key @param {unknown} [fallback] */
-  async get(key, fallback) {
-    return (await this.run((node) => node.get(key))) ?? fallback;
+  /**
+   * Rejects if the ring does not answer, because the key may exist.
+   * @param {Key} key @param {unknown} [fallback] @param {number} [timeout] In seconds.
+   */
+  async get(key, fallback, timeout) {
+    const options = { timeout: timeout ? 1000 * timeout : undefined };
+    return (await this.run((node) => node.get(key, options))) ?? fallback;
   }
 
   /** @param {Key} key @param {unknown} value */
@@ -401,6 +441,11 @@ class ChordSocket extends BaseSocket {
     return Object.fromEntries(await this.run((node) => node.entries()));
   }
 
+  /** @protected @param {string} id */
+  peer(id) {
+    return new ChordConnection(super.peer(id));
+  }
+
   /** @protected @param {Dictionary} node */
   async subscribe(node) {
     await super.subscribe(node);
@@ -417,6 +462,20 @@ class ChordSocket extends BaseSocket {
   }
 }
 
+/** The five places of a key in a ring of js2p. @param {Key} key */
+function get_hashes(key) {
+  return Object.entries({ sha1: 224n, sha224: 160n, sha256: 128n, sha384: 0n, sha512: 0n }).map(
+    ([name, shift]) => BigInt(`0x${createHash(name).update(key).digest("hex")}`) << shift,
+  );
+}
+
+/** @param {string} text */
+const fromBase58 = (text) =>
+  [...text].reduce((sum, it) => 58n * sum + BigInt(DIGITS.indexOf(it)), 0n);
+
+/** @param {unknown} value @returns {value is Protocol} */
+const isProtocol = (value) => typeof value === "object" && value !== null;
+
 /** @param {string} host @param {number} port */
 const hostPort = (host, port) => (host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`);
 
@@ -429,11 +488,20 @@ function requireWhisper(...given) {
 /** Sockets of this process that do not listen yet. @type {Set<Promise<unknown>>} */
 const starting = new Set();
 const MAX_UNREAD = 65_536;
+const DIGITS = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz";
+/** The connections that a node dials by itself, here as in js2p. */
+const max_outgoing = 4;
 
 const base = { Protocol, flags };
-const mesh = { MeshSocket, default_protocol: new Protocol("mesh") };
-const sync = { SyncSocket, default_protocol: new Protocol("sync") };
-const chord = { ChordSocket, default_protocol: new Protocol("chord") };
+const mesh = { MeshSocket, max_outgoing, default_protocol: new Protocol("mesh") };
+const sync = { SyncSocket, metatuple, default_protocol: new Protocol("sync") };
+const chord = {
+  ChordSocket,
+  ChordConnection,
+  get_hashes,
+  max_outgoing,
+  default_protocol: new Protocol("chord"),
+};
 
 exports.base = base;
 exports.mesh = mesh;

@@ -4,7 +4,7 @@
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const { describe, it } = require("node:test");
-const { ChordSocket, MeshSocket, Protocol, SyncSocket } = require("rs2p/compat");
+const { ChordSocket, MeshSocket, Protocol, SyncSocket, chord, mesh, sync } = require("rs2p/compat");
 const { LONG, home, until, unique } = require("./support.js");
 
 function open(t, Socket, options) {
@@ -49,6 +49,43 @@ describe("compat", { concurrency: 4, timeout: 4 * LONG }, () => {
     assert.equal(await a.pop("old"), 1);
     await until(() => [...b.keys()].length === 1);
     assert.equal(await b.get("old", "fallback"), "fallback");
+  });
+
+  it("a dictionary takes its protocol and `leasing` in both orders", async (t) => {
+    const protocol = new Protocol(unique(), "Plaintext", { timeout: LONG });
+    const [a, b] = [
+      new SyncSocket("127.0.0.1", 0, protocol, false),
+      new SyncSocket("127.0.0.1", 0, false, protocol),
+    ];
+    t.after(() => Promise.all([a.close(), b.close()]));
+    await a.set("key", 1);
+    const [[, , , meta], isConnected] = await Promise.all([
+      once(b, "update"),
+      b.connect(...a.addr),
+    ]);
+    assert.ok(isConnected && meta instanceof sync.metatuple);
+    await b.set("key", 2);
+    for (const rest of [["name"], [true, true], [protocol, protocol]])
+      assert.throws(() => new SyncSocket("127.0.0.1", 0, ...rest), { kind: "usage" });
+  });
+
+  it("hashes and ids are the numbers of js2p", async (t) => {
+    const js2p = (name) =>
+      require(`${process.env.RS2P_INTEROP_PEERS}/js/node_modules/js2p/js_src/${name}`);
+    const key = Buffer.from("colour");
+    assert.deepEqual(chord.get_hashes(key).map(String), js2p("chord").get_hashes(key).map(String));
+    for (const it of [mesh, chord]) assert.equal(it.max_outgoing, js2p("mesh").max_outgoing);
+    const [a, b] = [open(t, ChordSocket), open(t, ChordSocket)];
+    await Promise.all([once(a, "connect"), a.connect(...(await b.ready.then(() => b.addr)))]);
+    const peer = a.routing_table.get(b.id);
+    assert.ok(peer instanceof chord.ChordConnection);
+    assert.equal(peer.id_10, b.id_10);
+    assert.equal(`${b.id_10}`, `${js2p("base").from_base_58(b.id)}`);
+  });
+
+  it("a read of a ring that does not answer in time rejects", async (t) => {
+    const socket = open(t, ChordSocket, { args: ["--timeout=2m"] });
+    await assert.rejects(socket.get("key", "fallback", 0.05), { kind: "timeout" });
   });
 
   it("failures are visible", async (t) => {
