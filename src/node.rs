@@ -116,7 +116,8 @@ impl Node {
         self.mesh.protocol().ok_or_else(error)
     }
 
-    /// Ends the node's leases, closes its file, and stops all its protocols.
+    /// Ends the node's leases and ephemeral keys, closes its file, and stops all its protocols. A lock whose guard still
+    /// exists ends with its lease.
     ///
     /// # Errors
     /// As [`MeshSocket::try_close`].
@@ -126,6 +127,10 @@ impl Node {
             SyncSocket::new(sync.clone()).release_all().await;
             // A node that has stopped announces nothing.
             let _ = sync.with(Replica::announce_stop);
+        }
+        #[cfg(feature = "chord")]
+        if let Some(chord) = self.mesh.protocol::<Chord>() {
+            ChordSocket::finish_releases(&chord).await;
         }
         self.mesh.try_close().await
     }

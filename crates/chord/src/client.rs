@@ -1,6 +1,7 @@
 //! The operations of this node's user. Each is a request to the owner of the key's home.
 
 mod copies;
+mod ephemeral;
 mod queue;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use rs2p_base::{NodeId, RequestId, Time};
 use rs2p_wire::RawValue;
 
 use self::copies::Copies;
+use self::ephemeral::Ephemeral;
 use self::queue::Queue;
 use crate::context::Cx;
 use crate::error::{KeyTooLong, ReadError, Refusal, TooManyOperations, Unavailable, WriteError};
@@ -36,6 +38,7 @@ pub(crate) struct Client {
     /// Whether an owner has reported unknown keys since this node's last recovery.
     pub(crate) has_met_unknown: bool,
     copies: Copies,
+    pub(crate) ephemeral: Ephemeral,
     count: usize,
 }
 
@@ -291,6 +294,15 @@ impl Client {
                 self.run(cx, calls, operation, op);
                 return;
             }
+            // If an attempt is still on its way, the higher number of the substitute outdates it.
+            (Kind::Write(key), Ok(Answer::Unsupported) | Err(Unavailable::Unsupported))
+                if let Op::Write { change, .. } = &call.op
+                    && let Some(change) = change.substitute() =>
+            {
+                let op = write(key.clone(), change);
+                self.run(cx, calls, operation, op);
+                return;
+            }
             (Kind::Write(key) | Kind::Pop(key), answer) => {
                 let result = write_result(cx, &operation, call.op, answer);
                 self.finish_earlier(cx, key, &result);
@@ -372,6 +384,7 @@ impl Client {
 
     fn finish(&mut self, cx: &mut Cx<'_>, event: Option<ChordEvent>) {
         self.count -= usize::from(event.is_some());
+        let event = event.and_then(|event| self.ephemeral.intercept(cx, event));
         cx.events.extend(event.map(|event| match event {
             ChordEvent::Read { request, result } if self.entries.contains_key(&request) => {
                 let expiry = self.entries.remove(&request).flatten();

@@ -69,6 +69,8 @@ pub(crate) enum Timer {
     Purge,
     /// A node drops further records that it has passed on.
     Handoff,
+    /// A key that ends with this node is renewed, or lost.
+    Ephemeral,
 }
 
 impl Cx<'_> {

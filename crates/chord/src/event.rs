@@ -89,6 +89,13 @@ pub enum ChordEvent {
         /// Its new state.
         state: LockState,
     },
+    /// [`Chord::renew_lock`](crate::Chord::renew_lock) or [`Chord::release_lock`](crate::Chord::release_lock) has ended.
+    LockChanged {
+        /// The id of the operation.
+        request: RequestId,
+        /// `Held` after a renewal, `Ended` after a release, `Lost` if the token does not have the lock, or `Failed`.
+        state: LockState,
+    },
     /// The answer to [`Chord::lock_holder`](crate::Chord::lock_holder).
     Holder {
         /// The id of the operation.
@@ -192,6 +199,7 @@ impl ChordEvent {
             Self::Unsubscribed { reason } => reason.len(),
             Self::Counted { .. }
             | Self::Holder { .. }
+            | Self::LockChanged { .. }
             | Self::Place { .. }
             | Self::Left { .. }
             | Self::Watched { .. }
@@ -213,6 +221,7 @@ impl ChordEvent {
             | Self::Sorted { request, .. }
             | Self::Counted { request, .. }
             | Self::Holder { request, .. }
+            | Self::LockChanged { request, .. }
             | Self::Place { request, .. }
             | Self::Explained { request, .. } => Some(*request),
             Self::Left { request, .. } => *request,

@@ -28,7 +28,7 @@
 //! | start a node, read and write | `ChordSocket`, `ChordBuilder` (feature `net`, on by default) |
 //! | choose consistency, replicas and limits | [`Partition`], [`ChordConfig`] |
 //! | store a value, or one that expires | [`Value`], [`WriteOptions`] |
-//! | follow changes, or hold a lock | `Watch`, `LockGuard` |
+//! | follow changes, or hold a lock or a key | `Watch`, `LockGuard`, `KeyGuard` |
 //! | handle a failure | `ChordError`, [`Retryable`] |
 //! | let nodes of any network find each other | `Bootstrap` |
 //! | run without I/O, as in the simulator | [`Chord`], [`ChordNode`] |
@@ -151,7 +151,7 @@ pub use marks::Marks;
 #[cfg(feature = "plain")]
 pub use net::{
     Bootstrap, BootstrapError, ChordBuilder, ChordError, ChordSocket, ChordStartError, Enlisted,
-    Items, Keys, Page, Values, Watch,
+    Items, KeyGuard, Keys, Page, Values, Watch,
 };
 pub use node::{Chord, ChordNode};
 pub use options::WriteOptions;

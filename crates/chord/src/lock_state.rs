@@ -6,7 +6,7 @@ use rs2p_base::{NodeId, Time};
 use rs2p_mesh::DuplicateId;
 use thiserror::Error;
 
-use crate::error::{KeyTooLong, Refusal, Unavailable};
+use crate::error::{KeyTooLong, Refusal, Unavailable, WriteError};
 
 /// The state of a request of [`Chord::lock`](crate::Chord::lock).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,8 +37,8 @@ pub enum LockState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LockHolder {
-    /// Its node. The owner of the lock learns it from each renewal, so it is `None` for up to a quarter of the lease
-    /// after another member has become the owner, and while the owner runs rs2p 0.1.0.
+    /// The node that has taken or last renewed it. After another member has become the owner of the lock, it is `None`
+    /// until the next renewal: for up to a quarter of the lease. It is also `None` while the owner runs rs2p 0.1.0.
     pub node: Option<NodeId>,
     /// Its fencing token.
     pub token: u64,
@@ -71,4 +71,7 @@ pub enum LockError {
     /// Another node runs with this node's id.
     #[error(transparent)]
     DuplicateId(#[from] DuplicateId),
+    /// The key of [`Chord::set_ephemeral`](crate::Chord::set_ephemeral) was not set.
+    #[error(transparent)]
+    Write(WriteError),
 }

@@ -7,6 +7,7 @@ mod dictionary;
 #[cfg(feature = "net")]
 mod disk;
 mod error;
+mod expiry;
 mod lock;
 mod memory;
 mod place;
@@ -25,6 +26,7 @@ mod withheld;
 pub use bootstrap::{Bootstrap, BootstrapError, Enlisted};
 pub use builder::{ChordBuilder, ChordStartError};
 pub use error::ChordError;
+pub use expiry::KeyGuard;
 pub use socket::ChordSocket;
 pub use walk::{Items, Keys, Page, Values};
 pub use watch::Watch;

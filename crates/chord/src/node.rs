@@ -341,7 +341,7 @@ impl Node {
             self.fingers.add_shortcut(cx, &mut self.peers, reply);
         }
         match call.caller {
-            Caller::Client if matches!(call.op, Op::Lock { .. }) => {
+            Caller::Client if self.locks.has_made(&call) => {
                 self.locks.on_completed(cx, &mut self.calls, call)
             }
             Caller::Client => {
@@ -463,6 +463,7 @@ impl Node {
                 }
             }
             Timer::Locks => self.locks.on_timer(cx, calls),
+            Timer::Ephemeral => self.client.on_timer(cx, calls),
             Timer::Grants => self.grants.on_tick(cx, replica),
             Timer::Standing => self.review_standing(cx),
             Timer::Purge => self.tombstones.purge(cx, peers, replica),

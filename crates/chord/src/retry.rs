@@ -52,6 +52,7 @@ impl Retryable for LockError {
             Self::Unavailable { .. } | Self::TooManyWaiters | Self::Refused(Refusal::Unsaved) => {
                 Retry::Safe
             }
+            Self::Write(error) => error.retry(),
             Self::LeaseTooShort | Self::Refused(_) | Self::Key(_) | Self::DuplicateId(_) => {
                 Retry::Never
             }

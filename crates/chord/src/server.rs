@@ -42,6 +42,8 @@ pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route
         return replica.reply(route, answer);
     }
     let (point, sender) = (op.point(), route.hops.first().copied());
+    let is_unreported = matches!(&op, Op::Write { change, .. } if !change.is_reported());
+    let written = replica.written().as_ref().map_or(0, Vec::len);
     // The last hop is this node.
     if !replica.is_merging(peers, route.hops.iter().nth_back(1).copied())
         && let Some(mut permit) = replica.permit(cx, point)
@@ -55,8 +57,20 @@ pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route
                 permit.answer_again(cx, slot, record, route, answer)
             }
         }
+        if is_unreported {
+            hide_from_watches(replica, written);
+        }
     } else {
         replica.reject(route, point);
+    }
+}
+
+/// Lets the records after the first `written` ones count as amendments of themselves. Watches then note their ranks,
+/// and report nothing.
+fn hide_from_watches(replica: &mut Replica, written: usize) {
+    let new = replica.written().iter_mut().flatten().skip(written);
+    for it in new.filter(|it| it.record.is_native()) {
+        it.before = it.record.version;
     }
 }
 

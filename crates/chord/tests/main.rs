@@ -3,6 +3,7 @@
 mod bootstrap;
 mod chord;
 mod dictionary;
+mod holders;
 mod legacy;
 mod page;
 mod places;

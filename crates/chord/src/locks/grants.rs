@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::time::Duration;
 
-use rs2p_base::{Deadlines, NodeId, Time, VecMap};
+use rs2p_base::{Deadlines, NodeId, Time};
 use rs2p_wire::{RawValue, Value};
 
 use super::queues::{Queues, Waiter};
@@ -45,8 +45,9 @@ pub(crate) struct Grants {
     /// The last requests that have ended. A late attempt of theirs would block the lock for a whole lease.
     ended: VecDeque<Ticket>,
     wakes: VecDeque<(Route, Answer)>,
-    /// The nodes of holders, by their incarnations. The record has no room for them: all releases have to read it.
-    nodes: VecMap<u64, NodeId>,
+    /// The node from which the last step of each holder has come. The record has no room for it: all releases have to
+    /// read it.
+    nodes: BTreeMap<Ticket, NodeId>,
 }
 
 /// The value of a lock's record.
@@ -136,18 +137,19 @@ impl Grants {
     pub(crate) fn name_holder(&self, answer: &mut Answer) -> Option<()> {
         let Answer::Expiring { value, expiry: Expiry::LOCK } = answer else { return None };
         let Value::Array(mut fields) = value.to_value() else { return None };
-        let node = self.nodes.get(&fields.first()?.as_u64()?)?;
+        let ticket = Ticket { client: fields.first()?.as_u64()?, number: fields.get(1)?.as_u64()? };
+        let node = self.nodes.get(&ticket)?;
         fields.push(node.to_bytes().to_vec().into());
         *value = RawValue::new(&Value::Array(fields), &UNLIMITED).ok()?;
         Some(())
     }
 
     fn note_node(&mut self, ticket: Ticket, node: NodeId) {
-        if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(&ticket.client) {
-            // Those that still hold a lock return with their next renewal.
-            self.nodes = VecMap::new();
+        if self.nodes.len() >= MAX_HOLDERS && !self.nodes.contains_key(&ticket) {
+            // Some locks have moved to other owners. The rest return with their next renewal.
+            self.nodes.clear();
         }
-        self.nodes.insert(ticket.client, node);
+        self.nodes.insert(ticket, node);
     }
 
     pub(crate) fn poll_answer(&mut self) -> Option<(Route, Answer)> {
@@ -167,6 +169,9 @@ impl Grants {
                 replica.lease().map_or(replica.is_assigned(), |it| it.range.contains(slot.point()));
             match Owned::of(cx, replica, slot) {
                 Some(mut owned) if owned.expiry() == Some(Expiry::LOCK) => {
+                    if let Some(holder) = owned.record().as_ref().and_then(Holder::of) {
+                        self.nodes.remove(&holder.ticket);
+                    }
                     changed.extend(owned.delete(cx).is_ok().then_some(slot));
                 }
                 None if is_own => self.leases.set(slot, Some(self.stopwatch + TICK)),
@@ -267,6 +272,7 @@ impl Grants {
         self.queues.remove(owned.slot(), ticket);
         if holder.is_some_and(|holder| holder.ticket == ticket) {
             owned.delete(cx)?;
+            self.nodes.remove(&ticket);
         }
         Ok(self.end(ticket))
     }
@@ -340,5 +346,4 @@ const CLOCK_JUMP: Duration = Duration::from_secs(1);
 const LONGEST_PARKED: Duration = Duration::from_secs(2);
 const MAX_PARKED: usize = 4_096;
 const MAX_HOLDERS: usize = 65_536;
-const MAX_NODES: usize = 4_096;
 const MAX_ENDED: usize = 256;

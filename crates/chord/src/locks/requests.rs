@@ -6,13 +6,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use rs2p_base::{Deadlines, RequestId, Time};
 
-use super::{LONGEST_LEASE, POLL, SHORTEST_LEASE};
+use super::by_token::ByToken;
+use super::{LONGEST_LEASE, POLL, SHORTEST_LEASE, answer_of, check, deadline, unavailable};
 use crate::context::{Cx, Timer};
-use crate::error::{KeyTooLong, Unavailable};
+use crate::error::Unavailable;
 use crate::event::ChordEvent;
 use crate::lock_state::{LockError, LockState};
-use crate::route::{Answer, Caller, Calls, Completed, LockAnswer, LockStep, Op, Ticket};
-use crate::space::{LOCK_PREFIX, Slot, Table, lock_key};
+use crate::route::{Caller, Calls, Completed, LockAnswer, LockStep, Op, Ticket};
+use crate::space::{Slot, Table, lock_key};
 
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
@@ -22,6 +23,7 @@ pub(crate) struct Requests {
     count: u64,
     /// When each takes its next step.
     due: Deadlines<RequestId>,
+    pub(crate) by_token: ByToken,
 }
 
 #[derive(Debug)]
@@ -47,6 +49,16 @@ impl Requests {
         self.requests.get(&id).map_or(LockState::Ended, |request| request.state.clone())
     }
 
+    #[cfg(feature = "plain")]
+    pub(crate) fn is_releasing(&self) -> bool {
+        self.requests.values().any(|request| request.state == LockState::Releasing)
+    }
+
+    /// Whether a call is one of this module.
+    pub(crate) fn has_made(&self, call: &Completed) -> bool {
+        matches!(call.op, Op::Lock { .. }) || self.by_token.has_made(call)
+    }
+
     pub(crate) fn lock(
         &mut self,
         cx: &mut Cx<'_>,
@@ -55,11 +67,7 @@ impl Requests {
         lease: Duration,
         wait: Option<Duration>,
     ) -> Result<RequestId, LockError> {
-        cx.mesh.check_id()?;
-        let (length, limit) = (name.len(), cx.config.max_key.saturating_sub(LOCK_PREFIX.len()));
-        if length > limit {
-            return Err(KeyTooLong { length, limit }.into());
-        }
+        check(cx, name)?;
         if self.requests.len() >= MAX_REQUESTS {
             return Err(LockError::TooManyWaiters);
         }
@@ -110,6 +118,9 @@ impl Requests {
     }
 
     pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, call: Completed) {
+        if self.by_token.has_made(&call) {
+            return self.by_token.on_completed(cx, calls, call);
+        }
         let Op::Lock { ticket, step, .. } = call.op else { return };
         let Some(request) = self.find(ticket) else { return };
         let (id, Some(sent)) = (request.id, request.sent.take()) else { return };
@@ -117,11 +128,7 @@ impl Requests {
             // If it has not reached the owner, the lease runs out.
             return self.remove(cx, id);
         }
-        let answer = match call.result.map(|reply| reply.answer) {
-            Ok(Answer::Lock { answer }) => Ok(answer),
-            Ok(Answer::Refused { reason }) => Err(reason.into()),
-            other => Err(unavailable(cx, other.err().unwrap_or(Unavailable::InvalidReply))),
-        };
+        let answer = answer_of(cx, call.result);
         let next = match request.state {
             LockState::Waiting => request.on_acquired(cx, sent, answer),
             LockState::Held { token, until } if cx.now < until => {
@@ -235,9 +242,9 @@ impl Request {
         }
     }
 
-    /// The owner counts the lease from a moment after `sent`. A tenth is left for clocks that run at different rates.
+    /// Returns the time of the next renewal.
     fn hold(&mut self, cx: &mut Cx<'_>, sent: Time, token: u64) -> Time {
-        self.enter(cx, LockState::Held { token, until: sent + self.lease * 9 / 10 });
+        self.enter(cx, LockState::Held { token, until: deadline(sent, self.lease) });
         sent + self.lease / 4
     }
 
@@ -260,11 +267,6 @@ impl Request {
             cx.events.push(ChordEvent::Lock { request: self.id, state });
         }
     }
-}
-
-fn unavailable(cx: &Cx<'_>, reason: Unavailable) -> LockError {
-    let after = cx.config.timeout;
-    cx.mesh.check_id().map_or_else(LockError::from, |()| LockError::Unavailable { after, reason })
 }
 
 const RETRY: Duration = Duration::from_millis(100);

@@ -28,7 +28,9 @@ impl ChordSocket {
     /// # Errors
     /// [`WriteError::NoInteger`], [`WriteError::Overflow`], or [`WriteError::Unsupported`] while the owner or a member
     /// on the way runs rs2p 0.1.1 or earlier; or as [`set`](Self::set). After [`WriteError::NotAcknowledged`], the
-    /// call may have counted, so a second one can count again.
+    /// call may have counted, so a second one can count again. The same holds for
+    /// [`Refusal::Unsaved`](crate::Refusal::Unsaved), [`WriteError::DuplicateId`] and [`ChordError::Stopped`]. After any
+    /// other error, it has not counted.
     pub async fn increment(
         &self,
         key: impl AsRef<[u8]>,

@@ -11,7 +11,7 @@ use crate::error::{ReadError, WriteError};
 use crate::event::{Acknowledgement, ChordEvent, Entry};
 use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
-use crate::net::walk::{AT_ONCE, outcome};
+use crate::net::walk::{AT_ONCE, outcome, set_all};
 use crate::options::WriteOptions;
 use crate::space::Signed;
 
@@ -34,7 +34,31 @@ impl ChordSocket {
         }
     }
 
-    /// As [`get`](Self::get), with the time at which the value expires.
+    /// The values of several keys, in the order of the keys. Some are read at the same time, and the result is no
+    /// snapshot. Cancel safe.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get), for the first that fails.
+    pub async fn get_many(
+        &self,
+        keys: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) -> Result<Vec<Option<Value>>, ChordError> {
+        let keys = Vec::from_iter(keys.into_iter().map(|it| Bytes::copy_from_slice(it.as_ref())));
+        let (mut values, mut reading) = (vec![None; keys.len()], JoinSet::new());
+        let mut keys = keys.into_iter().enumerate();
+        loop {
+            for (index, key) in keys.by_ref().take(AT_ONCE - reading.len()) {
+                let socket = self.clone();
+                let read = async move { Ok((index, socket.get(key).await?)) };
+                reading.spawn_on(read, self.mesh().node().runtime());
+            }
+            let Some(read) = reading.join_next().await else { return Ok(values) };
+            let (index, value) = outcome(read)?;
+            values[index] = value;
+        }
+    }
+
+    /// As [`get`](Self::get), with the [network time](Self::network_time) at which the value expires.
     ///
     /// # Errors
     /// As [`get`](Self::get).
@@ -68,6 +92,20 @@ impl ChordSocket {
     ) -> Result<Acknowledgement, ChordError> {
         let (key, value) = (key.as_ref(), value.into());
         self.write(|chord, cx| chord.set_with(cx, key, &value, options)).await
+    }
+
+    /// As [`update`](Self::update), with options for each write. A time to live counts for each key from its own write.
+    ///
+    /// # Errors
+    /// As [`update`](Self::update) and [`set_with`](Self::set_with).
+    pub async fn update_with<K: AsRef<[u8]>, V: Into<Value>>(
+        &self,
+        items: impl IntoIterator<Item = (K, V)>,
+        options: WriteOptions,
+    ) -> Result<Option<usize>, ChordError> {
+        let items = items.into_iter();
+        let items = items.map(|(key, value)| (Bytes::copy_from_slice(key.as_ref()), value.into()));
+        set_all(self, items, options).await
     }
 
     /// As [`compare_and_set`](Self::compare_and_set), but the value expires as `options` say, and not when the

@@ -1,12 +1,12 @@
 //! Locks on sockets.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rs2p_base::RequestId;
-use rs2p_mesh::{Context, LockGuard, LockPhase, LockProtocol, Stopped};
+use rs2p_mesh::{Context, Handle, LockGuard, LockPhase, LockProtocol, Stopped};
 
 use crate::event::ChordEvent;
-use crate::lock_state::{LockHolder, LockState};
+use crate::lock_state::{LockError, LockHolder, LockState};
 use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
@@ -33,10 +33,11 @@ impl ChordSocket {
     ///
     /// With [consistency](crate::Partition::Consistency), the lock has one holder even in a partitioned network, and
     /// each holder gets a higher [token](LockGuard::token). With availability, each side of a partition can have a
-    /// holder, and their tokens are in no order. Cancel safe: the call leaves the queue.
+    /// holder, and their tokens are in no order. Cancel safe: the call leaves the queue, and releases a lock that
+    /// is granted meanwhile.
     ///
     /// # Errors
-    /// See [`LockError`](crate::LockError). A call that has a place in the queue waits for an owner that stops
+    /// See [`LockError`]. A call that has a place in the queue waits for an owner that stops
     /// answering.
     pub async fn lock(
         &self,
@@ -92,6 +93,83 @@ impl ChordSocket {
         }
     }
 
+    /// Renews a lock once, for the holder with this [token](LockGuard::token). Any node of the ring can do that, so a
+    /// holder outside of the ring outlives the node that has requested its lock. Returns the new
+    /// [deadline](LockGuard::deadline), or `None` if the token does not have the lock. Cancel safe.
+    ///
+    /// [Abandon](LockGuard::abandon) the guard when you pass its token on. The lock then ends one lease after the last
+    /// renewal.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use rs2p_chord::{ChordError, ChordSocket};
+    /// # async fn example(one: ChordSocket, two: ChordSocket) -> Result<(), ChordError> {
+    /// let guard = one.lock("leader", Duration::from_secs(15)).await?;
+    /// let token = guard.token();
+    /// guard.abandon();
+    /// assert!(two.renew_lock("leader", token).await?.is_some());
+    /// assert!(two.release_lock("leader", token).await?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`LockError`]. The earlier deadline still holds then, and the call can be repeated on any node.
+    pub async fn renew_lock(
+        &self,
+        key: impl AsRef<[u8]>,
+        token: u64,
+    ) -> Result<Option<Instant>, ChordError> {
+        let key = key.as_ref();
+        let state = self.change_lock(|chord, cx| chord.renew_lock(cx, key, token)).await?;
+        let LockState::Held { until, .. } = state else { return Ok(None) };
+        // Read before the node's clock, so that a pause in between makes the deadline earlier.
+        let before = tokio::time::Instant::now().into_std();
+        Ok(Some(before + until.since(self.mesh().node().now())))
+    }
+
+    /// Releases a lock for the holder with this token, on any node of the ring, and waits until others can take it.
+    /// Returns `false` if the token does not have the lock. Cancel safe: the release continues.
+    ///
+    /// The holder has to stop its work first. A guard of that lock notices the loss only with its next renewal.
+    ///
+    /// # Errors
+    /// As [`renew_lock`](Self::renew_lock), but the lock may have been released.
+    pub async fn release_lock(
+        &self,
+        key: impl AsRef<[u8]>,
+        token: u64,
+    ) -> Result<bool, ChordError> {
+        let key = key.as_ref();
+        let state = self.change_lock(|chord, cx| chord.release_lock(cx, key, token)).await?;
+        Ok(state == LockState::Ended)
+    }
+
+    /// Deletes the [ephemeral](Self::set_ephemeral) keys of a node that is about to close, and waits for all releases
+    /// that are under way.
+    #[doc(hidden)]
+    pub async fn finish_releases(chord: &Handle<Chord>) {
+        // A node that has stopped releases nothing.
+        for request in chord.read(Chord::ephemeral_keys).unwrap_or_default() {
+            let _ = chord.with(|chord, cx| chord.unlock(cx, request));
+        }
+        if chord.read(Chord::is_releasing) == Ok(true) {
+            let released = chord.wait_for(|chord| (!chord.is_releasing()).then_some(()));
+            chord.mesh().node().within(Chord::RELEASE_TIMEOUT, released).await;
+        }
+    }
+
+    async fn change_lock(
+        &self,
+        begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, LockError>,
+    ) -> Result<LockState, ChordError> {
+        match self.request(begin).await? {
+            ChordEvent::LockChanged { state: LockState::Failed(error), .. } => Err(error.into()),
+            ChordEvent::LockChanged { state, .. } => Ok(state),
+            _ => Err(Stopped.into()),
+        }
+    }
+
     async fn acquire(
         &self,
         key: &[u8],
@@ -112,6 +190,7 @@ impl LockProtocol for Chord {
             LockState::Waiting => LockPhase::Waiting,
             LockState::Held { token, until } => LockPhase::Held { token, until },
             LockState::Busy => LockPhase::Busy,
+            LockState::Failed(LockError::Write(error)) => return Err(error.into()),
             LockState::Failed(error) => return Err(error.into()),
             LockState::Releasing => LockPhase::Releasing,
             LockState::Lost | LockState::Ended => LockPhase::Ended,

@@ -25,6 +25,7 @@ use crate::net::builder::ChordBuilder;
 use crate::net::error::ChordError;
 use crate::net::walk::{Items, Keys, Values};
 use crate::node::Chord;
+use crate::options::WriteOptions;
 use crate::ring::Ring;
 use crate::space::Signed;
 use crate::status::ChordStatus;
@@ -235,13 +236,7 @@ impl ChordSocket {
         &self,
         items: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Option<usize>, ChordError> {
-        crate::net::walk::set_all(
-            self,
-            items
-                .into_iter()
-                .map(|(key, value)| (Bytes::copy_from_slice(key.as_ref()), value.into())),
-        )
-        .await
+        self.update_with(items, WriteOptions::new()).await
     }
 
     /// Deletes a key. Waits and cancels as [`set`](Self::set).
@@ -417,6 +412,7 @@ impl ChordSocket {
                 | ChordEvent::Sorted { .. }
                 | ChordEvent::Counted { .. }
                 | ChordEvent::Lock { .. }
+                | ChordEvent::LockChanged { .. }
                 | ChordEvent::Holder { .. }
                 | ChordEvent::Unread
                 | ChordEvent::Watched { .. }
@@ -464,6 +460,10 @@ impl ChordSocket {
     /// not: call [`unjoin`](Self::unjoin) before to hand them over. A disk that fails gets some
     /// seconds to recover.
     ///
+    /// It first deletes its [ephemeral](Self::set_ephemeral) keys, and waits up to three seconds for that and for the
+    /// locks whose guards were dropped. A lock whose guard still exists ends with its lease, because its holder may be
+    /// at work.
+    ///
     /// While a handle to the whole node or to another of its protocols is open, the node only saves, and
     /// keeps running: see [`Handle::close`].
     ///
@@ -471,6 +471,7 @@ impl ChordSocket {
     /// [`ChordError::Unsaved`]: some records are not in the file. [`ChordError::Stopped`]: the node
     /// [had failed](Self::stopped) before.
     pub async fn close(&self) -> Result<(), ChordError> {
+        Self::finish_releases(&self.chord).await;
         self.chord.close().await.map_err(|error| match error {
             #[cfg(feature = "net")]
             SaveError::Store(error) => ChordError::Unsaved(error),

@@ -15,6 +15,7 @@ use tokio::task::{JoinError, JoinSet};
 use crate::event::{ChordEvent, Entry};
 use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
+use crate::options::WriteOptions;
 use crate::space::{Slot, Table};
 
 /// Concurrent operations of one iteration or bulk write.
@@ -264,6 +265,7 @@ pub(crate) async fn page(socket: &ChordSocket, after: Option<Bytes>) -> Result<P
 pub(crate) async fn set_all(
     socket: &ChordSocket,
     items: impl Iterator<Item = (Bytes, Value)>,
+    options: WriteOptions,
 ) -> Result<Option<usize>, ChordError> {
     let mut writing = JoinSet::new();
     let mut total = Total { replicas: Ok(None), may_have_written: false };
@@ -275,8 +277,8 @@ pub(crate) async fn set_all(
             break;
         }
         let (runtime, socket) = (socket.mesh().node().runtime(), socket.clone());
-        writing
-            .spawn_on(async move { socket.set(&key, value).await.map(|it| it.replicas) }, runtime);
+        let set = async move { Ok(socket.set_with(&key, value, options).await?.replicas) };
+        writing.spawn_on(set, runtime);
     }
     while let Some(result) = writing.join_next().await {
         total.note(Some(result));

@@ -8,6 +8,7 @@ use rs2p_mesh::Context;
 use super::chord::Chord;
 use crate::error::ReadError;
 use crate::lock_state::{LockError, LockState};
+use crate::route::LockStep;
 
 /// Locks.
 impl Chord {
@@ -28,6 +29,37 @@ impl Chord {
         self.enter(cx, |node, cx| node.locks.lock(cx, &mut node.calls, key.as_ref(), lease, wait))
     }
 
+    /// Renews a lock once for the holder with this token, whichever node has requested it: see
+    /// `ChordSocket::renew_lock`. Ends with [`LockChanged`](crate::ChordEvent::LockChanged).
+    ///
+    /// # Errors
+    /// As [`lock`](Self::lock).
+    pub fn renew_lock(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        token: u64,
+    ) -> Result<RequestId, LockError> {
+        self.enter(cx, |node, cx| {
+            node.locks.by_token.start(cx, &mut node.calls, key.as_ref(), token, LockStep::Renew)
+        })
+    }
+
+    /// As [`renew_lock`](Self::renew_lock), but releases the lock.
+    ///
+    /// # Errors
+    /// As [`lock`](Self::lock).
+    pub fn release_lock(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        token: u64,
+    ) -> Result<RequestId, LockError> {
+        self.enter(cx, |node, cx| {
+            node.locks.by_token.start(cx, &mut node.calls, key.as_ref(), token, LockStep::Release)
+        })
+    }
+
     /// Looks up the holder of a key's lock. The event [`Holder`](crate::ChordEvent::Holder) reports the result.
     ///
     /// # Errors
@@ -43,16 +75,38 @@ impl Chord {
     /// The state of a request for a lock.
     #[must_use]
     pub fn lock_state(&self, request: RequestId) -> LockState {
-        self.node.locks.state(request)
+        self.node.client.ephemeral.state(request).unwrap_or_else(|| self.node.locks.state(request))
     }
 
     /// Ends a request: releases its lock, or leaves the queue.
     pub fn unlock(&mut self, cx: &mut Context<'_, Self>, request: RequestId) {
-        self.enter(cx, |node, cx| node.locks.unlock(cx, &mut node.calls, request));
+        self.enter(cx, |node, cx| {
+            node.locks.unlock(cx, &mut node.calls, request);
+            node.client.release_ephemeral(cx, &mut node.calls, request);
+        });
     }
 
     /// Ends a request, but lets the lease of its lock run out. No node gets the lock before.
     pub fn abandon_lock(&mut self, cx: &mut Context<'_, Self>, request: RequestId) {
-        self.enter(cx, |node, cx| node.locks.abandon(cx, &mut node.calls, request));
+        self.enter(cx, |node, cx| {
+            node.locks.abandon(cx, &mut node.calls, request);
+            node.client.ephemeral.remove(cx, request);
+        });
+    }
+}
+
+/// What a socket does before it closes.
+#[cfg(feature = "plain")]
+impl Chord {
+    /// The requests that hold an [ephemeral](Self::set_ephemeral) key.
+    pub(crate) fn ephemeral_keys(&self) -> Vec<RequestId> {
+        let states = self.node.client.ephemeral.states();
+        states.filter(|(_, it)| matches!(it, LockState::Held { .. })).map(|(id, _)| id).collect()
+    }
+
+    /// Whether an owner has yet to confirm the release of a lock or key.
+    pub(crate) fn is_releasing(&self) -> bool {
+        self.node.locks.is_releasing()
+            || self.node.client.ephemeral.states().any(|(_, it)| *it == LockState::Releasing)
     }
 }

@@ -257,12 +257,59 @@ impl Chord {
         amount: i64,
         options: WriteOptions,
     ) -> Result<RequestId, WriteError> {
-        let key = key.as_ref();
-        if Signed::is_key(key) {
-            return Err(Refusal::Invalid.into());
-        }
+        let key = unsigned(key.as_ref())?;
         let (millis, is_relative) = expiry(key, options)?;
         self.write(cx, key, |_| Ok(Change::Add { amount, millis, is_relative }))
+    }
+
+    /// Gives a key the expiry of `options`, or none, and keeps its value. Watches report nothing. Ends with
+    /// [`WriteError::Absent`] if the key has no value, and can end with [`WriteError::Unsupported`].
+    ///
+    /// # Errors
+    /// The key is that of a [signed](Signed) record; or as [`get`](Self::get).
+    pub fn expire(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        options: WriteOptions,
+    ) -> Result<RequestId, WriteError> {
+        self.write_expiry(cx, key.as_ref(), None, options)
+    }
+
+    /// As [`expire`](Self::expire), if the value of the key is `expected`. Ends with [`WriteError::Conflict`]
+    /// otherwise, also if the key is absent. Owners of all releases execute it.
+    ///
+    /// # Errors
+    /// As [`expire`](Self::expire) and [`set`](Self::set).
+    pub fn expire_if(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        expected: &Value,
+        options: WriteOptions,
+    ) -> Result<RequestId, WriteError> {
+        self.write_expiry(cx, key.as_ref(), Some(expected), options)
+    }
+
+    /// Sets a key that expires after `ttl`, and renews it while it has this value: see `ChordSocket::set_ephemeral`.
+    ///
+    /// The request has the [states](Self::lock_state) and events of a request for a lock, with the token 0. End it with
+    /// [`unlock`](Self::unlock), which deletes the key, or with [`abandon_lock`](Self::abandon_lock), which lets it expire.
+    ///
+    /// # Errors
+    /// Too many such requests are open; or as [`set_with`](Self::set_with).
+    pub fn set_ephemeral(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        value: &Value,
+        ttl: Duration,
+    ) -> Result<RequestId, WriteError> {
+        let key = unsigned(key.as_ref())?;
+        self.enter(cx, |node, cx| {
+            let value = encode(cx, value)?;
+            node.client.set_ephemeral(cx, &mut node.calls, key, value, ttl)
+        })
     }
 
     /// Signs a value, and stores it under [`Signed::key`] of this node and `name`. The owner rejects
@@ -282,6 +329,20 @@ impl Chord {
         let key = Signed::key(signer.id(), name);
         let signed = Signed::sign(signer, &key, sequence, &value);
         self.set(cx, key, &signed)
+    }
+
+    fn write_expiry(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: &[u8],
+        expected: Option<&Value>,
+        options: WriteOptions,
+    ) -> Result<RequestId, WriteError> {
+        let (millis, is_relative) = expiry(unsigned(key)?, options)?;
+        self.write(cx, key, |cx| {
+            let expected = expected.map(|it| encode(cx, it)).transpose()?;
+            Ok(Change::Expire { expected, millis, is_relative })
+        })
     }
 
     fn write(
@@ -317,6 +378,10 @@ impl Chord {
     pub fn unjoin(&mut self, cx: &mut Context<'_, Self>) -> RequestId {
         self.enter(cx, |node, cx| node.lifecycle.leave(cx, &mut node.member, &node.replica))
     }
+}
+
+fn unsigned(key: &[u8]) -> Result<&[u8], Refusal> {
+    if Signed::is_key(key) { Err(Refusal::Invalid) } else { Ok(key) }
 }
 
 fn encode(cx: &Cx<'_>, value: &Value) -> Result<RawValue, WriteError> {

@@ -29,6 +29,9 @@ impl Change {
             Self::Swap { expected, value } => is_held(expected).then(|| value.clone()),
             Self::Replace { expected, value, .. } => is_held(expected).then(|| Some(value.clone())),
             Self::Add { amount, .. } => add(held.as_ref(), *amount, limits).map(Some),
+            Self::Expire { expected, .. } => {
+                return held.is_some() && (expected.is_none() || is_held(expected));
+            }
         };
         new.map(|new| *held = new).is_some()
     }
@@ -37,9 +40,11 @@ impl Change {
     pub(crate) fn failure(&self, returned: Option<&RawValue>) -> Option<WriteError> {
         match self {
             Self::Set { .. } | Self::SetExpiring { .. } => None,
-            Self::Delete => Some(WriteError::Absent),
+            Self::Delete | Self::Expire { expected: None, .. } => Some(WriteError::Absent),
             Self::Merge { .. } => Some(WriteError::NoMap),
-            Self::Swap { .. } | Self::Replace { .. } => Some(WriteError::Conflict),
+            Self::Swap { .. } | Self::Replace { .. } | Self::Expire { .. } => {
+                Some(WriteError::Conflict)
+            }
             Self::Add { .. } if returned.and_then(integer).is_some() => Some(WriteError::Overflow),
             Self::Add { .. } => Some(WriteError::NoInteger),
         }
@@ -48,7 +53,9 @@ impl Change {
     /// Whether its answer has the value with which it leaves the key.
     pub(crate) fn returns_value(&self, is_applied: bool) -> bool {
         match self {
-            Self::Set { .. } | Self::SetExpiring { .. } | Self::Delete => false,
+            Self::Set { .. } | Self::SetExpiring { .. } | Self::Delete | Self::Expire { .. } => {
+                false
+            }
             Self::Merge { .. } => is_applied,
             Self::Swap { .. } | Self::Replace { .. } => !is_applied,
             Self::Add { .. } => true,
@@ -71,7 +78,8 @@ impl Change {
             Self::SetExpiring { .. }
             | Self::Replace { .. }
             | Self::Merge { .. }
-            | Self::Add { .. } => None,
+            | Self::Add { .. }
+            | Self::Expire { .. } => None,
         }
     }
 
@@ -84,7 +92,38 @@ impl Change {
             | Self::Merge { .. }
             | Self::Swap { .. }
             | Self::Replace { .. } => Revision::First,
-            Self::Add { .. } => Revision::Branches,
+            Self::Add { .. } | Self::Expire { .. } => Revision::Branches,
+        }
+    }
+
+    /// A change of the first revision that has the same effect on the record.
+    pub(crate) fn substitute(&self) -> Option<Self> {
+        match *self {
+            Self::Expire { ref expected, millis, is_relative } => {
+                let value = expected.clone()?;
+                Some(Self::Replace { expected: expected.clone(), value, millis, is_relative })
+            }
+            Self::Set { .. }
+            | Self::SetExpiring { .. }
+            | Self::Delete
+            | Self::Merge { .. }
+            | Self::Swap { .. }
+            | Self::Replace { .. }
+            | Self::Add { .. } => None,
+        }
+    }
+
+    /// Whether watches report it if it is applied.
+    pub(crate) fn is_reported(&self) -> bool {
+        match self {
+            Self::Expire { .. } => false,
+            Self::Set { .. }
+            | Self::SetExpiring { .. }
+            | Self::Delete
+            | Self::Merge { .. }
+            | Self::Swap { .. }
+            | Self::Replace { .. }
+            | Self::Add { .. } => true,
         }
     }
 
@@ -97,14 +136,14 @@ impl Change {
             | Self::Merge { .. }
             | Self::Swap { .. }
             | Self::Replace { .. } => true,
-            Self::Add { .. } => false,
+            Self::Add { .. } | Self::Expire { .. } => false,
         }
     }
 
     /// Whether it fails on an absent key.
     pub(super) fn needs_value(&self) -> bool {
         match self {
-            Self::Delete => true,
+            Self::Delete | Self::Expire { .. } => true,
             Self::Swap { expected, .. } | Self::Replace { expected, .. } => expected.is_some(),
             Self::Set { .. } | Self::SetExpiring { .. } | Self::Merge { .. } | Self::Add { .. } => {
                 false
@@ -115,9 +154,11 @@ impl Change {
     /// Whether it depends on the content of the value. The others also replace one that the disk cannot read.
     pub(crate) fn reads_value(&self) -> bool {
         match self {
-            Self::Merge { .. } | Self::Swap { .. } | Self::Replace { .. } | Self::Add { .. } => {
-                true
-            }
+            Self::Merge { .. }
+            | Self::Swap { .. }
+            | Self::Replace { .. }
+            | Self::Add { .. }
+            | Self::Expire { .. } => true,
             Self::Set { .. } | Self::SetExpiring { .. } | Self::Delete => false,
         }
     }
@@ -125,7 +166,7 @@ impl Change {
     /// Whether a client that knows the value may find by itself that the change fails.
     pub(crate) fn is_conditional(&self) -> bool {
         match self {
-            Self::Delete | Self::Swap { .. } | Self::Replace { .. } => true,
+            Self::Delete | Self::Swap { .. } | Self::Replace { .. } | Self::Expire { .. } => true,
             Self::Set { .. } | Self::SetExpiring { .. } | Self::Merge { .. } | Self::Add { .. } => {
                 false
             }
@@ -141,7 +182,8 @@ impl Change {
             | Self::SetExpiring { .. }
             | Self::Merge { .. }
             | Self::Replace { .. }
-            | Self::Add { .. } => false,
+            | Self::Add { .. }
+            | Self::Expire { .. } => false,
         }
     }
 
@@ -154,7 +196,8 @@ impl Change {
             | Self::Merge { .. }
             | Self::Swap { .. }
             | Self::Replace { .. }
-            | Self::Add { .. } => true,
+            | Self::Add { .. }
+            | Self::Expire { .. } => true,
         }
     }
 
@@ -170,7 +213,7 @@ impl Change {
                 Some(value)
             }
             Self::Swap { value, .. } => value.as_ref(),
-            Self::Delete | Self::Merge { .. } | Self::Add { .. } => None,
+            Self::Delete | Self::Merge { .. } | Self::Add { .. } | Self::Expire { .. } => None,
         }
     }
 
@@ -178,7 +221,9 @@ impl Change {
     pub(crate) fn operand(&self) -> Option<&RawValue> {
         match self {
             Self::Merge { delta } => Some(delta),
-            Self::Swap { expected, .. } | Self::Replace { expected, .. } => expected.as_ref(),
+            Self::Swap { expected, .. }
+            | Self::Replace { expected, .. }
+            | Self::Expire { expected, .. } => expected.as_ref(),
             Self::Set { .. } | Self::SetExpiring { .. } | Self::Delete | Self::Add { .. } => None,
         }
     }
@@ -198,7 +243,8 @@ impl Change {
             Self::Set { .. } | Self::Delete | Self::Swap { value: None, .. } => None,
             Self::Merge { .. } | Self::Swap { .. } => held,
             Self::SetExpiring { millis, is_relative, .. } => Some(at(millis, is_relative)),
-            Self::Replace { millis, is_relative, .. } => millis.map(|it| at(it, is_relative)),
+            Self::Replace { millis, is_relative, .. }
+            | Self::Expire { millis, is_relative, .. } => millis.map(|it| at(it, is_relative)),
             Self::Add { millis, is_relative, .. } => {
                 held.or_else(|| millis.map(|it| at(it, is_relative)))
             }
@@ -209,9 +255,9 @@ impl Change {
     pub(crate) fn expiry_mut(&mut self) -> Option<(&mut u64, &mut bool)> {
         match self {
             Self::SetExpiring { millis, is_relative, .. } => Some((millis, is_relative)),
-            Self::Replace { millis, is_relative, .. } | Self::Add { millis, is_relative, .. } => {
-                Some((millis.as_mut()?, is_relative))
-            }
+            Self::Replace { millis, is_relative, .. }
+            | Self::Add { millis, is_relative, .. }
+            | Self::Expire { millis, is_relative, .. } => Some((millis.as_mut()?, is_relative)),
             Self::Set { .. } | Self::Delete | Self::Merge { .. } | Self::Swap { .. } => None,
         }
     }

@@ -3,7 +3,7 @@
 use crate::space::{wire_enum, wire_struct};
 
 /// Identifies a request for a lock, from its first message to its release.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Ticket {
     /// The incarnation of the client.
     pub(crate) client: u64,

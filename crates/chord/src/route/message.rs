@@ -176,6 +176,13 @@ pub(crate) enum Change {
         millis: Option<u64>,
         is_relative: bool,
     },
+    /// Applies if there is a value, which has to be the `expected` one, if any. It stays, and gets the expiry of
+    /// `Replace`.
+    Expire {
+        expected: Option<RawValue>,
+        millis: Option<u64>,
+        is_relative: bool,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -333,6 +340,7 @@ wire_enum!(Change {
     4 => SetExpiring { value, millis, is_relative },
     5 => Replace { expected, value, millis, is_relative },
     6 => Add { amount, millis, is_relative },
+    7 => Expire { expected, millis, is_relative },
 });
 wire_enum!(Answer {
     0 => Found { neighbours },

@@ -28,6 +28,7 @@ mod outdated;
 mod paged;
 mod partitions;
 mod releases;
+mod renewals;
 mod repeats;
 mod replacements;
 mod rings;

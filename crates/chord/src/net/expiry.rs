@@ -1,0 +1,151 @@
+//! The time to live of keys, and keys that end with their holder.
+
+use std::fmt;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rs2p_base::Time;
+use rs2p_mesh::{LockGuard, Stopped};
+use rs2p_wire::Value;
+
+use crate::error::WriteError;
+use crate::event::Acknowledgement;
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
+use crate::options::WriteOptions;
+
+/// A key that this node keeps from expiring: see [`ChordSocket::set_ephemeral`]. Dropping the guard deletes the key.
+#[must_use = "dropping the guard deletes the key"]
+pub struct KeyGuard(LockGuard);
+
+impl ChordSocket {
+    /// The time of the network, by which keys expire: see [`Mesh::network_time`](rs2p_mesh::Mesh::network_time).
+    ///
+    /// ```
+    /// # async fn example(node: rs2p_chord::ChordSocket) -> Result<(), rs2p_chord::ChordError> {
+    /// if let Some(expiry) = node.entry("session").await?.and_then(|entry| entry.expiry) {
+    ///     println!("the session ends in {:?}", expiry.since(node.network_time()?));
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn network_time(&self) -> Result<Time, Stopped> {
+        let node = self.mesh().node();
+        node.read(|it| it.mesh().network_time(node.now()))
+    }
+
+    /// Gives a key the expiry of `options`, or none, and keeps its value. Returns `false` if the key is absent or has
+    /// expired. The owner does both in one step, and watches report nothing. Waits and cancels as [`set`](Self::set).
+    ///
+    /// With [availability](crate::Partition::Availability), it counts as a write when a partition heals: it beats
+    /// what the other side has done to the key before.
+    ///
+    /// # Errors
+    /// [`WriteError::Unsupported`] while the owner or a member on the way runs rs2p 0.1.1 or earlier; or as
+    /// [`set_with`](Self::set_with).
+    pub async fn expire(
+        &self,
+        key: impl AsRef<[u8]>,
+        options: WriteOptions,
+    ) -> Result<bool, ChordError> {
+        let key = key.as_ref();
+        is_applied(self.write(|chord, cx| chord.expire(cx, key, options)).await)
+    }
+
+    /// As [`expire`](Self::expire), but also returns `false` if the value is not `expected`. It works with members of
+    /// all releases, but with 0.1.1 or earlier, watches report the value again.
+    ///
+    /// # Errors
+    /// As [`set_with`](Self::set_with).
+    pub async fn expire_if(
+        &self,
+        key: impl AsRef<[u8]>,
+        expected: impl Into<Value>,
+        options: WriteOptions,
+    ) -> Result<bool, ChordError> {
+        let (key, expected) = (key.as_ref(), expected.into());
+        is_applied(self.write(|chord, cx| chord.expire_if(cx, key, &expected, options)).await)
+    }
+
+    /// Sets a key that ends with this node, such as an entry in a registry of services. The node
+    /// [renews](Self::expire_if) it in the background, and deletes it when the guard is dropped or the socket is
+    /// [closed](Self::close). If the node crashes or is cut off, the key expires after `ttl`, which counts from one
+    /// second to one day. Choose at least ten seconds to keep it while its owner is replaced.
+    ///
+    /// The key belongs to the guard while it has this value. The guard neither renews nor deletes any other, so holders
+    /// that compete for a key need different values. Cancel safe: the key is deleted again.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # async fn example(node: rs2p_chord::ChordSocket) -> Result<(), rs2p_chord::ChordError> {
+    /// loop {
+    ///     let entry = node.set_ephemeral("web/1", "10.0.0.7:80", Duration::from_secs(15)).await?;
+    ///     entry.lost().await;
+    /// }
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The node has 4,096 such keys; writes take more than two fifths of `ttl`; or as [`set_with`](Self::set_with). If
+    /// the key was set all the same, it expires.
+    pub async fn set_ephemeral(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Value>,
+        ttl: Duration,
+    ) -> Result<KeyGuard, ChordError> {
+        let (key, value) = (key.as_ref(), value.into());
+        let held = self
+            .chord
+            .acquire_lock(key, |chord, cx| Ok(chord.set_ephemeral(cx, key, &value, ttl)?));
+        // Such a request is never busy.
+        Ok(KeyGuard(held.await?.ok_or(Stopped)?))
+    }
+}
+
+impl KeyGuard {
+    /// The key.
+    #[must_use]
+    pub fn key(&self) -> &Bytes {
+        self.0.key()
+    }
+
+    /// Whether the key still has the guard's value, as far as this node knows.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.0.is_held()
+    }
+
+    /// Waits until the key is lost: a renewal has found it deleted or replaced, none was confirmed for nine tenths of
+    /// its time to live, or this node has stopped. The guard no longer changes the key then. Cancel safe.
+    pub async fn lost(&self) {
+        self.0.lost().await;
+    }
+
+    /// Deletes the key if it still has the guard's value, and waits up to three seconds for that. Dropping the guard
+    /// does the same without waiting.
+    pub async fn release(self) {
+        self.0.release().await;
+    }
+
+    /// Stops renewing the key. It expires, unless any node [renews](ChordSocket::expire_if) it.
+    pub fn abandon(self) {
+        self.0.abandon();
+    }
+}
+
+impl fmt::Debug for KeyGuard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeyGuard").field("key", self.key()).finish()
+    }
+}
+
+fn is_applied(result: Result<Acknowledgement, ChordError>) -> Result<bool, ChordError> {
+    match result {
+        Err(ChordError::Write(WriteError::Absent | WriteError::Conflict)) => Ok(false),
+        result => result.map(|_| true),
+    }
+}
