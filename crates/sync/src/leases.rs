@@ -1,5 +1,5 @@
-//! Leases that are renewed or ended. Neither changes the term of a value, so a value that a write has replaced
-//! stays replaced.
+//! Leases that are renewed or ended, and new expiries. None changes the term of a value, so a value that a write has
+//! replaced stays replaced.
 
 use std::time::Duration;
 
@@ -8,10 +8,11 @@ use crate::error::WriteError;
 use crate::fit::count_in_broadcast;
 use crate::key::{Key, position};
 use crate::messages::{LEASE, LEASE_BYTES, MAX_LEASES, NewLease, size_of_leases, write_leases};
+use crate::options::WriteOptions;
 use crate::record::{Record, content};
 use crate::source::Source;
 use crate::stamp::{RELEASED, Stamp, Write};
-use crate::write::{Writer, no_such_key, restarted};
+use crate::write::{Writer, no_such_key, restarted, ttl_of};
 
 /// Smaller values are sent again, because legacy peers only understand that.
 const SMALL_VALUE: usize = 256;
@@ -23,12 +24,35 @@ pub(crate) fn renew(
     key: &[u8],
     lease: Duration,
 ) -> Result<(), WriteError> {
-    let (held, time) = leasable(writer, cx, key)?;
+    let (held, time) = leasable(writer, cx, key, false)?;
     let (me, ttl) = (writer.store.me(cx), restarted(cx, held.stamp.ttl));
     let write =
         Write { owner: &me, time, lease: writer.lease_of(key, Some(lease), clock(cx)), ttl };
-    let stamp = writer.same_rank(cx, &held, &write);
-    let mut record = with_stamp(&held, stamp);
+    restamp(writer, cx, key, &held, &write)
+}
+
+/// See `Replica::expire`.
+pub(crate) fn expire(
+    writer: &mut Writer<'_>,
+    cx: &mut Cx<'_>,
+    key: &[u8],
+    options: &WriteOptions,
+) -> Result<(), WriteError> {
+    let (held, time) = leasable(writer, cx, key, options.force)?;
+    let ttl = options.expiry.map_or(0, |expiry| ttl_of(cx, expiry, time, Some(&held)));
+    let (me, lease) = (writer.store.me(cx), writer.lease_of(key, options.lease, clock(cx)));
+    restamp(writer, cx, key, &held, &Write { owner: &me, time, lease, ttl })
+}
+
+/// Gives a value the lease and the time to live of a write, here and on all nodes.
+fn restamp(
+    writer: &mut Writer<'_>,
+    cx: &mut Cx<'_>,
+    key: &[u8],
+    held: &Record,
+    write: &Write<'_>,
+) -> Result<(), WriteError> {
+    let mut record = with_stamp(held, writer.same_rank(cx, held, write));
     if record.size(&[]) <= SMALL_VALUE {
         writer.send_store(cx, key, &mut record)?;
         writer.store.counts.written += 1;
@@ -45,7 +69,7 @@ pub(crate) fn release(
     cx: &mut Cx<'_>,
     key: &[u8],
 ) -> Result<(), WriteError> {
-    let (held, time) = leasable(writer, cx, key)?;
+    let (held, time) = leasable(writer, cx, key, false)?;
     let (me, key) = (writer.store.me(cx), writer.store.table.own_key(key));
     if held.stamp.owner == me {
         release_own(writer, cx, vec![key]);
@@ -86,12 +110,13 @@ fn leasable(
     writer: &mut Writer<'_>,
     cx: &mut Cx<'_>,
     key: &[u8],
+    force: bool,
 ) -> Result<(Record, u64), WriteError> {
     cx.mesh().check_id()?;
     check_peers_read(cx)?;
     let held = writer.store.table.get(key).filter(|held| held.live().is_some());
     let held = held.ok_or_else(|| no_such_key(key))?;
-    let time = writer.check_lease(cx, key, Some(&held), false)?;
+    let time = writer.check_lease(cx, key, Some(&held), force)?;
     Ok((held, time))
 }
 

@@ -1,8 +1,10 @@
 //! The async handle to a node of a replicated dictionary.
 
+mod batch;
 mod clear;
 mod conditional;
 mod error;
+mod expiry;
 mod leases;
 mod ready;
 mod saved;
@@ -332,10 +334,7 @@ impl SyncSocket {
         &self,
         items: impl IntoIterator<Item = (K, V)>,
     ) -> Result<(), SyncError> {
-        let items = items.into_iter();
-        let items = items.map(|(key, value)| (Bytes::copy_from_slice(key.as_ref()), value.into()));
-        let (items, options) = (items.collect(), self.options(WriteOptions::new()));
-        self.write(|sync, cx| sync.writer().update_with(cx, &items, &options)).await
+        self.update_with(items, WriteOptions::new()).await
     }
 
     /// Restarts the lease of a key for this long, and the time until its value expires. A large value is not sent

@@ -151,10 +151,7 @@ impl Writer<'_> {
         let is_delta = matches!(edit, Edit::Merge(_));
         let ttl = match options.expiry {
             _ if value.is_none() => 0,
-            Some(Expiry::After(ttl)) => ttl_from_now(cx, ttl),
-            Some(Expiry::At(end)) => seconds(Duration::from_secs(end.saturating_sub(time))),
-            #[cfg(all(feature = "plain", feature = "serde"))]
-            Some(Expiry::Restarted) => restarted(cx, live.map_or(0, |held| held.stamp.ttl)),
+            Some(expiry) => ttl_of(cx, expiry, time, live),
             // A delta changes a part of a value, which still expires.
             None => restarted(cx, live.filter(|_| is_delta).map_or(0, |held| held.stamp.ttl)),
         };
@@ -388,6 +385,16 @@ pub(crate) fn edit_to(cx: &mut Cx<'_>, value: &Value) -> Result<Edit<'static>, W
 /// Whole seconds, at least one.
 pub(crate) fn seconds(duration: Duration) -> u32 {
     u32::try_from(duration.as_secs()).unwrap_or(u32::MAX - 1).max(1)
+}
+
+/// The seconds after which a value expires that is written at `time`, over the value of `live`.
+pub(crate) fn ttl_of(cx: &Cx<'_>, expiry: Expiry, time: u64, live: Option<&Record>) -> u32 {
+    match (expiry, live) {
+        (Expiry::After(ttl), _) => ttl_from_now(cx, ttl),
+        (Expiry::At(end), _) => seconds(Duration::from_secs(end.saturating_sub(time))),
+        #[cfg(all(feature = "plain", feature = "serde"))]
+        (Expiry::Restarted, live) => restarted(cx, live.map_or(0, |held| held.stamp.ttl)),
+    }
 }
 
 /// The seconds after which a value expires that is to last this long. They count from the beginning of this second,

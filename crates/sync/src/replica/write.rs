@@ -14,7 +14,7 @@ use crate::messages::MAX_LEASES;
 use crate::options::WriteOptions;
 use crate::record::Record;
 use crate::replica::Replica;
-use crate::write::{Edit, no_such_key};
+use crate::write::{Edit, edit_to, no_such_key};
 
 impl Replica {
     /// Sets a key here and on all other nodes. `nil` deletes the key, as with py2p and js2p.
@@ -152,6 +152,42 @@ impl Replica {
         lease: Duration,
     ) -> Result<(), WriteError> {
         leases::renew(&mut self.writer(), cx, key.as_ref(), lease)
+    }
+
+    /// Gives a key the expiry of `options`, or none, and leases it as a write does. Like [`renew`](Self::renew), this
+    /// does not write the value anew. Returns `false` if the key is absent, has expired, or exists only for its lock.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub fn expire(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        options: &WriteOptions,
+    ) -> Result<bool, WriteError> {
+        let key = key.as_ref();
+        if self.view(true).get(key).is_none() {
+            return Ok(false);
+        }
+        leases::expire(&mut self.writer(), cx, key, options).map(|()| true)
+    }
+
+    /// As [`expire`](Self::expire), but also returns `false` if the value on this node is not `expected`.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub fn expire_if(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        expected: &Value,
+        options: &WriteOptions,
+    ) -> Result<bool, WriteError> {
+        let (key, expected) = (key.as_ref(), edit_to(cx, expected)?);
+        if self.view(true).get(key) != expected.value() {
+            return Ok(false);
+        }
+        self.expire(cx, key, options)
     }
 
     /// Ends this node's lease of a key. The value stays, and other nodes can write the key at once. Legacy peers
