@@ -11,9 +11,9 @@ use clap_complete::Shell;
 use rs2p_chord::Bootstrap;
 
 use crate::client::prompt::Prompted;
-use crate::client::verbs::Verb;
+use crate::client::verbs::{Verb, hide_unusable};
 use crate::config::options::{ChordOptions, KadOptions, MeshOptions, SeedOptions, SyncOptions};
-use crate::config::url::{hide_unusable, name_or_url};
+use crate::config::url::name_or_url;
 use crate::model::spec::CommandSpec;
 use crate::node::{chord, kad, mesh, sync};
 use crate::tools::inspect::Inspect;
@@ -46,7 +46,7 @@ Exit status: 0 done, 1 failed, 2 wrong usage, 3 no node is reached, runs or answ
 7 leased to another node or changed by it, 8 incompatible network, 130 interrupted."
 )]
 pub(crate) struct Cli {
-    /// Name of the running node that a command is for, needed only if several run; or its URL
+    /// Name of the running node that a command is for, needed only if several run; or its URL, or several with commas
     #[arg(short, long, alias = "url", value_name = "NAME|URL", value_parser = name_or_url)]
     pub(crate) node: Option<String>,
 

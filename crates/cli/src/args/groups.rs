@@ -61,8 +61,11 @@ Without a node:
 
 const GROUPS: &[(&str, &str)] = &[
     ("Run a node", "sync chord kad mesh seed demo"),
-    ("Read keys", "get ls watch entry entries len keys values items copy get_signed"),
-    ("Write keys", "set del clear cas setdefault update delta pop popitem set_signed"),
+    ("Read keys", "get get_many ttl ls watch entry entries len keys values items copy get_signed"),
+    (
+        "Write keys",
+        "set del incr expire keep clear cas setdefault update delta pop popitem set_signed",
+    ),
     ("Locks and leases", "lock lock_acquire lock_renew lock_release lock_holder renew release"),
     ("Files and published values", "share fetch shared unshare put withdraw"),
     ("Messages", "send send_to whisper reply"),

@@ -4,18 +4,60 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use serde_json::Value as Json;
 
-use super::connection::Connection;
+use super::connection::{Connection, Protocol};
 use super::progress::Bar;
-use super::verbs::Target;
-use crate::model::error::Error;
+use super::target::Target;
+use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Output, printable};
+use crate::node::by_url;
 use crate::term::printer::shows_colours;
 use crate::term::stdout;
 
 /// Runs a command and prints its answer: at a terminal for people, into a pipe the bare data.
 pub(super) async fn ask(target: &Target, words: &[String]) -> Result<(), Error> {
-    let (answer, printed) = answer_of(&mut target.connect().await?, target, words).await?;
+    let (answer, printed) = exchange(target, words).await?;
     finish(target, &answer).and(printed)
+}
+
+/// As [`answer_of`], on one member after the other as long as that is safe and may help.
+pub(super) async fn exchange(
+    target: &Target,
+    words: &[String],
+) -> Result<(Output, Result<(), Error>), Error> {
+    let spec = words.first().and_then(|name| by_url(name));
+    if spec.is_none() {
+        target.require_local()?;
+    }
+    let is_repeatable = spec.is_some_and(|spec| spec.is_repeatable);
+    let mut urls = target.urls();
+    let has_several = urls.len() > 1;
+    let mut node = target.connect().await?;
+    loop {
+        let result = answer_of(&mut node, target, words).await;
+        let may_help = match &result {
+            Ok((answer, _)) => match answer.kind() {
+                Some(ErrorKind::Unreachable | ErrorKind::NoPeers) => true,
+                Some(ErrorKind::Timeout | ErrorKind::Incomplete | ErrorKind::Full) => is_repeatable,
+                _ => false,
+            },
+            Err(error) if has_several && !is_repeatable && error.kind == ErrorKind::Unreachable => {
+                let text = format!(
+                    "{}. The command may have taken effect, so it was not repeated",
+                    error.text
+                );
+                return Err(Error::new(ErrorKind::Unresponsive, text));
+            }
+            Err(error) => is_repeatable && error.is_outage(),
+        };
+        urls.retain(|url| *url != node.node);
+        if !may_help || urls.is_empty() {
+            return result;
+        }
+        match target.connect_to(&urls, Protocol::Records).await {
+            Ok(next) => node = next,
+            Err(_) => return result,
+        }
+    }
 }
 
 /// Runs a command and shows its progress. Returns its answer, and whether the progress could be printed.

@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 use tokio::sync::Mutex;
 
 use super::connection::Connection;
-use super::verbs::Target;
+use super::target::Target;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::names::{CANDIDATES, WATCH};
 use crate::model::output::Output;

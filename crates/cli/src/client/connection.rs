@@ -4,7 +4,7 @@
 //! for the time limit is a failure.
 
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -13,9 +13,11 @@ use tokio::time::{Instant, timeout_at};
 use super::search;
 use crate::config::home::Places;
 use crate::config::url::{Access, is_url};
+use crate::model::calls::{Hello, Standing};
 use crate::model::error::{Error, ErrorKind};
-use crate::model::names::{HEARTBEAT, RECORDS, STOP_FAILED};
+use crate::model::names::{HEALTH, HEARTBEAT, HELLO, RECORDS, STOP_FAILED};
 use crate::model::output::{Answer, Output};
+use crate::model::replies::Records;
 use crate::term::input::MAX_LINE;
 
 /// Commands go out, output comes in.
@@ -38,17 +40,39 @@ pub(crate) struct Connection {
     pub(crate) layer: String,
     /// The node's name or URL.
     pub(crate) node: String,
+    pub(super) protocol: Protocol,
+    /// Whether the node could serve when it last reported that.
+    pub(super) is_ready: bool,
+    /// The most that the node's clock can be ahead of this one, in milliseconds. Known after `hello`.
+    pub(super) clock_lead: i64,
+}
+
+/// How a connection begins.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Protocol {
+    /// Commands in their order, whose answers have texts for people. All releases have it.
+    Records,
+    /// Calls, which can be cancelled, and which hold locks and keys by URL too.
+    Calls,
 }
 
 impl Connection {
     /// Connects to the node of this name, or to the only one that runs.
     pub(crate) async fn open(name: Option<&str>, limit: Duration) -> Result<Self, Error> {
+        Self::open_with(name, limit, Protocol::Records).await
+    }
+
+    pub(super) async fn open_with(
+        name: Option<&str>,
+        limit: Duration,
+        protocol: Protocol,
+    ) -> Result<Self, Error> {
         let places = Places::of_this_machine();
         let node = match name {
             Some(name) => name.to_owned(),
             None => search::only_node(&places)?,
         };
-        Self::open_in(&places, &node, limit).await
+        Self::over(search::connect(&places, &node, limit).await?, &node, limit, protocol).await
     }
 
     /// Connects to a node that has other directories than this process.
@@ -57,18 +81,21 @@ impl Connection {
         name: &str,
         limit: Duration,
     ) -> Result<Self, Error> {
-        Self::over(search::connect(places, name, limit).await?, name, limit).await
+        Self::over(search::connect(places, name, limit).await?, name, limit, Protocol::Records)
+            .await
     }
 
-    /// Connects to the node at a URL, which takes one command on each connection.
+    /// Connects to the node at a URL, which takes one command on each connection, or calls.
     pub(super) async fn open_url(
         url: &str,
         access: &Access,
         limit: Duration,
+        protocol: Protocol,
     ) -> Result<Self, Error> {
         let stream = until(Instant::now() + limit, crate::http::connect(url, access)).await;
         let new =
-            Self::over(stream.ok_or_else(|| silence(url, limit, false))??, url, limit).await?;
+            Self::over(stream.ok_or_else(|| silence(url, limit, false))??, url, limit, protocol)
+                .await?;
         Ok(Self { access: Some(access.clone()), ..new })
     }
 
@@ -76,6 +103,7 @@ impl Connection {
         stream: impl AsyncRead + AsyncWrite + Send + 'static,
         node: &str,
         limit: Duration,
+        protocol: Protocol,
     ) -> Result<Self, Error> {
         let (reader, writer) = tokio::io::split(stream);
         let mut new = Self {
@@ -90,22 +118,52 @@ impl Connection {
             access: None,
             layer: String::new(),
             node: node.to_owned(),
+            protocol,
+            is_ready: true,
+            clock_lead: 0,
         };
         let interval = (limit / HEARTBEATS).as_millis().to_string();
-        let mut reply = new.ask(&[RECORDS, &interval], |_| {}).await?;
-        new.has_heartbeat = reply.get("layer").is_some();
-        if !new.has_heartbeat {
-            reply = new.ask(&[RECORDS], |_| {}).await?;
+        match protocol {
+            Protocol::Records => new.begin_records(&interval).await?,
+            Protocol::Calls => new.begin_calls(&interval).await?,
         }
-        let layer = reply.get("layer").and_then(|layer| layer.as_str());
-        new.layer = layer.unwrap_or_default().to_owned();
         Ok(new)
+    }
+
+    async fn begin_records(&mut self, interval: &str) -> Result<(), Error> {
+        let mut reply: Records = self.ask(&[RECORDS, interval], |_| {}).await?.read()?;
+        self.has_heartbeat = reply.layer.is_some();
+        if !self.has_heartbeat {
+            reply = self.ask(&[RECORDS], |_| {}).await?.read()?;
+        }
+        self.layer = reply.layer.unwrap_or_default();
+        self.is_ready = reply.ready != Some(false);
+        Ok(())
+    }
+
+    async fn begin_calls(&mut self, interval: &str) -> Result<(), Error> {
+        let sent = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
+        let reply = self.ask(&[HELLO, interval], |_| {}).await?;
+        if let Some(error) = reply.get("error").and_then(|it| it.as_str()) {
+            let is_full = reply.get("kind") == Some(&serde_json::json!(ErrorKind::Full));
+            return Err(if is_full { Error::new(ErrorKind::Full, error) } else { self.outdated() });
+        }
+        let Hello { layer, now_ms, .. } = reply.read()?;
+        (self.layer, self.has_heartbeat) = (layer, true);
+        self.clock_lead = now_ms.cast_signed().saturating_sub(sent);
+        self.is_ready = reply.read::<Standing>()?.ready;
+        Ok(())
     }
 
     /// Sends a command, word by word.
     pub(crate) async fn send(&mut self, words: &[impl AsRef<str>]) -> Result<(), Error> {
         let words: Vec<_> = words.iter().map(AsRef::as_ref).collect();
-        let line = serde_json::to_string(&words).map_err(Error::failed)? + "\n";
+        self.request(serde_json::to_string(&words).map_err(Error::failed)?).await
+    }
+
+    /// Sends a line that gets an answer.
+    pub(super) async fn request(&mut self, line: String) -> Result<(), Error> {
+        let line = line + "\n";
         if line.len() > MAX_LINE {
             let text = format!("the command is over the limit of {MAX_LINE} bytes");
             return Err(Error::new(ErrorKind::TooLarge, text));
@@ -114,6 +172,11 @@ impl Connection {
             self.silent_since = Instant::now();
         }
         self.unanswered += 1;
+        self.write(&line).await
+    }
+
+    /// Sends whole lines.
+    pub(super) async fn write(&mut self, line: &str) -> Result<(), Error> {
         let mut rest = line.as_bytes();
         while !rest.is_empty() {
             let deadline = self.silent_since + self.limit;
@@ -145,6 +208,7 @@ impl Connection {
             })?;
             match output.get("event") {
                 Some(event) if event == HEARTBEAT => continue,
+                Some(event) if event == HEALTH => self.is_ready = output.read::<Standing>()?.ready,
                 Some(_) => {}
                 None => self.unanswered = self.unanswered.saturating_sub(1),
             }
@@ -210,7 +274,7 @@ impl Connection {
     /// Runs one more command, which at a URL needs a new connection.
     pub(super) async fn ask_again(&mut self, words: &[&str]) -> Answer {
         if let Some(access) = &self.access {
-            *self = Self::open_url(&self.node, access, self.limit).await?;
+            *self = Self::open_url(&self.node, access, self.limit, self.protocol).await?;
         }
         self.ask(words, |_| {}).await
     }
@@ -220,11 +284,9 @@ impl Connection {
         if self.ask(&["help", command], |_| {}).await?.kind().is_none() {
             return Ok(());
         }
-        let Self { node, layer, .. } = self;
+        let Self { node, layer, .. } = &*self;
         let text = match layer.as_str() {
-            "sync" | "chord" => {
-                format!("the node `{node}` runs an older rs2p: restart it with this one")
-            }
+            "sync" | "chord" => return Err(self.outdated()),
             _ => format!("`{node}` is a {layer} node: this command needs a sync or chord node"),
         };
         Err(Error::new(ErrorKind::Unsupported, text))
@@ -263,6 +325,11 @@ impl Connection {
     pub(crate) fn ended(&self) -> Error {
         let or = if is_url(&self.node) { ", or has closed the connection" } else { "" };
         Error::unreachable(format!("the node `{}` has ended{or}", self.node))
+    }
+
+    pub(super) fn outdated(&self) -> Error {
+        let text = format!("the node `{}` runs an older rs2p: restart it with this one", self.node);
+        Error::new(ErrorKind::Unsupported, text)
     }
 
     fn lost(&self, error: &io::Error) -> Error {

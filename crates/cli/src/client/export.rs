@@ -7,7 +7,7 @@ use std::path::Path;
 use super::ask::report;
 use super::connection::Connection;
 use super::progress::meter;
-use super::verbs::Target;
+use super::target::Target;
 use crate::config::secret::{Secret, is_in_use};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::export::Line;

@@ -13,8 +13,8 @@ use rs2p_files::{Link, LinkError};
 
 use super::ask;
 use super::pipes::{self, is_dash};
+use super::target::Target;
 use super::temporary::{self, Request, TemporaryOptions};
-use super::verbs::Target;
 use crate::config::home::Places;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::{FetchMode, Sharing};

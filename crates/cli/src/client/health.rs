@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::ask;
-use super::verbs::Target;
-use crate::model::error::{Error, ErrorKind};
+use super::target::Target;
+use crate::model::error::Error;
 use crate::model::output::Answer;
 
 #[derive(clap::Args, Clone, Copy, Debug)]
@@ -44,7 +44,7 @@ async fn attempt(target: &Target) -> Answer {
 fn may_improve(result: &Answer) -> bool {
     match result {
         Ok(answer) => answer.get("ready").is_some_and(|ready| ready == false),
-        Err(failure) => failure.status() == ErrorKind::Unreachable.status(),
+        Err(failure) => failure.is_outage(),
     }
 }
 

@@ -11,7 +11,7 @@ use super::batches::{Batch, Batches};
 use super::connection::Connection;
 use super::foreign;
 use super::progress::{Meter, meter};
-use super::verbs::Target;
+use super::target::Target;
 use crate::model::error::Error;
 use crate::model::export::Line;
 use crate::model::key;

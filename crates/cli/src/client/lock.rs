@@ -28,7 +28,7 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
-use super::verbs::Target;
+use super::target::Target;
 use crate::model::error::{Error, ErrorKind};
 use job::Job;
 use lease::{Lease, Loss};

@@ -5,8 +5,8 @@
 
 use clap::{Arg, ArgAction, ArgMatches, Args as _, Command, FromArgMatches, Subcommand};
 
-use super::value::value_word;
-use super::verbs::{Target, path_word};
+use super::target::Target;
+use super::value::{path_word, value_word};
 use crate::model::error::Error;
 use crate::model::key;
 use crate::model::names::{CANCEL, EXPORT_PAGE, IMPORT_LINES, ITEMS_PAGE, LS_PAGE, SET_IF, WAIT};
@@ -16,8 +16,9 @@ use crate::node::{LAYERS, commands_of};
 /// A command of a prompt, as it was typed in a shell.
 #[derive(Debug)]
 pub(crate) struct Prompted {
-    pub(super) name: String,
+    name: String,
     arguments: Vec<String>,
+    /// Each is one word, with its value if it has one.
     flags: Vec<String>,
     pub(super) target: Target,
 }
@@ -40,6 +41,13 @@ impl Prompted {
                 }
                 _ => argument.clone(),
             });
+        }
+        // An option must not take the place of an argument that is missing.
+        if let Some((spec, _)) = forms.iter().find(|(spec, _)| spec.arity.1.is_none())
+            && !self.flags.is_empty()
+            && !self.arguments.len().is_multiple_of(placeholders.len())
+        {
+            return Err(Error::usage(format!("usage: {}", spec.usage)));
         }
         words.extend(self.flags.iter().cloned());
         Ok(words)
@@ -69,10 +77,14 @@ impl FromArgMatches for Prompted {
         let (name, matches) = matches.subcommand().ok_or_else(missing)?;
         let arguments = matches.try_get_many::<String>(ARGUMENTS).ok().flatten();
         let given = flags(name).into_iter().filter(|flag| matches.get_flag(flag));
+        let option = |(name, _)| Some(format!("--{name}={}", matches.get_one::<String>(name)?));
         Ok(Self {
             name: name.to_owned(),
             arguments: arguments.into_iter().flatten().cloned().collect(),
-            flags: given.map(|flag| format!("--{flag}")).collect(),
+            flags: given
+                .map(|flag| format!("--{flag}"))
+                .chain(options(name).into_iter().filter_map(option))
+                .collect(),
             target: Target::from_arg_matches(matches)?,
         })
     }
@@ -133,8 +145,12 @@ fn subcommand(name: &'static str) -> Command {
     }
     let switches =
         flags(name).into_iter().map(|it| Arg::new(it).long(it).action(ArgAction::SetTrue));
+    let options = options(name)
+        .into_iter()
+        .map(|(name, value)| Arg::new(name).long(name).value_name(value).help(explanation(value)));
     command
         .args(switches)
+        .args(options)
         .about(about)
         .long_about(None)
         .override_usage(usage.join("\n       "))
@@ -156,14 +172,25 @@ fn placeholders(spec: &CommandSpec) -> Vec<&'static str> {
 
 /// The switches of a command, without their dashes.
 fn flags(name: &str) -> Vec<&'static str> {
+    dashed(name).filter(|word| !word.contains('=')).collect()
+}
+
+/// Its options that have a value, each with the placeholder of that.
+fn options(name: &str) -> Vec<(&'static str, &'static str)> {
+    dashed(name).filter_map(|word| word.split_once('=')).collect()
+}
+
+fn dashed(name: &str) -> impl Iterator<Item = &'static str> + use<> {
     let words = forms(name).into_iter().flat_map(|(spec, _)| usage_words(spec));
-    words.filter_map(|word| word.strip_prefix("--")).collect()
+    words.filter_map(|word| word.strip_prefix("--"))
 }
 
 fn explanation(placeholder: &str) -> Option<&'static str> {
     Some(match placeholder {
         "VALUE" => "VALUE is text, json:VALUE, @FILE, or - for standard input.",
         "LEASE" => "LEASE is a time such as 90s or 10m.",
+        "TIME" => "TIME is a time to live such as 90s or 7days. `expire` also takes `never`.",
+        "AMOUNT" => "AMOUNT is an integer, 1 by default.",
         "JSON" => "JSON is an object such as '{\"cpu\":2}'.",
         "ID" => "ID is the id of a node, as `rs2p peers` prints it.",
         "@FILE" => "@FILE stands for the contents of a file, and @@TEXT for the text @TEXT.",
@@ -217,5 +244,12 @@ mod tests {
         let (update, is_json) = words("rs2p update @a -1 @b 2 --json");
         assert_eq!(update, ["update", "@a", "-1", "@b", "2"]);
         assert!(is_json);
+        assert_eq!(words("rs2p incr a -1 --expire 1h").0, ["incr", "a", "-1", "--expire=1h"]);
+        let args::Command::Prompted(odd) =
+            Cli::parse_from(["rs2p", "update", "a", "--expire=1h"]).command
+        else {
+            panic!("another command");
+        };
+        assert!(odd.words().is_err());
     }
 }

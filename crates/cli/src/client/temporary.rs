@@ -18,7 +18,7 @@ use rs2p_mesh::PortMapping;
 
 use super::pipes;
 use super::progress::Bar;
-use super::verbs::Target;
+use super::target::Target;
 use crate::config::network;
 use crate::model::error::Error;
 use crate::model::operation::Sharing;

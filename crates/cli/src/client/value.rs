@@ -1,7 +1,8 @@
-//! Values that a command takes from a file or from standard input.
+//! Arguments that depend on this process: values from a file or from standard input, and paths.
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::path::Path;
 
 use crate::model::error::{Error, ErrorKind};
 use crate::model::json::MAX_VALUE;
@@ -18,6 +19,14 @@ pub(super) fn value_word(word: String) -> Result<String, Error> {
         let is_large = error.kind() == io::ErrorKind::FileTooLarge;
         let kind = if is_large { ErrorKind::TooLarge } else { ErrorKind::Failed };
         Error::new(kind, format!("cannot read {name}: {error}"))
+    })
+}
+
+/// A path as another process finds it.
+pub(super) fn path_word(path: &Path) -> Result<String, Error> {
+    let absolute = std::path::absolute(path).map_err(Error::failed)?;
+    absolute.into_os_string().into_string().map_err(|path| {
+        Error::usage(format!("the path {} is not UTF-8", Path::new(&path).display()))
     })
 }
 

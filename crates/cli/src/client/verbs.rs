@@ -1,83 +1,20 @@
 //! Commands to a running node, as they are typed in a shell.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 
-use super::connection::Connection;
 use super::prompt::Prompted;
+use super::target::Target;
 use super::value::value_word;
-use super::{ask, attach, export, files, health, import, lock, watch};
-use crate::config::url::{Access, is_url, local_only, name_or_url, works_by_url};
-use crate::model::error::{Error, ErrorKind};
-use crate::model::values::{Lease, expiry, timeout};
-
-/// Which node is meant, and how its answer is printed.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct Target {
-    /// Name of the running node, needed only if several run; or the URL of a node that has --http
-    #[arg(
-        short,
-        long,
-        alias = "url",
-        value_name = "NAME|URL",
-        env = "RS2P_NODE",
-        value_parser = name_or_url
-    )]
-    pub(crate) node: Option<String>,
-
-    /// Print the answer as one JSON object
-    #[arg(long)]
-    pub(crate) json: bool,
-
-    /// Print no reply and no error: the exit status is the answer. `watch` and `export` still print their data
-    #[arg(short, long, conflicts_with = "json")]
-    pub(crate) quiet: bool,
-
-    #[command(flatten)]
-    pub(crate) deadline: Deadline,
-
-    #[command(flatten)]
-    pub(crate) access: Access,
-
-    /// Whether text is printed without a line ending of this program's.
-    #[arg(skip)]
-    pub(crate) raw: bool,
-}
-
-impl Target {
-    /// Fails if the node is named by its URL.
-    pub(super) fn require_local(&self) -> Result<(), Error> {
-        if self.node.as_deref().is_some_and(is_url) {
-            return Err(Error::new(ErrorKind::Unsupported, local_only()));
-        }
-        Ok(())
-    }
-
-    pub(super) async fn connect(&self) -> Result<Connection, Error> {
-        match self.node.as_deref() {
-            Some(url) if is_url(url) => {
-                Connection::open_url(url, &self.access, self.deadline.timeout).await
-            }
-            name => Connection::open(name, self.deadline.timeout).await,
-        }
-    }
-}
-
-// No doc comment: clap would show it as the description of each command.
-#[derive(Args, Clone, Copy, Debug)]
-pub(crate) struct Deadline {
-    /// Fail if the node shows no sign of life for this long
-    #[arg(
-        long,
-        value_name = "DURATION",
-        env = "RS2P_CLIENT_TIMEOUT",
-        default_value = "15s",
-        value_parser = timeout
-    )]
-    pub(crate) timeout: Duration,
-}
+use super::{ask, attach, export, files, health, import, keep, lock, watch};
+use crate::config::url::hide_options;
+use crate::model::command::Write;
+use crate::model::error::Error;
+use crate::model::names::{BACKUP_STREAM, EXPORT_PAGE, HOLD, IMPORT_LINES};
+use crate::model::values::{Lease, expiry};
+use crate::node::by_url;
 
 /// A command to a running node.
 #[derive(Debug, Subcommand)]
@@ -333,6 +270,7 @@ grant the lock, except with `rs2p chord --partition consistency`.
 Examples:
   rs2p lock backup -- ./backup.sh
   rs2p lock backup --wait 0s -- ./backup.sh
+  rs2p lock leader -n https://a.example.org:8080,https://b.example.org:8080 -- ./lead.sh
 
 Exit status: that of the command, or 128 + the signal that ended it; 126 it cannot be run, 127 it is
 not found; 7 the lock was not free in time, or was lost; 1 the network does not answer, as without a
@@ -340,6 +278,21 @@ majority; 3 no node runs.")]
     Lock {
         #[command(flatten)]
         options: lock::Options,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Set a key that exists as long as this process runs (`rs2p sync`, `rs2p chord`).
+    #[command(after_help = "\
+Renews the key until SIGTERM or Ctrl-C, and then deletes it. After a crash, the key expires. If its node
+ends, the command waits for it, or continues on another one of the URLs.
+
+Example:
+  rs2p keep services/web/a 10.0.0.7:80 --expire 10s &
+
+Exit status: 0 ended by SIGTERM, 130 by Ctrl-C; 3 no node runs; 7 the key was replaced or deleted.")]
+    Keep {
+        #[command(flatten)]
+        options: keep::Options,
         #[command(flatten)]
         target: Target,
     },
@@ -382,25 +335,19 @@ pub(crate) fn run(mut verb: Verb, node: Option<String>) -> Result<(), Error> {
     result.map_err(|failure| if quiet { Error::exit(failure.status()) } else { failure })
 }
 
-impl Verb {
-    fn works_by_url(&self) -> bool {
-        match self {
-            Self::Get { .. }
-            | Self::Set { .. }
-            | Self::Del { .. }
-            | Self::Ls { .. }
-            | Self::Export { .. }
-            | Self::Import { .. }
-            | Self::Backup { .. }
-            | Self::Watch { .. }
-            | Self::Peers { .. }
-            | Self::Status { .. }
-            | Self::Health { .. } => true,
-            Self::Prompted(command) => works_by_url(&command.name),
-            _ => false,
-        }
-    }
+/// Removes the options for URLs from the help of a command that does not work by URL.
+pub(crate) fn hide_unusable(command: clap::Command) -> clap::Command {
+    let sent = match command.get_name() {
+        "export" => EXPORT_PAGE,
+        "import" => IMPORT_LINES,
+        "backup" => BACKUP_STREAM,
+        "lock" => HOLD,
+        name => name,
+    };
+    if by_url(sent).is_some() { command } else { hide_options(command) }
+}
 
+impl Verb {
     fn target(&mut self) -> &mut Target {
         match self {
             Self::Get { target, .. }
@@ -419,6 +366,7 @@ impl Verb {
             | Self::Share { target, .. }
             | Self::Fetch { target, .. }
             | Self::Lock { target, .. }
+            | Self::Keep { target, .. }
             | Self::Attach { target }
             | Self::Stop { target }
             | Self::Prompted(Prompted { target, .. }) => target,
@@ -428,7 +376,7 @@ impl Verb {
 
 async fn carry_out(mut verb: Verb) -> Result<(), Error> {
     // The link decides whether a fetch needs the node.
-    if !verb.works_by_url() && !matches!(verb, Verb::Fetch { .. }) {
+    if matches!(verb, Verb::Share { .. } | Verb::Attach { .. } | Verb::Stop { .. }) {
         verb.target().require_local()?;
     }
     let (target, words) = match verb {
@@ -437,18 +385,18 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
             (target, [Some("get".to_owned()), Some(key), index].into_iter().flatten().collect())
         }
         Verb::Set { key, value, lease, expire, force, target } => {
-            let mut words = vec!["set".to_owned(), key, value_word(value)?];
-            words.extend(lease.map(|Lease(lease)| format!("{}s", lease.as_secs())));
-            words.extend(expire.map(|time| format!("--expire={}s", time.as_secs())));
-            words.extend(force.then(|| "--force".to_owned()));
-            (target, words)
+            let options = Write { lease, expiry: expire, force }.to_words();
+            (
+                target,
+                ["set".to_owned(), key, value_word(value)?].into_iter().chain(options).collect(),
+            )
         }
         Verb::Cas { key, old, new, target } => {
             (target, vec!["cas".to_owned(), key, value_word(old)?, value_word(new)?])
         }
         Verb::Del { key, force, target } => {
-            let force = force.then(|| "--force".to_owned());
-            (target, ["del".to_owned(), key].into_iter().chain(force).collect())
+            let options = Write { force, ..Write::default() }.to_words();
+            (target, ["del".to_owned(), key].into_iter().chain(options).collect())
         }
         Verb::Ls { prefix, target } => (target, vec!["ls".to_owned(), prefix]),
         Verb::Export { file, force, target } => {
@@ -470,17 +418,10 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
         Verb::Lock { options, target } => {
             return lock::run(&target, &options).await;
         }
+        Verb::Keep { options, target } => return keep::run(target, options).await,
         Verb::Attach { target } => return attach::run(&target).await,
         Verb::Stop { target } => return ask::stop(&target).await,
         Verb::Prompted(command) => (command.target.clone(), command.words()?),
     };
     ask::ask(&target, &words).await
-}
-
-/// A path as another process finds it.
-pub(super) fn path_word(path: &Path) -> Result<String, Error> {
-    let absolute = std::path::absolute(path).map_err(Error::failed)?;
-    absolute.into_os_string().into_string().map_err(|path| {
-        Error::usage(format!("the path {} is not UTF-8", Path::new(&path).display()))
-    })
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use sha2::{Digest as _, Sha256};
 
 use super::ask::finish;
-use super::connection::Connection;
-use super::verbs::Target;
+use super::connection::{Connection, Protocol};
+use super::target::Target;
 use crate::config::url::is_url;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::names::{CURRENT, WATCH};
@@ -26,20 +26,21 @@ pub(crate) struct Options {
     #[arg(long)]
     current: bool,
     /// If the node ends, wait until it runs again, and print what has changed meanwhile. Also wait
-    /// for keys that are unknown
+    /// for keys that are unknown. Several URLs imply it
     #[arg(long)]
     reconnect: bool,
 }
 
 /// Prints changes until the reader ends, or the node does.
 pub(super) async fn run(target: &Target, prefix: &str, options: Options) -> Result<(), Error> {
+    let options = Options { reconnect: options.reconnect || target.urls().len() > 1, ..options };
     let mut node = target.connect().await?;
     let lists = options.current || options.reconnect;
     let words: Vec<_> = [WATCH, prefix].into_iter().chain(lists.then_some(CURRENT)).collect();
     let mut view = View::new(options);
     loop {
         let failure = match follow(target, &mut node, &words, &mut view).await {
-            Err(failure) if options.reconnect && is_unreachable(&failure) => failure,
+            Err(failure) if options.reconnect && failure.is_outage() => failure,
             Err(failure) if failure.kind == ErrorKind::Unreachable && is_url(&node.node) => {
                 // A node closes the connections of a removed token without a reason.
                 return Err(match target.connect().await {
@@ -49,39 +50,64 @@ pub(super) async fn run(target: &Target, prefix: &str, options: Options) -> Resu
                     _ => failure,
                 });
             }
-            result => return result,
+            Err(failure) => return Err(failure),
+            Ok(Ended::Unread) => return Ok(()),
+            Ok(Ended::Moved) => {
+                view.restart();
+                continue;
+            }
         };
         if !target.quiet {
             let reason = failure.text().unwrap_or_default();
+            let next = if target.urls().len() > 1 {
+                "trying the other members"
+            } else {
+                "waiting until it runs again"
+            };
             // Nobody may read remarks.
-            let _ = writeln!(io::stderr(), "warning: {reason}; waiting until it runs again");
+            let _ = writeln!(io::stderr(), "warning: {reason}; {next}");
         }
-        node = reopen(&Target { node: Some(node.node), ..target.clone() }).await?;
+        node = reopen(target, &node.node).await?;
         view.restart();
     }
 }
 
-/// Prints what one connection reports. It succeeds only when the reader has ended.
+/// Why a connection is no longer followed, unless it has failed.
+enum Ended {
+    Unread,
+    /// A member that is ready has replaced it.
+    Moved,
+}
+
+/// Prints what one connection reports.
 async fn follow(
     target: &Target,
     node: &mut Connection,
     words: &[&str],
     view: &mut View,
-) -> Result<(), Error> {
+) -> Result<Ended, Error> {
     let mut early = Vec::new();
     // Only earlier releases send events before the reply, and none of them has a URL.
     let is_local = !is_url(&node.node);
     let reply = node.ask(words, |event| early.extend(is_local.then(|| event.clone()))).await?;
     if reply.kind().is_some() {
-        return finish(target, &reply);
+        return finish(target, &reply).map(|()| Ended::Unread);
     }
     let mut early = early.into_iter();
     loop {
         let event = match early.next() {
             Some(event) => event,
-            None => node.next().await?.ok_or_else(|| node.ended())?,
+            None => match target.next_or_move(node).await? {
+                Some(event) => event,
+                None => return Ok(Ended::Moved),
+            },
         };
         let watched: Watched = event.read()?;
+        match watched.event {
+            WatchedKind::Stale => node.is_ready = false,
+            WatchedKind::CaughtUp | WatchedKind::Resumed => node.is_ready = true,
+            WatchedKind::Missed | WatchedKind::Other => {}
+        }
         // The node reports the missing keys when it gets them.
         let waits = view.known.is_some() && watched.event == WatchedKind::Stale;
         let gap = gap(&watched).filter(|_| !waits);
@@ -95,7 +121,7 @@ async fn follow(
         }
         for output in view.apply(&watched, event) {
             if !print(target, &output)? {
-                return Ok(());
+                return Ok(Ended::Unread);
             }
         }
         if let Some(gap) = gap {
@@ -104,18 +130,17 @@ async fn follow(
     }
 }
 
-async fn reopen(target: &Target) -> Result<Connection, Error> {
+/// Waits for the node of this name, or for any of the members.
+async fn reopen(target: &Target, last: &str) -> Result<Connection, Error> {
+    let urls = target.urls_after(last);
+    let same = Target { node: Some(last.to_owned()), ..target.clone() };
     loop {
         tokio::time::sleep(RETRY).await;
-        match target.connect().await {
-            Err(failure) if is_unreachable(&failure) => {}
+        match same.connect_to(&urls, Protocol::Records).await {
+            Err(failure) if failure.is_outage() => {}
             result => return result,
         }
     }
-}
-
-fn is_unreachable(failure: &Error) -> bool {
-    failure.status() == ErrorKind::Unreachable.status()
 }
 
 /// Why the output lacks changes, if the event says so.

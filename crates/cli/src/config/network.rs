@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use rs2p_base::net::{Tcp, Tls, Transport, WebSocket, resolve};
 use rs2p_base::{Endpoint, NetworkKey};
+use sha2::{Digest as _, Sha256};
 
 use crate::config::options::{MeshOptions, TransportName};
 use crate::model::error::Error;
@@ -16,6 +17,21 @@ use rs2p_nat::Iroh;
 pub(crate) fn describe(key: &NetworkKey) -> String {
     let short: Vec<String> = key.fingerprints().iter().map(|it| format!("{it:.8}")).collect();
     short.join(", also accepts ")
+}
+
+/// What clients compare when they reconnect: a digest of a network's kind, name and first secret.
+pub(crate) fn identity(kind: &str, subnet: &str, key: Option<&NetworkKey>) -> String {
+    let parts = serde_json::json!([kind, subnet, key.and_then(first_fingerprint)]);
+    hex::encode(&Sha256::digest(parts.to_string())[..16])
+}
+
+/// That of the oldest secret, which a key file still names after its rotations.
+fn first_fingerprint(key: &NetworkKey) -> Option<String> {
+    let text = key.to_text();
+    let note = |label| text.lines().find_map(|line| line.strip_prefix(label));
+    let mut accepted = key.fingerprints().into_iter().map(|it| it.to_string());
+    let retired = note("# retired ").map(str::to_owned);
+    retired.or_else(|| accepted.find(|it| Some(&**it) != note("# rotating to ")))
 }
 
 /// What carries the links of a node, before they are encrypted with a key.
@@ -116,4 +132,22 @@ fn exposed(address: &str) -> Error {
          network. Create a key with `rs2p network new FILE` and start all nodes with --key FILE, or accept \
          the risk with --insecure"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_identity_of_a_network_outlasts_the_rotations_of_its_key() {
+        let of = |key: &NetworkKey| identity("chord", "a", Some(key));
+        let mut key = NetworkKey::generate().unwrap();
+        let first = of(&key);
+        for _ in 0..6 {
+            key.rotate(key.next_rotation_step()).unwrap();
+            assert_eq!(of(&key), first);
+        }
+        assert_ne!(of(&NetworkKey::generate().unwrap()), first);
+        assert_ne!(identity("chord", "b", Some(&key)), first);
+    }
 }

@@ -1,38 +1,10 @@
-//! What a command needs to reach a node by its URL, and which commands can do that.
+//! What a command needs to reach a node by its URL.
 
 use std::path::PathBuf;
 
 use clap::{Args, Command};
 
-use crate::model::names::{BACKUP_STREAM, EXPORT_PAGE, IMPORT_LINES};
 use crate::model::values::node_name;
-
-/// The commands that work by URL, each with the command that it sends, and whether a read-only token permits that.
-/// None of those names a file of the node's machine, or ends the node.
-pub(crate) const BY_URL: &[(&str, &str, bool)] = &[
-    ("get", "get", true),
-    ("set", "set", false),
-    ("del", "del", false),
-    ("ls", "ls", true),
-    ("items", "items", true),
-    ("clear", "clear", false),
-    ("watch", "watch", true),
-    ("health", "health", true),
-    ("members", "members", true),
-    ("peers", "peers", true),
-    ("status", "status", true),
-    ("export", EXPORT_PAGE, true),
-    ("import", IMPORT_LINES, false),
-    ("backup", BACKUP_STREAM, false),
-    ("lock_acquire", "lock_acquire", false),
-    ("lock_renew", "lock_renew", false),
-    ("lock_release", "lock_release", false),
-    ("lock_holder", "lock_holder", true),
-];
-
-pub(crate) fn works_by_url(command: &str) -> bool {
-    BY_URL.iter().any(|it| it.0 == command)
-}
 
 // No doc comment: clap would show it as the description of each command.
 #[derive(Args, Clone, Debug)]
@@ -51,10 +23,7 @@ pub(crate) struct Access {
 }
 
 /// Removes the options for URLs from the help of a command that does not work by URL.
-pub(crate) fn hide_unusable(command: Command) -> Command {
-    if works_by_url(command.get_name()) {
-        return command;
-    }
+pub(crate) fn hide_options(command: Command) -> Command {
     command.mut_args(|arg| match arg.get_help_heading() {
         Some(HEADING) => arg.hide(true),
         _ if arg.get_id() == "node" => {
@@ -76,13 +45,20 @@ pub(crate) fn is_url(node: &str) -> bool {
     node.contains("://") || node.contains(['#', '?', '@'])
 }
 
-/// Why a command that is not in [`BY_URL`] is refused.
-pub(crate) fn local_only() -> String {
-    format!(
-        "this command does not work by URL: run it on the node's machine, with -n NAME. By URL, a node \
-         takes {}",
-        Vec::from_iter(BY_URL.iter().map(|it| it.0)).join(", ")
-    )
+/// The URLs of a list. A comma separates them only before a scheme, because a path can contain one.
+pub(crate) fn split(list: &str) -> Vec<String> {
+    let mut urls: Vec<String> = Vec::new();
+    for part in list.split(',') {
+        match urls.last_mut() {
+            Some(last) if !part.contains("://") => *last += &format!(",{part}"),
+            _ => urls.push(part.trim_start().to_owned()),
+        }
+    }
+    urls
 }
+
+/// Why a command is refused by URL.
+pub(crate) const LOCAL_ONLY: &str = "this command does not work by URL: run it on the node's machine, with \
+    -n NAME. By URL, a node takes the commands on keys and locks, and those that show its state";
 
 const HEADING: &str = "Node by URL";

@@ -1,6 +1,7 @@
 //! What a request that lasts can learn of its client.
 
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -35,13 +36,16 @@ pub(super) struct Caller {
 impl Caller {
     /// Completes soon after the client has closed its side, but not at once: it may still read a prompt answer.
     pub(super) async fn left(&self) {
-        loop {
-            tokio::time::sleep(GLANCE).await;
+        tokio::time::sleep(GLANCE).await;
+        let mut glances = tokio::time::interval(GLANCE);
+        // It also looks whenever its task wakes for another reason.
+        std::future::poll_fn(|cx| {
+            while glances.poll_tick(cx).is_ready() {}
             let ready = self.socket.with(|it| it.ready(Interest::READABLE).now_or_never());
-            if ready.is_some_and(|it| !it.is_ok_and(|it| !it.is_read_closed())) {
-                return;
-            }
-        }
+            let has_left = ready.is_some_and(|it| !it.is_ok_and(|it| !it.is_read_closed()));
+            if has_left { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
     }
 
     /// What its token permits now.

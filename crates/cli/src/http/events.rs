@@ -18,6 +18,7 @@ use super::query::Query;
 use super::reply::Problem;
 use super::{Api, Routes};
 use crate::model::output::Output;
+use crate::model::stream::Subject;
 use crate::node::watch::Subscription;
 
 pub(super) fn routes() -> Routes {
@@ -32,7 +33,7 @@ async fn changes(
 ) -> Result<Response, Problem> {
     let query = Query::parse(&uri, &["prefix", "current"])?;
     let prefix = query.bytes("prefix").unwrap_or_default().to_vec();
-    let outputs = api.host.watch_keys(prefix, query.switch("current")?).await?;
+    let outputs = api.host.watch(Subject::Keys { prefix, lists: query.switch("current")? }).await?;
     Ok(respond(&api, &caller, outputs, &headers))
 }
 
@@ -43,7 +44,7 @@ async fn events(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     Query::parse(&uri, &[])?;
-    Ok(respond(&api, &caller, api.host.watch_events().await?, &headers))
+    Ok(respond(&api, &caller, api.host.watch(Subject::Events).await?, &headers))
 }
 
 /// Marks a response whose connection serves nothing else.

@@ -1,6 +1,6 @@
-//! `/v1/kv`: single keys, and those of a prefix.
+//! `/v1/kv` and `/v1/values`: single keys, several, and those of a prefix.
 
-mod precondition;
+pub(super) mod precondition;
 mod value;
 
 use axum::body::Body;
@@ -18,7 +18,6 @@ use super::{Api, Routes};
 use crate::model::budget::Share;
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::{Condition, etag};
-use crate::model::error::{Error, ErrorKind};
 use crate::model::values::expiry;
 use crate::node::dictionary::{Reply, absent};
 
@@ -26,13 +25,14 @@ pub(super) fn routes() -> Routes {
     vec![
         ("/v1/kv", get(list).delete(clear)),
         ("/v1/kv/{*key}", get(on_key).put(on_key).delete(on_key)),
+        ("/v1/values", get(values)),
     ]
 }
 
 async fn on_key(State(api): State<Api>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let handler = async {
-        let key = query::decode(head.uri.path().strip_prefix("/v1/kv/").unwrap_or_default())?;
+        let key = query::key(&head.uri, "/v1/kv/")?;
         match head.method.as_str() {
             "PUT" => put(&api, &key, &head, body).await,
             "DELETE" => {
@@ -52,10 +52,9 @@ async fn read(api: &Api, key: &[u8], head: &Parts) -> Result<Response, Problem> 
         return Err(absent(key).into());
     };
     let tag = etag(&value);
-    let response = match condition.filter(|word| !Condition(word.clone()).holds_for_tag(Some(&tag)))
-    {
+    let response = match condition.filter(|condition| !condition.holds(Some(&value))) {
         None => value::encode(value, share, &head.headers, is_verbatim),
-        Some(word) if word.starts_with('!') => StatusCode::NOT_MODIFIED.into_response(),
+        Some(Condition::NoneMatch(_)) => StatusCode::NOT_MODIFIED.into_response(),
         Some(_) => return Err(precondition::failed("the key has another value", tag.into())),
     };
     Ok(with_etag(response, &tag))
@@ -80,11 +79,11 @@ async fn write(
     let node = api.host.dictionary()?;
     let (key, tag) = (key.to_vec(), (!value.is_nil()).then(|| node.etag(&value)));
     let command = match precondition::parse(&head.headers)? {
-        Some(tags) => Command::SetIf(key, Condition(tags), value, options),
+        Some(condition) => Command::SetIf(key, condition, value, options),
         None if value.is_nil() => Command::Del(key, options),
         None => Command::Set(key, value, options),
     };
-    let response = match api.execute(command).await.map_err(name_force)? {
+    let response = match api.execute(command).await? {
         Reply::Rejected(text, held) => return Err(precondition::failed(&text, held.into())),
         reply => reply::json(StatusCode::OK, &reply.finish().await?),
     };
@@ -100,14 +99,6 @@ fn options(query: &Query) -> Result<Write, Problem> {
         expiry: query.value("expire", expiry)?,
         force: query.switch("force")?,
     })
-}
-
-/// The error for a lease names the flag of the command line.
-fn name_force(error: Error) -> Error {
-    if error.kind == ErrorKind::Conflict && error.text().is_some_and(|it| it.contains("--force")) {
-        return error.map_text(|it| format!("{it} (here: force=true)"));
-    }
-    error
 }
 
 fn with_etag(response: Response, tag: &str) -> Response {
@@ -132,6 +123,14 @@ async fn list(State(api): State<Api>, uri: Uri) -> Response {
     api.on_dictionary(handler).await
 }
 
+async fn values(State(api): State<Api>, uri: Uri) -> Response {
+    let handler = async {
+        let command = Command::get_many(query::repeated(&uri, "key")?)?;
+        Ok(reply::large_json(StatusCode::OK, api.execute(command).await?.finish().await?))
+    };
+    api.on_dictionary(handler).await
+}
+
 async fn clear(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Response {
     let handler = async {
         if precondition::parse(&headers)?.is_some() {
@@ -140,7 +139,7 @@ async fn clear(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Response
         let query = Query::parse(&uri, &["prefix", "all", "force"])?;
         let prefix = query.bytes("prefix").unwrap_or_default().to_vec();
         let command = Command::clear(prefix, query.switch("all")?, query.switch("force")?)?;
-        let reply = api.execute(command).await.map_err(name_force)?;
+        let reply = api.execute(command).await?;
         Ok(reply::json(StatusCode::OK, &reply.finish().await?))
     };
     api.on_dictionary(handler).await

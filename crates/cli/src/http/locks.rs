@@ -6,7 +6,7 @@ use axum::response::Response;
 use axum::routing::get;
 
 use super::caller::Caller;
-use super::query::{self, Query};
+use super::query::{self, Query, missing};
 use super::reply::{self, Problem};
 use super::{Api, Routes};
 use crate::model::command::{Command, LockStep};
@@ -22,12 +22,11 @@ async fn on_lock(
     method: Method,
     uri: Uri,
 ) -> Response {
-    let missing = |name| Problem::usage(format!("the parameter `{name}` is missing"));
     let token = || {
         Query::parse(&uri, &["token"])?.value("token", lock_token)?.ok_or_else(|| missing("token"))
     };
     let handler = async {
-        let key = query::decode(uri.path().strip_prefix("/v1/locks/").unwrap_or_default())?;
+        let key = query::key(&uri, "/v1/locks/")?;
         let step = match method {
             Method::POST => {
                 let query = Query::parse(&uri, &["lease", "wait"])?;
@@ -40,11 +39,13 @@ async fn on_lock(
         };
         let waits = matches!(step, LockStep::Acquire(_, wait) if !wait.is_zero());
         let reply = tokio::select! {
-            reply = api.execute(Command::Lock(key, step)) => reply?,
+            // First, so that a lock that is granted in this moment is released with its request.
+            biased;
             // Nobody would release the lock.
             () = caller.left(), if waits => {
                 return Err(Problem::usage("keep the connection open while you wait for a lock"));
             }
+            reply = api.execute(Command::Lock(key, step)) => reply?,
         };
         Ok(reply::json(StatusCode::OK, &reply.finish().await?))
     };

@@ -11,6 +11,7 @@ mod body;
 mod caller;
 mod client;
 mod connection;
+mod counters;
 mod dashboard;
 mod events;
 mod guard;
@@ -28,6 +29,7 @@ mod routes;
 mod tls;
 mod token;
 mod trust;
+mod ttl;
 mod tunnel;
 mod x509;
 

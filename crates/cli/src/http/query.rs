@@ -59,12 +59,32 @@ impl Query {
     }
 }
 
+/// All values of the only parameter of a request.
+pub(super) fn repeated(uri: &Uri, name: &str) -> Result<Vec<Vec<u8>>, Problem> {
+    let value = |pair: &str| match pair.split_once('=') {
+        Some((given, value)) if given == name => decode(&value.replace('+', " ")),
+        _ => {
+            Err(Problem::usage(format!("unknown parameter `{pair:.64}`: this request has {name}")))
+        }
+    };
+    uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()).map(value).collect()
+}
+
+/// The key in a path that begins with `route`.
+pub(super) fn key(uri: &Uri, route: &str) -> Result<Vec<u8>, Problem> {
+    decode(uri.path().strip_prefix(route).unwrap_or_default())
+}
+
+pub(super) fn missing(name: &str) -> Problem {
+    Problem::usage(format!("the parameter `{name}` is missing"))
+}
+
 fn no_switch(name: &str) -> Problem {
     Problem::usage(format!("the parameter `{name}` is true or false"))
 }
 
 /// Decodes percent escapes. A stray `%` is an error, because the client has not encoded its text.
-pub(super) fn decode(text: &str) -> Result<Vec<u8>, Problem> {
+fn decode(text: &str) -> Result<Vec<u8>, Problem> {
     let is_escape = |rest: &str| {
         rest.as_bytes().get(..2).is_some_and(|it| it.iter().all(u8::is_ascii_hexdigit))
     };

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use serde_json::{Value as Json, json};
 
 use super::limit::Limit;
-use crate::model::budget::{self, Share};
-use crate::model::error::{Error, ErrorKind};
+use crate::model::budget::Share;
+use crate::model::error::{Cause, Error, ErrorKind};
 use crate::model::output::Output;
 
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -89,10 +89,14 @@ impl Problem {
 
 impl From<Error> for Problem {
     fn from(error: Error) -> Self {
-        if budget::is_busy(&error) {
+        if error.cause == Some(Cause::Budget) {
             return Limit::MEMORY.refuse(error.text);
         }
-        let Error { text, kind, .. } = error;
+        let Error { mut text, kind, cause, .. } = error;
+        if cause == Some(Cause::Lease) {
+            // The text names the flag of the command line.
+            text += " (here: force=true)";
+        }
         let status = match kind {
             ErrorKind::Usage => StatusCode::BAD_REQUEST,
             ErrorKind::NotFound => StatusCode::NOT_FOUND,

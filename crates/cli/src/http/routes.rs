@@ -9,7 +9,7 @@ use axum::routing::{MethodRouter, get};
 
 use super::limit::Limit;
 use super::reply::{self, Problem};
-use super::{Api, dashboard, events, kv, locks, metrics, probes, tunnel};
+use super::{Api, counters, dashboard, events, kv, locks, metrics, probes, ttl, tunnel};
 use crate::model::error::ErrorKind;
 
 /// Paths with their handlers. Those below `/v1` need the token.
@@ -27,6 +27,8 @@ fn all() -> Routes {
         own,
         tunnel::routes(),
         kv::routes(),
+        counters::routes(),
+        ttl::routes(),
         locks::routes(),
         events::routes(),
         probes::routes(),

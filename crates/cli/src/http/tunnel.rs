@@ -1,18 +1,18 @@
 //! `/v1/control`: the protocol of the control socket on an upgraded connection.
 //!
 //! The [client](super::client) thus prints, fails and times out by URL as it does on the node's machine.
-//! A connection takes `records`, and then one command, so it never has more than one answer in memory.
+//! A connection takes `records`, and then one command. After `hello`, it takes any number of calls.
 
 mod metered;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::extract::{Extension, Request, State};
 use axum::http::StatusCode;
 use axum::http::header::{CONNECTION, UPGRADE};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
+use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
@@ -23,14 +23,19 @@ use super::limit::Limit;
 use super::reply::Problem;
 use super::{Api, Routes};
 use crate::config::descriptors;
-use crate::config::url::{BY_URL, local_only};
-use crate::model::error::ErrorKind;
-use crate::model::names::{BACKUP_STREAM, RECORDS, WATCH};
+use crate::config::url::LOCAL_ONLY;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::names::{
+    BACKUP_STREAM, HOLD, KEEP, LOCK_ACQUIRE, RECORDS, WATCH, WATCH_MESSAGES,
+};
+use crate::model::spec::Right;
 use crate::model::words;
-use crate::serve::server::read_lines;
-use crate::serve::{Seat, serve_process};
+use crate::node::by_url;
+use crate::serve::calls::{self, Remote};
+use crate::serve::lines::{ARRIVAL, Lines};
+use crate::serve::serve_process;
 use crate::term::input::{Input, Inputs, Typed};
-use metered::Metered;
+use metered::{Meter, Metered};
 
 pub(super) const PATH: &str = "/v1/control";
 
@@ -57,35 +62,69 @@ fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> R
         Err(error) => return Limit::CONNECTIONS.refuse(error.text).into_response(),
     };
     let Ok(place) = places.try_acquire_owned() else {
-        let text = format!("the node already runs {MAX_TUNNELS} commands by URL: try again later");
+        let text = format!("the node has {MAX_TUNNELS} clients by URL: try again later");
         return Limit::CONNECTIONS.refuse(text).into_response();
     };
     let revoked = caller.revoked();
     tokio::spawn(async move {
         let Ok(stream) = hyper::upgrade::on(request).await else { return };
-        let (seat, _descriptor) = (Seat::new(place), descriptor);
-        let (reader, writer) =
-            tokio::io::split(Metered::new(TokioIo::new(stream), api.clone(), seat.clone()));
-        let (queue, admitted) = mpsc::channel(1);
-        let mut lines = read_lines(reader, None);
-        let pass_on = async {
-            let line = admit(&mut lines, &queue, caller).await;
-            // A node that stops waits for a command, as for a request.
-            let _running = (line == Some(Line::Command)).then(|| api.begin_request());
-            if line == Some(Line::Watch) {
-                // Changes follow until the client ends.
-                lines.recv().await;
-            }
-            let _ = queue.send(Input::End.into()).await;
-            std::future::pending().await
-        };
+        let _held = (place, descriptor);
         tokio::select! {
-            () = serve_process(api.host.clone(), seat, Inputs::new(admitted), writer) => {}
-            () = pass_on => {}
+            biased;
             () = revoked => {}
+            () = converse(api, caller, stream) => {}
         }
     });
     (StatusCode::SWITCHING_PROTOCOLS, upgrade).into_response()
+}
+
+async fn converse(api: Api, caller: Caller, stream: Upgraded) {
+    let meter = Meter::new(api.clone());
+    let (reader, writer) = tokio::io::split(Metered::new(TokioIo::new(stream), meter.clone()));
+    let (mut lines, host) = (Lines::new(reader), api.host.clone());
+    let first = lines.next(Some(ARRIVAL)).await;
+    if let Some(greeting) = calls::greeting(&first) {
+        meter.restart();
+        let client = Box::new(Client { caller, meter });
+        return calls::serve(host, Some(client), greeting, lines, Box::new(writer)).await;
+    }
+    let (mut lines, (queue, admitted)) = (lines.into_inputs(first, None), mpsc::channel(1));
+    let pass_on = async {
+        let line = admit(&mut lines, &queue, &caller).await;
+        // A node that stops waits for a command, as for a request.
+        let _running =
+            matches!(line, Some(Line::Command | Line::Acquire)).then(|| api.begin_request());
+        if line == Some(Line::Watch) {
+            // Changes follow until the client ends.
+            lines.recv().await;
+        }
+        let _ = queue.send(Input::End.into()).await;
+        if line != Some(Line::Acquire) {
+            std::future::pending::<()>().await;
+        }
+        // Nobody would release the lock of a client that has left.
+        caller.left().await;
+    };
+    tokio::select! {
+        () = serve_process(host, None, Inputs::new(admitted), writer) => {}
+        () = pass_on => {}
+    }
+}
+
+/// A client that makes calls.
+struct Client {
+    caller: Caller,
+    meter: Meter,
+}
+
+impl Remote for Client {
+    fn admit(&self, command: &str) -> Result<(), Error> {
+        authorize(&self.caller, command).map_err(Error::usage)
+    }
+
+    fn received(&self) {
+        self.meter.restart();
+    }
 }
 
 /// What a line of a client is.
@@ -93,47 +132,21 @@ fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> R
 enum Line {
     Records,
     Watch,
+    Acquire,
     Command,
 }
 
 /// Passes on lines up to the command, or the reason against one. Returns the last, if it was admitted.
-async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, caller: Caller) -> Option<Line> {
+async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, caller: &Caller) -> Option<Line> {
     let mut is_first = true;
     loop {
-        let mut typed = timeout(LONGEST_LINE, lines.recv()).await.ok()?;
+        let mut typed = timeout(ARRIVAL, lines.recv()).await.ok()?;
         let mut line = None;
         if let Input::Line(text) = &typed.input {
-            // The file may have changed since the upgrade.
-            let access = caller.access();
-            let mut refusal = None;
-            line = match words::of_line(text, false, &[]).as_deref() {
-                Ok([name, ..]) if name == RECORDS && is_first => Some(Line::Records),
-                // Without a prefix, it would send all events.
-                Ok([name, prefix @ ..]) if name == WATCH => prefix.first().map(|_| Line::Watch),
-                Ok([name, ..]) if name == "help" => Some(Line::Command),
-                Ok([name, ..]) => match BY_URL.iter().find(|it| it.1 == name) {
-                    Some((.., false)) if access < Access::Write => {
-                        Limit::READ_ONLY.count();
-                        refusal = Some(READ_ONLY.to_owned());
-                        None
-                    }
-                    Some((_, BACKUP_STREAM, _)) if access < Access::Backup => {
-                        refusal = Some(NO_BACKUP.to_owned());
-                        None
-                    }
-                    Some((_, BACKUP_STREAM, _)) => {
-                        tracing::warn!(
-                            "{} downloads a backup, which contains this node's secret identity",
-                            caller.describe()
-                        );
-                        Some(Line::Command)
-                    }
-                    found => found.map(|_| Line::Command),
-                },
-                _ => None,
-            };
-            if line.is_none() {
-                typed.input = Input::Wrong(refusal.unwrap_or_else(local_only));
+            match classify(&words::of_line(text, false, &[]).unwrap_or_default(), is_first, caller)
+            {
+                Ok(admitted) => line = Some(admitted),
+                Err(refusal) => typed.input = Input::Wrong(refusal.to_owned()),
             }
         }
         queue.send(typed).await.ok()?;
@@ -144,10 +157,40 @@ async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, caller: Caller) 
     }
 }
 
+fn classify(words: &[String], is_first: bool, caller: &Caller) -> Result<Line, &'static str> {
+    let (name, arguments) = words.split_first().ok_or(LOCAL_ONLY)?;
+    let line = match (name.as_str(), arguments) {
+        (RECORDS, _) if is_first => return Ok(Line::Records),
+        (WATCH, []) | (WATCH_MESSAGES | HOLD | KEEP, _) => return Err(ONLY_AS_CALL),
+        (WATCH, _) => Line::Watch,
+        (LOCK_ACQUIRE, _) => Line::Acquire,
+        _ => Line::Command,
+    };
+    authorize(caller, name)?;
+    if name == BACKUP_STREAM {
+        let caller = caller.describe();
+        tracing::warn!("{caller} downloads a backup, which contains this node's secret identity");
+    }
+    Ok(line)
+}
+
+/// Checks a command against the token's rights, which may have changed since the upgrade.
+fn authorize(caller: &Caller, command: &str) -> Result<(), &'static str> {
+    match by_url(command).and_then(|spec| spec.right).ok_or(LOCAL_ONLY)? {
+        Right::Read => Ok(()),
+        _ if caller.access() < Access::Write => {
+            Limit::READ_ONLY.count();
+            Err(READ_ONLY)
+        }
+        Right::Backup if caller.access() < Access::Backup => Err(NO_BACKUP),
+        Right::Write | Right::Backup => Ok(()),
+    }
+}
+
+const ONLY_AS_CALL: &str =
+    "by URL, this command works only as a call: begin the connection with `hello`";
+
 const NO_BACKUP: &str = "this token is marked no-backup: use another one, or `rs2p export`";
 
 /// Connections at the same time, as on the control socket.
-const MAX_TUNNELS: usize = 256;
-
-/// How long a line may take to arrive. It can contain a value of 16 MiB.
-const LONGEST_LINE: Duration = Duration::from_secs(300);
+const MAX_TUNNELS: usize = 4_096;

@@ -10,7 +10,7 @@ use rs2p_base::net::fit_memory;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-use crate::model::error::{Error, ErrorKind};
+use crate::model::error::{Cause, Error, ErrorKind, Outcome};
 
 /// A part of the budget, until it is dropped.
 #[derive(Debug, Default)]
@@ -77,13 +77,23 @@ impl Share {
 }
 
 /// Limits how many operations of an unknown size run at once.
-pub(crate) struct Turns(LazyLock<Semaphore>);
+pub(crate) struct Turns(LazyLock<(Semaphore, usize)>);
 
 pub(crate) type Turn = SemaphorePermit<'static>;
 
 impl Turns {
     pub(crate) async fn take(&'static self) -> Result<Turn, Error> {
-        acquire(&self.0, 1).await
+        self.take_many(1).await
+    }
+
+    /// Takes several at once: at most [`count`](Self::count).
+    pub(crate) async fn take_many(&'static self, count: usize) -> Result<Turn, Error> {
+        acquire(&self.0.0, count).await
+    }
+
+    /// How many there are.
+    pub(crate) fn count(&self) -> usize {
+        self.0.1
     }
 }
 
@@ -101,18 +111,14 @@ pub(crate) fn page() -> usize {
     fit_memory(48 << 20, 8)
 }
 
-/// Whether a command was refused because others hold the budget. It has had no effect.
-pub(crate) fn is_busy(error: &Error) -> bool {
-    error.text == BUSY
-}
-
 /// The highest cost of one command.
 fn largest() -> usize {
     fit_memory(usize::MAX, 4)
 }
 
-fn turns(most: usize, memory_for_each: usize) -> Semaphore {
-    Semaphore::new(fit_memory(most, memory_for_each).max(2))
+fn turns(most: usize, memory_for_each: usize) -> (Semaphore, usize) {
+    let count = fit_memory(most, memory_for_each).max(2);
+    (Semaphore::new(count), count)
 }
 
 async fn acquire(
@@ -120,7 +126,10 @@ async fn acquire(
     count: usize,
 ) -> Result<SemaphorePermit<'static>, Error> {
     let permit = timeout(LONGEST_WAIT, from.acquire_many(count as u32)).await;
-    permit.ok().and_then(Result::ok).ok_or_else(|| Error::new(ErrorKind::Full, BUSY))
+    permit
+        .ok()
+        .and_then(Result::ok)
+        .ok_or_else(|| Error::new(ErrorKind::Full, BUSY).with_cause(Cause::Budget))
 }
 
 fn too_large(kind: ErrorKind, what: &str, remedy: &str) -> Error {
@@ -131,6 +140,7 @@ fn too_large(kind: ErrorKind, what: &str, remedy: &str) -> Error {
             "the {what} needs over {limit} MiB, a quarter of the node's memory: {remedy}, or use a larger machine"
         ),
     )
+    .with_outcome(Outcome::Refused)
 }
 
 const LONGEST_WAIT: Duration = Duration::from_secs(20);

@@ -2,24 +2,38 @@
 
 use std::fmt::Display;
 
+use rs2p_base::{Retry, Retryable};
 use rs2p_bytestag::{DhtError, FetchError, GetError, PutError};
 use rs2p_chord::{ChordError, LockError, ReadError, Refusal};
 use rs2p_files::ManifestError;
 use rs2p_mesh::{MeshError, SendError};
 use rs2p_sync::SyncError;
 
-use crate::model::error::{Error, ErrorKind};
+use crate::model::error::{Error, ErrorKind, Outcome};
 
 /// An error of a library that a command can fail with.
 pub(crate) trait Classify: Display {
     fn kind(&self) -> ErrorKind {
         ErrorKind::Failed
     }
+
+    fn outcome(&self) -> Outcome {
+        self.kind().outcome()
+    }
+}
+
+/// For the errors that fail again only if they have changed nothing.
+fn outcome_of(error: &impl Retryable) -> Outcome {
+    match error.retry() {
+        Retry::Safe => Outcome::NotNow,
+        Retry::Never => Outcome::Refused,
+        _ => Outcome::Unknown,
+    }
 }
 
 impl<T: Classify> From<T> for Error {
     fn from(error: T) -> Self {
-        Self::new(error.kind(), error)
+        Self::new(error.kind(), &error).with_outcome(error.outcome())
     }
 }
 
@@ -50,6 +64,14 @@ impl Classify for MeshError {
 }
 
 impl Classify for SyncError {
+    fn outcome(&self) -> Outcome {
+        match self {
+            Self::Write(rs2p_sync::WriteError::Leased { .. }) => Outcome::Refused,
+            Self::Write(error) => outcome_of(error),
+            _ => Outcome::Unknown,
+        }
+    }
+
     fn kind(&self) -> ErrorKind {
         use rs2p_sync::WriteError as Write;
         match self {
@@ -68,6 +90,16 @@ impl Classify for SyncError {
 }
 
 impl Classify for ChordError {
+    fn outcome(&self) -> Outcome {
+        match self {
+            Self::Write(rs2p_chord::WriteError::DuplicateId(_)) => Outcome::Unknown,
+            Self::Read(_) | Self::Write(_) | Self::Lock(_) | Self::NotServing(_) => {
+                outcome_of(self)
+            }
+            _ => Outcome::Unknown,
+        }
+    }
+
     fn kind(&self) -> ErrorKind {
         use rs2p_chord::WriteError as Write;
         match self {

@@ -9,11 +9,12 @@ use crate::model::error::Error;
 use crate::model::export::{Line, Record};
 use crate::model::key::parse_key;
 use crate::model::names::{
-    DROP_EXPIRY, EXPORT_PAGE, FORCE, IMPORT_LINES, ITEMS_PAGE, LS_PAGE, SET_IF,
+    DROP_EXPIRY, EXPIRE, EXPORT_PAGE, FORCE, GET_MANY, IMPORT_LINES, INCR, ITEMS_PAGE,
+    LOCK_ACQUIRE, LOCK_HOLDER, LOCK_RELEASE, LOCK_RENEW, LS_PAGE, SET_IF, TTL,
 };
 use crate::model::operation::Operation;
 use crate::model::spec::CommandSpec;
-use crate::model::values::{Lease, expiry, lock_token, lock_wait};
+use crate::model::values::{Lease, amount, expiry, lock_token, lock_wait, time_to_live};
 use crate::model::words;
 
 type Key = Vec<u8>;
@@ -21,6 +22,7 @@ type Key = Vec<u8>;
 /// What a node is asked to do.
 pub(crate) enum Command {
     Get(Key),
+    GetMany(Vec<Key>),
     /// Nil deletes the key.
     Set(Key, Value, Write),
     Del(Key, Write),
@@ -31,7 +33,12 @@ pub(crate) enum Command {
         new: Option<Value>,
     },
     SetDefault(Key, Value),
-    Update(Vec<(Key, Value)>),
+    Update(Vec<(Key, Value)>, Write),
+    /// Adds to a counter. The expiry applies only to a key that has none.
+    Incr(Key, i64, Write),
+    Ttl(Key),
+    /// Gives a key the expiry of the options, or none, and keeps its value.
+    Expire(Key, Option<Condition>, Write),
     Delta(Key, Vec<(Value, Value)>),
     Pop(Key),
     PopItem,
@@ -41,8 +48,8 @@ pub(crate) enum Command {
     Entries(Key),
     Renew(Key, Option<Lease>),
     Release(Key),
-    /// `ls`, `keys`, `len`, `values`, `items` or `copy`, and a prefix.
-    List(&'static str, Key),
+    /// With a prefix.
+    List(Listing, Key),
     KeyPage(Range),
     ItemPage(Range),
     Lock(Key, LockStep),
@@ -52,6 +59,17 @@ pub(crate) enum Command {
     Health,
     Members,
     Layer(Operation),
+}
+
+/// What a command reports of many keys.
+#[derive(Clone, Copy)]
+pub(crate) enum Listing {
+    Ls,
+    Keys,
+    Len,
+    Values,
+    Items,
+    Copy,
 }
 
 /// What a client without a lasting connection does with a lock. The numbers are fencing tokens.
@@ -113,7 +131,7 @@ impl Command {
             ),
             (SET_IF, [_, tags, value, rest @ ..]) => Self::SetIf(
                 key()?,
-                Condition(tags.clone()),
+                Condition::parse(tags),
                 words::value(value)?,
                 Write::parse("set", rest)?,
             ),
@@ -121,7 +139,24 @@ impl Command {
                 Self::Cas { key: key()?, old: optional(old)?, new: optional(new)? }
             }
             ("setdefault", [_, value]) => Self::SetDefault(key()?, words::value(value)?),
-            ("update", _) => Self::Update(pairs(words)?),
+            ("update", [rest @ .., option] | [option, rest @ ..])
+                if rest.len() % 2 == 0 && option.starts_with(EXPIRY) =>
+            {
+                Self::Update(pairs(rest)?, Write::parse(name, std::slice::from_ref(option))?)
+            }
+            ("update", _) => Self::Update(pairs(words)?, Write::default()),
+            (GET_MANY, _) => {
+                Self::get_many(words.iter().map(|it| parse_key(it)).collect::<Result<_, _>>()?)?
+            }
+            (INCR, [_, by, rest @ ..]) if !by.starts_with("--") => {
+                Self::Incr(key()?, amount(by).map_err(Error::usage)?, Write::parse(name, rest)?)
+            }
+            (INCR, [_, rest @ ..]) => Self::Incr(key()?, 1, Write::parse(name, rest)?),
+            (TTL, _) => Self::Ttl(key()?),
+            (EXPIRE, [_, time, rest @ ..]) => {
+                let expiry = time_to_live(time).map_err(Error::usage)?;
+                Self::Expire(key()?, None, Write { expiry, ..Write::parse(name, rest)? })
+            }
             ("delta", [_, delta]) => Self::Delta(key()?, words::entries(delta)?),
             ("pop", _) => Self::Pop(key()?),
             ("popitem", _) => Self::PopItem,
@@ -138,7 +173,7 @@ impl Command {
                     has(FORCE),
                 )?
             }
-            ("lock_acquire", [_, lease, rest @ ..]) => {
+            (LOCK_ACQUIRE, [_, lease, rest @ ..]) => {
                 let wait =
                     rest.first().map(|it| lock_wait(it)).transpose().map_err(Error::usage)?;
                 Self::Lock(
@@ -149,13 +184,13 @@ impl Command {
                     ),
                 )
             }
-            ("lock_renew", [_, word]) => {
+            (LOCK_RENEW, [_, word]) => {
                 Self::Lock(key()?, LockStep::Renew(lock_token(word).map_err(Error::usage)?))
             }
-            ("lock_release", [_, word]) => {
+            (LOCK_RELEASE, [_, word]) => {
                 Self::Lock(key()?, LockStep::Release(lock_token(word).map_err(Error::usage)?))
             }
-            ("lock_holder", _) => Self::Lock(key()?, LockStep::Holder),
+            (LOCK_HOLDER, _) => Self::Lock(key()?, LockStep::Holder),
             (ITEMS_PAGE, [_, limit, after @ ..]) => {
                 Self::ItemPage(Range::parse(key()?, limit, after.first().map(String::as_str))?)
             }
@@ -163,7 +198,12 @@ impl Command {
             ("entries", _) => Self::Entries(key()?),
             ("renew", _) => Self::Renew(key()?, words.get(1).map(|it| lease(it)).transpose()?),
             ("release", _) => Self::Release(key()?),
-            ("ls" | "keys" | "len" | "values" | "items" | "copy", _) => Self::List(name, key()?),
+            ("ls", _) => Self::List(Listing::Ls, key()?),
+            ("keys", _) => Self::List(Listing::Keys, key()?),
+            ("len", _) => Self::List(Listing::Len, key()?),
+            ("values", _) => Self::List(Listing::Values, key()?),
+            ("items", _) => Self::List(Listing::Items, key()?),
+            ("copy", _) => Self::List(Listing::Copy, key()?),
             (LS_PAGE, [_, limit, after @ ..]) => {
                 Self::KeyPage(Range::parse(key()?, limit, after.first().map(String::as_str))?)
             }
@@ -194,15 +234,34 @@ impl Command {
         }
     }
 
+    pub(crate) fn get_many(keys: Vec<Key>) -> Result<Self, Error> {
+        if !(1..=MAX_PAGE).contains(&keys.len()) {
+            return Err(Error::usage(format!("one request reads 1 to {MAX_PAGE} keys")));
+        }
+        Ok(Self::GetMany(keys))
+    }
+
+    /// The value that it writes, if that is one as a whole.
+    pub(crate) fn value_mut(&mut self) -> Option<&mut Value> {
+        match self {
+            Self::Set(_, value, _) | Self::SetIf(_, _, value, _) | Self::SetDefault(_, value) => {
+                Some(value)
+            }
+            _ => None,
+        }
+    }
+
     /// Its label in metrics.
     pub(crate) fn class(&self) -> &'static str {
         match self {
-            Self::Get(_) | Self::Entry(_) => "get",
+            Self::Get(_) | Self::GetMany(_) | Self::Entry(_) | Self::Ttl(_) => "get",
             Self::Set(..)
             | Self::SetIf(..)
             | Self::Cas { .. }
             | Self::SetDefault(..)
-            | Self::Update(_)
+            | Self::Update(..)
+            | Self::Incr(..)
+            | Self::Expire(..)
             | Self::Delta(..) => "set",
             Self::Del(..) | Self::Pop(_) | Self::PopItem => "del",
             Self::List(..) | Self::KeyPage(_) | Self::ItemPage(_) => "list",
@@ -213,12 +272,19 @@ impl Command {
 }
 
 impl Write {
+    pub(crate) fn to_words(self) -> impl Iterator<Item = String> {
+        let lease = self.lease.map(|Lease(lease)| format!("{}s", lease.as_secs()));
+        let expiry = self.expiry.map(|time| format!("{EXPIRY}{}s", time.as_secs()));
+        [lease, expiry, self.force.then(|| FORCE.to_owned())].into_iter().flatten()
+    }
+
     fn parse(name: &str, words: &[String]) -> Result<Self, Error> {
         let mut options = Self::default();
         for word in words {
             if word == FORCE {
                 options.force = true;
-            } else if let (Some(time), "set") = (word.strip_prefix("--expire="), name) {
+            } else if let (Some(time), "set" | "update" | INCR) = (word.strip_prefix(EXPIRY), name)
+            {
                 options.expiry =
                     Some(expiry(time).map_err(|it| Error::usage(format!("--expire: {it}")))?);
             } else if name == "set" && options.lease.is_none() {
@@ -268,6 +334,8 @@ fn split_flags(words: &[String]) -> (Flags, Vec<&str>) {
         words.iter().map(String::as_str).partition(|word| [FORCE, DROP_EXPIRY].contains(word));
     (Flags { force: flags.contains(&FORCE), drop_expiry: flags.contains(&DROP_EXPIRY) }, rest)
 }
+
+const EXPIRY: &str = "--expire=";
 
 /// Keys of a page.
 const MAX_PAGE: usize = 10_000;

@@ -22,13 +22,25 @@ pub(crate) fn etag(value: &Value) -> String {
     } else {
         hash.update(json::from_value(value).to_string());
     }
-    hex::encode(&hash.finalize()[..16])
+    hex::encode(&hash.finalize()[..TAG_LENGTH / 2])
 }
 
-/// `*` holds for every value, and `TAG,TAG` for the values with these tags. A leading `!` negates
-/// it, so `!*` holds for an absent key.
-#[derive(Debug)]
-pub(crate) struct Condition(pub(crate) String);
+/// What a write expects of a key.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Condition {
+    /// A value with this [`meaning`].
+    Equal(String),
+    /// A value with one of these tags.
+    Match(Tags),
+    /// No such value: another one, or none.
+    NoneMatch(Tags),
+}
+
+#[derive(Debug, PartialEq)]
+pub(crate) enum Tags {
+    Any,
+    Listed(Vec<String>),
+}
 
 /// Unlike an entity tag, it keeps the types of a map's keys, and ignores their order and the type of a number. Not every
 /// language can send those as it has received them.
@@ -51,24 +63,39 @@ fn meaning(value: &Value) -> String {
 }
 
 impl Condition {
+    /// Reads `*` or `TAG,TAG`. A leading `!` negates it, so `!*` holds for an absent key.
+    pub(crate) fn parse(word: &str) -> Self {
+        let tags = |list: &str| match list {
+            "*" => Tags::Any,
+            _ => Tags::Listed(
+                list.split(',').filter(|it| it.len() == TAG_LENGTH).map(Into::into).collect(),
+            ),
+        };
+        word.strip_prefix('!')
+            .map_or_else(|| Self::Match(tags(word)), |it| Self::NoneMatch(tags(it)))
+    }
+
     /// Holds for this value; for an absent key if it is nil.
     pub(crate) fn equal_to(value: &Value) -> Self {
-        Self(format!("={}", meaning(value)))
+        Self::Equal(meaning(value))
     }
 
     /// `None` stands for an absent key.
     pub(crate) fn holds(&self, value: Option<&Value>) -> bool {
-        match self.0.strip_prefix('=') {
-            Some(expected) => meaning(value.unwrap_or(&Value::Nil)) == expected,
-            None => self.holds_for_tag(value.map(etag).as_deref()),
+        let has = |tags: &Tags| match tags {
+            Tags::Any => value.is_some(),
+            Tags::Listed(tags) => value.is_some_and(|value| tags.contains(&etag(value))),
+        };
+        match self {
+            Self::Equal(expected) => meaning(value.unwrap_or(&Value::Nil)) == *expected,
+            Self::Match(tags) => has(tags),
+            Self::NoneMatch(tags) => !has(tags),
         }
     }
-
-    pub(crate) fn holds_for_tag(&self, tag: Option<&str>) -> bool {
-        let (tags, expected) = self.0.strip_prefix('!').map_or((&*self.0, true), |it| (it, false));
-        tag.is_some_and(|tag| tags == "*" || tags.split(',').any(|it| it == tag)) == expected
-    }
 }
+
+/// The length of an entity tag.
+const TAG_LENGTH: usize = 32;
 
 #[cfg(test)]
 mod tests {
@@ -86,7 +113,10 @@ mod tests {
     #[test]
     fn a_condition_lists_tags_or_any_value_and_can_be_negated() {
         let holds = |word: &str| {
-            [None, Some("a"), Some("c")].map(|it| Condition(word.into()).holds_for_tag(it))
+            let tag = |name: char| etag(&name.to_string().into());
+            let word = word.chars().map(|it| if it.is_alphabetic() { tag(it) } else { it.into() });
+            let condition = Condition::parse(&String::from_iter(word));
+            [None, Some("a"), Some("c")].map(|it| condition.holds(it.map(Value::from).as_ref()))
         };
         assert_eq!(holds("*"), [false, true, true]);
         assert_eq!(holds("!*"), [true, false, false]);

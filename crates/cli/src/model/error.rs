@@ -8,13 +8,43 @@ pub(crate) struct Error {
     pub(crate) kind: ErrorKind,
     /// The cause and the remedy; empty if the user has seen them.
     pub(crate) text: String,
+    pub(crate) outcome: Outcome,
+    pub(crate) cause: Option<Cause>,
     /// An exit status other than that of the kind.
     status: Option<u8>,
 }
 
+/// What a write that has failed has done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    /// Nothing, and it would fail again.
+    Refused,
+    /// Nothing. It can succeed later, or on another node.
+    NotNow,
+    /// It has or may have taken effect, perhaps in part.
+    Unknown,
+}
+
+/// A cause for which the HTTP interface has a status or a remedy of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// Other clients hold the [budget](super::budget).
+    Budget,
+    /// Another node has a lease, which the command can override.
+    Lease,
+}
+
 impl Error {
     pub(crate) fn new(kind: ErrorKind, text: impl ToString) -> Self {
-        Self { kind, text: text.to_string(), status: None }
+        Self { kind, text: text.to_string(), outcome: kind.outcome(), cause: None, status: None }
+    }
+
+    pub(crate) fn with_outcome(self, outcome: Outcome) -> Self {
+        Self { outcome, ..self }
+    }
+
+    pub(crate) fn with_cause(self, cause: Cause) -> Self {
+        Self { cause: Some(cause), ..self }
     }
 
     pub(crate) fn failed(text: impl ToString) -> Self {
@@ -51,6 +81,11 @@ impl Error {
 
     pub(crate) fn status(&self) -> u8 {
         self.status.unwrap_or(self.kind.status())
+    }
+
+    /// Whether a node cannot be reached, or does not answer.
+    pub(crate) fn is_outage(&self) -> bool {
+        matches!(self.kind, ErrorKind::Unreachable | ErrorKind::Unresponsive)
     }
 
     pub(crate) fn text(&self) -> Option<&str> {
@@ -95,6 +130,26 @@ pub(crate) enum ErrorKind {
 }
 
 impl ErrorKind {
+    /// The outcome of such a failure, unless its source knows better.
+    pub(crate) const fn outcome(self) -> Outcome {
+        match self {
+            Self::Usage
+            | Self::Unsupported
+            | Self::TooLarge
+            | Self::NotFound
+            | Self::Conflict
+            | Self::OtherNetwork
+            | Self::OtherVersion => Outcome::Refused,
+            Self::NoPeers | Self::Full | Self::Unreachable => Outcome::NotNow,
+            Self::Failed
+            | Self::Timeout
+            | Self::NotSaved
+            | Self::Incomplete
+            | Self::Output
+            | Self::Unresponsive => Outcome::Unknown,
+        }
+    }
+
     /// The exit status of a program that fails so.
     pub(crate) const fn status(self) -> u8 {
         match self {

@@ -32,11 +32,15 @@ pub(crate) const MAP: &str = "$map";
 /// Bytes of a value: no message holds more.
 pub(crate) const MAX_VALUE: usize = 16 << 20;
 
+/// The bytes of a value that is binary as a whole.
+pub(crate) fn to_binary(json: &Json) -> Option<Vec<u8>> {
+    hex::decode(json.as_object().filter(|it| it.len() == 1)?.get(BIN)?.as_str()?).ok()
+}
+
 /// A value as a script wants it: text without quotes, binary as it is, all else as JSON. Text ends
 /// with the end of a line.
 pub(crate) fn to_bytes(json: &Json) -> Vec<u8> {
-    let binary = json.as_object().filter(|it| it.len() == 1).and_then(|it| it.get(BIN)?.as_str());
-    if let Some(bytes) = binary.and_then(|digits| hex::decode(digits).ok()) {
+    if let Some(bytes) = to_binary(json) {
         return bytes;
     }
     let mut text = json.as_str().map_or_else(|| json.to_string(), ToOwned::to_owned);

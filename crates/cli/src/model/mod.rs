@@ -1,6 +1,7 @@
 //! What all parts of the program share: commands, replies, errors, and their forms as text. No I/O.
 
 pub(crate) mod budget;
+pub(crate) mod calls;
 pub(crate) mod classify;
 pub(crate) mod command;
 pub(crate) mod condition;
@@ -14,5 +15,6 @@ pub(crate) mod operation;
 pub(crate) mod output;
 pub(crate) mod replies;
 pub(crate) mod spec;
+pub(crate) mod stream;
 pub(crate) mod values;
 pub(crate) mod words;

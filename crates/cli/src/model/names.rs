@@ -59,3 +59,33 @@ pub(crate) const HIDDEN: &str = "--hidden";
 
 /// Returns what identifies a path on the node's file system.
 pub(crate) const IDENTIFY: &str = "identify_path";
+
+/// As the first line of a connection, begins the protocol of calls.
+pub(crate) const HELLO: &str = "hello";
+
+/// The event that follows the last one of a stream.
+pub(crate) const END: &str = "end";
+
+/// The event that reports whether a node is ready.
+pub(crate) const HEALTH: &str = "health";
+
+/// Sends the messages that the node receives.
+pub(crate) const WATCH_MESSAGES: &str = "watch_messages";
+
+/// Sets a key that ends with its holder.
+pub(crate) const KEEP: &str = "keep";
+
+/// The event that gives that key another time to live.
+pub(crate) const KEY_RENEWED: &str = "key_renewed";
+
+/// The event of such a key that was replaced or deleted.
+pub(crate) const KEY_LOST: &str = "key_lost";
+
+pub(crate) const LOCK_ACQUIRE: &str = "lock_acquire";
+pub(crate) const LOCK_RENEW: &str = "lock_renew";
+pub(crate) const LOCK_RELEASE: &str = "lock_release";
+pub(crate) const LOCK_HOLDER: &str = "lock_holder";
+pub(crate) const INCR: &str = "incr";
+pub(crate) const TTL: &str = "ttl";
+pub(crate) const EXPIRE: &str = "expire";
+pub(crate) const GET_MANY: &str = "get_many";

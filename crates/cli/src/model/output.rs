@@ -1,5 +1,6 @@
 //! One piece of output: a reply, an event or an error, in a form for programs and one for people.
 
+use std::io::Write as _;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -200,6 +201,28 @@ impl Output {
         to_line(&self.json)
     }
 
+    /// The line of a call, with its number first.
+    pub(crate) fn to_call(&self, call: u64) -> Vec<u8> {
+        let mut line = Vec::with_capacity(128);
+        // A vector takes all bytes, and a map with keys of text can always be written.
+        let _ = write!(line, "{{\"call\":{call}");
+        let brace = line.len();
+        let _ = serde_json::to_writer(&mut line, &self.json);
+        line[brace] = b',';
+        line.push(b'\n');
+        line
+    }
+
+    /// Removes a field.
+    pub(crate) fn take(&mut self, key: &str) -> Option<Json> {
+        self.json.shift_remove(key)
+    }
+
+    /// Whether this is the event of that name.
+    pub(crate) fn is(&self, event: &str) -> bool {
+        self.get("event").is_some_and(|it| it == event)
+    }
+
     /// The object with its text and exit status, for another process of this program.
     pub(crate) fn to_record(&self) -> String {
         #[derive(Serialize)]
@@ -224,7 +247,12 @@ impl Output {
         let status = json.remove(STATUS).and_then(|it| it.as_u64());
         // Earlier releases send no kind, and later ones may have more.
         let named = json.get(KIND).and_then(|it| ErrorKind::deserialize(it).ok());
-        let kind = status.map(|status| named.unwrap_or(ErrorKind::of_status(status)));
+        let kind = match status {
+            Some(status) => Some(named.unwrap_or(ErrorKind::of_status(status))),
+            // The errors of calls have no status.
+            None if json.contains_key("outcome") => Some(named.unwrap_or(ErrorKind::Failed)),
+            None => None,
+        };
         let lacks_kind = json.contains_key("error") && !json.contains_key(KIND);
         let output = Self { json, lines: lines.unwrap_or_default(), kind, share: None };
         Ok(if lacks_kind { output.with_kind() } else { output })
@@ -283,7 +311,7 @@ impl Output {
                 list("keys").for_each(|it| push_line(&mut data, &key::json_to_text(it)))
             }
             "values" => list("values").for_each(|it| push_line(&mut data, &json::to_line(it))),
-            "items" => {
+            "items" | "get_many" => {
                 for item in list("items") {
                     let text =
                         format!("{}\t{}", key::json_to_text(&item[0]), json::to_line(&item[1]));

@@ -41,6 +41,20 @@ pub(crate) struct LockDeadline {
     pub(crate) until_ms: u64,
 }
 
+/// Of `lock_acquire` and `lock_renew`.
+#[derive(Serialize)]
+pub(crate) struct Renewal {
+    pub(crate) token: String,
+    pub(crate) left_ms: u64,
+}
+
+/// Of `records`. Earlier releases lack fields.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Records {
+    pub(crate) layer: Option<String>,
+    pub(crate) ready: Option<bool>,
+}
+
 /// Of the events of `backup_stream`.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct BackupPart {

@@ -18,6 +18,20 @@ pub(crate) struct CommandSpec {
     pub(crate) needs_network: bool,
     /// Whether its arguments are a text that people type without quotes.
     pub(crate) takes_text: bool,
+    /// What a token has to permit; nothing if it works only on the node's machine. It applies to
+    /// the commands of this name on all kinds of node.
+    pub(crate) right: Option<Right>,
+    /// Whether a client that does not know its outcome may run it again.
+    pub(crate) is_repeatable: bool,
+}
+
+/// What a command does with a node that it reaches by URL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Right {
+    Read,
+    Write,
+    /// It copies the store, with the node's secret identity.
+    Backup,
 }
 
 impl CommandSpec {
@@ -37,6 +51,8 @@ impl CommandSpec {
             in_background: false,
             needs_network: false,
             takes_text: false,
+            right: None,
+            is_repeatable: false,
         }
     }
 
@@ -59,6 +75,21 @@ impl CommandSpec {
     /// The same, but it waits for the network after the start.
     pub(crate) const fn needs_network(self) -> Self {
         Self { needs_network: true, ..self }
+    }
+
+    /// The same, but it changes nothing, and works by URL.
+    pub(crate) const fn reads(self) -> Self {
+        Self { right: Some(Right::Read), ..self }.repeatable()
+    }
+
+    /// The same, but it works by URL with a token that may write.
+    pub(crate) const fn writes(self) -> Self {
+        Self { right: Some(Right::Write), ..self }
+    }
+
+    /// The same, but a second run does no harm, however late the first one takes effect.
+    pub(crate) const fn repeatable(self) -> Self {
+        Self { is_repeatable: true, ..self }
     }
 
     /// The same, but its arguments are a text.

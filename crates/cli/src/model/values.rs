@@ -90,6 +90,19 @@ pub(crate) fn expiry(text: &str) -> Result<Duration, String> {
     Ok(expiry)
 }
 
+/// A time to live; nothing for `never`.
+pub(crate) fn time_to_live(text: &str) -> Result<Option<Duration>, String> {
+    if text == "never" {
+        return Ok(None);
+    }
+    expiry(text).map(Some).map_err(|reason| format!("{reason}, or `never`"))
+}
+
+/// What is added to a counter.
+pub(crate) fn amount(text: &str) -> Result<i64, String> {
+    text.parse().map_err(|_| format!("`{text:.64}` is not a signed integer of 64 bits"))
+}
+
 /// The time limit of an operation.
 pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
     let timeout = humantime::parse_duration(text)

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use rs2p_wire::Value;
-use serde::de::{Deserializer as _, SeqAccess, Visitor};
+use serde::de::{Deserializer, SeqAccess, Visitor};
+use serde::{Deserialize, Serialize};
 
 use crate::model::error::{Error, ErrorKind};
 use crate::model::json::{self, Dialect, MAX_VALUE, Reader};
@@ -92,30 +93,35 @@ pub(crate) fn of_line(
 }
 
 fn of_array(line: &str) -> Result<Vec<String>, serde_json::Error> {
-    struct Words;
+    serde_json::from_str(line).map(|Words(words)| words)
+}
 
-    impl<'de> Visitor<'de> for Words {
-        type Value = Vec<String>;
+/// A JSON array of strings, which are counted while they are read.
+#[derive(Serialize)]
+pub(crate) struct Words(pub(crate) Vec<String>);
 
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("an array of strings")
-        }
+impl<'de> Deserialize<'de> for Words {
+    fn deserialize<D: Deserializer<'de>>(parser: D) -> Result<Self, D::Error> {
+        parser.deserialize_seq(Self(Vec::new()))
+    }
+}
 
-        fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Vec<String>, A::Error> {
-            let mut words = Vec::new();
-            while let Some(word) = array.next_element()? {
-                if words.len() == MAX_WORDS {
-                    return Err(serde::de::Error::custom(WordError::TooMany));
-                }
-                words.push(word);
-            }
-            Ok(words)
-        }
+impl<'de> Visitor<'de> for Words {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an array of strings")
     }
 
-    let mut parser = serde_json::Deserializer::from_str(line);
-    let words = parser.deserialize_seq(Words)?;
-    parser.end().map(|()| words)
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut array: A) -> Result<Self, A::Error> {
+        while let Some(word) = array.next_element()? {
+            if self.0.len() == MAX_WORDS {
+                return Err(serde::de::Error::custom(WordError::TooMany));
+            }
+            self.0.push(word);
+        }
+        Ok(self)
+    }
 }
 
 /// Splits text at white space. A word is quoted only if a quote begins it and one ends it.

@@ -1,5 +1,6 @@
 //! The commands on keys and values, the same for each layer that holds a dictionary.
 
+mod listing;
 mod table;
 pub(crate) mod withheld;
 
@@ -10,17 +11,19 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use rs2p_wire::Value;
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 
-use crate::model::budget::{self, LISTINGS, READS, Share};
+use crate::model::budget::{LISTINGS, READS, Share};
 use crate::model::command::{Command, LockStep, Range, Write};
 use crate::model::condition::{Condition, etag};
-use crate::model::error::{Error, ErrorKind};
+use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::export::with_exact;
-use crate::model::names::{ITEMS_PAGE, LS_PAGE, SET_IF};
+use crate::model::names::{EXPIRE, LOCK_HOLDER, SET_IF, TTL};
 use crate::model::output::{Answer, Output, Style, row};
 use crate::model::{cost, json, key};
+use crate::node::locks::SharedLocks;
 use crate::node::transfer::{self, Transfer};
+use listing::{item_page, list, listing, page};
 
 pub(crate) use table::{COMMANDS, on_key};
 
@@ -69,6 +72,25 @@ pub(crate) enum Conditional {
 pub(crate) trait Dictionary: Transfer + Sync {
     async fn get(&self, key: &[u8]) -> Done<Option<Value>>;
 
+    /// The values of some keys, in their order.
+    async fn get_many(&self, keys: &[Vec<u8>]) -> Done<Vec<Option<Value>>>;
+
+    /// How long a key has to live; nothing if it never expires. Fails for an absent key.
+    async fn ttl(&self, key: &[u8]) -> Done<Option<Duration>>;
+
+    /// Gives a key the expiry of the options. `false`: it is absent, or lacks the expected value.
+    async fn expire(&self, key: &[u8], expected: Option<Value>, options: Write) -> Done<bool>;
+
+    /// The options with which any node renews a key for its holder.
+    fn keeping(&self, ttl: Duration) -> Write {
+        Write { expiry: Some(ttl), ..Write::default() }
+    }
+
+    /// Its locks, if they are not bound to the node that grants them.
+    fn shared_locks(&self) -> Option<&dyn SharedLocks> {
+        None
+    }
+
     /// Sets a key, or deletes it. `reply` gets the outcome.
     async fn write(
         &self,
@@ -91,7 +113,7 @@ pub(crate) trait Dictionary: Transfer + Sync {
     ) -> Done<Conditional>;
 
     /// Sets many keys. An error says which of them are set.
-    async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Done<Replicas>;
+    async fn update(&self, items: Vec<(Vec<u8>, Value)>, options: Write) -> Done<Replicas>;
 
     async fn pop(&self, key: &[u8]) -> Done<Option<(Value, Replicas)>>;
 
@@ -157,12 +179,22 @@ pub(super) async fn run(
         let gap = if let Some(why) = cut_off { Some(why.to_owned()) } else { node.lack()? };
         gap.map_or(Ok(()), |gap| {
             let text = format!("keys may be missing: {gap}. Use another node, or try again later");
-            Err(Error::new(ErrorKind::Incomplete, text))
+            Err(Error::new(ErrorKind::Incomplete, text).with_outcome(Outcome::NotNow))
         })
     };
     match &command {
         Command::Clear(..) => certain()?,
-        Command::SetIf(key, ..) | Command::Cas { key, .. } | Command::SetDefault(key, _) => {
+        Command::GetMany(keys) => {
+            let (output, has_all) = listing::get_many(node, keys).await?;
+            if !has_all {
+                certain()?;
+            }
+            return Ok(Reply::Done(output));
+        }
+        Command::SetIf(key, ..)
+        | Command::Cas { key, .. }
+        | Command::SetDefault(key, _)
+        | Command::Incr(key, ..) => {
             if let Err(error) = certain()
                 && (node.get(key).await?.is_none() || cut_off.is_some())
             {
@@ -214,17 +246,23 @@ async fn apply(
                 Conditional::Written(replicas) => {
                     written(on(SET_IF, &key).field("etag", tag), done, replicas)
                 }
-                Conditional::Rejected(held) => {
-                    let state = if held.is_some() { "has another value" } else { "has no value" };
-                    let text =
-                        format!("the condition does not hold: {} {state}", key::to_word(&key));
-                    return Ok(Reply::Rejected(text, held.as_ref().map(etag)));
-                }
+                Conditional::Rejected(held) => return Ok(rejected(&key, held.as_ref())),
             }
         }
-        Command::Update(items) => {
+        Command::Ttl(key) => {
+            let _turn = READS.take().await?;
+            let ttl = node.ttl(&key).await?;
+            let text = ttl.map_or_else(|| "never".to_owned(), |it| it.as_secs().to_string());
+            on(TTL, &key)
+                .field("ttl_ms", ttl.map(|it| it.as_millis() as u64))
+                .line([plain_line(text)])
+        }
+        Command::Expire(key, condition, options) => {
+            return expire(node, &key, condition, options).await;
+        }
+        Command::Update(items, options) => {
             let done = node.remark(&format!("{} set", count_of_keys(items.len())));
-            written(Output::reply("update"), &done, node.update(items).await?)
+            written(Output::reply("update"), &done, node.update(items, options).await?)
         }
         Command::Delta(key, delta) => {
             let (value, replicas) = node.merge(&key, delta).await?;
@@ -244,13 +282,15 @@ async fn apply(
             let share = share_of_deleted(&value).await;
             with_replicas(with_item(on("popitem", &key), &key, &value), replicas).holding(share)
         }
-        Command::List(name, prefix) => listing(node, cut_off, list(node, name, &prefix)).await?,
+        Command::List(what, prefix) => listing(node, cut_off, list(node, what, &prefix)).await?,
         Command::KeyPage(range) => listing(node, cut_off, page(node, range)).await?,
         Command::ItemPage(range) => listing(node, cut_off, item_page(node, range)).await?,
         Command::Clear(prefix, options) => {
             let count = node.clear(&prefix, options).await.map_err(|error| match error.kind {
                 ErrorKind::Usage => error,
-                _ => error.map_text(|it| format!("{it} (some of the keys may be deleted)")),
+                _ => error
+                    .map_text(|it| format!("{it} (some of the keys may be deleted)"))
+                    .with_outcome(Outcome::Unknown),
             })?;
             let text = format!("{} deleted", count_of_keys(count));
             Output::reply("clear").field("deleted", count).line([remark(text)])
@@ -264,7 +304,7 @@ async fn apply(
             })?;
             let token = token.map(|it| it.to_string());
             let shown = |it: &Option<String>| it.as_deref().unwrap_or("unknown").to_owned();
-            let output = on("lock_holder", &key)
+            let output = on(LOCK_HOLDER, &key)
                 .line(row("node", shown(&id)))
                 .line(row("token", shown(&token)));
             output.field("node", id).field("token", token)
@@ -273,6 +313,36 @@ async fn apply(
         Command::Import(records, flags) => transfer::import(node, &records, flags, cut_off).await?,
         command => node.run_own(command, cut_off).await?,
     }))
+}
+
+async fn expire(
+    node: &dyn Dictionary,
+    key: &[u8],
+    condition: Option<Condition>,
+    options: Write,
+) -> Done<Reply> {
+    let (mut expected, mut _share) = (None, None);
+    if let Some(condition) = &condition {
+        let (value, share) = get(node, key).await?;
+        let value = value.ok_or_else(|| absent(key))?;
+        if !condition.holds(Some(&value)) {
+            return Ok(rejected(key, Some(&value)));
+        }
+        (expected, _share) = (Some(value), Some(share));
+    }
+    if node.expire(key, expected, options).await? {
+        let text = options.expiry.map(|time| format!("expires in {}", duration(time)));
+        let text = text.unwrap_or_else(|| "never expires".to_owned());
+        return Ok(Reply::Done(on(EXPIRE, key).line([remark(text)])));
+    }
+    let held = if condition.is_some() { get(node, key).await?.0 } else { None };
+    Ok(rejected(key, Some(&held.ok_or_else(|| absent(key))?)))
+}
+
+fn rejected(key: &[u8], held: Option<&Value>) -> Reply {
+    let state = if held.is_some() { "has another value" } else { "has no value" };
+    let text = format!("the condition does not hold: {} {state}", key::to_word(key));
+    Reply::Rejected(text, held.map(etag))
 }
 
 /// Reads a value, with the memory for its answer.
@@ -302,81 +372,6 @@ pub(crate) fn absent(key: &[u8]) -> Error {
     Error::new(ErrorKind::NotFound, format!("there is no key {}", key::to_word(key)))
 }
 
-/// Reads many keys. The reply counts as a failure if some may be missing.
-async fn listing(
-    node: &dyn Dictionary,
-    cut_off: Option<&'static str>,
-    read: impl Future<Output = Answer>,
-) -> Answer {
-    let before = gap(node, cut_off).await?;
-    let turn = LISTINGS.take().await?;
-    let output = read.await?;
-    drop(turn);
-    let gap = if before.is_some() { before } else { node.gap().await? };
-    let Some(gap) = gap else { return Ok(output) };
-    Ok(output.incomplete(&format!("keys may be missing: {gap}")))
-}
-
-async fn list(node: &dyn Dictionary, name: &str, prefix: &[u8]) -> Answer {
-    let share = Share::default();
-    let output = match name {
-        "ls" | "keys" => key_list(name, &node.keys_with(prefix, &share).await?),
-        "len" => {
-            let count = node.count().await?;
-            Output::reply(name).field(name, count).line([plain_line(count.to_string())])
-        }
-        _ if prefix.is_empty() => items(name, &node.items(&share).await?),
-        _ => {
-            let mut range = Range { prefix: prefix.to_vec(), after: None, limit: 4_096 };
-            let (mut all, mut total) = (Vec::new(), 0);
-            loop {
-                let (items, next) = node.item_page(&range).await?;
-                total += items.iter().map(|(key, it)| cost::of_item(key, it)).sum::<usize>();
-                share.cover(total).await?;
-                all.extend(items);
-                let Some(next) = next else { break item_list(name, &all) };
-                range.after = Some(next.into());
-            }
-        }
-    };
-    Ok(output.holding(share))
-}
-
-async fn item_page(node: &dyn Dictionary, range: Range) -> Answer {
-    let (mut items, mut next) = node.item_page(&range).await?;
-    let (count, cost) = fitting(items.iter().map(|(key, it)| cost::of_item(key, it)));
-    if count < items.len() {
-        items.truncate(count);
-        next = items.last().map(|(key, _)| key.clone());
-    }
-    let share = Share::for_answer(cost).await?;
-    Ok(item_list(ITEMS_PAGE, &items)
-        .field("next", next.map(|key| key::to_hex(&key)))
-        .holding(share))
-}
-
-/// How many items with these costs make a page, and their total. The first always does.
-fn fitting(costs: impl Iterator<Item = usize>) -> (usize, usize) {
-    let (mut count, mut total) = (0, 0);
-    for cost in costs {
-        if count > 0 && total + cost > budget::page() {
-            break;
-        }
-        (count, total) = (count + 1, total + cost);
-    }
-    (count, total)
-}
-
-async fn page(node: &dyn Dictionary, Range { prefix, after, limit }: Range) -> Answer {
-    // One more shows whether another page follows.
-    let mut keys = node.keys_from(&prefix, after.as_deref(), limit + 1).await?;
-    let (count, cost) = fitting(keys.iter().take(limit).map(|key| cost::of_key(key)));
-    let next = (keys.len() > count).then(|| key::to_hex(&keys[count - 1]));
-    keys.truncate(count);
-    let share = Share::for_answer(cost).await?;
-    Ok(key_list(LS_PAGE, &keys).field("next", next).holding(share))
-}
-
 /// The reply to a read.
 pub(crate) fn read(output: Output, value: Option<&Value>) -> Output {
     match value {
@@ -398,23 +393,6 @@ pub(crate) async fn gap(
     cut_off: Option<&'static str>,
 ) -> Done<Option<String>> {
     if let Some(why) = cut_off { Ok(Some(why.to_owned())) } else { dictionary.gap().await }
-}
-
-fn items(name: &str, items: &[Item]) -> Output {
-    match name {
-        "values" => {
-            let list: Json = items.iter().map(|(_, value)| json::from_value(value)).collect();
-            let line = |(_, value): &Item| [plain_line(value_text(value))];
-            lines(Output::reply("values").field("values", list), items, line)
-        }
-        "items" => item_list(name, items),
-        _ => {
-            let field = |(key, value): &Item| (key::to_text(key), json::from_value(value));
-            let object: Json = items.iter().map(field).collect();
-            let text = object.to_string();
-            Output::reply("copy").field("copy", object).line([plain_line(text)])
-        }
-    }
 }
 
 /// Keys to offer for completion, in their order.
@@ -472,7 +450,11 @@ pub(crate) fn store_text(path: &Path, size: Option<u64>, problem: Option<&str>) 
 
 fn with_value(output: Output, value: &Value) -> Output {
     // The text first: its tree of JSON is gone before the next one is built.
-    let output = output.line([plain_line(value_text(value))]);
+    with_fields(output.line([plain_line(value_text(value))]), value)
+}
+
+/// A value for programs alone.
+pub(crate) fn with_fields(output: Output, value: &Value) -> Output {
     with_exact(output, [value]).field("value", json::from_value(value))
 }
 
@@ -495,31 +477,4 @@ fn plain_line(text: String) -> (Style, String) {
 /// A key and its value on a line.
 fn pair(key: &[u8], value: &Value) -> [(Style, String); 2] {
     [(Style::Bold, key::to_word(key)), (Style::Plain, format!(" = {}", value_text(value)))]
-}
-
-fn item_list(command: &str, items: &[Item]) -> Output {
-    let item = |(key, value): &Item| json!([key::to_json(key), json::from_value(value)]);
-    let output = lines(Output::reply(command), items, |(key, value)| pair(key, value));
-    with_exact(
-        output.field("items", items.iter().map(item).collect::<Json>()),
-        items.iter().map(|it| &it.1),
-    )
-}
-
-fn key_list(command: &str, keys: &[Bytes]) -> Output {
-    let list: Json = keys.iter().map(|key| key::to_json(key)).collect();
-    let output = Output::reply(command).field("keys", list);
-    lines(output, keys, |key| [(Style::Bold, key::to_word(key))])
-}
-
-/// A line for each, or one that says that there are none.
-fn lines<T, const N: usize>(
-    output: Output,
-    all: &[T],
-    line: impl Fn(&T) -> [(Style, String); N],
-) -> Output {
-    if all.is_empty() {
-        return output.line([remark("there are no keys".to_owned())]);
-    }
-    all.iter().fold(output, |output, one| output.line(line(one)))
 }

@@ -15,7 +15,8 @@ pub(crate) const COMMAND: CommandSpec = on_key(
     "entries [PREFIX]",
     "show up to 50 keys with their values and leases",
     (0, Some(1)),
-);
+)
+.reads();
 
 /// The keys of one reply.
 pub(crate) const MAX_KEYS: usize = 50;

@@ -9,6 +9,7 @@ use crate::model::command::{Command, LockStep};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::{FileOperation, Operation};
 use crate::model::output::{Output, row};
+use crate::model::spec::CommandSpec;
 use crate::node::dictionary::{self, Dictionary, Reply};
 use crate::node::help;
 use crate::node::monitor::members;
@@ -23,14 +24,16 @@ pub(crate) struct HttpAccess {
 }
 
 impl Host {
+    pub(crate) fn spec(&self, name: &str) -> Option<&'static CommandSpec> {
+        self.commands.iter().copied().find(|spec| spec.name == name)
+    }
+
     /// The command that some words stand for on this kind of node.
     pub(crate) fn parse(&self, name: &str, words: &[String]) -> Result<Command, Error> {
         if name == "help" {
             return Ok(Command::Help(words.first().cloned()));
         }
-        let commands = self.layer.commands();
-        let spec = commands.iter().find(|spec| spec.name == name);
-        let spec = spec.ok_or_else(|| help::unknown(name, &commands))?;
+        let spec = self.spec(name).ok_or_else(|| help::unknown(name, &self.commands))?;
         if !spec.takes(words.len()) {
             return Err(Error::usage(format!("usage: {}", spec.usage)));
         }
@@ -44,9 +47,7 @@ impl Host {
         progress: &Progress,
     ) -> Result<Reply, Error> {
         Ok(Reply::Done(match command {
-            Command::Help(name) => {
-                help::help(&self.layer.commands(), self.layer.note(), name.as_deref())?
-            }
+            Command::Help(name) => help::help(&self.commands, self.layer.note(), name.as_deref())?,
             Command::Health => self.examine().await.to_output(),
             Command::Members => members::to_output(&*self.layer.members(self.describe()).await?),
             command => {
@@ -70,8 +71,7 @@ impl Host {
                 return self.acquire(key, lease, wait).await.map(Reply::Done);
             }
             Command::Lock(key, LockStep::Renew(token)) => {
-                self.require_member()?;
-                return self.grants.renew("lock_renew", &(key, token)).map(Reply::Done);
+                return self.renew(&(key, token)).await.map(Reply::Done);
             }
             Command::Lock(key, LockStep::Release(token)) => {
                 return self.release(&(key, token)).await.map(Reply::Done);

@@ -19,7 +19,8 @@ pub(crate) const BUILT_IN: &[CommandSpec] = &[
         "list the commands",
         (0, Some(1)),
         Completes::Nothing,
-    ),
+    )
+    .reads(),
     CommandSpec::new(
         "quit",
         "quit",

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -13,11 +12,13 @@ use tokio::sync::{RwLock, watch};
 use tokio::time::timeout;
 
 use super::layer::Layer;
-use crate::model::error::{Error, ErrorKind};
+use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::names::STOP_FAILED;
 use crate::model::output::{Output, Style};
+use crate::model::spec::CommandSpec;
+use crate::node::calls::Calls;
 use crate::node::execute::HttpAccess;
-use crate::node::locks::Grants;
+use crate::node::locks::{Grants, Issued};
 use crate::node::watch::events::Events;
 use crate::node::watch::watchers::Watchers;
 use crate::term::printer::Printer;
@@ -25,6 +26,10 @@ use crate::term::printer::Printer;
 /// A running node.
 pub(crate) struct Host {
     pub(crate) layer: Box<dyn Layer>,
+    pub(crate) commands: Vec<&'static CommandSpec>,
+    /// What identifies its network for clients.
+    pub(crate) network: String,
+    pub(crate) calls: Calls,
     /// The name by which other processes find it.
     pub(crate) name: String,
     pub(crate) socket: Option<PathBuf>,
@@ -34,6 +39,7 @@ pub(crate) struct Host {
     pub(crate) lacks_store: bool,
     pub(super) watchers: Watchers,
     pub(super) grants: Grants,
+    pub(super) issued: tokio::sync::Mutex<Issued>,
     /// The file of its store. One client at a time copies it.
     pub(crate) store: tokio::sync::Mutex<Option<PathBuf>>,
     /// What is wrong with the tokens or the certificate of the HTTP interface.
@@ -41,6 +47,8 @@ pub(crate) struct Host {
     /// What the node has not taken over from its key file.
     pub(crate) key_warning: watch::Sender<Option<String>>,
     pub(super) events: Events,
+    /// Apart, so that other events do not displace them.
+    pub(super) messages: Events,
     entry: watch::Sender<Entry>,
     /// Both versions, if the last attempt to connect has reached no node, and refused one for its version.
     pub(crate) refusal: watch::Sender<Option<String>>,
@@ -49,8 +57,16 @@ pub(crate) struct Host {
     stopper: OnceLock<Printer>,
     /// Keys that a process on this machine holds or waits for.
     locks: Mutex<BTreeMap<Vec<u8>, Arc<RwLock<()>>>>,
-    is_ending: AtomicBool,
-    is_closing: AtomicBool,
+    phase: watch::Sender<Phase>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Running,
+    /// It takes no new calls, and finishes the others.
+    Ending,
+    /// Its layer stops.
+    Closing,
 }
 
 /// How far the node is with connecting to the nodes that it was given.
@@ -73,25 +89,29 @@ impl Host {
         watchers: Watchers,
     ) -> Self {
         Self {
+            commands: layer.commands(),
+            network: String::new(),
+            calls: Calls::new(),
             layer,
             name,
             socket: None,
             http,
             watchers,
             grants: Grants::default(),
+            issued: tokio::sync::Mutex::default(),
             has_store: store.is_some(),
             lacks_store: false,
             store: store.into(),
             http_warnings: watch::Sender::default(),
             key_warning: watch::Sender::default(),
             events: Events::new(),
+            messages: Events::new(),
             entry: watch::Sender::new(Entry::Done),
             refusal: watch::Sender::new(None),
             stop: watch::Sender::new(false),
             stopper: OnceLock::new(),
             locks: Mutex::default(),
-            is_ending: AtomicBool::new(false),
-            is_closing: AtomicBool::new(false),
+            phase: watch::Sender::new(Phase::Running),
         }
     }
 
@@ -124,9 +144,16 @@ impl Host {
     /// Fails for an excluded node, whose locks and shares no member would see.
     pub(super) fn require_member(&self) -> Result<(), Error> {
         if self.is_excluded() {
-            return Err(Error::new(ErrorKind::Incomplete, format!("{EXCLUDED}: use another node")));
+            return self.require_network();
         }
         Ok(())
+    }
+
+    /// Fails if the node cannot answer for its network.
+    pub(super) fn require_network(&self) -> Result<(), Error> {
+        let Some(why) = self.cut_off() else { return Ok(()) };
+        let error = Error::new(ErrorKind::Incomplete, format!("{why}: use another node"));
+        Err(error.with_outcome(Outcome::NotNow))
     }
 
     /// Waits until the first attempts to connect have ended.
@@ -160,18 +187,6 @@ impl Host {
             ));
         };
         caught_up.err().map(|reason| format!("this answer is from this node alone: {reason}"))
-    }
-
-    /// Prints the node's events, and passes them to those who subscribe, until the node has stopped
-    /// or nobody reads. If they `are_hidden`, only subscribers get them.
-    pub(crate) async fn forward_events(&self, printer: &Printer, are_hidden: bool) {
-        while let Some(output) = self.layer.next_event().await {
-            if are_hidden {
-                self.events.send(&output);
-            } else if !self.publish(output, printer).await {
-                return;
-            }
-        }
     }
 
     /// Prints when the disk fails, and when it works again, until the node has stopped.
@@ -247,24 +262,39 @@ impl Host {
 
     /// From now on, the node is not ready.
     pub(crate) fn announce_end(&self) {
-        self.is_ending.store(true, Ordering::SeqCst);
+        self.phase.send_replace(Phase::Ending);
         #[cfg(unix)]
         crate::node::monitor::systemd::stopping();
     }
 
     pub(crate) fn is_ending(&self) -> bool {
-        self.is_ending.load(Ordering::SeqCst)
+        *self.phase.borrow() >= Phase::Ending
+    }
+
+    /// Completes when the node has [announced its end](Self::announce_end).
+    pub(crate) async fn ending(&self) {
+        self.reached(Phase::Ending).await;
+    }
+
+    /// Completes when the node begins to [close](Self::close).
+    pub(crate) async fn closing(&self) {
+        self.reached(Phase::Closing).await;
+    }
+
+    async fn reached(&self, phase: Phase) {
+        // The sender lives as long as this.
+        let _ = self.phase.subscribe().wait_for(|current| *current >= phase).await;
     }
 
     /// Stops the node in an orderly way.
     pub(crate) async fn close(&self) -> Result<(), Error> {
-        self.is_closing.store(true, Ordering::SeqCst);
+        self.phase.send_replace(Phase::Closing);
         self.grants.abandon();
         self.layer.close().await
     }
 
     pub(crate) fn is_closing(&self) -> bool {
-        self.is_closing.load(Ordering::SeqCst)
+        *self.phase.borrow() == Phase::Closing
     }
 
     /// The keys whose locks processes on this machine hold or wait for.
@@ -280,8 +310,10 @@ impl Host {
     /// What the command `lock` takes exclusively. `hold` shares it, so that the two exclude each other.
     pub(crate) fn local_lock(&self, key: &[u8]) -> Arc<RwLock<()>> {
         let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
-        // Those that nobody holds or waits for.
-        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        // Those that nobody holds or waits for go whenever the table has doubled.
+        if locks.len().is_power_of_two() {
+            locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        }
         locks.entry(key.to_vec()).or_default().clone()
     }
 }

@@ -1,9 +1,14 @@
-//! Locks of the library that the node holds for its clients.
+//! Locks of the library that the node takes for its clients.
+//!
+//! Any member of a ring renews or releases a lock by its token, so a node keeps no guard for a
+//! client that renews its lock itself. Only the granting node of a dictionary can do that.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use async_trait::async_trait;
+use futures_util::future::join_all;
 use rs2p_mesh::LockGuard;
 use tokio::sync::OwnedRwLockReadGuard;
 use tokio::task::JoinSet;
@@ -11,10 +16,22 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::model::error::{Error, ErrorKind};
 use crate::model::key;
-use crate::model::output::{Answer, Style};
+use crate::model::names::{LOCK_ACQUIRE, LOCK_RELEASE, LOCK_RENEW};
+use crate::model::output::{Answer, Output, Style};
+use crate::model::replies::Renewal;
 use crate::model::values::Lease;
 use crate::node::dictionary::on;
 use crate::node::host::Host;
+
+/// The locks of a network in which every node can act for a holder.
+#[async_trait]
+pub(crate) trait SharedLocks: Sync {
+    /// The new deadline; nothing if the token does not hold the lock.
+    async fn renew(&self, key: &[u8], token: u64) -> Result<Option<Instant>, Error>;
+
+    /// Whether the token has held the lock until now.
+    async fn release(&self, key: &[u8], token: u64) -> Result<bool, Error>;
+}
 
 /// A lock in use. Dropping it lets the lease run out.
 pub(crate) struct Held {
@@ -44,8 +61,16 @@ impl Held {
 #[derive(Clone, Default)]
 pub(super) struct Grants(Arc<Mutex<BTreeMap<Id, Granted>>>);
 
+/// The shared locks that this node has granted to such clients. They only count towards the limit.
+#[derive(Default)]
+pub(super) struct Issued {
+    tokens: BTreeMap<Vec<u8>, u64>,
+    /// When a check has last found all of them held.
+    full_since: Option<Instant>,
+}
+
 /// A key and a fencing token.
-type Id = (Vec<u8>, u64);
+pub(crate) type Id = (Vec<u8>, u64);
 
 struct Granted {
     held: Held,
@@ -96,7 +121,33 @@ impl Host {
         Ok(())
     }
 
-    pub(super) async fn release(&self, id: &Id) -> Answer {
+    /// Renews a lock that any member has granted, and returns its deadline.
+    pub(crate) async fn renew_shared(&self, id: &Id) -> Result<Instant, Error> {
+        let locks = self.dictionary()?.shared_locks().ok_or_else(|| {
+            let text = "only the granting node renews a lock of `rs2p sync`: use `rs2p chord`";
+            Error::new(ErrorKind::Unsupported, text)
+        })?;
+        self.require_member()?;
+        locks.renew(&id.0, id.1).await?.ok_or_else(|| ended(id))
+    }
+
+    pub(super) async fn renew(&self, id: &Id) -> Answer {
+        if self.dictionary()?.shared_locks().is_some() {
+            return Ok(renewal(LOCK_RENEW, id, self.renew_shared(id).await?));
+        }
+        self.require_member()?;
+        self.grants.renew(LOCK_RENEW, id)
+    }
+
+    pub(crate) async fn release(&self, id: &Id) -> Answer {
+        if let Some(locks) = self.dictionary()?.shared_locks() {
+            let was_held = locks.release(&id.0, id.1).await?;
+            let tokens = &mut self.issued.lock().await.tokens;
+            if tokens.get(&id.0) == Some(&id.1) {
+                tokens.remove(&id.0);
+            }
+            return if was_held { Ok(on(LOCK_RELEASE, &id.0)) } else { Err(ended(id)) };
+        }
         let held = self.grants.table().remove(id).ok_or_else(|| not_held(id))?.held;
         let was_held = held.guard.as_ref().is_some_and(LockGuard::is_held);
         held.release().await;
@@ -106,7 +157,7 @@ impl Host {
         // A guard does not report whether its release has reached the network.
         let holder = self.dictionary()?.holder(&id.0).await;
         if holder.is_ok_and(|it| it.is_none_or(|(_, token)| token != Some(id.1))) {
-            return Ok(on("lock_release", &id.0));
+            return Ok(on(LOCK_RELEASE, &id.0));
         }
         let text = "the release is not confirmed: the lock ends with its lease at the latest";
         Err(Error::new(ErrorKind::Timeout, text))
@@ -118,26 +169,57 @@ impl Host {
         Lease(lease): Lease,
         wait: Duration,
     ) -> Answer {
-        if let Some(why) = self.cut_off() {
-            return Err(Error::new(ErrorKind::Incomplete, format!("{why}: use another node")));
+        self.require_network()?;
+        if self.dictionary()?.shared_locks().is_some() {
+            return self.acquire_shared(key, lease, wait).await;
         }
-        check_room(&self.grants.table())?;
+        check_room(self.grants.table().len())?;
         let mut held = self.take_lock(&key, lease, Some(wait)).await?;
         let id = (key, held.guard.as_ref().map_or(0, LockGuard::token));
         let mut table = self.grants.table();
         // Other requests may have taken the room meanwhile.
-        check_room(&table).inspect_err(|_| drop(held.guard.take()))?;
+        check_room(table.len()).inspect_err(|_| drop(held.guard.take()))?;
         table.insert(
             id.clone(),
             Granted { held, lease, until: Instant::now() + lease, timer: JoinSet::new() },
         );
         drop(table);
-        Ok(self.grants.renew("lock_acquire", &id)?.line([(Style::Plain, id.1.to_string())]))
+        Ok(self.grants.renew(LOCK_ACQUIRE, &id)?.line([(Style::Plain, id.1.to_string())]))
+    }
+
+    async fn acquire_shared(&self, key: Vec<u8>, lease: Duration, wait: Duration) -> Answer {
+        self.make_room(&mut *self.issued.lock().await).await?;
+        let mut held = self.take_lock(&key, lease, Some(wait)).await?;
+        // Until the end, a failure or a cancellation drops the guard, which releases the lock.
+        let guard = held.guard.take().ok_or(rs2p_mesh::Stopped)?;
+        let mut issued = self.issued.lock().await;
+        self.make_room(&mut issued).await?;
+        let id = (key, guard.token());
+        let deadline = guard.deadline().ok_or_else(|| ended(&id))?;
+        issued.tokens.insert(id.0.clone(), id.1);
+        guard.abandon();
+        Ok(renewal(LOCK_ACQUIRE, &id, deadline.into()).line([(Style::Plain, id.1.to_string())]))
+    }
+
+    /// At the limit, forgets the locks that have expired, or that another member has released.
+    async fn make_room(&self, issued: &mut Issued) -> Result<(), Error> {
+        let is_known = issued.full_since.is_some_and(|since| since.elapsed() < RECOUNT);
+        if issued.tokens.len() >= MAX_GRANTS && !is_known {
+            let node = self.dictionary()?;
+            let holders = join_all(issued.tokens.keys().map(|key| node.holder(key))).await;
+            let mut holders = holders.into_iter();
+            issued.tokens.retain(|_, token| match holders.next() {
+                Some(Ok(holder)) => holder.is_some_and(|(_, held)| held == Some(*token)),
+                _ => true,
+            });
+            issued.full_since = (issued.tokens.len() >= MAX_GRANTS).then(Instant::now);
+        }
+        check_room(issued.tokens.len())
     }
 }
 
 impl Grants {
-    pub(super) fn renew(&self, command: &str, id: &Id) -> Answer {
+    fn renew(&self, command: &str, id: &Id) -> Answer {
         let (mut table, now) = (self.table(), Instant::now());
         let granted = table.get_mut(id).filter(|it| now < it.until).ok_or_else(|| not_held(id))?;
         let guard = granted.held.guard.as_ref().filter(|guard| guard.is_held());
@@ -149,10 +231,7 @@ impl Grants {
         granted.timer = JoinSet::new();
         granted.timer.spawn(self.clone().expire(id.clone(), granted.until));
         // If this node fails now, the lock lasts only as long as the network has confirmed.
-        let left = granted.until.min(confirmed.into()) - now;
-        Ok(on(command, &id.0)
-            .field("token", id.1.to_string())
-            .field("left_ms", left.as_millis() as u64))
+        Ok(renewal(command, id, granted.until.min(confirmed.into())))
     }
 
     /// Lets all leases run out, because their holders may still be at work.
@@ -174,8 +253,21 @@ impl Grants {
     }
 }
 
-fn check_room(table: &BTreeMap<Id, Granted>) -> Result<(), Error> {
-    if table.len() < MAX_GRANTS {
+fn renewal(command: &str, (key, token): &Id, deadline: Instant) -> Output {
+    let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis() as u64;
+    on(command, key).with(Renewal { token: token.to_string(), left_ms })
+}
+
+fn ended((key, token): &Id) -> Error {
+    let text = format!(
+        "the token {token} does not hold the lock {}: it has ended. Stop the work, and acquire it again",
+        key::to_word(key)
+    );
+    Error::new(ErrorKind::Conflict, text)
+}
+
+fn check_room(count: usize) -> Result<(), Error> {
+    if count < MAX_GRANTS {
         return Ok(());
     }
     let text = format!("this node holds {MAX_GRANTS} locks: release some, or use another node");
@@ -192,3 +284,6 @@ fn not_held((key, token): &Id) -> Error {
 }
 
 const MAX_GRANTS: usize = 1_024;
+
+/// How long a node at its limit refuses locks before it checks the others again.
+const RECOUNT: Duration = Duration::from_secs(5);

@@ -3,8 +3,14 @@
 //! Every command ends in [`host::Host::execute`]. [`sync`], [`chord`], [`kad`] and [`mesh`] implement
 //! [`layer::Layer`] on their libraries, and the first two also [`dictionary::Dictionary`].
 
-use crate::model::spec::CommandSpec;
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
+use crate::model::names::BACKUP_STREAM;
+use crate::model::spec::{CommandSpec, Right};
+use crate::model::stream;
+
+pub(crate) mod calls;
 pub(crate) mod chord;
 pub(crate) mod dictionary;
 pub(crate) mod entries;
@@ -13,6 +19,7 @@ pub(crate) mod files;
 pub(crate) mod help;
 pub(crate) mod host;
 pub(crate) mod kad;
+pub(crate) mod keep;
 pub(crate) mod layer;
 pub(crate) mod limits;
 mod listen;
@@ -35,4 +42,18 @@ pub(crate) fn commands_of(layer: &str) -> Vec<&'static CommandSpec> {
         "kad" => kad::commands(),
         _ => mesh::commands(),
     }
+}
+
+/// The command of this name, if it works by URL.
+pub(crate) fn by_url(name: &str) -> Option<&'static CommandSpec> {
+    const BACKUP: &CommandSpec = &CommandSpec {
+        right: Some(Right::Backup),
+        ..CommandSpec::plain(BACKUP_STREAM, "send a copy of the store")
+    };
+    static ALL: LazyLock<BTreeMap<&str, &CommandSpec>> = LazyLock::new(|| {
+        let unlisted = help::BUILT_IN.iter().chain(stream::COMMANDS).chain([BACKUP]);
+        let all = LAYERS.into_iter().flat_map(commands_of).chain(unlisted);
+        all.filter(|spec| spec.right.is_some()).map(|spec| (spec.name, spec)).collect()
+    });
+    ALL.get(name).copied()
 }

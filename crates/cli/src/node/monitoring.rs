@@ -59,13 +59,15 @@ impl Host {
         health
     }
 
-    /// Starts to report the node's state to other nodes, and to the service manager.
+    /// Starts to report the node's state to clients, to other nodes, and to the service manager.
     pub(crate) fn start_reports(self: &Arc<Self>) {
         if let Some(warning) = descriptors::shortage() {
             tracing::warn!("{warning}");
         }
         #[cfg(unix)]
         monitor::systemd::start(self);
+        let host = self.clone();
+        tokio::spawn(async move { host.report_standing().await });
         let host = self.clone();
         tokio::spawn(async move {
             // It ends with the node.

@@ -68,6 +68,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         (0, Some(2)),
         Completes::Nothing,
     )
+    .reads()
     .needs_network(),
     CommandSpec::new(
         IMPORT_LINES,
@@ -76,6 +77,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         (0, None),
         Completes::Nothing,
     )
+    .writes()
     .needs_network(),
 ];
 

@@ -1,7 +1,9 @@
 //! The command `watch` of another process: sends it the changes of some keys, or all events.
 
+mod barrier;
 pub(super) mod events;
 mod feed;
+mod forward;
 pub(crate) mod watchers;
 
 use std::pin::Pin;
@@ -20,14 +22,26 @@ use crate::model::error::Error;
 use crate::model::export::with_exact;
 use crate::model::names::{RESUMED, STALE};
 use crate::model::output::{Output, Style, name};
+use crate::model::stream::Subject;
 use crate::model::{json, key};
 
 /// The events that a watcher has asked for, until the node ends. Each gap is an event `missed`.
 pub(crate) type Subscription = BoxStream<'static, Output>;
 
 impl Host {
+    pub(crate) async fn watch(self: &Arc<Self>, subject: Subject) -> Result<Subscription, Error> {
+        match subject {
+            Subject::Events => self.watch_events().await,
+            Subject::Messages => {
+                let place = self.watchers.admit()?;
+                Ok(self.messages.subscribe().inspect(move |_| _ = &place).boxed())
+            }
+            Subject::Keys { prefix, lists } => self.watch_keys(prefix, lists).await,
+        }
+    }
+
     /// Subscribes to all events of the node.
-    pub(crate) async fn watch_events(&self) -> Result<Subscription, Error> {
+    async fn watch_events(&self) -> Result<Subscription, Error> {
         let (place, events) = (self.watchers.admit()?, self.events.subscribe());
         let interest = self.layer.subscribe();
         if interest.is_some() {
@@ -45,7 +59,7 @@ impl Host {
     }
 
     /// Subscribes to the keys with a prefix; if it `lists`, beginning with their current values.
-    pub(crate) async fn watch_keys(
+    async fn watch_keys(
         self: &Arc<Self>,
         prefix: Vec<u8>,
         lists: bool,

@@ -8,13 +8,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, OptionFuture};
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use rs2p_base::{Endpoint, NetworkKey};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
 use crate::config::home::{Home, Keep, Request, Start};
+use crate::config::network;
 use crate::config::options::NodeOptions;
 use crate::http;
 use crate::model::error::Error;
@@ -116,6 +117,7 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Error
         let watchers = Watchers::new(options.http.http_max_connections.get());
         let mut host = Host::new(layer, home.name.clone(), home.store.clone(), access, watchers);
         host.socket = home.presence.as_ref().and_then(|it| it.socket());
+        host.network = network::identity(settings.kind, settings.network, settings.key.as_ref());
         host.lacks_store = home.store.is_none() && !options.memory;
         let host = Arc::new(host);
         // Before the first request, which has to wait for the network.
@@ -237,9 +239,10 @@ impl Session<'_> {
     ) -> Result<(), Error> {
         let orderly = async {
             self.host.announce_end();
-            if let Some(http) = self.http {
-                http.drain().await;
-            }
+            tokio::join!(
+                self.host.calls.drain(),
+                OptionFuture::from(self.http.map(http::Server::drain))
+            );
             let closed = self.host.close().await;
             if let Some(reason) = closed.as_ref().err().and_then(Error::text) {
                 // The node's own exit status reports it, too.

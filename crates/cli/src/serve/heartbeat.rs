@@ -11,15 +11,20 @@ use crate::term::printer::Printer;
 /// Sends a heartbeat after each interval, given in milliseconds, until the connection ends.
 pub(crate) async fn send(host: Arc<Host>, printer: Printer, interval: String) {
     let interval = Duration::from_millis(interval.parse().unwrap_or(u64::MAX));
+    tokio::select! {
+        () = printer.closed() => {}
+        // A client with a full queue has enough to read.
+        () = beat(&host, interval, |event| printer.try_print(&event)) => {}
+    }
+}
+
+/// Passes on a heartbeat after each interval. It never completes.
+pub(super) async fn beat(host: &Host, interval: Duration, send: impl Fn(Output)) {
     loop {
-        tokio::select! {
-            () = printer.closed() => return,
-            () = tokio::time::sleep(interval.clamp(SHORTEST, LONGEST)) => {}
-        }
+        tokio::time::sleep(interval.clamp(SHORTEST, LONGEST)).await;
         // This blocks if the state machine of the node is stuck.
         host.layer.peer_count();
-        // A client with a full queue has enough to read.
-        printer.try_print(&Output::event(HEARTBEAT));
+        send(Output::event(HEARTBEAT));
     }
 }
 

@@ -10,11 +10,11 @@ use rs2p_mesh::LockGuard;
 use tokio::time::Instant;
 
 use crate::model::error::{Error, ErrorKind};
-use crate::model::key::{self, parse_key};
+use crate::model::key;
 use crate::model::names::{HOLD, LOCK_LOST, LOCK_RENEWED, UNLOCK};
 use crate::model::output::Output;
 use crate::model::replies::{Grant, LockDeadline};
-use crate::model::values::Lease;
+use crate::model::stream::{Claim, Hold};
 use crate::model::words;
 use crate::node::host::Host;
 use crate::node::locks::Held;
@@ -56,16 +56,11 @@ pub(crate) async fn serve(
 }
 
 async fn take(host: &Host, words: &[String]) -> Result<Held, Error> {
-    let usage = Error::usage;
-    let ([name, lease] | [name, lease, _]) = words else {
-        return Err(usage(format!("usage: {HOLD} KEY LEASE [WAIT]")));
+    let Hold { key, lease, claim: Claim::Wait(wait) } = Hold::parse(words)? else {
+        return Err(Error::usage(
+            "only a call continues a lock: begin the connection with `hello`",
+        ));
     };
-    let (key, Lease(lease)) = (parse_key(name)?, lease.parse().map_err(usage)?);
-    let wait = words.get(2).map(|word| {
-        humantime::parse_duration(word)
-            .map_err(|_| usage(format!("`{word}` is not a duration such as 0s, 500ms or 2m")))
-    });
-    let wait = wait.transpose()?;
     host.take_lock(&key, lease, wait).await
 }
 
@@ -112,7 +107,7 @@ async fn report(
 }
 
 /// Adds a deadline by both clocks, because the reader cannot know how long the line was on its way.
-fn with_deadline(output: Output, deadline: std::time::Instant) -> Output {
+pub(super) fn with_deadline(output: Output, deadline: std::time::Instant) -> Output {
     // In this order, a pause between the two makes the deadline earlier.
     let now = UNIX_EPOCH.elapsed().unwrap_or_default();
     let left = Instant::from_std(deadline).saturating_duration_since(Instant::now());

@@ -1,6 +1,7 @@
 //! Lines of commands for a node: from its own standard input, and from its control socket.
 //!
-//! A [`session`] answers commands in their order. Long ones run in the [`background`].
+//! A [`session`] answers commands in their order. Long ones run in the [`background`]. A connection
+//! that begins with `hello` runs [`calls`] instead, many at once.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tokio::time::timeout;
 
+use crate::model::error::Error;
 use crate::node::host::Host;
 use crate::serve::session::{Client, End, Kind};
 use crate::term::input::Inputs;
@@ -15,25 +17,25 @@ use crate::term::printer::{Format, Printer};
 
 pub(crate) mod background;
 mod backup;
+pub(crate) mod calls;
 pub(crate) mod heartbeat;
 pub(crate) mod hold;
-mod seat;
+pub(crate) mod lines;
 pub(crate) mod server;
 pub(crate) mod session;
 pub(crate) mod socket;
 
-pub(crate) use seat::Seat;
-
-/// Answers the commands of another process until it has no more.
+/// Answers the commands of another process until it has no more. With a `refusal`, it can only
+/// inspect or stop the node.
 pub(crate) async fn serve_process(
     host: Arc<Host>,
-    seat: Seat,
+    refusal: Option<Error>,
     mut inputs: Inputs,
     writer: impl tokio::io::AsyncWrite + Send + Unpin + 'static,
 ) {
     let printer = Printer::to_process(writer, Format::Json);
     let mut client = Client::new(host.clone(), printer.clone(), Kind::Process);
-    client.seat = seat;
+    client.refusal = refusal;
     let end = client.serve(&mut inputs).await;
     if end == End::Stop && host.stopping().now_or_never().is_none() {
         // The node ends after this answer, whether the client reads it or not.

@@ -1,24 +1,20 @@
 //! The node's side of the control socket.
 
-use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::OptionFuture;
-use interprocess::local_socket::tokio::Listener;
+use interprocess::local_socket::tokio::{Listener, Stream};
 use interprocess::local_socket::traits::tokio::Listener as _;
-use rs2p_base::net::fit_memory;
-use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
+use super::lines::Lines;
 use super::socket::SocketFile;
+use super::{calls, serve_process};
 use crate::config::descriptors;
 use crate::config::home::Presence;
-use crate::model::budget::LONG_LINES;
+use crate::model::error::{Error, ErrorKind};
 use crate::node::host::Host;
-use crate::serve::{Seat, serve_process};
-use crate::term::input::{Input, Inputs, MAX_LINE, Typed};
 
 /// Takes commands until it is dropped.
 pub(crate) struct Control {
@@ -64,66 +60,32 @@ async fn accept(
                 continue;
             }
         };
-        let (host, (reader, writer)) = (host.clone(), tokio::io::split(stream));
-        let descriptor = descriptors::admit_client().map_err(|_| spare);
-        let (seat, lines) = match descriptor {
-            Ok(_) => (Seat::among(places.clone()), read_lines(reader, None)),
-            Err(_) => (Seat::denied(), read_lines(reader, Some(SPARE_IDLE))),
-        };
+        let place = places.clone().try_acquire_owned().map_err(|_| too_many());
+        let place = place.and_then(|place| Ok((place, descriptors::admit_client()?)));
+        let (host, refusal) = (host.clone(), place.as_ref().err().cloned());
+        let place = place.map_err(|_| spare);
         tokio::spawn(async move {
-            serve_process(host, seat, lines, writer).await;
-            drop(descriptor);
+            converse(host, stream, refusal).await;
+            drop(place);
         });
     }
     std::future::pending().await
 }
 
-/// The lines of a connection, as they come. They end if one takes longer than `idle`.
-pub(crate) fn read_lines(
-    reader: impl tokio::io::AsyncRead + Send + Unpin + 'static,
-    idle: Option<Duration>,
-) -> Inputs {
-    let (queue, typed) = mpsc::channel(1);
-    tokio::spawn(async move {
-        let mut reader = BufReader::new(reader);
-        // Lines can be long, so none is read before there is room for it.
-        while let Ok(room) = queue.reserve().await {
-            let line = tokio::select! {
-                line = next_line(&mut reader) => line,
-                () = queue.closed() => return,
-                Some(()) = OptionFuture::from(idle.map(tokio::time::sleep)) => break,
-            };
-            let Some(line) = line.transpose() else { break };
-            let goes_on = line.is_ok();
-            let wrong = |error| Input::Wrong(format!("the line cannot be read: {error}")).into();
-            room.send(line.unwrap_or_else(wrong));
-            if !goes_on {
-                break;
-            }
-        }
-        let _ = queue.send(Input::End.into()).await;
-    });
-    Inputs::new(typed)
+/// A connection with a `refusal` uses the reserve, and has to be quick.
+async fn converse(host: Arc<Host>, stream: Stream, refusal: Option<Error>) {
+    let (reader, writer) = tokio::io::split(stream);
+    let (mut lines, idle) = (Lines::new(reader), refusal.as_ref().map(|_| SPARE_IDLE));
+    let first = lines.next(idle).await;
+    match calls::greeting(&first).filter(|_| refusal.is_none()) {
+        Some(greeting) => calls::serve(host, None, greeting, lines, Box::new(writer)).await,
+        None => serve_process(host, refusal, lines.into_inputs(first, idle), writer).await,
+    }
 }
 
-/// The next line without its ending; `None` at the end.
-async fn next_line(reader: impl AsyncBufRead + Unpin) -> io::Result<Option<Typed>> {
-    let (short, longest) = (fit_memory(1 << 20, 4_096), fit_memory(MAX_LINE, 16));
-    let (mut reader, mut line, mut turn) = (reader.take(short as u64), Vec::new(), None);
-    if reader.read_until(b'\n', &mut line).await? == 0 {
-        return Ok(None);
-    }
-    if line.len() == short && !line.ends_with(b"\n") {
-        turn = Some(LONG_LINES.take().await.map_err(|error| io::Error::other(error.text))?);
-        reader.set_limit((longest + 1 - short) as u64);
-        reader.read_until(b'\n', &mut line).await?;
-    }
-    if line.pop_if(|byte| *byte == b'\n').is_none() && line.len() > longest {
-        return Err(io::Error::other(format!("it is over the limit of {longest} bytes")));
-    }
-    line.pop_if(|byte| *byte == b'\r');
-    let line = String::from_utf8(line).map_err(|_| io::Error::other("it is not UTF-8"))?;
-    Ok(Some(Typed { input: Input::Line(line), done: None, turn }))
+fn too_many() -> Error {
+    let text = format!("the node has {MAX_CLIENTS} clients on its control socket: close some");
+    Error::new(ErrorKind::Full, text)
 }
 
 impl Drop for Control {
@@ -136,8 +98,8 @@ impl Drop for Control {
 /// How long a connection may occupy the reserve without a command.
 const SPARE_IDLE: Duration = Duration::from_millis(500);
 
-/// Connections that run commands at the same time. Others wait.
-const MAX_CLIENTS: usize = 256;
+/// Connections at the same time. Others can only inspect or stop the node.
+const MAX_CLIENTS: usize = 4_096;
 
 /// How often the node checks that its socket exists.
 const RESTORE: Duration = Duration::from_millis(500);

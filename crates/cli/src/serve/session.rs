@@ -14,18 +14,20 @@ use tokio::task::{JoinSet, spawn_blocking};
 use super::background::{Background, LAST_WAIT};
 use super::hold;
 use crate::model::budget::Share;
+use crate::model::command::{Command, LockStep};
 use crate::model::error::{Error, ErrorKind};
-use crate::model::key::{self, parse_key};
+use crate::model::key;
 use crate::model::names::{
-    BACKUP_STREAM, CANCEL, CANDIDATES, CURRENT, HOLD, IDENTIFY, RECORDS, WAIT, WATCH,
+    BACKUP_STREAM, CANCEL, CANDIDATES, HOLD, IDENTIFY, LOCK_ACQUIRE, RECORDS, WAIT, WATCH,
 };
 use crate::model::output::{Answer, Output, Style};
+use crate::model::replies::{Grant, Records};
 use crate::model::spec::Completes;
+use crate::model::stream::Subject;
 use crate::model::{cost, words};
 use crate::node::dictionary::Reply;
 use crate::node::help::{self, Built};
 use crate::node::host::Host;
-use crate::serve::Seat;
 use crate::term::input::{Input, Inputs, Typed};
 use crate::term::printer::{Format, Printer};
 use crate::term::progress::Progress;
@@ -36,7 +38,8 @@ use crate::term::signals::{Signal, Signals};
 pub(crate) struct Client {
     host: Arc<Host>,
     printer: Printer,
-    pub(super) seat: Seat,
+    /// Why the node has no room for this client.
+    pub(super) refusal: Option<Error>,
     kind: Kind,
     background: Background,
     /// Answers that wait for the disk, and those behind them.
@@ -84,7 +87,7 @@ impl Client {
         Self {
             host,
             printer,
-            seat: Seat::default(),
+            refusal: None,
             kind,
             background: Background::default(),
             answers: FuturesOrdered::new(),
@@ -177,9 +180,8 @@ impl Client {
     }
 
     async fn run_line(&mut self, mut line: String, inputs: &mut Inputs) -> Flow {
-        let commands = self.host.layer.commands();
         let is_terminal = matches!(self.kind, Kind::Terminal(_));
-        let words = words::of_line(&line, is_terminal, &commands);
+        let words = words::of_line(&line, is_terminal, &self.host.commands);
         // Errors repeat only its beginning, and a long line would double the memory of the command.
         line.truncate(line.floor_char_boundary(KEPT));
         line.shrink_to_fit();
@@ -192,14 +194,11 @@ impl Client {
                 return ControlFlow::Continue(());
             }
         };
-        if let Some(name) = words.first() {
-            // A client that receives heartbeats would never time out by itself.
-            let limit = if self.watching.is_empty() { Duration::MAX } else { SEATING };
-            let seat = self.seat.clone();
-            if let Err(error) = self.attend(seat.admit(name, limit)).await? {
-                self.reply(error.to_output(line)).await;
-                return ControlFlow::Break(End::Quit);
-            }
+        if let Some(refusal) = &self.refusal
+            && words.first().is_some_and(|name| !ALWAYS.contains(&name.as_str()))
+        {
+            self.reply(refusal.to_output(line)).await;
+            return ControlFlow::Break(End::Quit);
         }
         match help::built_in(&words) {
             Some(Built::Quit) => {
@@ -228,8 +227,7 @@ impl Client {
     /// Runs a command, or starts it if it is one that goes on in the background.
     async fn run(&mut self, words: &[String], line: &str) -> Flow {
         let Some((name, words)) = words.split_first() else { return ControlFlow::Continue(()) };
-        let commands = self.host.layer.commands();
-        let spec = commands.iter().find(|spec| spec.name == name);
+        let spec = self.host.spec(name);
         if spec.is_some_and(|spec| spec.needs_network) && !self.is_ready {
             self.is_ready = true;
             let (host, printer) = (self.host.clone(), self.printer.clone());
@@ -263,7 +261,9 @@ impl Client {
                     let (host, printer) = (self.host.clone(), self.printer.clone());
                     self.watching.spawn(super::heartbeat::send(host, printer, interval.clone()));
                 }
-                Ok(Output::reply(RECORDS).field("layer", self.host.layer.name()))
+                let layer = Some(self.host.layer.name().to_owned());
+                let ready = Some(self.host.health().is_ready());
+                Ok(Output::reply(RECORDS).with(Records { layer, ready }))
             }
             (CANDIDATES, [of, begun]) if matches!(self.kind, Kind::Process) => {
                 let (host, of, begun) = (self.host.clone(), Completes::of_name(of), begun.clone());
@@ -286,6 +286,10 @@ impl Client {
             (BACKUP_STREAM, []) if matches!(self.kind, Kind::Process) => {
                 let (host, printer) = (self.host.clone(), self.printer.clone());
                 self.attend(super::backup::send(&host, &printer)).await?
+            }
+            (LOCK_ACQUIRE, _) if matches!(self.kind, Kind::Process) => {
+                self.finish_answers().await?;
+                return self.acquire(words, line).await;
             }
             (LOCK, [key]) => self.lock(key).await?,
             _ => {
@@ -361,16 +365,7 @@ impl Client {
     /// Answers `watch`, and then sends another process what it has asked for.
     async fn watch(&mut self, words: &[String], line: &str) -> Flow {
         let host = self.host.clone();
-        let open = async {
-            match words {
-                [] => host.watch_events().await,
-                [prefix] => host.watch_keys(parse_key(prefix)?, false).await,
-                [prefix, option] if option == CURRENT => {
-                    host.watch_keys(parse_key(prefix)?, true).await
-                }
-                _ => Err(Error::usage(format!("usage: watch [PREFIX [{CURRENT}]]"))),
-            }
-        };
+        let open = async { host.watch(Subject::parse(words)?).await };
         let mut subscription = match self.attend(open).await? {
             Ok(subscription) => subscription,
             Err(error) => {
@@ -380,7 +375,6 @@ impl Client {
         };
         if matches!(self.kind, Kind::Process) {
             self.reply(Output::reply(WATCH)).await;
-            self.seat.leave();
             let printer = self.printer.clone();
             self.watching.spawn(async move {
                 while let Some(output) = subscription.next().await
@@ -390,6 +384,28 @@ impl Client {
         } else {
             let text = "changes are shown here as they happen".to_owned();
             self.reply(Output::reply(WATCH).line([(Style::Faint, text)])).await;
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Answers `lock_acquire`. A client that has left meanwhile would never release the lock.
+    async fn acquire(&mut self, words: &[String], line: &str) -> Flow {
+        let (host, mut key) = (self.host.clone(), Vec::new());
+        let acquired = async {
+            let command = host.parse(LOCK_ACQUIRE, words)?;
+            if let Command::Lock(wanted, LockStep::Acquire(..)) = &command {
+                key.clone_from(wanted);
+            }
+            host.execute(command, &Progress::unreported()).await?.finish().await
+        };
+        let output = self.attend(acquired).await?.unwrap_or_else(|error| error.to_output(line));
+        let token = output.read().ok().and_then(|grant: Grant| grant.token.parse().ok());
+        self.printer.print(output).await;
+        if let Some(token) = token
+            && !self.printer.flush().await
+        {
+            // Otherwise it ends with its lease.
+            let _ = host.release(&(key, token)).await;
         }
         ControlFlow::Continue(())
     }
@@ -515,8 +531,8 @@ async fn ended(kind: &mut Kind, host: &Host, printer: &Printer) -> End {
 /// After so long a person is told what a command waits for.
 const NOTICEABLE: Duration = Duration::from_secs(1);
 
-/// How long a command of this program waits for a [`Seat`].
-const SEATING: Duration = Duration::from_secs(10);
+/// What an operator can run however many clients the node has.
+const ALWAYS: [&str; 5] = [RECORDS, "status", "health", "members", "stop"];
 
 /// Bytes of a command line that are kept for its error.
 const KEPT: usize = 32 << 10;

@@ -62,10 +62,8 @@ enum Line {
         _room: Option<OwnedSemaphorePermit>,
         _share: Option<Arc<Share>>,
     },
-    /// Dropped when all earlier lines are written.
-    Mark {
-        _done: oneshot::Sender<()>,
-    },
+    /// Answered when all earlier lines are written to another process.
+    Mark(oneshot::Sender<()>),
 }
 
 /// The bars directly above the line that is edited, each on a row.
@@ -81,7 +79,7 @@ impl Bars {
     fn take(&mut self, line: Line) -> Option<String> {
         let text = match line {
             Line::Text(text) => text,
-            Line::Data(..) | Line::Mark { .. } | Line::Memory { .. } => return None,
+            Line::Data(..) | Line::Mark(_) | Line::Memory { .. } => return None,
             Line::Bar(number, Some(bar)) => {
                 self.bars.insert(number, bar);
                 String::new()
@@ -155,9 +153,12 @@ impl Printer {
         let (printer, mut lines, end) = Self::new(format, None, fit_memory(16 << 20, 1_024));
         tokio::spawn(async move {
             while let Some(line) = lines.recv().await {
-                if let Line::Text(text) = line
-                    && writer.write_all(text.as_bytes()).await.is_err()
-                {
+                let written = match line {
+                    Line::Text(text) => writer.write_all(text.as_bytes()).await,
+                    Line::Mark(done) => writer.flush().await.map(|()| _ = done.send(())),
+                    _ => Ok(()),
+                };
+                if written.is_err() {
                     break;
                 }
             }
@@ -309,14 +310,11 @@ impl Printer {
         let _ = self.ended.clone().wait_for(|ended| *ended).await;
     }
 
-    /// Waits until all that is queued has been written to another process.
-    pub(crate) async fn flush(&self) {
-        let (_done, written) = oneshot::channel();
-        if let Some(queue) = self.queue() {
-            // The mark is dropped in either case.
-            let _ = queue.send(Line::Mark { _done }).await;
-            let _ = written.await;
-        }
+    /// Waits until all that is queued has been written to another process; `false` if that fails.
+    pub(crate) async fn flush(&self) -> bool {
+        let (done, written) = oneshot::channel();
+        let Some(queue) = self.queue() else { return false };
+        queue.send(Line::Mark(done)).await.is_ok() && written.await.is_ok()
     }
 
     /// Takes nothing more, and waits until all is written. Fails if output is lost.

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use rs2p_base::Endpoint;
 use serde_json::json;
 
-use crate::client::verbs::Deadline;
+use crate::client::target::Deadline;
 use crate::config::key_file::{exposure, read_key};
 use crate::config::options::TransportName;
 use crate::model::error::{Error, ErrorKind};

@@ -3,6 +3,8 @@
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on fails")]
 
 mod bootstrap;
+#[cfg(all(unix, feature = "http"))]
+mod calls;
 mod chat;
 mod chord;
 mod commands;
@@ -25,6 +27,8 @@ mod limits;
 mod lock;
 #[cfg(target_os = "linux")]
 mod manual;
+#[cfg(all(unix, feature = "http"))]
+mod members;
 mod network;
 mod node;
 mod options;

@@ -66,6 +66,11 @@ fn a_script_gets_the_same_by_url_as_by_the_control_socket() {
         ("get absent -q", 4),
         ("get a/1 extra --json", 2),
         ("ls", 0),
+        ("len", 0),
+        ("get_many a/1 absent", 0),
+        ("expire a/1 never", 0),
+        ("ttl a/1", 0),
+        ("lock job -- true", 0),
         ("ls a/ --json", 0),
         ("del a/1", 0),
         ("del a/2 --json", 0),
@@ -107,7 +112,7 @@ fn a_mistake_gets_its_remedy_and_never_shows_the_token() {
     assert_fails(&mut get(&format!("{}/#token={TOKEN}", url(&node))), 2, "RS2P_TOKEN");
     assert_fails(&mut get(&url(&node).replace("http://", "")), 2, "http://");
     assert_fails(&mut get(&format!("http://{}", reserved_address())), 3, "--http");
-    for line in ["stop", "attach", "len", "lock a -- true", "share a", "fetch a"] {
+    for line in ["stop", "attach", "send a", "withheld", "share a", "fetch a"] {
         assert_fails(&mut by_url(&node, line), 2, "does not work by URL");
     }
     let token = fs::read_to_string(token_file(&node)).unwrap();

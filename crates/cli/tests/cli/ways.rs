@@ -30,6 +30,20 @@ del hex:ff                     | ok          | ok          | DELETE /%ff
 del hex:ff                     | not_found   | not_found   | DELETE /%ff
 update b 1 c 2                 | ok          | ok          |
 update b 3 c                   | usage       | usage       |
+update --expire=1h f 1 g 2     | ok          | ok          |
+update --expire=soon f 1       | usage       | usage       |
+get_many f absent g            | ok          | ok          |
+ttl f                          | ok          | ok          |
+ttl absent                     | not_found   | not_found   |
+expire f 2h                    | ok          | ok          |
+expire g never                 | ok          | ok          |
+expire f soon                  | usage       | usage       |
+expire f 3h --force            | ok          | usage       |
+expire absent 1h               | not_found   | not_found   |
+incr n                         | unsupported | ok          |
+incr n -5 --expire=1h          | unsupported | ok          |
+incr n many                    | unsupported | usage       |
+incr f                         | unsupported | failed      |
 del b --force                  | ok          | usage       | DELETE /b?force
 del c --expire=1h              | usage       | usage       | DELETE /c?expire=1h
 cas c 2 3                      | unsupported | ok          |

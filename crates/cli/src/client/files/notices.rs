@@ -6,8 +6,8 @@ use std::path::Path;
 
 use serde_json::Value as Json;
 
+use crate::client::target::Target;
 use crate::client::temporary::remark;
-use crate::client::verbs::Target;
 use crate::config::secret::Secret;
 use crate::model::error::Error;
 use crate::model::output::{Output, printable};

@@ -3,24 +3,33 @@
 use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
-use tokio::time::{Instant, timeout};
+use futures_util::FutureExt as _;
+use futures_util::future::{LocalBoxFuture, OptionFuture};
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::client::connection::Connection;
-use crate::client::verbs::Target;
+use crate::client::connection::{Connection, Protocol};
+use crate::client::target::Target;
+use crate::client::{ask, call};
 use crate::model::error::{Error, ErrorKind};
-use crate::model::key::parse_key;
-use crate::model::names::{HOLD, LOCK_LOST, LOCK_RENEWED, UNLOCK};
-use crate::model::output::Output;
+use crate::model::key::{self, parse_key};
+use crate::model::names::{END, LOCK_LOST, LOCK_RELEASE, LOCK_RENEWED, UNLOCK};
+use crate::model::output::{Answer, Output};
 use crate::model::replies::{Grant, LockDeadline};
+use crate::model::stream::{Claim, Hold};
 
-/// A lock that a node holds, or waits for, on behalf of this process.
+/// A lock that a node holds, or waits for, on behalf of this process. By URL, it moves to another
+/// member of a ring when its node fails.
 pub(super) struct Lease {
+    target: Target,
     node: Connection,
     is_connected: bool,
+    key: Vec<u8>,
     length: Duration,
     token: u64,
     end: Deadline,
     loss: Option<Loss>,
+    /// The search for a member that renews the lock. It finds none if the lock has ended.
+    moving: Option<LocalBoxFuture<'static, Option<(Connection, Output)>>>,
 }
 
 /// Why the lock cannot be relied on.
@@ -35,9 +44,19 @@ pub(super) enum Loss {
 
 impl Lease {
     pub(super) async fn connect(target: &Target, length: Duration) -> Result<Self, Error> {
-        let node = target.connect().await?;
-        let end = Deadline::after(Duration::ZERO);
-        Ok(Self { node, is_connected: true, length, token: 0, end, loss: None })
+        let urls = target.urls();
+        let protocol = if urls.is_empty() { Protocol::Records } else { Protocol::Calls };
+        Ok(Self {
+            target: target.clone(),
+            node: target.connect_to(&urls, protocol).await?,
+            is_connected: true,
+            key: Vec::new(),
+            length,
+            token: 0,
+            end: Deadline::after(Duration::ZERO),
+            loss: None,
+            moving: None,
+        })
     }
 
     /// Waits for the lock. Returns the node's warning, if it has one.
@@ -46,26 +65,34 @@ impl Lease {
         key: &str,
         wait: Option<Duration>,
     ) -> Result<Option<String>, Error> {
-        parse_key(key)?;
-        let mut words = vec![HOLD.to_owned(), key.to_owned()];
-        let times = [Some(self.length), wait].into_iter().flatten();
-        words.extend(times.map(|time| humantime::format_duration(time).to_string()));
-        self.node.send(&words).await?;
-        let answer = self.node.next().await?.ok_or_else(|| self.node.ended())?;
-        // The arguments are valid, so the node does not know the command.
-        if answer.kind() == Some(ErrorKind::Usage) {
-            let text = format!(
-                "the node `{}` runs an older rs2p: restart it with this one",
-                self.node.node
-            );
-            return Err(Error::new(ErrorKind::Unsupported, text));
-        }
-        let Grant { token, warning } = answer.check()?.read()?;
+        self.key = parse_key(key)?;
+        let hold = self.hold(Claim::Wait(wait));
+        let answer = if self.is_remote() {
+            let begun = Instant::now();
+            // Whole seconds are enough for a further member, and keep the wait in messages readable.
+            let rest =
+                || wait.map(|it| it.saturating_sub(Duration::from_secs(begun.elapsed().as_secs())));
+            let words = || Hold { claim: Claim::Wait(rest()), ..hold.clone() }.to_words();
+            call::start(&self.target, &mut self.node, words).await?
+        } else {
+            self.ask_locally(&hold).await?
+        };
+        let Grant { token, warning } = answer.read()?;
         let token = token.parse().ok();
-        (self.token, self.end) = token.zip(Deadline::of(&answer)).ok_or_else(|| {
+        (self.token, self.end) = token.zip(Deadline::of(&answer, &self.node)).ok_or_else(|| {
             Error::failed(format!("the node `{}` has sent no token or deadline", self.node.node))
         })?;
         Ok(warning)
+    }
+
+    async fn ask_locally(&mut self, hold: &Hold) -> Answer {
+        self.node.send(&hold.to_words()).await?;
+        let answer = self.node.next().await?.ok_or_else(|| self.node.ended())?;
+        // The arguments are valid, so the node does not know the command.
+        if answer.kind() == Some(ErrorKind::Usage) {
+            return Err(self.node.outdated());
+        }
+        answer.check().cloned()
     }
 
     pub(super) fn token(&self) -> u64 {
@@ -85,16 +112,38 @@ impl Lease {
         self.end.left() <= self.length / 10
     }
 
-    /// Waits for the node's next report. Cancel safe.
+    /// Waits for the next report of a node. Cancel safe.
     pub(super) async fn changed(&mut self) {
-        if !self.is_connected {
-            return std::future::pending().await;
+        // Renewals come long before half of the lease has passed.
+        let is_failing = !self.is_connected || self.end.left() <= self.length / 2;
+        if is_failing && self.can_move() && self.loss.is_none() && self.moving.is_none() {
+            let (urls, hold) =
+                (self.target.urls_after(&self.node.node), self.hold(Claim::Token(self.token)));
+            self.moving = Some(find_member(self.target.clone(), urls, hold).boxed_local());
         }
-        self.receive().await;
+        tokio::select! {
+            biased;
+            output = next(&mut self.node), if self.is_connected => {
+                if self.note(output).is_some_and(|it| it.is(LOCK_RENEWED)) && self.is_remote() {
+                    call::acknowledge(&mut self.node).await;
+                }
+            }
+            Some(found) = OptionFuture::from(self.moving.as_mut()) => {
+                self.moving = None;
+                let Some((node, reply)) = found else { return self.lose() };
+                self.end = Deadline::of(&reply, &node).unwrap_or(self.end);
+                // The former node notices the end of its connection, and stops renewing.
+                (self.node, self.is_connected) = (node, true);
+            }
+            else => std::future::pending().await,
+        }
     }
 
-    /// Releases the lock, or leaves its queue. Returns whether the node has confirmed that.
+    /// Releases the lock, or leaves its queue. Returns whether a node has confirmed that.
     pub(super) async fn release(&mut self) -> bool {
+        if self.is_remote() {
+            return self.release_remotely().await;
+        }
         // A node that hangs finds the command when it continues.
         let limit =
             if matches!(self.loss, None | Some(Loss::Reported)) { RELEASE } else { Duration::ZERO };
@@ -112,29 +161,91 @@ impl Lease {
         timeout(limit, confirmed).await.unwrap_or(false)
     }
 
+    async fn release_remotely(&mut self) -> bool {
+        let is_doubtful = self.moving.take().is_some();
+        let limit = if is_doubtful { call::PAUSE } else { RELEASE };
+        if self.is_connected && timeout(limit, call::cancel(&mut self.node)).await == Ok(true) {
+            return true;
+        }
+        let words = [LOCK_RELEASE.to_owned(), key::to_text(&self.key), self.token.to_string()];
+        let quiet = Target { json: false, quiet: true, ..self.target.clone() };
+        self.can_move()
+            && matches!(
+                timeout(RELEASE, ask::exchange(&quiet, &words)).await,
+                Ok(Ok((answer, _))) if matches!(answer.kind(), None | Some(ErrorKind::Conflict))
+            )
+    }
+
     async fn receive(&mut self) -> Option<Output> {
-        let output = loop {
-            match self.node.next().await {
-                Ok(Some(output)) => break output,
-                // The deadline decides how long the node may be silent.
-                Err(failure) if failure.kind == ErrorKind::Unresponsive => {}
-                Ok(None) | Err(_) => {
-                    self.is_connected = false;
-                    self.loss.get_or_insert(Loss::Disconnected);
-                    return None;
-                }
+        let output = next(&mut self.node).await;
+        self.note(output)
+    }
+
+    /// Applies a report, or the end of the reports.
+    fn note(&mut self, output: Option<Output>) -> Option<Output> {
+        let Some(output) = output.filter(|output| !output.is(END)) else {
+            self.is_connected = false;
+            if !self.can_move() {
+                self.loss.get_or_insert(Loss::Disconnected);
             }
+            return None;
         };
-        match output.get("event").and_then(|it| it.as_str()) {
-            Some(LOCK_RENEWED) => self.end = Deadline::of(&output).unwrap_or(self.end),
-            Some(LOCK_LOST) => {
-                let is_early = !self.end.left().is_zero();
-                self.loss.get_or_insert(if is_early { Loss::Reported } else { Loss::NotRenewed });
-                self.end = Deadline::after(self.end.left().min(AFTER_LOSS + self.length / 10));
-            }
-            _ => {}
+        if output.is(LOCK_RENEWED) {
+            self.end = Deadline::of(&output, &self.node).unwrap_or(self.end);
+        } else if output.is(LOCK_LOST) {
+            self.lose();
         }
         Some(output)
+    }
+
+    fn lose(&mut self) {
+        let is_early = !self.end.left().is_zero();
+        self.loss.get_or_insert(if is_early { Loss::Reported } else { Loss::NotRenewed });
+        self.end = Deadline::after(self.end.left().min(AFTER_LOSS + self.length / 10));
+    }
+
+    fn hold(&self, claim: Claim) -> Hold {
+        Hold { key: self.key.clone(), lease: self.length, claim }
+    }
+
+    fn is_remote(&self) -> bool {
+        self.node.protocol == Protocol::Calls
+    }
+
+    fn can_move(&self) -> bool {
+        self.is_remote() && self.node.layer == "chord" && self.token != 0
+    }
+}
+
+/// The next output of a node; nothing once it has ended. Cancel safe.
+async fn next(node: &mut Connection) -> Option<Output> {
+    loop {
+        match node.next().await {
+            // The deadline decides how long the node may be silent.
+            Err(failure) if failure.kind == ErrorKind::Unresponsive => {}
+            result => return result.ok().flatten(),
+        }
+    }
+}
+
+/// Asks one member after the other to renew a lock, until one does, or reports that it has ended.
+async fn find_member(
+    target: Target,
+    mut urls: Vec<String>,
+    hold: Hold,
+) -> Option<(Connection, Output)> {
+    loop {
+        sleep(call::PAUSE).await;
+        let attempt = async {
+            let mut node = target.connect_to(&urls, Protocol::Calls).await?;
+            let reply = call::ask(&mut node, hold.to_words()).await?;
+            Ok::<_, Error>((node, reply))
+        };
+        match timeout((hold.lease / 10).max(SHORTEST_ATTEMPT), attempt).await {
+            Ok(Ok(found)) => return Some(found),
+            Ok(Err(error)) if error.kind == ErrorKind::Conflict => return None,
+            _ => urls.rotate_left(1),
+        }
     }
 }
 
@@ -161,9 +272,10 @@ impl Deadline {
         Self { monotonic: Instant::now() + time, since_1970: wall_clock() + time }
     }
 
-    fn of(report: &Output) -> Option<Self> {
+    fn of(report: &Output, node: &Connection) -> Option<Self> {
         let LockDeadline { left_ms, until_ms } = report.read().ok()?;
         let monotonic = Instant::now().checked_add(Duration::from_millis(left_ms))?;
+        let until_ms = until_ms.saturating_add_signed(node.clock_lead.saturating_neg());
         Some(Self { monotonic, since_1970: Duration::from_millis(until_ms) })
     }
 
@@ -179,6 +291,9 @@ fn wall_clock() -> Duration {
 
 /// How long a node may take to confirm a release.
 const RELEASE: Duration = Duration::from_secs(5);
+
+/// How long a member may take to continue a lock, however short its lease is.
+const SHORTEST_ATTEMPT: Duration = Duration::from_millis(1_500);
 
 /// How long a command may clean up when others can have the lock already.
 const AFTER_LOSS: Duration = Duration::from_secs(1);

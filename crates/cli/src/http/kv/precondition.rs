@@ -5,21 +5,23 @@ use axum::http::{HeaderMap, StatusCode};
 use serde_json::Value as Json;
 
 use crate::http::reply::Problem;
+use crate::model::condition::{Condition, Tags};
 use crate::model::error::ErrorKind;
 
-/// The word of a [`Condition`](crate::model::condition::Condition), if the request has one.
-pub(super) fn parse(headers: &HeaderMap) -> Result<Option<String>, Problem> {
-    let (name, negation) = match [IF_MATCH, IF_NONE_MATCH].map(|it| headers.contains_key(it)) {
+/// The condition of a request, if it has one.
+pub(in crate::http) fn parse(headers: &HeaderMap) -> Result<Option<Condition>, Problem> {
+    let has = [IF_MATCH, IF_NONE_MATCH].map(|it| headers.contains_key(it));
+    let (name, condition): (_, fn(Tags) -> Condition) = match has {
         [false, false] => return Ok(None),
-        [true, false] => (IF_MATCH, ""),
-        [false, true] => (IF_NONE_MATCH, "!"),
+        [true, false] => (IF_MATCH, Condition::Match),
+        [false, true] => (IF_NONE_MATCH, Condition::NoneMatch),
         [true, true] => return Err(Problem::usage("send If-Match or If-None-Match, not both")),
     };
     let mut tags = Vec::new();
     let lists = headers.get_all(&name).into_iter().map(|list| list.to_str().unwrap_or_default());
     for item in lists.flat_map(|list| list.split(',')).map(str::trim) {
         if item == "*" {
-            return Ok(Some(format!("{negation}*")));
+            return Ok(Some(condition(Tags::Any)));
         }
         let (quoted, is_weak) = item.strip_prefix("W/").map_or((item, false), |it| (it, true));
         let tag =
@@ -28,14 +30,14 @@ pub(super) fn parse(headers: &HeaderMap) -> Result<Option<String>, Problem> {
             })?;
         // No value has a tag of other characters, and If-Match ignores weak tags.
         if tag.bytes().all(|byte| byte.is_ascii_hexdigit()) && !(is_weak && name == IF_MATCH) {
-            tags.push(tag);
+            tags.push(tag.to_owned());
         }
     }
-    Ok(Some(format!("{negation}{}", tags.join(","))))
+    Ok(Some(condition(Tags::Listed(tags))))
 }
 
 /// `etag` is that of the current value, or null for an absent key.
-pub(super) fn failed(text: &str, etag: Json) -> Problem {
+pub(in crate::http) fn failed(text: &str, etag: Json) -> Problem {
     Problem::new(StatusCode::PRECONDITION_FAILED, ErrorKind::Conflict, text).field("etag", etag)
 }
 
@@ -45,13 +47,20 @@ mod tests {
 
     #[test]
     fn headers_become_conditions_and_foreign_tags_match_nothing() {
+        let listed = |tags: &[&str]| Tags::Listed(tags.iter().map(|it| it.to_string()).collect());
         let word = |name, list: &str| {
             parse(&HeaderMap::from_iter([(name, list.parse().unwrap())])).ok().flatten()
         };
-        assert_eq!(word(IF_MATCH, r#""0a", W/"0b" ,"0c""#).unwrap(), "0a,0c");
-        assert_eq!(word(IF_NONE_MATCH, r#"W/"0b""#).unwrap(), "!0b");
-        assert_eq!(word(IF_NONE_MATCH, "*").unwrap(), "!*");
-        assert_eq!(word(IF_MATCH, r#""*", "!*""#).unwrap(), "");
+        assert_eq!(
+            word(IF_MATCH, r#""0a", W/"0b" ,"0c""#).unwrap(),
+            Condition::Match(listed(&["0a", "0c"]))
+        );
+        assert_eq!(
+            word(IF_NONE_MATCH, r#"W/"0b""#).unwrap(),
+            Condition::NoneMatch(listed(&["0b"]))
+        );
+        assert_eq!(word(IF_NONE_MATCH, "*").unwrap(), Condition::NoneMatch(Tags::Any));
+        assert_eq!(word(IF_MATCH, r#""*", "!*""#).unwrap(), Condition::Match(listed(&[])));
         assert_eq!([word(IF_MATCH, "0a"), word(IF_MATCH, "")], [None, None]);
     }
 }

@@ -1,26 +1,57 @@
-//! The connection of a tunnel, with the resources that it holds until both of its halves are closed.
+//! The connection of a tunnel, whose requests count as bodies while they arrive.
 
 use std::io;
 use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::http::Api;
 use crate::http::body::Reservation;
-use crate::serve::Seat;
+use crate::http::reply::Problem;
 
-/// All that it reads counts as the body of a request.
 pub(super) struct Metered<T> {
     stream: T,
+    meter: Meter,
+}
+
+/// Clones count together.
+#[derive(Clone)]
+pub(super) struct Meter {
     api: Api,
+    request: Arc<Mutex<Arriving>>,
+}
+
+#[derive(Default)]
+struct Arriving {
+    /// Bytes that need no reservation.
+    free: usize,
     reservation: Reservation,
-    _place: Seat,
+}
+
+impl Meter {
+    pub(super) fn new(api: Api) -> Self {
+        Self { api, request: Arc::default() }
+    }
+
+    /// Begins to count the next call. A small one is free, so the bodies of others end no connection for it.
+    pub(super) fn restart(&self) {
+        let next = Arriving { free: SMALL, reservation: None };
+        *self.request.lock().unwrap_or_else(PoisonError::into_inner) = next;
+    }
+
+    fn count(&self, bytes: usize) -> Result<(), Problem> {
+        let mut request = self.request.lock().unwrap_or_else(PoisonError::into_inner);
+        let free = request.free.min(bytes);
+        request.free -= free;
+        self.api.bodies().reserve(&mut request.reservation, bytes - free)
+    }
 }
 
 impl<T> Metered<T> {
-    pub(super) const fn new(stream: T, api: Api, place: Seat) -> Self {
-        Self { stream, api, reservation: None, _place: place }
+    pub(super) const fn new(stream: T, meter: Meter) -> Self {
+        Self { stream, meter }
     }
 }
 
@@ -33,8 +64,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for Metered<T> {
         let (this, before) = (self.get_mut(), buffer.filled().len());
         ready!(Pin::new(&mut this.stream).poll_read(cx, buffer))?;
         let bytes = buffer.filled().len() - before;
-        let reserved = this.api.bodies().reserve(&mut this.reservation, bytes);
-        Poll::Ready(reserved.map_err(|problem| {
+        Poll::Ready(this.meter.count(bytes).map_err(|problem| {
             buffer.set_filled(before);
             io::Error::other(problem.text())
         }))
@@ -58,3 +88,5 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Metered<T> {
         Pin::new(&mut self.get_mut().stream).poll_shutdown(cx)
     }
 }
+
+const SMALL: usize = 32 << 10;

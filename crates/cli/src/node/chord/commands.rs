@@ -12,7 +12,7 @@ use rs2p_chord::{
     WriteError, WriteOptions,
 };
 use rs2p_wire::Value;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::ChordNode;
 use super::place::standing;
@@ -20,27 +20,37 @@ use crate::model::budget::Share;
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::Condition;
 use crate::model::cost;
-use crate::model::error::{Error, ErrorKind};
+use crate::model::error::{Error, ErrorKind, Outcome};
+use crate::model::names::INCR;
 use crate::model::operation::Decision;
 use crate::model::output::{Answer, Output, Style};
 use crate::model::spec::{CommandSpec, Completes};
 use crate::node::dictionary::withheld;
 use crate::node::dictionary::{
-    Conditional, Dictionary, Item, Replicas, Reply, duration, on, on_key, read, written,
+    Conditional, Dictionary, Item, Replicas, Reply, absent, duration, on, on_key, read, written,
 };
+use crate::node::locks::SharedLocks;
 
 pub(super) const SET: CommandSpec =
-    on_key("set", "set KEY VALUE [--expire=TIME]", "set a key", (2, Some(3)));
+    on_key("set", "set KEY VALUE [--expire=TIME]", "set a key", (2, Some(3))).writes();
 
 /// Commands that other dictionaries do not have.
 pub(super) const COMMANDS: &[CommandSpec] = &[
-    on_key("cas", "cas KEY OLD NEW", "set a key only if its value is OLD", (3, Some(3))),
+    on_key("cas", "cas KEY OLD NEW", "set a key only if its value is OLD", (3, Some(3))).writes(),
+    on_key(
+        INCR,
+        "incr KEY [AMOUNT] [--expire=TIME]",
+        "add to a counter, and print its value",
+        (1, Some(3)),
+    )
+    .writes(),
     on_key(
         "setdefault",
         "setdefault KEY VALUE",
         "set a key unless it has a value, and print its value",
         (2, Some(2)),
-    ),
+    )
+    .writes(),
     on_key(
         "set_signed",
         "set_signed NAME SEQ VALUE",
@@ -54,13 +64,15 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         (2, Some(2)),
         Completes::Peers,
     )
+    .reads()
     .needs_network(),
     plain("join", "store data for the network"),
     plain("unjoin", "stop storing, and hand the data to other nodes"),
     super::recover::COMMAND,
     withheld::COMMAND,
-    on_key("explain", "explain KEY", "show the route to the five positions of a key", (1, Some(1))),
-    plain("ring", "show this node's position on the ring, and its neighbours"),
+    on_key("explain", "explain KEY", "show the route to the five positions of a key", (1, Some(1)))
+        .reads(),
+    plain("ring", "show this node's position on the ring, and its neighbours").reads(),
 ];
 
 const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
@@ -132,7 +144,46 @@ impl ChordNode {
 }
 
 #[async_trait]
+impl SharedLocks for ChordNode {
+    async fn renew(&self, key: &[u8], token: u64) -> Result<Option<Instant>, Error> {
+        let deadline = self.socket.renew_lock(key, token).await.map_err(|it| self.refused(it))?;
+        Ok(deadline.map(Instant::from_std))
+    }
+
+    async fn release(&self, key: &[u8], token: u64) -> Result<bool, Error> {
+        self.socket.release_lock(key, token).await.map_err(|it| self.refused(it))
+    }
+}
+
+#[async_trait]
 impl Dictionary for ChordNode {
+    fn shared_locks(&self) -> Option<&dyn SharedLocks> {
+        Some(self)
+    }
+
+    async fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Value>>, Error> {
+        self.socket.get_many(keys).await.map_err(|it| self.refused(it))
+    }
+
+    async fn ttl(&self, key: &[u8]) -> Result<Option<Duration>, Error> {
+        let entry = self.socket.entry(key).await.map_err(|it| self.refused(it))?;
+        let now = self.socket.network_time()?;
+        Ok(entry.ok_or_else(|| absent(key))?.expiry.map(|end| end.since(now)))
+    }
+
+    async fn expire(
+        &self,
+        key: &[u8],
+        expected: Option<Value>,
+        write: Write,
+    ) -> Result<bool, Error> {
+        let done = match expected {
+            Some(value) => self.socket.expire_if(key, value, options(write)?).await,
+            None => self.socket.expire(key, options(write)?).await,
+        };
+        done.map_err(|it| self.refused(it))
+    }
+
     async fn get(&self, key: &[u8]) -> Result<Option<Value>, Error> {
         self.socket.get(key).await.map_err(|it| self.refused(it))
     }
@@ -160,6 +211,13 @@ impl Dictionary for ChordNode {
     async fn run_own(&self, command: Command, cut_off: Option<&'static str>) -> Answer {
         match command {
             Command::Entries(prefix) => self.entries(&prefix, cut_off).await,
+            Command::Incr(key, amount, write) => {
+                let sum = self.socket.increment_with(&key, amount, options(write)?).await;
+                let sum = sum.map_err(|it| self.refused(it))?;
+                let output =
+                    on(INCR, &key).field("value", sum.value).field("replicas", sum.replicas);
+                Ok(output.line([(Style::Plain, sum.value.to_string())]))
+            }
             Command::SetDefault(key, default) => {
                 let value =
                     self.socket.setdefault(&key, default).await.map_err(|it| self.refused(it))?;
@@ -201,11 +259,11 @@ impl Dictionary for ChordNode {
             .map_or(Conditional::Rejected(rejected), |it| Conditional::Written(Some(it.replicas))))
     }
 
-    async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<Replicas, Error> {
-        self.socket.update(items).await.map_err(|error| {
+    async fn update(&self, items: Vec<(Vec<u8>, Value)>, write: Write) -> Result<Replicas, Error> {
+        self.socket.update_with(items, options(write)?).await.map_err(|error| {
             let mut error = self.refused(error);
             error.text += " (others of these keys may be set)";
-            error
+            error.with_outcome(Outcome::Unknown)
         })
     }
 

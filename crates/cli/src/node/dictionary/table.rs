@@ -1,61 +1,77 @@
 //! The commands that every dictionary lists.
 
-use crate::model::names::{ITEMS_PAGE, LS_PAGE, SET_IF};
+use crate::model::names::{
+    EXPIRE, GET_MANY, ITEMS_PAGE, LOCK_ACQUIRE, LOCK_HOLDER, LOCK_RELEASE, LOCK_RENEW, LS_PAGE,
+    SET_IF, TTL,
+};
 use crate::model::spec::{CommandSpec, Completes};
 
 /// Commands of every dictionary.
 pub(crate) const COMMANDS: &[CommandSpec] = &[
-    on_key("get", "get KEY", "print the value of a key", (1, Some(1))),
-    on_key("del", "del KEY", "delete a key (also: delete)", (1, Some(1))),
-    on_key("pop", "pop KEY", "delete a key and print its value", (1, Some(1))),
-    plain("popitem", "delete some key and print it with its value"),
-    on_key("ls", "ls [PREFIX]", "list keys, or those that begin with PREFIX", (0, Some(1))),
-    plain("keys", "list all keys"),
-    plain("values", "list all values, in the order of their keys"),
+    on_key("get", "get KEY", "print the value of a key", (1, Some(1))).reads(),
+    on_key(GET_MANY, "get_many KEY ...", "print several keys with their values", (1, None)).reads(),
+    on_key("del", "del KEY", "delete a key (also: delete)", (1, Some(1))).writes(),
+    on_key("pop", "pop KEY", "delete a key and print its value", (1, Some(1))).writes(),
+    plain("popitem", "delete some key and print it with its value").writes(),
+    on_key("ls", "ls [PREFIX]", "list keys, or those that begin with PREFIX", (0, Some(1))).reads(),
+    plain("keys", "list all keys").reads(),
+    plain("values", "list all values, in the order of their keys").reads(),
     on_key(
         "items",
         "items [PREFIX]",
         "list all keys and values, or those of a prefix",
         (0, Some(1)),
-    ),
+    )
+    .reads(),
     crate::node::entries::COMMAND,
-    plain("copy", "print the whole dictionary as one object"),
-    plain("len", "print the number of keys"),
-    on_key("update", "update KEY VALUE ...", "set many keys", (2, None)),
+    plain("copy", "print the whole dictionary as one object").reads(),
+    plain("len", "print the number of keys").reads(),
+    on_key("update", "update KEY VALUE ... [--expire=TIME]", "set many keys", (2, None)).writes(),
     on_key(
         "delta",
         "delta KEY JSON",
         "merge an object into the object that is the value",
         (2, Some(2)),
-    ),
+    )
+    .writes(),
+    on_key(TTL, "ttl KEY", "print the seconds until a key expires", (1, Some(1))).reads(),
+    on_key(EXPIRE, "expire KEY TIME [--force]", "give a key a new time to live", (2, Some(3)))
+        .writes(),
     on_key(
         "clear",
         "clear [PREFIX] [--all] [--force]",
         "delete the keys that begin with PREFIX, or all keys",
         (0, Some(2)),
-    ),
+    )
+    .writes(),
     on_key(
-        "lock_acquire",
+        LOCK_ACQUIRE,
         "lock_acquire KEY LEASE [WAIT]",
         "take a lock, and print its fencing token",
         (2, Some(3)),
-    ),
-    on_key("lock_renew", "lock_renew KEY TOKEN", "keep that lock for another lease", (2, Some(2))),
-    on_key("lock_release", "lock_release KEY TOKEN", "release that lock", (2, Some(2))),
-    on_key("lock_holder", "lock_holder KEY", "show the node that holds a lock", (1, Some(1))),
+    )
+    .writes(),
+    on_key(LOCK_RENEW, "lock_renew KEY TOKEN", "keep that lock for another lease", (2, Some(2)))
+        .writes()
+        .repeatable(),
+    on_key(LOCK_RELEASE, "lock_release KEY TOKEN", "release that lock", (2, Some(2))).writes(),
+    on_key(LOCK_HOLDER, "lock_holder KEY", "show the node that holds a lock", (1, Some(1))).reads(),
     on_key(
         ITEMS_PAGE,
         "items_page PREFIX COUNT [AFTER]",
         "a page of keys and values, for programs",
         (2, Some(3)),
-    ),
+    )
+    .reads(),
     on_key(
         SET_IF,
         "set_if KEY ETAGS VALUE [OPTION ...]",
         "a conditional write, for programs",
         (3, Some(6)),
-    ),
-    on_key(LS_PAGE, "ls_page PREFIX COUNT [AFTER]", "a page of keys, for programs", (2, Some(3))),
+    )
+    .writes(),
+    on_key(LS_PAGE, "ls_page PREFIX COUNT [AFTER]", "a page of keys, for programs", (2, Some(3)))
+        .reads(),
 ];
 
 /// A command without arguments.

@@ -48,7 +48,8 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         "list the connected peers",
         (0, Some(0)),
         Completes::Nothing,
-    ),
+    )
+    .reads(),
     text("send", "send TEXT...", "send a message to every node of the network"),
     text("whisper", "whisper TEXT...", "send a message to the connected peers only"),
     text("reply", "reply TEXT...", "answer the sender of the last message"),
@@ -87,10 +88,11 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         "show how the node is doing",
         (0, Some(0)),
         Completes::Nothing,
-    ),
+    )
+    .reads(),
     crate::node::monitor::HEALTH,
     crate::node::monitor::MEMBERS,
-    CommandSpec::new("id", "id", "print the node's id", (0, Some(0)), Completes::Nothing),
+    CommandSpec::new("id", "id", "print the node's id", (0, Some(0)), Completes::Nothing).reads(),
 ];
 
 /// A command whose arguments are a message.

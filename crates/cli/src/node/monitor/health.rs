@@ -1,5 +1,6 @@
 //! Whether a node can serve now, and if not, why.
 
+use crate::model::calls::Standing;
 use crate::model::error::ErrorKind;
 use crate::model::output::{Output, Style, row};
 use crate::model::replies::Tolerance;
@@ -90,6 +91,16 @@ impl Health {
 
     pub(crate) fn warnings(&self) -> &[String] {
         &self.warnings
+    }
+
+    /// What a connection for calls is told.
+    pub(crate) fn standing(self) -> Standing {
+        Standing {
+            ready: self.is_ready(),
+            state: self.state().name().to_owned(),
+            reason: self.obstacle.map(|it| it.reason),
+            warnings: self.warnings,
+        }
     }
 
     /// The reply of `health`.

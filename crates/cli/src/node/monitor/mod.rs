@@ -60,7 +60,8 @@ pub(crate) const HEALTH: CommandSpec = CommandSpec::new(
     "show whether the node can serve now",
     (0, Some(0)),
     Completes::Nothing,
-);
+)
+.reads();
 
 pub(crate) const MEMBERS: CommandSpec = CommandSpec::new(
     "members",
@@ -68,4 +69,5 @@ pub(crate) const MEMBERS: CommandSpec = CommandSpec::new(
     "list the nodes of the network, with their state and share of the data",
     (0, Some(0)),
     Completes::Nothing,
-);
+)
+.reads();

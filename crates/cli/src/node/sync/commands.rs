@@ -15,14 +15,14 @@ use super::{SyncNode, replicas};
 use crate::model::budget::Share;
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::{Condition, etag};
-use crate::model::error::{Error, ErrorKind};
+use crate::model::error::{Cause, Error, ErrorKind};
 use crate::model::output::{Answer, Output, row};
 use crate::model::spec::CommandSpec;
 use crate::model::values::Lease;
 use crate::model::{cost, json, key};
 use crate::node::dictionary::{
-    self, Conditional, Dictionary, Item, Replicas, Reply, duration, no_such_key, on, on_key,
-    remark, value_text,
+    self, Conditional, Dictionary, Item, Replicas, Reply, absent, duration, no_such_key, on,
+    on_key, remark, value_text,
 };
 
 /// Commands that other dictionaries do not have.
@@ -34,9 +34,9 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         (2, Some(5)),
     ),
     on_key("del", "del KEY [--force]", "delete a key (also: delete)", (1, Some(2))),
-    on_key("entry", "entry KEY", "show a key's value, owner, age and lease", (1, Some(1))),
-    on_key("renew", "renew KEY [LEASE]", "start the lease of a key anew", (1, Some(2))),
-    on_key("release", "release KEY", "let other nodes write a key", (1, Some(1))),
+    on_key("entry", "entry KEY", "show a key's value, owner, age and lease", (1, Some(1))).reads(),
+    on_key("renew", "renew KEY [LEASE]", "start the lease of a key anew", (1, Some(2))).writes(),
+    on_key("release", "release KEY", "let other nodes write a key", (1, Some(1))).writes(),
     crate::node::dictionary::withheld::COMMAND,
 ];
 
@@ -180,7 +180,9 @@ impl SyncNode {
 
     /// The same for a command that has `--force`.
     pub(super) fn refused_without_force(&self, error: SyncError) -> Error {
-        self.explain(error, "wait, or override it with --force")
+        let is_leased = matches!(error, SyncError::Write(WriteError::Leased { .. }));
+        let error = self.explain(error, "wait, or override it with --force");
+        if is_leased { error.with_cause(Cause::Lease) } else { error }
     }
 
     fn explain(&self, error: SyncError, remedy: &str) -> Error {
@@ -217,6 +219,35 @@ fn with_flag(error: SyncError, flag: &str) -> Error {
 
 #[async_trait]
 impl Dictionary for SyncNode {
+    async fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Value>>, Error> {
+        Ok(self.socket.get_many(keys)?)
+    }
+
+    async fn ttl(&self, key: &[u8]) -> Result<Option<Duration>, Error> {
+        let expiry = self.socket.entry(key)?.ok_or_else(|| absent(key))?.meta.expiry;
+        let now = self.network_time()?;
+        Ok(expiry.map(|end| end.since(now)))
+    }
+
+    async fn expire(
+        &self,
+        key: &[u8],
+        expected: Option<Value>,
+        write: Write,
+    ) -> Result<bool, Error> {
+        let done = match expected {
+            Some(value) => self.socket.expire_if(key, value, self.options(write)?).await,
+            None => self.socket.expire(key, self.options(write)?).await,
+        };
+        done.map_err(|error| self.refused_without_force(error))
+    }
+
+    /// The lease does not outlast the key, and does not keep its holder from moving to another node.
+    fn keeping(&self, ttl: Duration) -> Write {
+        let lease = self.lease.map(|Lease(usual)| Lease(usual.min(ttl)));
+        Write { lease, expiry: Some(ttl), force: true }
+    }
+
     async fn get(&self, key: &[u8]) -> Result<Option<Value>, Error> {
         Ok(self.socket.get(key)?)
     }
@@ -274,8 +305,12 @@ impl Dictionary for SyncNode {
         Ok(if is_written { Conditional::Written(None) } else { Conditional::Rejected(rejected) })
     }
 
-    async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<Replicas, Error> {
-        self.socket.update(items).await.map(|()| None).map_err(|error| self.refused(error))
+    async fn update(&self, items: Vec<(Vec<u8>, Value)>, write: Write) -> Result<Replicas, Error> {
+        self.socket
+            .update_with(items, self.options(write)?)
+            .await
+            .map(|()| None)
+            .map_err(|error| self.refused(error))
     }
 
     async fn pop(&self, key: &[u8]) -> Result<Option<(Value, Replicas)>, Error> {

@@ -18,7 +18,7 @@ use rs2p_sync::{LockError, LockGuard, Replica, SyncSocket, SyncStartError, Watch
 use tokio::sync::watch;
 
 use crate::config::options::SyncOptions;
-use crate::model::error::{Error, ErrorKind};
+use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::operation::Operation;
 use crate::model::output::{Answer, Output};
 use crate::model::spec::{CommandSpec, Completes};
@@ -141,7 +141,7 @@ impl Layer for SyncNode {
             LockError::NoLeases => {
                 let text =
                     "a network without leases has no locks: start its nodes without --no-leasing";
-                Error::failed(text)
+                Error::failed(text).with_outcome(Outcome::Refused)
             }
             LockError::NotJoined(_)
             | LockError::NoPeers { .. }

@@ -35,8 +35,12 @@ impl Events {
         }
     }
 
+    pub(super) fn has_subscribers(&self) -> bool {
+        self.sender.receiver_count() > 0
+    }
+
     pub(crate) fn send(&self, event: &Output) {
-        if self.sender.receiver_count() == 0 {
+        if !self.has_subscribers() {
             return;
         }
         let cost = cost::of_json(event.to_json().as_bytes());

@@ -102,6 +102,33 @@ impl Feed {
         self.log.borrow().state == Some(WatchEvent::CaughtUp { gap: None })
     }
 
+    /// The entity tag of a key's last value.
+    pub(super) fn tag(&self, key: &[u8]) -> Option<String> {
+        let log = self.log.borrow();
+        match &log.entries.get(log.latest.get(key)?)?.content {
+            Content::Value(value) => Some(etag(value)),
+            Content::Tag(tag) => Some(tag.clone()),
+            Content::Deleted => None,
+        }
+    }
+
+    /// The other keys of the log, deleted ones included.
+    pub(super) fn keys_except(&self, known: &BTreeSet<Vec<u8>>) -> Vec<Vec<u8>> {
+        let log = self.log.borrow();
+        log.latest.keys().filter(|key| !known.contains(&key[..])).map(|key| key.to_vec()).collect()
+    }
+
+    /// Completes at the first change after this call.
+    pub(super) fn changed(&self) -> impl Future<Output = ()> + use<> {
+        let mut log = self.log.clone();
+        log.mark_unchanged();
+        async move {
+            if log.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
     pub(super) fn reader(self: Arc<Self>, lists: bool) -> Reader {
         let start = self.log.borrow().end;
         Reader {
@@ -178,9 +205,7 @@ impl Reader {
                 Step::Report(event) => return Some(event),
                 Step::Wait => self.log.changed().await.ok()?,
                 Step::Fetch(..) if attempts == ATTEMPTS => {
-                    self.state =
-                        Some(WatchEvent::Missed { reason: "a value cannot be read".to_owned() });
-                    return self.state.clone();
+                    return Some(self.miss("a value cannot be read".to_owned()));
                 }
                 Step::Fetch(mut event, key, tag) => {
                     if let Some(value) = get(key).await.filter(|value| etag(value) == tag)
@@ -198,6 +223,16 @@ impl Reader {
             }
         }
         None
+    }
+
+    /// Ends the reader, and returns its last event.
+    pub(super) fn miss(&mut self, reason: String) -> WatchEvent {
+        self.state.insert(WatchEvent::Missed { reason }).clone()
+    }
+
+    /// Reports the state of the feed again, after the changes that have arrived meanwhile.
+    pub(super) fn repeat_state(&mut self) {
+        self.state = None;
     }
 
     fn step(&mut self) -> Step {

@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use rs2p_base::net::fit_memory;
+use rs2p_mesh::WatchEvent;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-use super::feed::Feed;
+use super::barrier::Barrier;
+use super::feed::{Feed, Reader};
 use crate::config::descriptors;
 use crate::model::error::{Error, ErrorKind};
 use crate::node::host::Host;
@@ -28,7 +30,7 @@ pub(crate) struct Watchers {
 type Subject = (Vec<u8>, bool);
 
 /// Each watcher of a prefix holds it.
-type Source = tokio::sync::Mutex<Weak<Feed>>;
+type Source = tokio::sync::Mutex<Weak<Barrier>>;
 
 impl Watchers {
     /// Watchers get four times as many places as requests, but leave a quarter of the connections to those.
@@ -74,34 +76,41 @@ impl Host {
         let changes = if is_first {
             self.layer.watch(prefix, lists).await?
         } else {
-            let reader = self.feed(&source, prefix, lists).await?.reader(lists);
-            stream::unfold((reader, self.clone()), |(mut reader, host)| async move {
-                let node = host.layer.dictionary()?;
-                let event = reader.next(|key| async move { node.get(&key).await.ok()? }).await?;
-                Some((event, (reader, host)))
-            })
-            .boxed()
+            let joined = Instant::now();
+            let barrier = self.feed(&source, prefix, lists).await?;
+            let (reader, unconfirmed) =
+                (barrier.feed.clone().reader(lists), lists.then(|| (prefix.to_vec(), joined)));
+            let shared = Shared { host: self.clone(), barrier, reader, unconfirmed };
+            let next = |mut shared: Shared| async { Some((shared.next().await?, shared)) };
+            stream::unfold(shared, next).boxed()
         };
         Ok(changes.inspect(move |_| _ = &source).boxed())
     }
 
-    async fn feed(&self, source: &Source, prefix: &[u8], lists: bool) -> Result<Arc<Feed>, Error> {
+    async fn feed(
+        &self,
+        source: &Source,
+        prefix: &[u8],
+        lists: bool,
+    ) -> Result<Arc<Barrier>, Error> {
         let mut shared = tokio::time::timeout(OPENING, source.lock()).await.map_err(|_| {
             Error::new(ErrorKind::Timeout, "the watch has not started in time: try again later")
         })?;
         // A watch reports a gap only until it has caught up, so a later gap needs a new one.
         let has_gap = lists && self.dictionary()?.lack()?.is_some();
         let is_outdated = |feed: &Feed| feed.has_ended() || has_gap && feed.has_caught_up();
-        if let Some(feed) = shared.upgrade().filter(|feed| !is_outdated(feed)) {
-            return Ok(feed);
+        if let Some(barrier) = shared.upgrade().filter(|it| !is_outdated(&it.feed)) {
+            return Ok(barrier);
         }
+        let opened = Instant::now();
         let feed = Feed::start(
             self.layer.watch(prefix, lists).await?,
             lists,
             self.watchers.memory.clone(),
         );
-        *shared = Arc::downgrade(&feed);
-        Ok(feed)
+        let barrier = Arc::new(Barrier::new(feed, opened));
+        *shared = Arc::downgrade(&barrier);
+        Ok(barrier)
     }
 
     /// Why changes do not reach this node. It asks the node once for all watchers.
@@ -116,6 +125,38 @@ impl Host {
             }
         };
         last.get_or_insert_with(|| (Instant::now(), look())).1.clone()
+    }
+}
+
+/// A watcher that reads a feed.
+struct Shared {
+    host: Arc<Host>,
+    barrier: Arc<Barrier>,
+    reader: Reader,
+    /// Until its first `CaughtUp`: its prefix, and when it has joined the feed.
+    unconfirmed: Option<(Vec<u8>, Instant)>,
+}
+
+impl Shared {
+    async fn next(&mut self) -> Option<WatchEvent> {
+        let node = self.host.layer.dictionary()?;
+        loop {
+            let event = self.reader.next(|key| async move { node.get(&key).await.ok()? }).await?;
+            let is_end = event == WatchEvent::CaughtUp { gap: None };
+            let Some((prefix, joined)) = self.unconfirmed.take_if(|_| is_end) else {
+                return Some(event);
+            };
+            // A task, because other watchers wait for it even if this one is not read.
+            let (host, barrier) = (self.host.clone(), self.barrier.clone());
+            let passed =
+                tokio::spawn(
+                    async move { barrier.pass(joined, host.layer.watch(&prefix, true)).await },
+                );
+            match passed.await.ok()? {
+                Ok(()) => self.reader.repeat_state(),
+                Err(reason) => return Some(self.reader.miss(reason)),
+            }
+        }
     }
 }
 

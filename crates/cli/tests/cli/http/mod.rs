@@ -2,6 +2,7 @@
 
 mod access;
 pub(crate) mod client;
+mod counters;
 mod events;
 mod keys;
 mod limits;

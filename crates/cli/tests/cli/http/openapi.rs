@@ -69,6 +69,16 @@ fn the_server_has_exactly_the_methods_and_statuses_of_its_document() {
         (&sync, "DELETE /v1/kv", 400),
         (&sync, "DELETE /v1/kv?prefix=a", 200),
         (&chord, "GET /v1/locks/a", 404),
+        (&chord, "POST /v1/counters/n?by=2&expire=1h", 200),
+        (&chord, "POST /v1/counters/n?by=many", 400),
+        (&chord, "GET /v1/ttl/n", 200),
+        (&chord, "GET /v1/ttl/n?unknown", 400),
+        (&chord, "GET /v1/ttl/absent", 404),
+        (&chord, "PUT /v1/ttl/n?expire=never", 200),
+        (&chord, "PUT /v1/ttl/n", 400),
+        (&chord, "PUT /v1/ttl/absent?expire=1h", 404),
+        (&chord, "GET /v1/values?key=n&key=absent", 200),
+        (&chord, "GET /v1/values", 400),
         (&ringless, "GET /v1/kv", 504),
         (&sync, "GET /v1/watch?prefix=a&current=true", 200),
         (&sync, "GET /v1/watch?current=yes", 400),
@@ -98,6 +108,7 @@ fn the_server_has_exactly_the_methods_and_statuses_of_its_document() {
     ] {
         check.send(client, request, &[], status);
     }
+    check.send(&chord, "PUT /v1/ttl/n?expire=1h", &["If-Match: \"0\""], 412);
     let granted = chord.send("POST /v1/locks/a?lease=1h", &[], b"");
     check.note("POST /v1/locks/a", &granted, 200);
     let token = format!("token={}", granted.json()["token"].as_str().unwrap());

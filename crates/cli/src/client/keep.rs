@@ -1,0 +1,96 @@
+//! `rs2p keep`: a key that exists as long as this process runs.
+
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use super::ask::finish;
+use super::call;
+use super::connection::{Connection, Protocol};
+use super::target::Target;
+use super::value::value_word;
+use crate::model::error::{Error, ErrorKind, Outcome};
+use crate::model::key::{self, parse_key};
+use crate::model::names::{END, KEEP, KEY_LOST, KEY_RENEWED};
+use crate::model::stream::Keep;
+use crate::model::values::expiry;
+use crate::node::dictionary::{on, remark};
+use crate::term::signals::Signals;
+use crate::term::stdout::warn;
+
+/// The arguments of `rs2p keep`.
+#[derive(clap::Args, Debug)]
+#[group(skip)]
+pub(crate) struct Options {
+    /// The key: text, or bytes as hex:00ff
+    key: String,
+    /// Text; json:VALUE; @FILE for the contents of a file; - for those of standard input
+    #[arg(allow_hyphen_values = true)]
+    value: String,
+    /// How long the key stays after a crash
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = expiry)]
+    expire: Duration,
+}
+
+pub(super) async fn run(
+    mut target: Target,
+    Options { key, value, expire }: Options,
+) -> Result<(), Error> {
+    let keep = Keep { key: parse_key(&key)?, value: value_word(value)?, ttl: expire };
+    // A member that hangs has to be replaced before the key expires.
+    target.deadline.timeout = target.deadline.timeout.min((expire / 3).max(SHORTEST_SILENCE));
+    let mut node = target.connect_to(&target.urls(), Protocol::Calls).await?;
+    let mut signals = Signals::new()?;
+    let signal = tokio::select! {
+        signal = signals.next() => signal,
+        Err(error) = follow(&target, &mut node, &keep) => return Err(error),
+    };
+    if timeout(DELETION, call::cancel(&mut node)).await != Ok(true) && !target.quiet {
+        warn(&format!("`{key}` may stay until it expires"));
+    }
+    signal.into_result()
+}
+
+/// Sets the key, and again after each outage. It ends only with an error.
+async fn follow(target: &Target, node: &mut Connection, keep: &Keep<String>) -> Result<(), Error> {
+    call::start(target, node, || keep.to_words()).await?;
+    finish(target, &on(KEEP, &keep.key).line([remark("set until this process ends".to_owned())]))?;
+    loop {
+        let mut is_connected = match target.next_or_move(node).await {
+            Ok(Some(event)) if event.is(KEY_LOST) => {
+                let text = format!("{} was replaced or deleted", key::to_word(&keep.key));
+                return Err(Error::new(ErrorKind::Conflict, text));
+            }
+            Ok(Some(event)) if !event.is(END) => {
+                if event.is(KEY_RENEWED) {
+                    call::acknowledge(node).await;
+                }
+                continue;
+            }
+            Ok(None) => true,
+            Ok(Some(_)) | Err(_) => false,
+        };
+        loop {
+            let resumed = async {
+                if !std::mem::take(&mut is_connected) {
+                    sleep(call::PAUSE).await;
+                    // Without a name, another node of this machine could be chosen.
+                    let name = target.node.clone().unwrap_or_else(|| node.node.clone());
+                    let same = Target { node: Some(name), ..target.clone() };
+                    *node = same.connect_to(&same.urls_after(&node.node), Protocol::Calls).await?;
+                }
+                call::start(target, node, || keep.to_words()).await
+            };
+            match resumed.await {
+                Ok(_) => break,
+                Err(error) if error.outcome == Outcome::Refused => return Err(error),
+                Err(_) => {}
+            }
+        }
+    }
+}
+
+const SHORTEST_SILENCE: Duration = Duration::from_secs(2);
+
+/// How long a node may take to confirm the deletion.
+const DELETION: Duration = Duration::from_secs(5);

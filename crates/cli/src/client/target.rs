@@ -1,0 +1,165 @@
+//! The node that a command is for: one of this machine, or one of the members at some URLs.
+
+use std::time::Duration;
+
+use clap::Args;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::sleep;
+
+use super::connection::{Connection, Protocol};
+use crate::config::url::{self, Access, LOCAL_ONLY, is_url, name_or_url};
+use crate::model::error::{Error, ErrorKind};
+use crate::model::output::Output;
+use crate::model::values::timeout;
+
+/// Which node is meant, and how its answer is printed.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Target {
+    /// Name of the running node, needed only if several run; or the URL of a node that has --http, or several with commas
+    #[arg(
+        short,
+        long,
+        alias = "url",
+        value_name = "NAME|URL",
+        env = "RS2P_NODE",
+        value_parser = name_or_url
+    )]
+    pub(crate) node: Option<String>,
+
+    /// Print the answer as one JSON object
+    #[arg(long)]
+    pub(crate) json: bool,
+
+    /// Print no reply and no error: the exit status is the answer. `watch` and `export` still print their data
+    #[arg(short, long, conflicts_with = "json")]
+    pub(crate) quiet: bool,
+
+    #[command(flatten)]
+    pub(crate) deadline: Deadline,
+
+    #[command(flatten)]
+    pub(crate) access: Access,
+
+    /// Whether text is printed without a line ending of this program's.
+    #[arg(skip)]
+    pub(crate) raw: bool,
+}
+
+impl Target {
+    /// Fails if the node is named by its URL.
+    pub(super) fn require_local(&self) -> Result<(), Error> {
+        if self.node.as_deref().is_some_and(is_url) {
+            return Err(Error::new(ErrorKind::Unsupported, LOCAL_ONLY));
+        }
+        Ok(())
+    }
+
+    /// None for a node of this machine.
+    pub(super) fn urls(&self) -> Vec<String> {
+        self.node.as_deref().filter(|node| is_url(node)).map(url::split).unwrap_or_default()
+    }
+
+    /// All URLs, beginning after one, which is the last.
+    pub(super) fn urls_after(&self, last: &str) -> Vec<String> {
+        let mut urls = self.urls();
+        let count = urls.iter().position(|url| url == last).map_or(0, |index| index + 1);
+        urls.rotate_left(count);
+        urls
+    }
+
+    pub(super) async fn connect(&self) -> Result<Connection, Error> {
+        self.connect_to(&self.urls(), Protocol::Records).await
+    }
+
+    /// Connects to the first of some members that is ready, or else to any that answers. Without
+    /// URLs, connects to the node of this machine.
+    pub(super) async fn connect_to(
+        &self,
+        urls: &[String],
+        protocol: Protocol,
+    ) -> Result<Connection, Error> {
+        let limit = self.deadline.timeout;
+        if urls.is_empty() {
+            return Connection::open_with(self.node.as_deref(), limit, protocol).await;
+        }
+        let (mut untried, mut attempts) = (urls.iter(), FuturesUnordered::new());
+        let (mut unready, mut failures) = (None, Vec::new());
+        loop {
+            let next = untried.next();
+            attempts
+                .extend(next.map(|url| Connection::open_url(url, &self.access, limit, protocol)));
+            tokio::select! {
+                biased;
+                attempt = attempts.next() => match attempt {
+                    Some(Ok(node)) if node.is_ready => return Ok(node),
+                    Some(Ok(node)) => unready = unready.or(Some(node)),
+                    Some(Err(error)) => failures.push(error),
+                    None => break,
+                },
+                () = sleep(HEAD_START), if untried.len() > 0 => {}
+                () = sleep(LOOK_EVERY), if untried.len() == 0 && unready.is_some() => break,
+            }
+        }
+        unready.ok_or_else(|| summary(failures))
+    }
+
+    /// The next output of a node. While that is not ready, another member that is takes its place,
+    /// and nothing is returned. Cancel safe.
+    pub(super) async fn next_or_move(
+        &self,
+        node: &mut Connection,
+    ) -> Result<Option<Output>, Error> {
+        if !node.is_ready {
+            let (mut others, protocol) = (self.urls_after(&node.node), node.protocol);
+            others.pop();
+            tokio::select! {
+                biased;
+                output = node.next() => return output?.ok_or_else(|| node.ended()).map(Some),
+                other = self.await_ready(&others, protocol), if !others.is_empty() => *node = other,
+            }
+            return Ok(None);
+        }
+        node.next().await?.ok_or_else(|| node.ended()).map(Some)
+    }
+
+    async fn await_ready(&self, urls: &[String], protocol: Protocol) -> Connection {
+        loop {
+            sleep(LOOK_EVERY).await;
+            if let Ok(node) = self.connect_to(urls, protocol).await
+                && node.is_ready
+            {
+                return node;
+            }
+        }
+    }
+}
+
+/// All failures as one. Its kind is that of a mistake, if there is one: waiting would not help.
+fn summary(mut failures: Vec<Error>) -> Error {
+    failures.sort_by_key(Error::is_outage);
+    failures.dedup_by(|one, other| one.text == other.text);
+    let all =
+        failures.into_iter().reduce(|all, one| all.map_text(|it| format!("{it}\n{}", one.text)));
+    all.unwrap_or_else(|| Error::unreachable("no member is left to try"))
+}
+
+// No doc comment: clap would show it as the description of each command.
+#[derive(Args, Clone, Copy, Debug)]
+pub(crate) struct Deadline {
+    /// Fail if the node shows no sign of life for this long
+    #[arg(
+        long,
+        value_name = "DURATION",
+        env = "RS2P_CLIENT_TIMEOUT",
+        default_value = "15s",
+        value_parser = timeout
+    )]
+    pub(crate) timeout: Duration,
+}
+
+/// How long a member may take to answer before the next one is tried as well.
+const HEAD_START: Duration = Duration::from_millis(300);
+
+/// How often a client looks for a member that is ready.
+const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -1,0 +1,89 @@
+//! The lines of the protocol in which one connection runs many commands at once.
+//! `docs/operations/json.md` specifies it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::error::Outcome;
+use crate::model::words::Words;
+
+/// A line of a client: a call, or the cancellation of one.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Request {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) call: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) words: Option<Words>,
+    /// The longest time until the reply.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) timeout_ms: Option<u64>,
+    /// The length of a binary value that follows the line.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) bytes: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cancel: Option<u64>,
+}
+
+/// The reply to `hello`, besides the node's [`Standing`].
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Hello {
+    pub(crate) id: String,
+    pub(crate) listen: String,
+    pub(crate) layer: String,
+    /// Equal on all nodes of a network.
+    pub(crate) network: String,
+    pub(crate) version: String,
+    /// The node's clock, from 1970.
+    pub(crate) now_ms: u64,
+}
+
+/// Whether a node can serve. Of `hello`, and of the event `health`.
+#[derive(Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Standing {
+    pub(crate) ready: bool,
+    pub(crate) state: String,
+    pub(crate) reason: Option<String>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Of the error of a call.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Failure {
+    pub(crate) outcome: Effect,
+    /// Whether nothing has changed, and another attempt can succeed.
+    pub(crate) retry: bool,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Effect {
+    None,
+    Unknown,
+}
+
+impl From<Outcome> for Failure {
+    fn from(outcome: Outcome) -> Self {
+        match outcome {
+            Outcome::Refused => Self { outcome: Effect::None, retry: false },
+            Outcome::NotNow => Self { outcome: Effect::None, retry: true },
+            Outcome::Unknown => Self { outcome: Effect::Unknown, retry: false },
+        }
+    }
+}
+
+/// Of the event `end`.
+#[derive(Default, Deserialize, Serialize)]
+pub(crate) struct End {
+    /// Why the stream has ended, unless its client has cancelled it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reason: Option<String>,
+    /// Why its lock or key may still exist.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) warning: Option<String>,
+}
+
+impl End {
+    pub(crate) fn because(reason: impl ToString) -> Self {
+        Self { reason: Some(reason.to_string()), warning: None }
+    }
+}

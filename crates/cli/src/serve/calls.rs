@@ -1,0 +1,254 @@
+//! A connection that begins with `hello`, and then runs many commands at once.
+//!
+//! This module reads the requests. Each [`call`] is a task, which ends by itself when its client
+//! cancels it or leaves. Those with a reply go on as one of the [`streams`], and all write to one [`outbox`].
+
+mod call;
+mod outbox;
+mod streams;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, UNIX_EPOCH};
+
+use futures_util::future::OptionFuture;
+use tokio::io::AsyncWrite;
+use tokio::sync::{OnceCell, Semaphore, oneshot, watch};
+use tokio::time::{Instant, timeout};
+
+use super::lines::Lines;
+use super::{LAST_WORDS, heartbeat};
+use crate::model::budget::Turn;
+use crate::model::calls::{Failure, Hello, Request, Standing};
+use crate::model::error::Error;
+use crate::model::names::{HEALTH, HELLO};
+use crate::model::output::Output;
+use crate::model::words::{self, Words};
+use crate::node::host::Host;
+use crate::term::input::{Input, Typed};
+use call::{Call, Order};
+use outbox::{Frame, Outbox};
+
+/// A client that has reached the node by its URL.
+pub(crate) trait Remote: Send + Sync {
+    /// Fails unless its token permits a command now.
+    fn admit(&self, command: &str) -> Result<(), Error>;
+
+    /// Called when a request has arrived as a whole.
+    fn received(&self);
+}
+
+/// What a client has asked for with `hello`.
+pub(crate) struct Greeting {
+    heartbeat: Option<Duration>,
+}
+
+/// What the calls of a connection share.
+struct Connection {
+    host: Arc<Host>,
+    remote: Option<Box<dyn Remote>>,
+    outbox: Outbox,
+    /// What cancels each running call. Dropping it tells the call that its client has left.
+    running: Mutex<BTreeMap<u64, Option<oneshot::Sender<()>>>>,
+    /// When the last line has arrived.
+    heard: Mutex<Instant>,
+    /// Why answers may not be those of the network, once the first command has waited for it.
+    entered: OnceCell<Option<String>>,
+    /// Large requests that may wait for their replies, in units of [`UNIT`].
+    large: Arc<Semaphore>,
+}
+
+/// Nothing if the first line of a connection is another one.
+pub(crate) fn greeting(first: &Typed) -> Option<Greeting> {
+    let Input::Line(line) = &first.input else { return None };
+    if line.len() > LONGEST_GREETING {
+        return None;
+    }
+    match &*words::of_line(line, false, &[]).ok()? {
+        [name] if name == HELLO => Some(Greeting { heartbeat: None }),
+        [name, interval] if name == HELLO => {
+            Some(Greeting { heartbeat: Some(Duration::from_millis(interval.parse().ok()?)) })
+        }
+        _ => None,
+    }
+}
+
+/// Answers `hello`, and runs calls until the connection ends.
+pub(crate) async fn serve(
+    host: Arc<Host>,
+    remote: Option<Box<dyn Remote>>,
+    greeting: Greeting,
+    mut lines: Lines,
+    writer: Box<dyn AsyncWrite + Send + Unpin>,
+) {
+    let (outbox, writing) = Outbox::open(writer);
+    let mut writing = std::pin::pin!(writing);
+    let mut standing = host.standing();
+    let reply = hello(&host).with(&*standing.borrow_and_update());
+    outbox.send(Frame::plain(&reply)).await;
+    let reader = Reader(Arc::new(Connection {
+        host,
+        remote,
+        outbox,
+        running: Mutex::default(),
+        heard: Instant::now().into(),
+        entered: OnceCell::new(),
+        large: Semaphore::new(LARGE_UNITS as usize).into(),
+    }));
+    let Connection { host, outbox, .. } = &*reader.0;
+    // A client with a full queue has enough to read.
+    let send = |event: Output| outbox.try_send(Frame::plain(&event.field("now_ms", now_ms())));
+    let beats = greeting.heartbeat.map(|interval| heartbeat::beat(host, interval, send));
+    tokio::select! {
+        biased;
+        () = reader.read(&mut lines) => {}
+        () = &mut writing => return,
+        () = report(standing, outbox) => {}
+        Some(()) = OptionFuture::from(beats) => {}
+    }
+    drop(reader);
+    // The writer ends with the last call.
+    let _ = timeout(LAST_WORDS, writing).await;
+}
+
+/// The side of a connection that takes requests. Dropping it tells all calls.
+struct Reader(Arc<Connection>);
+
+impl Reader {
+    /// Starts calls until the input ends, or is not of this protocol.
+    async fn read(&self, lines: &mut Lines) {
+        let outbox = &self.0.outbox;
+        let error = loop {
+            let Typed { input, turn, .. } = lines.next(None).await;
+            let line = match input {
+                Input::Line(line) => line,
+                Input::Wrong(reason) => break Error::usage(reason),
+                Input::Interrupt | Input::End => return,
+            };
+            *self.0.heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+            if let Err(error) = self.take(line, turn, lines).await {
+                break error;
+            }
+            // A client that does not read starts no more calls.
+            outbox.room().await;
+            tokio::task::consume_budget().await;
+        };
+        outbox.send(Frame::plain(&error.to_output("").with(Failure::from(error.outcome)))).await;
+    }
+
+    async fn take(
+        &self,
+        line: String,
+        mut turn: Option<Turn>,
+        lines: &mut Lines,
+    ) -> Result<(), Error> {
+        let received = || self.0.remote.iter().for_each(|remote| remote.received());
+        if line.trim().is_empty() {
+            received();
+            return Ok(());
+        }
+        let (request, length) = (serde_json::from_str(&line), line.len());
+        drop(line);
+        let invalid =
+            |reason: String| Error::usage(format!("the line is no request: {reason:.256}"));
+        match request.map_err(|error| invalid(error.to_string()))? {
+            Request {
+                cancel: Some(id),
+                call: None,
+                words: None,
+                timeout_ms: None,
+                bytes: None,
+            } => {
+                received();
+                // The call may be over.
+                let _ = self.0.running().get_mut(&id).and_then(Option::take).map(|it| it.send(()));
+                Ok(())
+            }
+            Request {
+                call: Some(id),
+                words: Some(Words(words)),
+                timeout_ms,
+                bytes,
+                cancel: None,
+            } => {
+                let limit = timeout_ms.map(Duration::from_millis);
+                let deadline = limit.and_then(|limit| Instant::now().checked_add(limit));
+                let value = OptionFuture::from(bytes.map(|count| lines.bytes(count, &mut turn)));
+                let value = value.await.transpose().map_err(|error| {
+                    Error::usage(format!("the value of the call {id} cannot be read: {error}"))
+                })?;
+                received();
+                let units = ((length + bytes.unwrap_or(0)) / UNIT) as u32;
+                // The semaphore is never closed.
+                let large = self.0.large.clone().acquire_many_owned(units.min(LARGE_UNITS)).await;
+                self.start(
+                    id,
+                    Order { words, value, deadline, units, _large: large.ok(), _turn: turn },
+                )
+            }
+            _ => Err(invalid("it needs `call` and `words`, or only `cancel`".to_owned())),
+        }
+    }
+
+    fn start(&self, id: u64, order: Order) -> Result<(), Error> {
+        let (cancel, cancelled) = oneshot::channel();
+        if self.0.running().insert(id, Some(cancel)).is_some() {
+            return Err(Error::usage(format!(
+                "the call {id} is still running: use another number"
+            )));
+        }
+        tokio::spawn(Call { id, connection: self.0.clone(), cancelled }.run(order));
+        Ok(())
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        self.0.running().clear();
+    }
+}
+
+impl Connection {
+    fn running(&self) -> MutexGuard<'_, BTreeMap<u64, Option<oneshot::Sender<()>>>> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the client may be gone although its connection is open, as after a failure of its machine.
+    fn has_vanished(&self, limit: Duration) -> bool {
+        let heard = *self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        self.remote.is_some() && heard.elapsed() > limit
+    }
+}
+
+fn hello(host: &Host) -> Output {
+    let ready = host.layer.ready();
+    let text = |name| ready.get(name).and_then(|it| it.as_str()).unwrap_or_default().to_owned();
+    Output::reply(HELLO).with(Hello {
+        id: text("id"),
+        listen: text("listen"),
+        layer: host.layer.name().to_owned(),
+        network: host.network.clone(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        now_ms: now_ms(),
+    })
+}
+
+fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
+
+/// Sends each change of the node's standing.
+async fn report(mut standing: watch::Receiver<Standing>, outbox: &Outbox) {
+    while standing.changed().await.is_ok() {
+        let event = Output::event(HEALTH).with(&*standing.borrow_and_update());
+        outbox.send(Frame::plain(&event)).await;
+    }
+}
+
+/// A request counts as one more call for each so many bytes.
+const UNIT: usize = 16 << 10;
+
+/// A connection is not read while its running requests have so many units.
+const LARGE_UNITS: u32 = 256;
+
+const LONGEST_GREETING: usize = 64;

@@ -1,0 +1,58 @@
+//! Many clients, locks and waiters at once.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+
+use rs2p_testkit::Http;
+use serde_json::json;
+
+use super::{Client, SERVING, failure, socket};
+use crate::node::Node;
+
+#[test]
+fn idle_connections_and_waiters_keep_no_command_out() {
+    let node = Node::start_chord(&SERVING);
+    let http = Http::of(&node);
+    let plain = [(); 300].map(|()| {
+        let mut stream = socket(&node);
+        stream.write_all(b"get a\n").unwrap();
+        assert!(BufReader::new(&stream).lines().next().unwrap().unwrap().contains("value"));
+        stream
+    });
+    let mut workers = Vec::from_iter((0..300).map(|_| Client::by_url(&http)));
+    for worker in &mut workers {
+        worker.start("hold job 1h");
+        assert_eq!(worker.ask("incr n")["reply"], "incr");
+    }
+    assert_eq!(node.command(&["get", "n"]).output().unwrap().stdout, b"300\n");
+    drop(plain);
+}
+
+#[test]
+fn one_connection_holds_a_thousand_locks_and_waits_for_a_thousand_more() {
+    let node = Node::start_chord(&SERVING);
+    let mut client = Client::local(&node);
+    for key in 0..1_000 {
+        assert_eq!(client.ask(&format!("hold {key} 1h"))["reply"], "hold");
+        client.start("hold shared 1h");
+    }
+    let mut tokens = Vec::new();
+    for _ in 0..1_000 {
+        let grant = client.wait(|line| line["reply"] == "hold" || line["error"].is_string());
+        tokens.push(grant["token"].as_str().unwrap().parse::<u64>().unwrap());
+        client.cancel(grant["call"].as_u64().unwrap());
+    }
+    assert!(tokens.is_sorted_by(|earlier, later| earlier < later));
+}
+
+#[test]
+fn a_call_beyond_a_limit_is_refused_at_once() {
+    let node = Node::start_sync(&["--memory", "--http-max-connections", "1"]);
+    let mut client = Client::local(&node);
+    for _ in 0..4 {
+        assert_eq!(client.ask("watch a")["reply"], "watch");
+    }
+    assert_eq!(failure(&client.ask("watch a")), json!(["full", "none", true]));
+    assert_eq!(client.ask("get a")["reply"], "get");
+    client.cancel(1);
+    assert_eq!(client.ask("watch a")["reply"], "watch");
+}

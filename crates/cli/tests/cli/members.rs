@@ -1,0 +1,155 @@
+//! Commands that have the URLs of several members, and outlive each of them.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+use std::process::Command;
+
+use nix::sys::signal::Signal;
+use rs2p_testkit::{Process, until};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::node::{Node, reserved_address, rs2p};
+
+/// Nodes that accept one token.
+struct Network {
+    home: TempDir,
+}
+
+impl Network {
+    fn new() -> Self {
+        let home = TempDir::new().unwrap();
+        std::fs::write(home.path().join("token"), TOKEN).unwrap();
+        Self { home }
+    }
+
+    fn ring(&self, count: usize, args: &[&str]) -> Vec<Node> {
+        let token = self.home.path().join("token");
+        let own = ["--http", "127.0.0.1:0", "--http-token", token.to_str().unwrap()];
+        let mut ring = Node::chord_ring_with(count, &[&own, args].concat());
+        for node in &mut ring {
+            node.ask_until("health", |it| it["ready"] == true);
+        }
+        ring
+    }
+
+    fn command(&self, urls: &[&str], line: &str) -> Command {
+        let mut command = rs2p(&self.home, &Vec::from_iter(line.split(' ')));
+        command.env("RS2P_NODE", urls.join(",")).env("RS2P_TOKEN", TOKEN);
+        command
+    }
+
+    /// The exit status, and all that a command prints.
+    fn run(&self, urls: &[&str], line: &str) -> (Option<i32>, String) {
+        let done = self.command(urls, line).output().unwrap();
+        (done.status.code(), String::from_utf8([done.stdout, done.stderr].concat()).unwrap())
+    }
+}
+
+fn url(node: &Node) -> &str {
+    node.ready["http"].as_str().unwrap()
+}
+
+/// The URL of a member that dies when it has received a command.
+fn dying(is_ready: bool) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let stream = listener.accept().unwrap().0;
+        let mut lines = BufReader::new(&stream).lines().map_while(Result::ok);
+        lines.find(String::is_empty);
+        let head =
+            "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: rs2p-control";
+        write!(&stream, "{head}\r\n\r\n").unwrap();
+        lines.next();
+        writeln!(&stream, r#"{{"reply":"records","layer":"chord","ready":{is_ready}}}"#).unwrap();
+        lines.next();
+    });
+    url
+}
+
+#[test]
+fn a_command_passes_over_members_that_are_down_hang_or_are_not_ready() {
+    let network = Network::new();
+    let ring = network.ring(1, &["--memory"]);
+    let down = format!("http://{}", reserved_address());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let hung = format!("http://{}", listener.local_addr().unwrap());
+    let urls = [&down, &hung, &dying(false), url(&ring[0])];
+    assert_eq!(network.run(&urls, "incr n 5 --timeout 1h"), (Some(0), "5\n".into()));
+    let (status, errors) = network.run(&[&down, &hung], "get n --timeout 100ms");
+    assert!(status == Some(3) && errors.contains(&down) && errors.contains(&hung), "{errors}");
+}
+
+#[test]
+fn a_read_is_repeated_on_another_member_and_a_write_is_not() {
+    let network = Network::new();
+    let mut ring = network.ring(1, &["--memory"]);
+    ring[0].ask("incr n");
+    assert_eq!(network.run(&[&dying(true), url(&ring[0])], "get n"), (Some(0), "1\n".into()));
+    let (status, errors) = network.run(&[&dying(true), url(&ring[0])], "incr n");
+    assert!(status == Some(3) && errors.contains("may have taken effect"), "{errors}");
+    assert_eq!(ring[0].ask("get n")["value"], 1);
+}
+
+#[test]
+fn a_lock_a_kept_key_and_a_watch_outlive_their_member() {
+    for signal in [Signal::SIGKILL, Signal::SIGSTOP] {
+        let network = Network::new();
+        let mut ring = network.ring(3, &["--partition", "consistency"]);
+        let urls = Vec::from_iter(ring.iter().map(|node| url(node).to_owned()));
+        let urls = Vec::from_iter(urls.iter().map(String::as_str));
+        let mut lock = network.command(&urls, "lock job --lease 30s -- sh -c");
+        let mut lock = Process::with_input(lock.arg("echo $RS2P_LOCK_TOKEN; read line"));
+        let token = lock.line();
+        let keep = Process::start(&mut network.command(&urls, "keep s/a here --expire 20s --json"));
+        keep.line();
+        ring[1].ask("set s/gone 1");
+        let watch = Process::start(&mut network.command(&urls, "watch s/ --json --timeout 3s"));
+        watch.object(|it| it["event"] == "caught_up");
+
+        let first = ring.remove(0);
+        first.signal(signal);
+        ring[0].ask_until("del s/gone", |it| it["reply"] == "del" || it["kind"] == "not_found");
+        assert_eq!(watch.object(|it| it["key"].is_string())["key"], "s/gone");
+        let is_moved = |it: &Value| it["node"].is_string() && it["node"] != first.id;
+        assert_eq!(ring[0].ask_until("lock_holder job", is_moved)["token"], token, "{signal}");
+        // Only a renewal makes the time to live rise.
+        let mut last = u64::MAX;
+        until("a renewal", || {
+            let ttl = ring[0].ask("ttl s/a")["ttl_ms"].as_u64().unwrap_or(last);
+            std::mem::replace(&mut last, ttl).saturating_add(2_000) < ttl
+        });
+
+        lock.say("");
+        assert_eq!(lock.end(), (Some(0), Vec::new(), String::new()), "{signal}");
+        assert_eq!(network.run(&urls, "lock job --wait 0s -- true").0, Some(0));
+        assert_eq!(keep.stop(Signal::SIGTERM), (Some(0), Vec::new(), String::new()));
+        assert_eq!(ring[0].ask("ttl s/a")["kind"], "not_found");
+    }
+}
+
+#[test]
+fn a_lock_by_url_ends_its_command_when_no_member_renews_it() {
+    let network = Network::new();
+    let ring = network.ring(1, &["--memory"]);
+    let mut lock = network.command(&[url(&ring[0])], "lock job --lease 5s -- sh -c");
+    let lock = Process::with_input(lock.arg("echo held; read line"));
+    lock.line();
+    assert_eq!(network.run(&[url(&ring[0])], "lock job --wait 0s -- true").0, Some(7));
+    drop(ring);
+    let (status, _, errors) = lock.end();
+    assert!(status == Some(7) && errors.contains("was lost"), "{errors}");
+}
+
+#[test]
+fn keep_fails_when_its_key_is_replaced() {
+    let mut node = Node::start_chord(&["--memory"]);
+    let keep = Process::start(&mut node.command(&["keep", "a", "1", "--expire", "4s", "--json"]));
+    keep.line();
+    node.ask("set a 2");
+    assert_eq!(keep.end().0, Some(7));
+    assert_eq!(node.ask("get a")["value"], "2");
+}
+
+const TOKEN: &str = "a-token-for-all-members";
