@@ -42,14 +42,14 @@ const { onAbort } = require("./options.js");
 /** One call, from the caller to its last line. By URL, it moves to another member if that is safe. */
 class Call {
   /** @type {(answer: Answer) => void} */
-  #resolve = () => {};
+  #resolve = ignore;
   /** @type {(error: unknown) => void} */
-  #reject = () => {};
+  #reject = ignore;
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
   /** Ends the search for a member. @type {NodeJS.Timeout | undefined} */
   #searchTimer;
-  #unlisten = () => {};
+  #unlisten = ignore;
   /** When its time began to count. */
   #since = performance.now();
   #isCancelled = false;
@@ -259,6 +259,8 @@ function unknownOutcome({ kind, message, answer }) {
   error.outcomeUnknown = true;
   return error;
 }
+
+const ignore = () => {};
 
 /** The kinds after which a write may take effect, for answers that do not state their outcome. */
 const UNCERTAIN = ["timeout", "unreachable", "unresponsive", "not_saved", "incomplete"];

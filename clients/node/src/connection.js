@@ -56,6 +56,12 @@ class Connection {
     else if (this.#output.push(data) === 1) process.nextTick(() => this.flush());
   }
 
+  /** Sends at once, unless earlier data waits. @param {string} line */
+  writeNow(line) {
+    if (this.#socket && !this.error && this.#output.length === 0) this.#socket.write(line);
+    else this.write(line);
+  }
+
   flush() {
     const socket = this.#socket;
     if (!socket || this.error || this.#output.length === 0) return;
@@ -94,6 +100,7 @@ class Connection {
     let start = 0;
     while (!this.error) {
       const header = this.#header;
+      if (!header && start === chunk.length) return;
       const end = header ? start + header.bytes - this.#size : chunk.indexOf(NEWLINE, start);
       if (end < 0 || end > chunk.length) return this.#keep(chunk.subarray(start));
       if (header) {

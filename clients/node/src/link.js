@@ -18,6 +18,8 @@ const { PlainCalls } = require("./plain.js");
 class Link {
   /** The calls whose last line has not arrived. @type {Map<number, Call>} */
   #calls = new Map();
+  /** Those among them that are no streams. */
+  #running = 0;
   #lastCall = 0;
   /** Awaits the answer to a line without a call id. @type {((answer: Answer) => void) | undefined} */
   #asker;
@@ -93,13 +95,13 @@ class Link {
     if (!this.hasCalls || request.plain)
       return (this.#plain ??= new PlainCalls(this.endpoint, this.node.id)).start(call, words);
     const bytes = request.raw ? `,"bytes":${request.raw.bytes.length}` : "";
-    this.#connection.write(
-      `{"call":${this.#lastCall + 1},"words":${encodeWords(words)}${bytes}}\n`,
-    );
+    const line = `{"call":${this.#lastCall + 1},"words":${encodeWords(words)}${bytes}}\n`;
+    // Concurrent calls share a system call. A single one does not wait for others.
+    if (this.#running === 0 && !request.raw) this.#connection.writeNow(line);
+    else this.#connection.write(line);
     if (request.raw) this.#connection.write(request.raw.bytes);
     this.#calls.set((call.id = ++this.#lastCall), call);
-    // A single call does not wait for others to share its system call.
-    if (this.#calls.size === 1) this.#connection.flush();
+    if (!request.stream) this.#running++;
   }
 
   /** Ends a call on the node, which releases what it holds. @param {Call} call */
@@ -189,7 +191,7 @@ class Link {
 
   /** @param {number} id @param {Call} call */
   #forget(id, call) {
-    this.#calls.delete(id);
+    if (this.#calls.delete(id) && !call.request.stream) this.#running--;
     if (this.#onReleased.size === 0) return;
     this.#onReleased.get(call)?.();
     this.#onReleased.delete(call);
