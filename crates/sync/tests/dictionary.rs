@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use rs2p_sync::{Bytes, Stopped, SyncError, SyncSocket, WriteError};
+use rs2p_sync::{Bytes, Stopped, SyncError, SyncSocket, WriteError, WriteOptions};
 
 async fn start() -> SyncSocket {
     SyncSocket::builder().start().await.unwrap()
@@ -128,4 +128,19 @@ async fn a_file_of_another_network_names_the_option_that_opens_it() {
         let error = builder().leasing(leasing).subnet("other").start().await.unwrap_err();
         assert!(error.to_string().contains("`subnet`"), "{error}");
     }
+}
+
+#[tokio::test]
+async fn a_batch_gets_an_expiry_that_each_key_can_lose_again() {
+    let node = start().await;
+    let (hour, never) = (Duration::from_secs(3_600), WriteOptions::new());
+    node.update_with([("a", 1), ("b", 2), ("c", 3)], never.expire_after(hour)).await.unwrap();
+    let _guard = node.lock("locked", hour).await.unwrap();
+    assert!(node.expire("a", never).await.unwrap() && node.expire_if("b", 2, never).await.unwrap());
+    assert!(!node.expire_if("c", 2, never).await.unwrap());
+    assert!(!node.expire("locked", never).await.unwrap());
+    let expires = |key| node.entry(key).unwrap().unwrap().meta.expiry.is_some();
+    assert_eq!(["a", "b", "c", "locked"].map(expires), [false, false, true, true]);
+    let values = node.hide_locks().get_many(["c", "locked", "absent", "a"]).unwrap();
+    assert_eq!(values, [Some(3.into()), None, None, Some(1.into())]);
 }

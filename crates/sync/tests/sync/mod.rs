@@ -25,6 +25,7 @@ mod nonsense;
 mod offline;
 mod recorded;
 mod releases;
+mod renewals;
 mod room;
 mod signatures;
 mod transitions;
