@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use rs2p_base::RequestId;
-use rs2p_chord::{ChordConfig, LockError, LockState, Table};
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, Context, LockError, LockState, Table};
 use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
 
+use crate::chord::bench::{Bench, Kind, NIL, encoded, id, list};
 use crate::chord::network::{Net, SECOND, both_modes};
 
 const RECORD: &str = "rs2p:lock/job";
@@ -53,6 +54,34 @@ fn hold(net: &mut Net, node: NodeIndex) -> (Request, u64) {
     let request = lock(net, node, None);
     wait(net, request, &[]);
     (request, token(net, request).unwrap())
+}
+
+/// The token of a lock whose node has stopped renewing it.
+fn hand_out(net: &mut Net, node: NodeIndex) -> u64 {
+    let ((_, request), token) = hold(net, node);
+    net.call(node, |chord, cx| chord.abandon_lock(cx, request));
+    token
+}
+
+fn renew(net: &mut Net, node: NodeIndex, token: u64) -> LockState {
+    change(net, node, |chord, cx| chord.renew_lock(cx, "job", token))
+}
+
+fn release(net: &mut Net, node: NodeIndex, token: u64) -> LockState {
+    change(net, node, |chord, cx| chord.release_lock(cx, "job", token))
+}
+
+fn change(
+    net: &mut Net,
+    node: NodeIndex,
+    begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, LockError>,
+) -> LockState {
+    let (begun, until) = (net.call(node, begin).unwrap().unwrap(), net.sim.elapsed() + 11 * SECOND);
+    let ended = std::iter::from_fn(|| net.next_event(until)).find_map(|(at, event)| match event {
+        ChordEvent::LockChanged { request, state } if (at, request) == (node, begun) => Some(state),
+        _ => None,
+    });
+    ended.unwrap()
 }
 
 #[test]
@@ -246,4 +275,100 @@ fn a_lease_that_is_shorter_than_the_round_trips_is_an_error() {
     let request = (ring[1], request.unwrap().unwrap());
     wait(&mut net, request, &[]);
     assert_eq!(state(&net, request), LockState::Failed(LockError::LeaseTooShort));
+}
+
+#[test]
+fn a_token_outlives_the_member_that_has_requested_its_lock() {
+    // That member is also the owner of the lock, or only one of its replicas.
+    for (config, place) in both_modes().into_iter().flat_map(|it| [(it.clone(), 0), (it, 1)]) {
+        let mut net = Net::settled(4, 14, &config);
+        let ring = net.ring_from(RECORD);
+        let first = hand_out(&mut net, ring[place]);
+        let rival = lock(&mut net, ring[2], None);
+        net.run_for(SECOND);
+        net.sim.crash(ring[place], Crash::Process);
+        for round in 0..6 {
+            let state = renew(&mut net, ring[2 + round % 2], first);
+            assert!(matches!(state, LockState::Held { token, .. } if token == first), "{state:?}");
+            net.run_for(LEASE / 2);
+            assert_eq!(token(&net, rival), None);
+        }
+        assert_eq!(release(&mut net, ring[3], first), LockState::Ended);
+        assert!(wait(&mut net, rival, &[]) < SECOND / 2);
+        assert!(token(&net, rival) > Some(first));
+    }
+}
+
+#[test]
+fn a_token_ends_after_its_deadline_and_never_affects_the_next_holder() {
+    let (mut net, ring) = ring(3, 15);
+    let first = hand_out(&mut net, ring[1]);
+    net.run_for(LEASE / 2);
+    let LockState::Held { until, .. } = renew(&mut net, ring[2], first) else { panic!("lost") };
+    let rival = lock(&mut net, ring[2], None);
+    assert!(wait(&mut net, rival, &[]) < LEASE + SECOND);
+    let margin = net.sim.clock_of(ring[2]).since(until);
+    assert!((LEASE / 10..LEASE / 5).contains(&margin), "{margin:?}");
+    let second = token(&net, rival).unwrap();
+    assert_eq!(renew(&mut net, ring[1], first), LockState::Lost);
+    assert_eq!(release(&mut net, ring[1], first), LockState::Lost);
+    net.run_for(LEASE);
+    assert_eq!(token(&net, rival), Some(second));
+
+    // A holder with a request notices a release with its next renewal.
+    assert_eq!(release(&mut net, ring[0], second), LockState::Ended);
+    assert_eq!(release(&mut net, ring[1], second), LockState::Lost);
+    assert_eq!(renew(&mut net, ring[1], second), LockState::Lost);
+    net.run_for(LEASE * 3 / 10);
+    assert_eq!(state(&net, rival), LockState::Lost);
+}
+
+#[test]
+fn a_member_that_is_cut_off_neither_confirms_a_token_nor_calls_it_lost() {
+    for place in [0, 1] {
+        let (mut net, ring) = ring(3, 16);
+        let token = hand_out(&mut net, ring[place]);
+        let _stays = net.sim.partition(&[ring[place]]);
+        let state = renew(&mut net, ring[place], token);
+        assert!(matches!(state, LockState::Failed(LockError::Unavailable { .. })), "{state:?}");
+    }
+}
+
+#[test]
+fn an_owner_of_an_earlier_release_gets_a_read_and_a_step_with_the_holders_ticket() {
+    // The lock has changed hands between the two, or not.
+    for (answer, is_held) in [(list![0, 77], true), (list![0, 78], false), (list![2], false)] {
+        let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
+        let owner = bench.join_as(id(101), Kind::Rs2p);
+        bench.stores(owner, true);
+        bench.call(|chord, cx| chord.renew_lock(cx, "job", 77)).unwrap();
+        let read = bench.requests(owner, 1).remove(0);
+        bench.reply(owner, &read, list![16, encoded(list![5, 6, 77, 10_000]), u64::MAX]);
+        let step = bench.requests(owner, 15).remove(0);
+        assert_eq!([&step[1], &step[2][3], &step[2][4]], [&NIL, &list![5, 6], &list![1]]);
+        let until = bench.now() + 9 * SECOND;
+        bench.run_for(SECOND / 5);
+        bench.reply(owner, &step, list![18, answer]);
+        let expected = if is_held { LockState::Held { token: 77, until } } else { LockState::Lost };
+        let is_expected = |it: &ChordEvent| matches!(it, ChordEvent::LockChanged { state, .. } if *state == expected);
+        assert!(bench.take_events().iter().any(is_expected));
+    }
+}
+
+#[test]
+fn a_request_that_is_cancelled_while_its_grant_is_under_way_frees_the_lock_at_once() {
+    let (mut net, ring) = ring(3, 17);
+    // The first grant of an owner waits for a new epoch.
+    let (first, _) = hold(&mut net, ring[1]);
+    unlock(&mut net, first);
+    net.run_for(SECOND);
+    net.sim.pause(ring[0]);
+    let cancelled = lock(&mut net, ring[1], None);
+    net.run_for(SECOND / 10);
+    unlock(&mut net, cancelled);
+    net.sim.resume(ring[0]);
+    net.run_for(SECOND / 2);
+    let record = net.chord(ring[0]).record(Table::HOME, RECORD).unwrap();
+    assert_eq!((record.version.counter, &record.value), (4, &None), "granted and released twice");
+    assert_eq!(state(&net, cancelled), LockState::Ended);
 }
