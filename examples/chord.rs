@@ -5,6 +5,7 @@
 
 // ANCHOR: use
 use std::error::Error;
+use std::time::Duration;
 
 use rs2p_chord::{ChordSocket, Value};
 // ANCHOR_END: use
@@ -14,6 +15,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let nodes = share().await?;
     write(&nodes).await?;
     count(&nodes).await?;
+    register(&nodes).await?;
     list(&nodes).await?;
     watch(&nodes).await?;
     explain(&nodes).await?;
@@ -74,6 +76,21 @@ async fn add_up_to(node: &ChordSocket, limit: u64) -> Result<(), rs2p_chord::Cho
     }
 }
 // ANCHOR_END: count
+
+// ANCHOR: register
+/// Two nodes are listed for as long as they are on call.
+async fn register([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
+    let ttl = Duration::from_secs(30);
+    let day = ada.set_ephemeral("on call/ada", "555 0100", ttl).await?;
+    let night = bob.set_ephemeral("on call/bob", "555 0101", ttl).await?;
+    println!("{} are on call", eve.count_prefix("on call/").await?);
+
+    day.release().await; // deletes the key; if ada crashed instead, it would expire
+    println!("{} is on call", eve.count_prefix("on call/").await?);
+    night.release().await;
+    Ok(())
+}
+// ANCHOR_END: register
 
 /// Prints all keys with their values.
 async fn list([ada, ..]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
@@ -137,7 +154,6 @@ async fn restart(file: &std::path::Path) -> Result<(), Box<dyn Error>> {
 mod tests {
     use super::*;
     use rs2p::chord::ChordEvent;
-    use std::time::Duration;
     use tokio::time::timeout;
 
     #[tokio::test]
@@ -146,6 +162,7 @@ mod tests {
             let nodes = share().await?;
             write(&nodes).await?;
             count(&nodes).await?;
+            register(&nodes).await?;
             list(&nodes).await?;
             explain(&nodes).await?;
             client(&nodes).await?;
