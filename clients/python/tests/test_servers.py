@@ -131,6 +131,21 @@ def test_an_attached_client_follows_a_node_without_a_store_within_its_network(st
         attached.get("k")
 
 
+def test_a_lock_of_a_ring_outlasts_a_restart_of_the_local_member(start):
+    first = start("chord", partition="consistency", create=True)
+    options = {"partition": "consistency", "connect": first.address}
+    others = [start("chord", name=name, **options) for name in ("app", "other")]
+    until(lambda: all(len(it.status()["chord"]["replicas"]) == 3 for it in [first, *others]))
+    with rs2p.attach("app", client_timeout=LIMIT).lock("job", lease=3600) as guard:
+        stream = guard._request
+        others[0].close()
+        others[0] = start("chord", name="app", **options)
+        until(lambda: guard._request is not stream and guard._request.has_replied)
+        assert guard.held
+    with first.lock("job", wait=LIMIT) as successor:
+        assert successor.token > guard.token
+
+
 def test_attach_needs_no_program_and_no_short_path(start, home, monkeypatch):
     os.mkdir(long := f"{home}/{'d' * 120}")
     monkeypatch.setenv("XDG_RUNTIME_DIR", long)

@@ -116,6 +116,14 @@ def test_a_write_waits_for_a_member_and_fails_as_not_done(ways, attach):
         assert write.result() == node["n"] == 1
 
 
+def test_the_wait_for_a_lock_includes_the_search_for_a_member(ways, attach):
+    _, first, _ = ways
+    client = attach(first, client_timeout=3600)
+    first.cut()
+    with pytest.raises(rs2p.Unreachable):
+        client.lock("job", wait=0.5).acquire()
+
+
 def test_a_silent_address_does_not_delay_the_others(ways, attach):
     node, first, second = ways
     first.answers.clear()

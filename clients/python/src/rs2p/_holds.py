@@ -22,6 +22,7 @@ from ._values import (
     key_word,
     seconds_of,
     stored,
+    value_of,
     value_parts,
     value_word,
 )
@@ -118,6 +119,8 @@ class Hold(Renewed):
                 except Error as error:
                     if self._request and self._request.link and not error.answer:
                         patience = monotonic() + pool.limits.silence  # A node has served until now.
+                    if wait:
+                        patience = min(patience, end)
                     if not pool.can_repeat(error) or monotonic() >= patience:
                         raise
                 yield from sleep(PAUSE)
@@ -245,7 +248,8 @@ class Locker(Generic[G]):
 class Kept(Renewed):
     def _register(self, key: Key, value: Any, expire: Duration) -> Steps[None]:
         word, self._data = value_parts(stored(value))
-        self._words, self._value = ["keep", key_word(key), word, duration_word(expire)], value
+        self._words = ["keep", key_word(key), word, duration_word(expire)]
+        self._value = value_word(value)
         try:
             yield from self._pool.repeat(lambda limit: self._ask(self._words, self._data, limit))
             self._pool.tasks.spawn(self._follow())
@@ -264,33 +268,31 @@ class Kept(Renewed):
         try:
             while (line := (yield from self._lines.take())) and not self._confirms_release(line):
                 kind = "end" if isinstance(line, Error) else line["event"]
-                if kind in ("end", "key_lost") and not (yield from self._move(kind == "key_lost")):
+                if kind in ("end", "key_lost") and not (yield from self._move()):
                     break
         finally:
             self._done.put(True)
 
-    def _move(self, is_lost: bool) -> Steps[bool]:
+    def _move(self) -> Steps[bool]:
         """Continues at any member. Returns whether there is a stream to follow."""
-        pool, (_, key, _, expire) = self._pool, self._words
-        value, absent = value_word(self._value), value_word(None)
+        pool, key, absent = self._pool, self._words[1], value_word(None)
         while not (self._is_released or pool.is_closed):
             try:
-                if is_lost:
-                    words = ["set_if", key, absent, value, f"--expire={expire}"]
-                    yield from pool.ask(words, is_write=True)
-                    is_lost = False
+                found = value_word(value_of((yield from pool.ask(["get", key]))))
+                if found not in (absent, self._value):
+                    self._lose("it has another value")
+                    return False
                 yield from self._ask(self._words, self._data, math.inf)
                 return True
             except Error as error:
-                # A conflict without an ETag is the lease of the last member, which runs out.
-                is_replaced = error.kind == "conflict" and "etag" in error.answer
-                is_final = is_replaced or error.kind in ("usage", "unsupported", "other_network")
+                # A conflict is the lease of the last `sync` node, which runs out.
+                is_final = error.kind in ("usage", "unsupported", "other_network")
                 if is_final or (pool.process and error.kind == "unreachable"):
                     self._lose(str(error))
                     return False
             yield from sleep(5 * PAUSE)
         with suppress(Error):  # The key then expires.
-            yield from pool.ask(["set_if", key, value, absent], is_write=True)
+            yield from pool.ask(["set_if", key, self._value, absent], is_write=True)
         return False
 
     def _lose(self, reason: str) -> None:
