@@ -3,14 +3,15 @@
 
 /** @import { Answer } from "./codec.js" */
 
-/** @typedef {{ event: Answer, size: number, key?: string }} Entry */
+/** @typedef {{ event: Answer, size: number, key?: string, before?: Entry, after?: Entry }} Entry */
 
 /** A queue of limited size. */
 class Backlog {
-  /** @type {Set<Entry>} */
-  #entries = new Set();
-  /** An iterator of a set also visits later entries, as long as it has not reached the end. */
-  #oldest = this.#entries.values();
+  /** @type {Entry | undefined} */
+  #oldest;
+  /** @type {Entry | undefined} */
+  #newest;
+  #count = 0;
   /** The latest change of each key. @type {Map<string, Entry>} */
   #changes = new Map();
   #size = 0;
@@ -18,13 +19,13 @@ class Backlog {
   #dropped = 0;
 
   get isEmpty() {
-    return this.#entries.size === 0;
+    return this.#count === 0;
   }
 
   /** Adds an event. Over the limit, the oldest ones become an event `missed`. @param {Answer} event */
   push(event) {
     this.#add({ event, size: sizeOf(event) });
-    while (this.#entries.size > MAX_EVENTS || (this.#size > MAX_SIZE && this.#entries.size > 1)) {
+    while (this.#count > MAX_EVENTS || (this.#size > MAX_SIZE && this.#count > 1)) {
       this.#take();
       this.#dropped++;
     }
@@ -41,7 +42,7 @@ class Backlog {
     const entry = { event, size: sizeOf(event), key };
     if (key !== undefined) {
       const earlier = this.#changes.get(key);
-      const isFull = this.#entries.size >= MAX_EVENTS || this.#size > MAX_SIZE;
+      const isFull = this.#count >= MAX_EVENTS || this.#size > MAX_SIZE;
       if (earlier && isFull) this.#remove(earlier);
       this.#changes.set(key, entry);
     }
@@ -59,20 +60,29 @@ class Backlog {
 
   /** @param {Entry} entry */
   #add(entry) {
-    this.#entries.add(entry);
+    entry.before = this.#newest;
+    if (this.#newest) this.#newest.after = entry;
+    else this.#oldest = entry;
+    this.#newest = entry;
+    this.#count++;
     this.#size += entry.size;
     if (entry.event.event === "delete") this.#deletions++;
   }
 
   #take() {
-    const entry = /** @type {Entry} */ (this.#oldest.next().value);
+    const entry = /** @type {Entry} */ (this.#oldest);
     this.#remove(entry);
     return entry.event;
   }
 
   /** @param {Entry} entry */
   #remove(entry) {
-    this.#entries.delete(entry);
+    const { before, after } = entry;
+    if (before) before.after = after;
+    else this.#oldest = after;
+    if (after) after.before = before;
+    else this.#newest = before;
+    this.#count--;
     this.#size -= entry.size;
     if (entry.event.event === "delete") this.#deletions--;
     if (entry.key !== undefined && this.#changes.get(entry.key) === entry)

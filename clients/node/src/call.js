@@ -39,6 +39,8 @@ const { onAbort } = require("./options.js");
  * @typedef {"stay" | "cancel" | "abandon"} Departure
  */
 
+/** @typedef {{ kind: "timeout" | "unresponsive", time: number }} Limit */
+
 /** One call, from the caller to its last line. By URL, it moves to another member if that is safe. */
 class Call {
   /** @type {(answer: Answer) => void} */
@@ -65,7 +67,7 @@ class Call {
   attempts = 0;
   hasReplied = false;
   isOver = false;
-  /** The node's time limit in milliseconds, if this call has reached it. @type {number | undefined} */
+  /** The time limit that this call has reached. @type {Limit | undefined} */
   limit;
 
   /**
@@ -88,14 +90,14 @@ class Call {
 
   /**
    * Begins, after the calls that it had to wait for.
-   * @param {number} [limit] The node's time limit, if one of those has reached it. The node would
-   *   begin to count only now, so each call in a queue would add a whole limit.
+   * @param {Limit} [limit] A time limit that one of those has reached. It would begin to count only
+   *   now, so each call in a queue would add a whole limit.
    */
   begin(limit) {
     if (limit !== undefined && this.#timeout === undefined) {
-      const expire = () => this.#expire((this.limit = limit));
-      const left = this.#since + limit - performance.now();
-      if (left < limit / 10) return expire();
+      const expire = () => this.#expire((this.limit = limit).time, limit.kind);
+      const left = this.#since + limit.time - performance.now();
+      if (left < limit.time / 10) return expire();
       this.#timer = setTimeout(expire, left);
     }
     this.#members.route(this);
@@ -181,7 +183,7 @@ class Call {
     const error = new Rs2pError(kind, answer.error ?? answer.incomplete, plainForm(answer));
     const mayHaveRun = outcome === undefined ? UNCERTAIN.includes(kind) : outcome !== "none";
     error.outcomeUnknown = mayHaveRun && this.request.writes === true;
-    if (kind === "timeout") this.limit = performance.now() - this.sentAt;
+    if (kind === "timeout") this.limit = { kind, time: performance.now() - this.sentAt };
     const { link } = this;
     this.#leave();
     if (retry !== true || !this.#mayRepeat()) return this.#fail(error);
@@ -208,13 +210,11 @@ class Call {
     return this.#since + limit - performance.now();
   }
 
-  /** @param {number} limit */
-  #expire(limit) {
+  /** @param {number} limit @param {Limit["kind"]} kind */
+  #expire(limit, kind = "timeout") {
     const cause = this.link ? undefined : this.#members.problem;
     const text = `the call has not ended within ${Math.round(limit)} ms`;
-    this.giveUp(
-      new Rs2pError(cause?.kind ?? "timeout", cause ? `${text}: ${cause.message}` : text),
-    );
+    this.giveUp(new Rs2pError(cause?.kind ?? kind, cause ? `${text}: ${cause.message}` : text));
   }
 
   /** @param {unknown} error */
@@ -227,6 +227,8 @@ class Call {
 
   /** @param {unknown} error */
   #fail(error) {
+    if (error instanceof Rs2pError && error.kind === "unresponsive")
+      this.limit ??= { kind: "unresponsive", time: this.#members.timeout };
     this.#reject(error);
     this.#end(error);
   }

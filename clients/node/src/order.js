@@ -1,7 +1,7 @@
 // A node runs calls concurrently. This module holds back those that have to follow others.
 "use strict";
 
-/** @import { Call } from "./call.js" */
+/** @import { Call, Limit } from "./call.js" */
 
 /**
  * - `keys`: calls for the same key keep their order.
@@ -19,10 +19,10 @@
  * @property {number} size Its calls that are not over.
  * @property {Turn[] | undefined} waiting Its calls, until the earlier groups are over.
  * @property {Group | undefined} next
- * @property {number | undefined} limit See `Call.begin`.
+ * @property {Limit | undefined} limit See `Call.begin`.
  */
 
-/** @typedef {{ call: Call, groups: Group[], blocked: number, runs: boolean, limit?: number }} Turn */
+/** @typedef {{ call: Call, groups: Group[], blocked: number, runs: boolean, limit?: Limit }} Turn */
 
 class Order {
   /** The last group of each lane in use. @type {Map<string, Group>} */
@@ -102,7 +102,7 @@ class Order {
     if (group.waiting?.push(turn)) turn.blocked++;
   }
 
-  /** @param {Group} group @param {number | undefined} limit */
+  /** @param {Group} group @param {Limit | undefined} limit */
   #leave(group, limit) {
     group.size--;
     limit = group.limit ??= limit;
@@ -117,7 +117,7 @@ class Order {
     }
   }
 
-  /** @param {number} [limit] */
+  /** @param {Limit} [limit] */
   #start(limit) {
     // A call can end while it begins. A loop instead of recursion protects the stack.
     if (this.#isStarting) return;

@@ -7,6 +7,7 @@ const { describe, it } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
 const rs2p = require("rs2p");
 const { Connection } = require("../src/connection.js");
+const { Control } = require("../src/control.js");
 const { ScriptedNode } = require("./scripted.js");
 const { LONG, until } = require("./support.js");
 
@@ -120,6 +121,16 @@ describe("limits of time", suite, () => {
     const unknown = errors.filter((error) => error.outcomeUnknown);
     assert.equal(unknown.length, (await log(node, client)).length);
   });
+});
+
+it("writes in a queue fail together if the node hangs", { timeout: LONG }, async (t) => {
+  const [node] = await ScriptedNode.local(t);
+  const hasty = new rs2p.Dictionary(new Control(node.server.address(), 200), {});
+  t.after(() => hasty.close());
+  await until(() => hasty.flush().then(() => true));
+  node.hello = undefined;
+  // One after another, they would take 2,000 s.
+  await Promise.all(Array.from({ length: 10_000 }, () => fails(hasty.set("a", 1), "unresponsive")));
 });
 
 describe("arguments", suite, () => {
