@@ -138,14 +138,14 @@ class Link:
 
     def start(self, request: Request, is_write: bool) -> bool:
         """Sends a call. Returns False if nothing was sent."""
-        if not self._has_room(request):
+        if self.requests and not self._has_room(request):
             return False
         data = request.encode(self.has_numbers)
-        if is_write and self.is_remote:
+        if is_write and self.is_remote and self.is_usable():
             # TCP accepts data for a peer that has closed, whose outcome would count as unknown.
             self._read_idle()
         with self._mutex:
-            if not self._has_room(request):
+            if (self.requests and not self._has_room(request)) or not self.is_usable():
                 return False
             number = self._number = self._number + 1
             request.link, request.number = self, number
@@ -234,7 +234,7 @@ class Link:
             me, self._wants_thread = threading.get_ident(), False
             try:
                 if self._begin_reading(me):
-                    self._pump(self._wire.socket)
+                    self._pump(self._wire.socket, request)
                     return True
             finally:
                 self._end_reading(me)
@@ -248,9 +248,8 @@ class Link:
 
     def _has_room(self, request: Request) -> bool:
         if not self.has_numbers:
-            return not self.requests and self.is_usable()
-        has_room = request.sink is not None or len(self.requests) - self.streams < _MAX_CALLS
-        return has_room and self.is_usable()
+            return not self.requests
+        return request.sink is not None or len(self.requests) - self.streams < _MAX_CALLS
 
     def _send(self, data: bytes) -> bool:
         """Never blocks. Returns False if the connection has ended. The caller has the mutex."""
@@ -338,7 +337,7 @@ class Link:
             if self.requests:
                 self.attend()
 
-    def _pump(self, source: socket.socket) -> bool:
+    def _pump(self, source: socket.socket, expected: Request | None = None) -> bool:
         """Receives once, and delivers. Returns whether there was data."""
         try:
             if not self._chunks:
@@ -354,7 +353,9 @@ class Link:
             return False
         self._active_at, self._is_overdue = monotonic(), False
         try:
-            self._parse(self._chunks.pop())
+            data = self._chunks.pop()
+            if not (expected and self._take_reply(expected, data)):
+                self._parse(data)
         except (OSError, ValueError, KeyError) as error:
             self.close(self._ended(f": {error}"))
         except BaseException:
@@ -368,6 +369,25 @@ class Link:
             text = f"the node {self.name} has shown no sign of life for {self._silence:g} s"
             self.close(Unresponsive(text))
         self._is_overdue = monotonic() - self._active_at >= self._silence - self._tick
+
+    def _take_reply(self, request: Request, data: bytes) -> bool:
+        """Most replies arrive alone and in one piece. This path saves much of their CPU time."""
+        if self._wire.tls or self._wire.buffer or self._head:
+            return False
+        head, newline, value = data.partition(b"\n")
+        if not (newline and head.startswith(b'{"call":%d,"reply"' % request.number)):
+            return False
+        reply = _parse_json(head.decode())[0]
+        if reply.get("bytes", 0) != len(value):
+            return False
+        if reply.pop("bytes", None) is not None:
+            reply["value"] = value
+        del reply["call"]
+        with self._mutex:
+            self.requests.pop(request.number, None)
+        request.items.append(reply)
+        self._close_if_done()
+        return True
 
     def _parse(self, data: bytes) -> None:
         if not data:
