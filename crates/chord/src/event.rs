@@ -221,6 +221,7 @@ impl ChordEvent {
             | Self::Sorted { request, .. }
             | Self::Counted { request, .. }
             | Self::Holder { request, .. }
+            | Self::Lock { request, .. }
             | Self::LockChanged { request, .. }
             | Self::Place { request, .. }
             | Self::Explained { request, .. } => Some(*request),
@@ -232,7 +233,6 @@ impl ChordEvent {
             | Self::Unsubscribed { .. }
             | Self::Joined
             | Self::Leased { .. }
-            | Self::Lock { .. }
             | Self::Unread
             | Self::Unsaved => None,
         }

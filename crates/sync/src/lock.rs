@@ -126,6 +126,7 @@ impl LockProtocol for Replica {
     type Error = LockError;
 
     const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+    const COMPLETES_PHASES: bool = true;
 
     fn lock_phase(&self, request: RequestId) -> Result<LockPhase, LockError> {
         Ok(match self.lock_state(request) {

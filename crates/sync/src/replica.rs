@@ -13,7 +13,7 @@ mod write;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng as _, SeedableRng as _};
 use rs2p_base::{
-    Capability, Handshake, LinkId, NetworkId, NodeId, ProtocolVersion, Time, Verifier,
+    Capability, Handshake, LinkId, NetworkId, NodeId, ProtocolVersion, RequestId, Time, Verifier,
 };
 use rs2p_mesh::{Context, MeshInit, MeshNode, PeerInfo, PeerKind, Protocol, Received};
 use rs2p_wire::{MainFlag, SubFlag};
@@ -182,6 +182,10 @@ impl Protocol for Replica {
 
     fn event_size(event: &SyncEvent) -> Option<usize> {
         Some(event.size())
+    }
+
+    fn completes(event: &SyncEvent) -> Option<RequestId> {
+        if let SyncEvent::Lock { request, .. } = event { Some(*request) } else { None }
     }
 
     fn accepts(&self, message: &Received) -> bool {

@@ -184,6 +184,7 @@ impl LockProtocol for Chord {
     type Error = ChordError;
 
     const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+    const COMPLETES_PHASES: bool = true;
 
     fn lock_phase(&self, request: RequestId) -> Result<LockPhase, ChordError> {
         Ok(match self.lock_state(request) {

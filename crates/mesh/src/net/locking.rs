@@ -4,13 +4,15 @@ use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use rs2p_base::net::Stopped;
+use rs2p_base::net::{RecvError, Stopped, StreamConfig};
 use rs2p_base::{RequestId, Time};
 use tokio::sync::watch;
 
 use crate::net::handle::Handle;
 use crate::net::lock_guard::{HeldLock, LockGuard, monotonic_now};
+use crate::node::NodeEvent;
 use crate::protocol::{Context, Protocol};
+use crate::protocols::{AnyEvent, Protocols};
 
 /// A protocol that grants locks: see [`Handle::acquire_lock`].
 pub trait LockProtocol: Protocol {
@@ -19,6 +21,10 @@ pub trait LockProtocol: Protocol {
 
     /// How long [`LockGuard::release`] waits for nodes that do not answer, and again for the disk.
     const RELEASE_TIMEOUT: Duration;
+
+    /// Whether each change of a request's phase emits an event that [completes](Protocol::completes) the request. Only
+    /// that event wakes the request's task then. Otherwise each event of the node wakes the tasks of all requests.
+    const COMPLETES_PHASES: bool = false;
 
     /// The state of a request.
     ///
@@ -108,11 +114,22 @@ impl<P: LockProtocol> Handle<P> {
     }
 
     async fn next_phase(&self, id: RequestId, known: LockPhase) -> Result<LockPhase, P::Error> {
-        self.wait_for(|protocol| match protocol.lock_phase(id) {
-            Ok(phase) if phase == known => None,
-            changed => Some(changed),
-        })
-        .await?
+        let concerns = move |event: &NodeEvent<AnyEvent>| {
+            let is_own =
+                matches!(event, NodeEvent::Protocol(it) if Protocols::completes(it) == Some(id));
+            (is_own || !P::COMPLETES_PHASES).then_some(())
+        };
+        let latest = StreamConfig { events: 1, ..StreamConfig::default() };
+        let mut events = self.mesh().node().subscribe(latest, concerns, |()| 0)?;
+        loop {
+            let phase = self.read(|protocol| protocol.lock_phase(id))??;
+            if phase != known {
+                return Ok(phase);
+            }
+            if events.recv().await == Err(RecvError::Closed) {
+                return Err(Stopped.into());
+            }
+        }
     }
 
     /// The phase of a lock that is held, and its deadline.
