@@ -93,7 +93,7 @@ impl Answer {
 #[derive(Clone, Debug)]
 pub(super) enum Message {
     Ticket(Ticket),
-    /// A ticket that wants an [`Answer`], and the peers whose answers the sender awaits.
+    /// A ticket that wants an [`Answer`], and the nodes whose answers the sender or an earlier node of the wave awaits.
     Ask(Ticket, Nodes),
     /// The sender has stored the ticket.
     Ack(Round),

@@ -19,6 +19,8 @@ use crate::context::Cx;
 /// Open waves: of one peer, and in all.
 const MAX_PER_PEER: usize = 2_048;
 const MAX_WAVES: usize = 8_192;
+/// The awaited nodes of a question that the next question repeats.
+const MAX_INHERITED: usize = 256;
 /// A wave that takes longer is denied.
 const WAVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// While a timeout runs, the node wakes up this often. A gap of twice this time shows that it was paused.
@@ -213,7 +215,7 @@ impl Waves {
         }
     }
 
-    /// Judges a ticket, and asks the other peers, except those whose answers the parent has `awaited` itself.
+    /// Judges a ticket, and asks the other peers, except those that are `awaited` nearer to the origin.
     fn begin(&mut self, cx: &mut Cx<'_>, ticket: Ticket, parent: Option<NodeId>, awaited: &Nodes) {
         let (now, Ticket { round, lease, .. }) = (cx.now(), ticket);
         let mut answer = Answer::default();
@@ -245,7 +247,10 @@ impl Waves {
                 pending.insert(peer);
             }
         }
-        let question = Message::Ask(ticket, pending.iter().copied().map(name).collect());
+        // A node that lags, and asked these again, would add its lag once more.
+        let inherited = awaited.iter().copied().take(MAX_INHERITED);
+        let question =
+            Message::Ask(ticket, pending.iter().copied().map(name).chain(inherited).collect());
         for peer in asked {
             question.send(cx, peer);
         }

@@ -15,6 +15,7 @@ const FAST: Duration = Duration::from_millis(1);
 const SLOW: Duration = Duration::from_millis(800);
 const PAIR: &[(u32, u32)] = &[(1, 0)];
 const TRIANGLE: &[(u32, u32)] = &[(1, 0), (2, 0), (2, 1)];
+const SQUARE: &[(u32, u32)] = &[(1, 0), (2, 0), (3, 1), (3, 2)];
 const LINE: &[(u32, u32)] = &[(1, 0), (2, 1), (3, 2), (4, 3)];
 
 type Request = (NodeIndex, RequestId);
@@ -227,13 +228,16 @@ fn a_peer_that_answers_later_than_the_lease_delays_no_lock_for_longer_than_that(
 
 #[test]
 fn a_peer_that_lags_delays_a_lock_once_and_depends_on_no_other_peer() {
-    let mut net = Net::new(TRIANGLE, FAST);
-    let (from, to) = (NodeSet::all(), NodeSet::from_iter([NodeIndex(1)]));
-    net.0.add_rule(Rule { from, to, effect: Effect::Delay(3 * SECOND) });
-    let request = net.request(0, 10 * SECOND, None);
-    // Node 1 has received the question by then, and could not have an answer of node 2 yet.
-    net.0.run_for(4 * SECOND);
-    assert!(net.token(request).is_some(), "{:?}", net.state(request));
+    // In the square, the question reaches it through either of its peers.
+    for (links, lagging) in [(TRIANGLE, 1), (SQUARE, 3)] {
+        let mut net = Net::new(links, FAST);
+        let (from, to) = (NodeSet::all(), NodeSet::from_iter([NodeIndex(lagging)]));
+        net.0.add_rule(Rule { from, to, effect: Effect::Delay(3 * SECOND) });
+        let request = net.request(0, 10 * SECOND, None);
+        // It has received the question by then, and could not have an answer of node 2 yet.
+        net.0.run_for(4 * SECOND);
+        assert!(net.token(request).is_some(), "node {lagging}: {:?}", net.state(request));
+    }
 }
 
 #[test]
