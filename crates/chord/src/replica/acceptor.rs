@@ -242,7 +242,7 @@ impl Acceptor {
         };
         self.on_commit(cx, store, range, epoch);
         if cx.config.partition == Partition::Availability && range.from != cx.id {
-            self.leases.on_round(range.from);
+            self.leases.on_round(range);
         }
         // A node without room still needs the deletions that follow a refused record.
         let mut is_stored = true;
@@ -302,6 +302,7 @@ impl Acceptor {
         }
         if let Some(groups) = groups {
             self.promises.restore(groups);
+            self.leases.on_restart();
             // They are saved already.
             self.promises.take_changed();
         }

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use rand::{Rng as _, RngExt as _};
-use rs2p_base::NodeId;
+use rs2p_base::{NodeId, VecMap};
 
 use super::acceptor::Acceptor;
 use super::disk::Disk;
@@ -38,6 +38,8 @@ pub(super) struct Claim {
     wait: Wait,
     /// Ticks until the lease of an owner that has not answered has expired, or a postponement ends.
     expiry: u32,
+    /// For each voter that has promised, the ticks until the last round that it has stored is as old as a lease.
+    renewals: VecMap<NodeId, u32>,
     /// Completed passes of `Prefetch` and `CatchUp`, and the ticks of this one.
     passes: u32,
     pass_age: u32,
@@ -126,6 +128,7 @@ impl Claim {
             terms: Terms::default(),
             wait: Wait::default(),
             expiry: 0,
+            renewals: VecMap::new(),
             passes: 0,
             pass_age: 0,
             outage: 0,
@@ -206,7 +209,9 @@ impl Claim {
         if self.wait.age.is_multiple_of(IDLE_TRANSFER / 3) && !self.has_claimed() {
             self.remind(out, store);
         }
-        self.expiry = self.expiry.saturating_sub(1);
+        for ticks in self.renewals.values_mut().chain([&mut self.expiry]) {
+            *ticks = ticks.saturating_sub(1);
+        }
         if self.wait.ticks >= LATE {
             self.wait.asked.clear();
         }
@@ -239,6 +244,9 @@ impl Claim {
         acceptor: &mut Acceptor,
     ) -> Outcome {
         loop {
+            if self.step() == Step::Prepare {
+                self.note_promises(cx, peers);
+            }
             let awaited = match self.step() {
                 Step::Prefetch | Step::Fetch => self.fetch(cx, out, acceptor),
                 _ => self.ask(cx, out, peers),
@@ -283,6 +291,17 @@ impl Claim {
             Reach::Live
         } else {
             peers.reach(id)
+        }
+    }
+
+    /// A voter renews no earlier lease after its promise, so the wait for that lease runs beside the wait for other voters.
+    fn note_promises(&mut self, cx: &Cx<'_>, peers: &Peers) {
+        for (id, report) in self.proposer.reports().0 {
+            if self.proposer.is_done(id) && !self.renewals.contains_key(&id) {
+                // Releases up to 0.1.1 overlook their last run, and owners before the range.
+                let quiet = if id == cx.id || peers.knows_branches(id) { report.quiet } else { 0 };
+                self.renewals.insert(id, ticks_left(quiet));
+            }
         }
     }
 
@@ -364,8 +383,10 @@ impl Claim {
                 self.expiry = match partition {
                     // An owner answers nothing without a round, whatever its lease says.
                     Partition::Consistency => 0,
-                    Partition::Availability if self.is_forced() => ticks_left(0),
-                    Partition::Availability => self.proposer.reports().lease_ticks(range),
+                    Partition::Availability => {
+                        let left = |id| self.renewals.get(&id).copied().unwrap_or(ticks_left(0));
+                        self.proposer.reports().lease_ticks(range, left)
+                    }
                 };
             }
             Step::Fetch => {

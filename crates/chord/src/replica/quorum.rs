@@ -7,11 +7,13 @@
 //! A quorum is a majority of replicas that still have the disks with which they joined the group, or
 //! else all of its replicas.
 
+use std::cmp::Reverse;
+
 use rs2p_base::NodeId;
 
 use super::doubts::Doubts;
 use super::history::{Branch, History};
-use super::leases::{displaces, ticks_left};
+use super::leases::ticks_left;
 use super::message::Report;
 use super::numbers::Epoch;
 use super::promises::{Group, Incarnation, Promise};
@@ -86,17 +88,26 @@ impl<'a> Reports<'a> {
         })
     }
 
-    /// The ticks until no owner that has not reported can have a lease in a claimed range.
-    pub(super) fn lease_ticks(&self, claimed: Range) -> u32 {
+    /// The ticks until no owner that has not promised can have a lease in a claimed range. `left` has the ticks until
+    /// the last round that a voter has stored is as old as a lease.
+    ///
+    /// A lease rests on a round that a majority has stored, so it lasts as long as the oldest of a majority of rounds.
+    /// A missing replica may have stored one just now. If the missing ones are a majority, no wait outlasts them.
+    pub(super) fn lease_ticks(&self, claimed: Range, left: impl Fn(NodeId) -> u32) -> u32 {
         let of_group = |group: &&Group| {
+            let (owner, others) = group.replicas.split_first()?;
             // An owner that has restarted with its disk has lost its lease with its last run.
-            let owner = group.replicas.first().filter(|it| self.of(it, Trust::Disks).is_none())?;
-            // A replica that has restarted does not know its last round.
-            let reports = group.replicas.iter().filter_map(|it| self.of(it, Trust::Runs));
-            let is_known =
-                displaces(claimed, owner.0.id) && reports.clone().count() >= group.majority();
-            let quiet = if is_known { reports.map(|it| it.quiet).min().unwrap_or(0) } else { 0 };
-            Some(ticks_left(quiet))
+            if self.of(owner, Trust::Disks).is_some() {
+                return None;
+            }
+            let voters = others.iter().filter(|it| self.contains(it.0.id));
+            let mut waits = Vec::from_iter(voters.map(|it| match self.of(it, Trust::Disks) {
+                Some(_) => left(it.0.id),
+                None => ticks_left(0),
+            }));
+            waits.sort_unstable_by_key(|ticks| Reverse(*ticks));
+            let missing = group.replicas.len() - waits.len();
+            waits.get((group.majority() - 1).saturating_sub(missing)).copied()
         };
         self.parts(claimed).iter().flat_map(|it| &it.groups).filter_map(of_group).max().unwrap_or(0)
     }
@@ -301,7 +312,7 @@ mod tests {
         NodeId::from_words([number, 0, 0, 0, 0, 0])
     }
 
-    fn group(epoch: u64, nodes: [u64; 3]) -> Group {
+    fn group<const N: usize>(epoch: u64, nodes: [u64; N]) -> Group {
         let contact = |node| Contact { id: id(node), address: "[::1]:1".parse().unwrap() };
         Group {
             epoch: Epoch::new(epoch),
@@ -383,6 +394,39 @@ mod tests {
             let reports = Reports(vec![(id(1), &new), (id(2), second), (id(3), &new)]);
             assert_eq!(reports.doubts(range, None).cover(id(10), Epoch::new(4)), is_in_doubt);
         }
+    }
+
+    /// The wait for the lease of node 1, given each voter with its disk, and the ticks that its last round has left.
+    fn lease_ticks(voters: &[(u64, u64, u32)]) -> u32 {
+        let (range, committed) = (Range { from: id(1), to: id(2) }, group(5, [1, 2, 3, 4, 5]));
+        let promise =
+            Promise { epoch: Epoch::new(6), committed: Some(committed), proposed: vec![] };
+        let reports = Vec::from_iter(voters.iter().map(|(_, disk, _)| Report {
+            incarnation: Incarnation::new(*disk, 7),
+            head: 0,
+            occupant: None,
+            promises: vec![(range, promise.clone())],
+            forgotten: Epoch::NONE,
+            is_partial: false,
+            has_left: false,
+            quiet: 0,
+        }));
+        let left = |voter| voters.iter().find(|it| id(it.0) == voter).unwrap().2;
+        Reports(voters.iter().map(|it| id(it.0)).zip(&reports).collect()).lease_ticks(range, left)
+    }
+
+    #[test]
+    fn a_lease_lasts_as_long_as_a_majority_may_have_renewed_it() {
+        assert_eq!(lease_ticks(&[(2, 0, 1), (3, 0, 5), (4, 0, 0), (5, 0, 3)]), 3);
+        assert_eq!(lease_ticks(&[(2, 0, 1), (3, 0, 5), (4, 0, 0)]), 5);
+        assert_eq!(lease_ticks(&[(2, 0, 1), (4, 0, 0)]), 1, "a forced claim");
+        assert_eq!(lease_ticks(&[(1, 0, 0), (2, 0, 5), (3, 0, 5)]), 0, "the owner has promised");
+    }
+
+    #[test]
+    fn a_replica_with_another_disk_does_not_know_its_last_round() {
+        assert_eq!(lease_ticks(&[(2, 1, 0), (3, 0, 0), (4, 0, 0)]), ticks_left(0));
+        assert_eq!(lease_ticks(&[(1, 1, 0), (2, 0, 4), (3, 0, 0), (4, 0, 0)]), 4);
     }
 
     #[test]

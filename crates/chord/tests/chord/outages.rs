@@ -24,7 +24,7 @@ fn restart(net: &mut Net, node: NodeIndex, config: &ChordConfig) {
     net.call(node, |chord, _| chord.acknowledge_saved()).unwrap();
 }
 
-fn time_until(net: &mut Net, holds: impl Fn(&Net) -> bool) -> Duration {
+pub(crate) fn time_until(net: &mut Net, holds: impl Fn(&Net) -> bool) -> Duration {
     let begin = net.sim.elapsed();
     while !holds(net) {
         assert!(net.sim.elapsed() - begin < 30 * SECOND);
