@@ -132,7 +132,7 @@ impl Member {
                 peers.on_silent(cx, id);
                 peers.pass_on_complaint(cx, from, id);
             }
-            RingMessage::Unheard { by } => peers.on_silent(cx, by),
+            RingMessage::Unheard { by } => peers.on_unheard(cx, by),
             RingMessage::Trial { number, ballast } => Peers::on_trial(cx, from, number, ballast),
             RingMessage::Tried { number, .. } => peers.on_tried(cx, from, number),
             RingMessage::Slow { id } => {

@@ -1,7 +1,8 @@
 //! Links to other rs2p nodes, and the failure detector.
 //!
-//! A peer that owes a reply is pinged, and is *suspect* if it stays silent. The detector counts its
-//! own ticks instead of reading the clock, so a node that was paused suspects no peer for that.
+//! A peer that owes a reply is pinged, and is *suspect* if it stays silent. It remains so until it answers: its other
+//! messages do not show that it hears this node. The detector counts its own ticks instead of reading the clock, so a
+//! node that was paused suspects no peer for that.
 
 mod lines;
 mod rings;
@@ -410,8 +411,10 @@ impl Peers {
             peer.revived = Some(now);
         }
         peer.flow.on_message();
+        // A ping or its answer can wait behind large messages.
+        let may_hear = !peer.is_deaf && (!peer.is_suspect() || peer.flow.is_moving(now));
         // Until its role and its ring are known, it owes those.
-        if peer.greeting != Greeting::Awaited && peer.hello.is_some() && !peer.is_deaf {
+        if peer.greeting != Greeting::Awaited && peer.hello.is_some() && may_hear {
             self.has_changed |= peer.is_suspect();
             peer.owes = None;
         }
@@ -423,6 +426,10 @@ impl Peers {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.is_deaf = false;
             peer.clogged = None;
+            if peer.hello.is_some() {
+                self.has_changed |= peer.is_suspect();
+                peer.owes = None;
+            }
         }
         self.on_role(id, is_member);
     }
@@ -434,10 +441,10 @@ impl Peers {
                 Greeting::Member | Greeting::Former => Greeting::Former,
                 Greeting::Awaited | Greeting::Client => Greeting::Client,
             };
-            self.has_changed |= peer.greeting != greeting || peer.is_suspect();
+            self.has_changed |= peer.greeting != greeting;
             peer.greeting = greeting;
             peer.is_stranger &= is_member;
-            if peer.hello.is_some() && !peer.is_deaf {
+            if peer.hello.is_some() && !peer.is_deaf && !peer.is_suspect() {
                 peer.owes = None;
             }
         }
@@ -446,8 +453,7 @@ impl Peers {
     /// Another node waits for a peer. A takeover needs the suspicion of all neighbours, so they count
     /// together, and not one after the other.
     pub(super) fn on_silent(&mut self, cx: &mut Cx<'_>, id: NodeId) {
-        let is_quiet = cx.now.since(last_heard(cx, id)) >= TICK * LATE;
-        let Some(peer) = self.peers.get_mut(&id).filter(|_| is_quiet) else { return };
+        let Some(peer) = self.peers.get_mut(&id).filter(|_| is_quiet(cx, id)) else { return };
         if peer.owes < Some(GRACE) {
             peer.owes = Some(GRACE);
             cx.send(id, RING, &RingMessage::Ping);
@@ -561,6 +567,11 @@ impl Peers {
         }
         self.has_changed |= self.unreachable.insert(id, now).is_none();
     }
+}
+
+/// Whether a reply of a peer would be late by now.
+fn is_quiet(cx: &Cx<'_>, id: NodeId) -> bool {
+    cx.now.since(last_heard(cx, id)) >= TICK * LATE
 }
 
 /// When bytes of a peer last arrived.

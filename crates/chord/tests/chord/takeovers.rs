@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use rs2p_chord::{ChordConfig, Lease, Table};
-use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
+use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use rs2p_wire::Value;
 
 use crate::chord::majorities::{consistency, ring};
 use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::outages::time_until;
 
 fn local() -> Network {
     Network { latency: Latency::uniform(SECOND / 1_000, SECOND / 200), ..Network::default() }
@@ -92,6 +93,35 @@ fn a_takeover_outlasts_the_lease_of_the_owner_even_if_clocks_jump() {
         net.set(ring[1], "key 0", 7).unwrap();
         let time = net.sim.elapsed() - begin;
         assert!(time > Lease::DURATION, "seed {seed}: {time:?}");
+    }
+}
+
+#[test]
+fn a_forced_takeover_waits_for_no_lease_that_has_expired() {
+    let (mut net, ring) = ring(5, 1, local(), &ChordConfig::default());
+    net.set(ring[0], "key 0", 6).unwrap();
+    for node in [ring[0], ring[2]] {
+        net.sim.crash(node, Crash::Host);
+    }
+    let write = net.call(ring[1], |chord, cx| chord.set(cx, "key 0", &7.into())).unwrap().unwrap();
+    let has_forced = |net: &Net| net.chord(ring[1]).status().counts.forced > 0;
+    time_until(&mut net, has_forced);
+    let home = Table::HOME.position(b"key 0").point();
+    let serves = |net: &Net| net.chord(ring[1]).lease().is_some_and(|it| it.range.contains(home));
+    let time = time_until(&mut net, serves);
+    assert!(time < Lease::DURATION / 2, "{time:?}");
+    net.written(ring[1], write).unwrap();
+}
+
+#[test]
+fn a_node_suspects_a_peer_that_does_not_hear_it_although_that_peer_pings_it() {
+    for seed in 0..4 {
+        let (mut net, ring) = ring(4, seed, local(), &consistency());
+        let (from, to) = (NodeSet::from_iter([ring[3]]), NodeSet::from_iter([ring[0]]));
+        net.sim.add_rule(Rule { from, to, effect: Effect::Block });
+        net.call(ring[3], |chord, cx| chord.get(cx, "key 0").unwrap());
+        let time = time_until(&mut net, |net| net.chord(ring[3]).status().suspect_peers > 0);
+        assert!(time < SECOND * 9 / 4, "seed {seed}: {time:?}");
     }
 }
 

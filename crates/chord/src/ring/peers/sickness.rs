@@ -4,7 +4,7 @@ use std::mem;
 
 use rs2p_base::{NodeId, Time};
 
-use super::{Peer, Peers, Reach, Revision, last_heard};
+use super::{Peer, Peers, Reach, Revision, is_quiet, last_heard};
 use crate::config::ChordConfig;
 use crate::context::Cx;
 use crate::ring::message::{RING, RingMessage};
@@ -94,6 +94,15 @@ impl Peers {
         if self.knows_horizons(to) && self.is_live_member(to) {
             cx.send(to, RING, &RingMessage::Unheard { by });
         }
+    }
+
+    /// A peer has reported that this node is silent. If only its own messages are lost, it would take a ping for a
+    /// sign of life, and count again from the beginning.
+    pub(in crate::ring) fn on_unheard(&mut self, cx: &mut Cx<'_>, by: NodeId) {
+        if self.knows_horizons(by) && is_quiet(cx, by) {
+            cx.send(by, RING, &RingMessage::Silent { id: by });
+        }
+        self.on_silent(cx, by);
     }
 
     /// Tells a peer which of its replicas are alive, and tells those that the peer cannot reach them.
