@@ -327,7 +327,8 @@ impl Calls {
         while let Some(number) = self.retries.pop_due(cx.now) {
             let Some(call) = self.calls.get_mut(&number) else { continue };
             let waited = cx.now.since(call.since);
-            let is_early = matches!(call.state, State::Sent(_)) && waited < REPLY_TIMEOUT;
+            let reply_timeout = call.reply_timeout();
+            let is_early = matches!(call.state, State::Sent(_)) && waited < reply_timeout;
             if (!is_early || cx.now >= call.deadline) && mem::take(&mut call.is_moving) {
                 let extension = waited.min(call.max_extension.saturating_sub(call.extension));
                 call.extension += extension;
@@ -347,7 +348,7 @@ impl Calls {
                             peers.watch_line(cx, hop);
                         }
                     }
-                    self.wake_after(cx, number, REPLY_TIMEOUT.saturating_sub(waited));
+                    self.wake_after(cx, number, reply_timeout.saturating_sub(waited));
                     continue;
                 }
                 State::Sent(_) => call.on_timeout(),
@@ -377,6 +378,15 @@ impl Calls {
 }
 
 impl Call {
+    /// A relay drops what it has sent to a failed owner, so the end of a takeover shows only at the next attempt.
+    fn reply_timeout(&self) -> Duration {
+        if self.caller == Caller::Client && self.timeouts >= DETOUR_AFTER {
+            REPLY_TIMEOUT / 2
+        } else {
+            REPLY_TIMEOUT
+        }
+    }
+
     fn on_timeout(&mut self) {
         (self.failure, self.moved_to, self.state) = (Unavailable::NoReply, None, State::Queued);
         self.timeouts += 1;

@@ -35,6 +35,20 @@ fn a_late_request_is_repeated_once_the_owner_misses_it() {
 }
 
 #[test]
+fn a_client_inquires_twice_a_second_after_three_attempts_without_a_reply() {
+    let (mut bench, [relay]) = Bench::in_ring(ChordConfig::default(), [101]);
+    bench.set("key", 1);
+    let inquiries_within = |quarters| {
+        for _ in 0..quarters {
+            bench.send(relay, RING, list![1, true]);
+            bench.run_for(SECOND / 4);
+        }
+        bench.requests(relay, 28).len()
+    };
+    assert_eq!([13, 8].map(inquiries_within), [3, 4]);
+}
+
+#[test]
 fn a_request_times_out_unless_its_bytes_are_moving() {
     for (is_moving, ends_within) in [(false, 9..=10), (true, 300..=311)] {
         let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
