@@ -42,7 +42,7 @@ pub(super) struct Standing {
     present: VecMap<NodeId, (Contact, u64)>,
     /// While it has withdrawn: why, and for how long it has had no reason to.
     withdrawn: Option<(Cause, u32)>,
-    /// The epoch of a working lease that it has given up for the sake of an inherited range, and when.
+    /// The epoch of a range with a majority that it has given up for the sake of an inherited one, and when.
     ceded: Option<(u64, Time)>,
     /// The size of its groups. A small ring has fewer replicas than it is configured for.
     replicas: usize,
@@ -178,7 +178,8 @@ impl Standing {
         let is_blocked = !groups.blocked.is_empty();
         let has_lease = mem::replace(&mut self.leases, cx.counts.leases) != cx.counts.leases;
         // A new lease lasts until the clients that wait for it have tried again.
-        self.blocked = if is_blocked && !has_lease { self.blocked.saturating_add(1) } else { 0 };
+        let serves_soon = has_lease || replica.awaits_acceptance();
+        self.blocked = if is_blocked && !serves_soon { self.blocked.saturating_add(1) } else { 0 };
         let is_stuck = replica.is_stuck() && !is_blocked && !has_lease;
         self.stuck = if is_stuck { self.stuck.saturating_add(1) } else { 0 };
         self.probe_indirectly(cx, peers, &groups);
@@ -244,9 +245,8 @@ impl Standing {
         let first = if cause == Cause::CutOff { SUSPECT } else { FIRST_HOLD };
         self.hold = if has_relapsed { (2 * self.hold).clamp(first, LONGEST_HOLD) } else { first };
         self.withdrawn = Some((cause, 0));
-        let working =
-            replica.lease().filter(|_| cause == Cause::CutOff && !groups.reached.is_empty());
-        self.ceded = working.map(|lease| (lease.epoch, cx.now));
+        let could_serve = cause == Cause::CutOff && !groups.reached.is_empty();
+        self.ceded = could_serve.then(|| (replica.granted_epoch(cx.id).get(), cx.now));
         self.stuck = 0;
         self.blocked = 0;
         self.check_storage(cx, peers, replica);

@@ -6,7 +6,7 @@
 //! | --- | --- | --- |
 //! | a write to its disk fails, or it holds twice its limits | after 0.5 s | when that has been over for 7 s |
 //! | its disk is slow: a reply has waited for 1.5 s | when its range is out of service, it lacks a replica that a witness reaches, or after 5 s | likewise |
-//! | it lacks a majority, but a witness reaches the missing replicas | after 0.5 s without a new lease | 1.5 s after it reaches them, or no witness does; after 2.5 s if it has given up a working lease that nobody claims |
+//! | it lacks a majority, but a witness reaches the missing replicas | after 0.5 s without a new lease | 1.5 s after it reaches them, or no witness does; after 2.5 s if it has given up a range with a majority, and nobody claims that |
 //! | no round or claim completes despite a quorum, or two timers in a row are 750 ms late | after 2.5 s, or at once; not while one of its replicas is failing | when its trials have passed for 5 s |
 //! | a peer finds its line far slower than another | at once | when its trials with ballast have passed for 5 s |
 //!
@@ -141,6 +141,11 @@ impl Replica {
     /// See [`Owner::is_overdue`].
     pub(crate) fn is_overdue(&self) -> bool {
         self.owner.as_ref().is_some_and(Owner::is_overdue)
+    }
+
+    /// Whether a claim is one prompt round trip away from its lease.
+    pub(crate) fn awaits_acceptance(&self) -> bool {
+        self.claimant.claim.as_ref().is_some_and(|it| it.awaits_acceptance())
     }
 
     /// Whether a round or a claim is in progress.

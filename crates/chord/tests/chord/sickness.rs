@@ -7,6 +7,7 @@ use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
 
 use crate::chord::disks::ring;
 use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::outages::time_until;
 
 #[test]
 fn a_member_with_a_full_disk_leaves_its_range_to_the_others_until_it_has_room() {
@@ -90,6 +91,25 @@ fn a_member_that_has_made_way_returns_if_its_heir_cannot_serve_either() {
         net.set(ring[5], "key", value).unwrap();
     }
     assert!(net.marks("withdrawn") > 1);
+}
+
+#[test]
+fn a_member_that_has_made_way_in_the_middle_of_a_claim_returns_too() {
+    let (mut net, _) = ring(9, 2, &both_modes()[1]);
+    let ring = net.ring_from("key");
+    net.sim.crash(ring[2], Crash::Process);
+    net.sim.crash(ring[3], Crash::Process);
+    net.run_for(10 * SECOND);
+    // The owner replaces a replica, and waits for a promise.
+    net.disks.get_mut(&ring[1]).unwrap().write_delay = SECOND * 6 / 5;
+    net.sim.crash(ring[4], Crash::Process);
+    let _cut = net.sim.partition_between(&ring[..2], &ring[8..]);
+    net.sim.crash(ring[7], Crash::Process);
+    time_until(&mut net, |net| net.chord(ring[0]).lease().is_none());
+    assert!(net.chord(ring[0]).ring().is_some(), "it has withdrawn before its claim");
+    time_until(&mut net, |net| net.chord(ring[0]).ring().is_none());
+    net.disks.get_mut(&ring[1]).unwrap().write_delay = Duration::ZERO;
+    net.set(ring[5], "key", 1).unwrap();
 }
 
 #[test]
