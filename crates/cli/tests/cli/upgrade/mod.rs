@@ -1,6 +1,7 @@
 //! Today's program beside that of the newest release, which the variable `RS2P_RELEASED` names.
 
 mod clients;
+mod holders;
 mod increments;
 mod load;
 mod machine;
