@@ -4,7 +4,6 @@ use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::Value as Json;
 use tokio::sync::Mutex;
 
 use super::connection::Connection;
@@ -12,6 +11,7 @@ use super::target::Target;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::names::{CANDIDATES, WATCH};
 use crate::model::output::Output;
+use crate::model::replies::Candidates;
 use crate::model::words;
 use crate::term::editor::{Editor, Terminal};
 use crate::term::input::{Input, Inputs, is_interactive, read_input};
@@ -44,9 +44,8 @@ pub(super) async fn run(target: &Target) -> Result<(), Error> {
                     let _ = sender.send(answer);
                 });
                 let answer = receiver.recv_timeout(COMPLETING);
-                let list = answer.ok().and_then(Result::ok).and_then(|it| it.get("words").cloned());
-                let list = list.and_then(|list| list.as_array().cloned()).unwrap_or_default();
-                list.iter().filter_map(Json::as_str).map(ToOwned::to_owned).collect()
+                let list = answer.ok().and_then(|answer| answer.and_then(|it| it.read()).ok());
+                list.map(|Candidates { words }| words).unwrap_or_default()
             })
         }
         None => read_input(),

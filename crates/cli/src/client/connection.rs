@@ -13,11 +13,11 @@ use tokio::time::{Instant, timeout_at};
 use super::search;
 use crate::config::home::Places;
 use crate::config::url::{Access, is_url};
-use crate::model::calls::{Hello, Standing};
+use crate::model::calls::Hello;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::names::{HEALTH, HEARTBEAT, HELLO, RECORDS, STOP_FAILED};
 use crate::model::output::{Answer, Output};
-use crate::model::replies::Records;
+use crate::model::replies::{Readiness, Records, StopFailure};
 use crate::term::input::MAX_LINE;
 
 /// Commands go out, output comes in.
@@ -151,7 +151,7 @@ impl Connection {
         let Hello { layer, now_ms, .. } = reply.read()?;
         (self.layer, self.has_heartbeat) = (layer, true);
         self.clock_lead = now_ms.cast_signed().saturating_sub(sent);
-        self.is_ready = reply.read::<Standing>()?.ready;
+        self.is_ready = reply.read::<Readiness>()?.ready;
         Ok(())
     }
 
@@ -208,7 +208,7 @@ impl Connection {
             })?;
             match output.get("event") {
                 Some(event) if event == HEARTBEAT => continue,
-                Some(event) if event == HEALTH => self.is_ready = output.read::<Standing>()?.ready,
+                Some(event) if event == HEALTH => self.is_ready = output.read::<Readiness>()?.ready,
                 Some(_) => {}
                 None => self.unanswered = self.unanswered.saturating_sub(1),
             }
@@ -297,9 +297,8 @@ impl Connection {
         let mut result = Ok(());
         loop {
             match self.next().await {
-                Ok(Some(output)) if output.get("event").is_some_and(|it| it == STOP_FAILED) => {
-                    let reason =
-                        output.get("reason").and_then(|it| it.as_str()).unwrap_or_default();
+                Ok(Some(output)) if output.is(STOP_FAILED) => {
+                    let StopFailure { reason } = output.read()?;
                     let text =
                         format!("the node `{}` has ended with an error: {reason}", self.node);
                     result = Err(Error::failed(text));

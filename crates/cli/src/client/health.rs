@@ -8,6 +8,7 @@ use super::ask;
 use super::target::Target;
 use crate::model::error::Error;
 use crate::model::output::Answer;
+use crate::model::replies::Readiness;
 
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub(crate) struct Options {
@@ -43,7 +44,7 @@ async fn attempt(target: &Target) -> Answer {
 /// Waiting does not help against a wrong option, or a node that lacks the command.
 fn may_improve(result: &Answer) -> bool {
     match result {
-        Ok(answer) => answer.get("ready").is_some_and(|ready| ready == false),
+        Ok(answer) => answer.read().is_ok_and(|health: Readiness| !health.ready),
         Err(failure) => failure.is_outage(),
     }
 }

@@ -24,7 +24,7 @@ pub(crate) struct Request {
     pub(crate) cancel: Option<u64>,
 }
 
-/// The reply to `hello`, besides the node's [`Standing`].
+/// The reply to `hello`, besides the node's [`Readiness`](super::replies::Readiness).
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Hello {
     pub(crate) id: String,
@@ -35,15 +35,6 @@ pub(crate) struct Hello {
     pub(crate) version: String,
     /// The node's clock, from 1970.
     pub(crate) now_ms: u64,
-}
-
-/// Whether a node can serve. Of `hello`, and of the event `health`.
-#[derive(Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
-pub(crate) struct Standing {
-    pub(crate) ready: bool,
-    pub(crate) state: String,
-    pub(crate) reason: Option<String>,
-    pub(crate) warnings: Vec<String>,
 }
 
 /// Of the error of a call.

@@ -1,20 +1,20 @@
-//! A command as one typed value. Lines are parsed into it, and HTTP builds it directly.
+//! A command as one typed value. The [row](super::spec) of a command parses a line into it,
+//! and HTTP builds it directly.
 
 use std::time::Duration;
 
 use rs2p_wire::Value;
 
+use crate::model::arguments::Arguments;
 use crate::model::condition::Condition;
 use crate::model::error::Error;
 use crate::model::export::{Line, Record};
 use crate::model::key::parse_key;
-use crate::model::names::{
-    DROP_EXPIRY, EXPIRE, EXPORT_PAGE, FORCE, GET_MANY, IMPORT_LINES, INCR, ITEMS_PAGE,
-    LOCK_ACQUIRE, LOCK_HOLDER, LOCK_RELEASE, LOCK_RENEW, LS_PAGE, SET_IF, TTL,
+use crate::model::names::{DROP_EXPIRY, FORCE, INCR};
+use crate::model::operation::{
+    FileOperation, KadOperation, MeshOperation, Operation, RingOperation,
 };
-use crate::model::operation::Operation;
-use crate::model::spec::CommandSpec;
-use crate::model::values::{Lease, amount, expiry, lock_token, lock_wait, time_to_live};
+use crate::model::values::{Lease, amount, expiry, lock_wait, time_to_live};
 use crate::model::words;
 
 type Key = Vec<u8>;
@@ -105,122 +105,89 @@ pub(crate) struct Flags {
 }
 
 impl Command {
-    /// Reads the arguments of a command. The caller has checked their number.
-    pub(crate) fn parse(
-        spec: &CommandSpec,
-        words: &[String],
-        has_dictionary: bool,
-    ) -> Result<Self, Error> {
-        let name = spec.name;
-        let key = || parse_key(words.first().map_or("", String::as_str));
-        let optional = |word| words::value(word).map(|it| Some(it).filter(|it| !it.is_nil()));
-        Ok(match (name, words) {
-            ("health", _) => Self::Health,
-            ("members", _) => Self::Members,
-            _ if !has_dictionary => Self::Layer(Operation::parse(spec, words)?),
-            ("get", _) => Self::Get(key()?),
-            ("set", [_, value, rest @ ..]) => {
-                Self::Set(key()?, words::value(value)?, Write::parse(name, rest)?)
-            }
-            ("del", [_, rest @ ..]) => Self::Del(key()?, Write::parse(name, rest)?),
-            (SET_IF, [_, old, new, rest @ ..]) if old.starts_with(words::JSON) => Self::SetIf(
-                key()?,
-                Condition::equal_to(&words::value(old)?),
-                words::value(new)?,
-                Write::parse("set", rest)?,
-            ),
-            (SET_IF, [_, tags, value, rest @ ..]) => Self::SetIf(
-                key()?,
-                Condition::parse(tags),
-                words::value(value)?,
-                Write::parse("set", rest)?,
-            ),
-            ("cas", [_, old, new]) => {
-                Self::Cas { key: key()?, old: optional(old)?, new: optional(new)? }
-            }
-            ("setdefault", [_, value]) => Self::SetDefault(key()?, words::value(value)?),
-            ("update", [rest @ .., option] | [option, rest @ ..])
+    pub(crate) fn parse_set(given: Arguments<'_>) -> Result<Self, Error> {
+        Ok(Self::Set(given.key()?, given.value(1)?, Write::parse("set", given.rest(2))?))
+    }
+
+    pub(crate) fn parse_del(given: Arguments<'_>) -> Result<Self, Error> {
+        Ok(Self::Del(given.key()?, Write::parse(given.name, given.rest(1))?))
+    }
+
+    pub(crate) fn parse_set_if(given: Arguments<'_>) -> Result<Self, Error> {
+        let key = given.key()?;
+        let condition = match given.word(1) {
+            old if old.starts_with(words::JSON) => Condition::equal_to(&words::value(old)?),
+            tags => Condition::parse(tags),
+        };
+        Ok(Self::SetIf(key, condition, given.value(2)?, Write::parse("set", given.rest(3))?))
+    }
+
+    pub(crate) fn parse_cas(given: Arguments<'_>) -> Result<Self, Error> {
+        let optional = |index| given.value(index).map(|it| Some(it).filter(|it| !it.is_nil()));
+        Ok(Self::Cas { key: given.key()?, old: optional(1)?, new: optional(2)? })
+    }
+
+    /// Only a word without a partner can be the option, because any word can be a key or a value.
+    pub(crate) fn parse_update(given: Arguments<'_>) -> Result<Self, Error> {
+        match given.words {
+            [rest @ .., option] | [option, rest @ ..]
                 if rest.len() % 2 == 0 && option.starts_with(EXPIRY) =>
             {
-                Self::Update(pairs(rest)?, Write::parse(name, std::slice::from_ref(option))?)
+                Ok(Self::Update(
+                    pairs(rest)?,
+                    Write::parse(given.name, std::slice::from_ref(option))?,
+                ))
             }
-            ("update", _) => Self::Update(pairs(words)?, Write::default()),
-            (GET_MANY, _) => {
-                Self::get_many(words.iter().map(|it| parse_key(it)).collect::<Result<_, _>>()?)?
-            }
-            (INCR, [_, by, rest @ ..]) if !by.starts_with("--") => {
-                Self::Incr(key()?, amount(by).map_err(Error::usage)?, Write::parse(name, rest)?)
-            }
-            (INCR, [_, rest @ ..]) => Self::Incr(key()?, 1, Write::parse(name, rest)?),
-            (TTL, _) => Self::Ttl(key()?),
-            (EXPIRE, [_, time, rest @ ..]) => {
-                let expiry = time_to_live(time).map_err(Error::usage)?;
-                Self::Expire(key()?, None, Write { expiry, ..Write::parse(name, rest)? })
-            }
-            ("delta", [_, delta]) => Self::Delta(key()?, words::entries(delta)?),
-            ("pop", _) => Self::Pop(key()?),
-            ("popitem", _) => Self::PopItem,
-            ("clear", _) => {
-                let has = |flag| words.iter().any(|word| word == flag);
-                let mut prefixes =
-                    words.iter().filter(|word| !["--all", FORCE].contains(&word.as_str()));
-                let (prefix, None) = (prefixes.next(), prefixes.next()) else {
-                    return Err(Error::usage("`clear` takes one prefix"));
-                };
-                Self::clear(
-                    parse_key(prefix.map_or("", String::as_str))?,
-                    has("--all"),
-                    has(FORCE),
-                )?
-            }
-            (LOCK_ACQUIRE, [_, lease, rest @ ..]) => {
-                let wait =
-                    rest.first().map(|it| lock_wait(it)).transpose().map_err(Error::usage)?;
-                Self::Lock(
-                    key()?,
-                    LockStep::Acquire(
-                        lease.parse().map_err(Error::usage)?,
-                        wait.unwrap_or_default(),
-                    ),
-                )
-            }
-            (LOCK_RENEW, [_, word]) => {
-                Self::Lock(key()?, LockStep::Renew(lock_token(word).map_err(Error::usage)?))
-            }
-            (LOCK_RELEASE, [_, word]) => {
-                Self::Lock(key()?, LockStep::Release(lock_token(word).map_err(Error::usage)?))
-            }
-            (LOCK_HOLDER, _) => Self::Lock(key()?, LockStep::Holder),
-            (ITEMS_PAGE, [_, limit, after @ ..]) => {
-                Self::ItemPage(Range::parse(key()?, limit, after.first().map(String::as_str))?)
-            }
-            ("entry", _) => Self::Entry(key()?),
-            ("entries", _) => Self::Entries(key()?),
-            ("renew", _) => Self::Renew(key()?, words.get(1).map(|it| lease(it)).transpose()?),
-            ("release", _) => Self::Release(key()?),
-            ("ls", _) => Self::List(Listing::Ls, key()?),
-            ("keys", _) => Self::List(Listing::Keys, key()?),
-            ("len", _) => Self::List(Listing::Len, key()?),
-            ("values", _) => Self::List(Listing::Values, key()?),
-            ("items", _) => Self::List(Listing::Items, key()?),
-            ("copy", _) => Self::List(Listing::Copy, key()?),
-            (LS_PAGE, [_, limit, after @ ..]) => {
-                Self::KeyPage(Range::parse(key()?, limit, after.first().map(String::as_str))?)
-            }
-            (EXPORT_PAGE, _) => {
-                let (flags, after) = split_flags(words);
-                Self::Export(after.first().map(|word| parse_key(word)).transpose()?, flags)
-            }
-            (IMPORT_LINES, _) => {
-                let (flags, lines) = split_flags(words);
-                let record = |line| match Line::parse(line).map_err(Error::usage)? {
-                    Line::Record(record) => Ok(record),
-                    _ => Err(Error::usage("this line is not a record")),
-                };
-                Self::Import(lines.into_iter().map(record).collect::<Result<_, _>>()?, flags)
-            }
-            _ => Self::Layer(Operation::parse(spec, words)?),
-        })
+            words => Ok(Self::Update(pairs(words)?, Write::default())),
+        }
+    }
+
+    pub(crate) fn parse_incr(given: Arguments<'_>) -> Result<Self, Error> {
+        let (by, options) = match given.rest(1) {
+            [by, options @ ..] if !by.starts_with("--") => (given.read(1, amount)?, options),
+            options => (1, options),
+        };
+        Ok(Self::Incr(given.key()?, by, Write::parse(given.name, options)?))
+    }
+
+    pub(crate) fn parse_expire(given: Arguments<'_>) -> Result<Self, Error> {
+        let (expiry, options) =
+            (given.read(1, time_to_live)?, Write::parse(given.name, given.rest(2))?);
+        Ok(Self::Expire(given.key()?, None, Write { expiry, ..options }))
+    }
+
+    pub(crate) fn parse_clear(given: Arguments<'_>) -> Result<Self, Error> {
+        let has = |flag| given.words.iter().any(|word| word == flag);
+        let mut prefixes =
+            given.words.iter().filter(|word| !["--all", FORCE].contains(&word.as_str()));
+        let (prefix, None) = (prefixes.next(), prefixes.next()) else {
+            return Err(Error::usage("`clear` takes one prefix"));
+        };
+        Self::clear(parse_key(prefix.map_or("", String::as_str))?, has("--all"), has(FORCE))
+    }
+
+    pub(crate) fn parse_acquire(given: Arguments<'_>) -> Result<Self, Error> {
+        let wait = given.optional(2, |word| lock_wait(word).map_err(Error::usage))?;
+        let step = LockStep::Acquire(given.read(1, str::parse)?, wait.unwrap_or_default());
+        Ok(Self::Lock(given.key()?, step))
+    }
+
+    pub(crate) fn parse_renew(given: Arguments<'_>) -> Result<Self, Error> {
+        Ok(Self::Renew(given.key()?, given.optional(1, lease)?))
+    }
+
+    pub(crate) fn parse_export(given: Arguments<'_>) -> Result<Self, Error> {
+        let (flags, after) = split_flags(given.words);
+        Ok(Self::Export(after.first().map(|word| parse_key(word)).transpose()?, flags))
+    }
+
+    pub(crate) fn parse_import(given: Arguments<'_>) -> Result<Self, Error> {
+        let (flags, lines) = split_flags(given.words);
+        let record = |line| match Line::parse(line).map_err(Error::usage)? {
+            Line::Record(record) => Ok(record),
+            _ => Err(Error::usage("this line is not a record")),
+        };
+        Ok(Self::Import(lines.into_iter().map(record).collect::<Result<_, _>>()?, flags))
     }
 
     /// An unset variable of a script must not delete everything, so that needs `all`.
@@ -271,6 +238,36 @@ impl Command {
     }
 }
 
+impl From<Operation> for Command {
+    fn from(operation: Operation) -> Self {
+        Self::Layer(operation)
+    }
+}
+
+impl From<MeshOperation> for Command {
+    fn from(operation: MeshOperation) -> Self {
+        Self::Layer(Operation::Mesh(operation))
+    }
+}
+
+impl From<FileOperation> for Command {
+    fn from(operation: FileOperation) -> Self {
+        Self::Layer(Operation::Files(operation))
+    }
+}
+
+impl From<RingOperation> for Command {
+    fn from(operation: RingOperation) -> Self {
+        Self::Layer(Operation::Ring(operation))
+    }
+}
+
+impl From<KadOperation> for Command {
+    fn from(operation: KadOperation) -> Self {
+        Self::Layer(Operation::Kad(operation))
+    }
+}
+
 impl Write {
     pub(crate) fn to_words(self) -> impl Iterator<Item = String> {
         let lease = self.lease.map(|Lease(lease)| format!("{}s", lease.as_secs()));
@@ -300,6 +297,11 @@ impl Write {
 }
 
 impl Range {
+    /// Reads `PREFIX COUNT [AFTER]`.
+    pub(crate) fn of(given: Arguments<'_>) -> Result<Self, Error> {
+        Self::parse(given.key()?, given.word(1), given.words.get(2).map(String::as_str))
+    }
+
     pub(crate) fn parse(prefix: Key, limit: &str, after: Option<&str>) -> Result<Self, Error> {
         let limit = limit.parse().ok().filter(|limit| (1..=MAX_PAGE).contains(limit));
         let limit =

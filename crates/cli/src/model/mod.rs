@@ -1,5 +1,6 @@
 //! What all parts of the program share: commands, replies, errors, and their forms as text. No I/O.
 
+pub(crate) mod arguments;
 pub(crate) mod budget;
 pub(crate) mod calls;
 pub(crate) mod classify;

@@ -138,14 +138,28 @@ pub(crate) enum Recent {
     Other(IgnoredAny),
 }
 
-/// Of `health`.
-#[derive(Deserialize)]
+/// Of `candidates`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Candidates {
+    pub(crate) words: Vec<String>,
+}
+
+/// Of the event `stop_failed`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct StopFailure {
+    pub(crate) reason: String,
+}
+
+/// Of `health`, of the event of that name, and of `hello`.
+#[derive(Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Readiness {
+    pub(crate) ready: bool,
     pub(crate) state: String,
     pub(crate) reason: Option<String>,
     pub(crate) remedy: Option<String>,
     #[serde(default)]
     pub(crate) warnings: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) tolerance: Option<Tolerance>,
 }
 

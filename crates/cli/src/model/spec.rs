@@ -1,4 +1,13 @@
 //! The rows of the tables in which each kind of node lists its commands.
+//!
+//! A row declares all of a command: its name, help and arguments, how those become a [`Command`], and
+//! who may run it. Help, completion, subcommands and the checks of tokens are derived from it.
+
+use crate::model::arguments::Arguments;
+use crate::model::command::Command;
+use crate::model::error::Error;
+
+type Parser = fn(Arguments<'_>) -> Result<Command, Error>;
 
 /// A row of the table.
 #[derive(Debug)]
@@ -23,6 +32,8 @@ pub(crate) struct CommandSpec {
     pub(crate) right: Option<Right>,
     /// Whether a client that does not know its outcome may run it again.
     pub(crate) is_repeatable: bool,
+    /// Nothing for a command that a session runs itself.
+    pub(crate) parser: Option<Parser>,
 }
 
 /// What a command does with a node that it reaches by URL.
@@ -53,6 +64,7 @@ impl CommandSpec {
             takes_text: false,
             right: None,
             is_repeatable: false,
+            parser: None,
         }
     }
 
@@ -65,6 +77,23 @@ impl CommandSpec {
     pub(crate) fn takes(&self, words: usize) -> bool {
         let (least, most) = self.arity;
         words >= least && most.is_none_or(|most| words <= most)
+    }
+
+    /// The command that these arguments stand for.
+    pub(crate) fn parse(&self, words: &[String]) -> Result<Command, Error> {
+        let Self { name, usage, .. } = *self;
+        if !self.takes(words.len()) {
+            return Err(Error::usage(format!("usage: {usage}")));
+        }
+        let parser = self.parser.ok_or_else(|| {
+            Error::usage(format!("`{name}` is no call: send it on a connection without `hello`"))
+        })?;
+        parser(Arguments { name, usage, words })
+    }
+
+    /// The same, with the function that reads its arguments.
+    pub(crate) const fn parses(self, parser: Parser) -> Self {
+        Self { parser: Some(parser), ..self }
     }
 
     /// The same, but other commands run while it goes on.

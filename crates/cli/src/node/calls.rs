@@ -8,14 +8,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
 use super::host::Host;
-use crate::model::calls::Standing;
 use crate::model::error::{Error, ErrorKind};
+use crate::model::replies::Readiness;
 
 pub(crate) struct Calls {
     commands: Places,
     /// Apart, so that locks and their waiters keep no command out.
     holders: Places,
-    standing: watch::Sender<Standing>,
+    readiness: watch::Sender<Readiness>,
 }
 
 struct Places {
@@ -29,7 +29,7 @@ impl Calls {
         Self {
             commands: Places::new(128 << 10, "calls"),
             holders: Places::new(64 << 10, "locks, waiters and kept keys"),
-            standing: watch::Sender::default(),
+            readiness: watch::Sender::default(),
         }
     }
 
@@ -65,27 +65,27 @@ impl Places {
 
 impl Host {
     /// Whether the node can serve now, and each later change of that.
-    pub(crate) fn standing(&self) -> watch::Receiver<Standing> {
-        self.update_standing();
-        self.calls.standing.subscribe()
+    pub(crate) fn readiness(&self) -> watch::Receiver<Readiness> {
+        self.update_readiness();
+        self.calls.readiness.subscribe()
     }
 
-    /// Keeps the standing up to date while it has readers, until the node ends.
-    pub(super) async fn report_standing(&self) {
+    /// Keeps the readiness up to date while it has readers, until the node ends.
+    pub(super) async fn report_readiness(&self) {
         while !self.is_ending() {
             tokio::select! {
                 () = sleep(LOOK_EVERY) => {}
                 () = self.ending() => {}
             }
-            if self.calls.standing.receiver_count() > 0 {
-                self.update_standing();
+            if self.calls.readiness.receiver_count() > 0 {
+                self.update_readiness();
             }
         }
     }
 
-    fn update_standing(&self) {
-        self.calls.standing.send_if_modified(|known| {
-            let now = self.health().standing();
+    fn update_readiness(&self) {
+        self.calls.readiness.send_if_modified(|known| {
+            let now = self.health().readiness();
             std::mem::replace(known, now) != *known
         });
     }

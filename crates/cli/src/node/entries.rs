@@ -5,6 +5,7 @@ use rs2p_base::Time;
 use rs2p_wire::Value;
 use serde_json::{Value as Json, json};
 
+use crate::model::command::Command;
 use crate::model::output::{Output, Span, Style};
 use crate::model::spec::CommandSpec;
 use crate::model::{cost, json, key};
@@ -16,6 +17,7 @@ pub(crate) const COMMAND: CommandSpec = on_key(
     "show up to 50 keys with their values and leases",
     (0, Some(1)),
 )
+.parses(|it| Ok(Command::Entries(it.key()?)))
 .reads();
 
 /// The keys of one reply.

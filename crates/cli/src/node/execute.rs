@@ -33,11 +33,7 @@ impl Host {
         if name == "help" {
             return Ok(Command::Help(words.first().cloned()));
         }
-        let spec = self.spec(name).ok_or_else(|| help::unknown(name, &self.commands))?;
-        if !spec.takes(words.len()) {
-            return Err(Error::usage(format!("usage: {}", spec.usage)));
-        }
-        Command::parse(spec, words, self.layer.dictionary().is_some())
+        self.spec(name).ok_or_else(|| help::unknown(name, &self.commands))?.parse(words)
     }
 
     /// Runs a command, and measures it.

@@ -15,6 +15,7 @@ use super::layer::Layer;
 use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::names::STOP_FAILED;
 use crate::model::output::{Output, Style};
+use crate::model::replies::StopFailure;
 use crate::model::spec::CommandSpec;
 use crate::node::calls::Calls;
 use crate::node::execute::HttpAccess;
@@ -249,7 +250,9 @@ impl Host {
     /// Reports to the client that has stopped the node that something was lost by that.
     pub(crate) async fn report_failed_stop(&self, reason: &str) {
         if let Some(client) = self.stopper.get() {
-            client.print(Output::event(STOP_FAILED).field("reason", reason)).await;
+            client
+                .print(Output::event(STOP_FAILED).with(StopFailure { reason: reason.to_owned() }))
+                .await;
             client.flush().await;
         }
     }

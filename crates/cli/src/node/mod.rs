@@ -57,3 +57,16 @@ pub(crate) fn by_url(name: &str) -> Option<&'static CommandSpec> {
     });
     ALL.get(name).copied()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::names::{CANCEL, WAIT};
+
+    #[test]
+    fn every_row_reads_its_arguments_unless_a_session_runs_it() {
+        for spec in LAYERS.into_iter().flat_map(commands_of) {
+            assert_eq!(spec.parser.is_none(), [WAIT, CANCEL].contains(&spec.name), "{}", spec.name);
+        }
+    }
+}

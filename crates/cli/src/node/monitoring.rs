@@ -67,7 +67,7 @@ impl Host {
         #[cfg(unix)]
         monitor::systemd::start(self);
         let host = self.clone();
-        tokio::spawn(async move { host.report_standing().await });
+        tokio::spawn(async move { host.report_readiness().await });
         let host = self.clone();
         tokio::spawn(async move {
             // It ends with the node.

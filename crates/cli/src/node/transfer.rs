@@ -8,10 +8,11 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use crate::model::budget::{self, LISTINGS, Share};
-use crate::model::command::Flags;
+use crate::model::command::{Command, Flags};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::export::{Line, Record};
 use crate::model::names::{EXPORT_PAGE, FORCE, IMPORT_LINES};
+use crate::model::operation::Operation;
 use crate::model::output::{Answer, Output, printable};
 use crate::model::replies::{ExportPage, ImportCounts};
 use crate::model::spec::{CommandSpec, Completes};
@@ -60,7 +61,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         "copy this node's store to a new file",
         (1, Some(1)),
         Completes::Paths,
-    ),
+    )
+    .parses(|it| Ok(Operation::Backup(it.word(0).to_owned()).into())),
     CommandSpec::new(
         EXPORT_PAGE,
         "export_page [AFTER] [--force]",
@@ -68,6 +70,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         (0, Some(2)),
         Completes::Nothing,
     )
+    .parses(Command::parse_export)
     .reads()
     .needs_network(),
     CommandSpec::new(
@@ -77,6 +80,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         (0, None),
         Completes::Nothing,
     )
+    .parses(Command::parse_import)
     .writes()
     .needs_network(),
 ];

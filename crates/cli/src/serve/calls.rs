@@ -19,10 +19,11 @@ use tokio::time::{Instant, timeout};
 use super::lines::Lines;
 use super::{LAST_WORDS, heartbeat};
 use crate::model::budget::Turn;
-use crate::model::calls::{Failure, Hello, Request, Standing};
+use crate::model::calls::{Failure, Hello, Request};
 use crate::model::error::Error;
 use crate::model::names::{HEALTH, HELLO};
 use crate::model::output::Output;
+use crate::model::replies::Readiness;
 use crate::model::words::{self, Words};
 use crate::node::host::Host;
 use crate::term::input::{Input, Typed};
@@ -83,8 +84,8 @@ pub(crate) async fn serve(
 ) {
     let (outbox, writing) = Outbox::open(writer);
     let mut writing = std::pin::pin!(writing);
-    let mut standing = host.standing();
-    let reply = hello(&host).with(&*standing.borrow_and_update());
+    let mut readiness = host.readiness();
+    let reply = hello(&host).with(&*readiness.borrow_and_update());
     outbox.send(Frame::plain(&reply)).await;
     let reader = Reader(Arc::new(Connection {
         host,
@@ -103,7 +104,7 @@ pub(crate) async fn serve(
         biased;
         () = reader.read(&mut lines) => {}
         () = &mut writing => return,
-        () = report(standing, outbox) => {}
+        () = report(readiness, outbox) => {}
         Some(()) = OptionFuture::from(beats) => {}
     }
     drop(reader);
@@ -237,10 +238,10 @@ fn now_ms() -> u64 {
     UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
 }
 
-/// Sends each change of the node's standing.
-async fn report(mut standing: watch::Receiver<Standing>, outbox: &Outbox) {
-    while standing.changed().await.is_ok() {
-        let event = Output::event(HEALTH).with(&*standing.borrow_and_update());
+/// Sends each change of the node's readiness.
+async fn report(mut readiness: watch::Receiver<Readiness>, outbox: &Outbox) {
+    while readiness.changed().await.is_ok() {
+        let event = Output::event(HEALTH).with(&*readiness.borrow_and_update());
         outbox.send(Frame::plain(&event)).await;
     }
 }

@@ -21,7 +21,7 @@ use crate::model::names::{
     BACKUP_STREAM, CANCEL, CANDIDATES, HOLD, IDENTIFY, LOCK_ACQUIRE, RECORDS, WAIT, WATCH,
 };
 use crate::model::output::{Answer, Output, Style};
-use crate::model::replies::{Grant, Records};
+use crate::model::replies::{Candidates, Grant, Records};
 use crate::model::spec::Completes;
 use crate::model::stream::Subject;
 use crate::model::{cost, words};
@@ -270,7 +270,7 @@ impl Client {
                 // Paths are completed from the disk.
                 let list = move || of.map(|of| host.layer.candidates(of, &begun));
                 let words = spawn_blocking(list).await.ok().flatten().unwrap_or_default();
-                Ok(Output::reply(CANDIDATES).field("words", words))
+                Ok(Output::reply(CANDIDATES).with(Candidates { words }))
             }
             (IDENTIFY, [path]) if matches!(self.kind, Kind::Process) => {
                 let path = path.clone();

@@ -21,8 +21,9 @@ use crate::model::command::{Command, Range, Write};
 use crate::model::condition::Condition;
 use crate::model::cost;
 use crate::model::error::{Error, ErrorKind, Outcome};
+use crate::model::key::parse_key;
 use crate::model::names::INCR;
-use crate::model::operation::Decision;
+use crate::model::operation::{Decision, RingOperation};
 use crate::model::output::{Answer, Output, Style};
 use crate::model::spec::{CommandSpec, Completes};
 use crate::node::dictionary::withheld;
@@ -32,17 +33,22 @@ use crate::node::dictionary::{
 use crate::node::locks::SharedLocks;
 
 pub(super) const SET: CommandSpec =
-    on_key("set", "set KEY VALUE [--expire=TIME]", "set a key", (2, Some(3))).writes();
+    on_key("set", "set KEY VALUE [--expire=TIME]", "set a key", (2, Some(3)))
+        .parses(Command::parse_set)
+        .writes();
 
 /// Commands that other dictionaries do not have.
 pub(super) const COMMANDS: &[CommandSpec] = &[
-    on_key("cas", "cas KEY OLD NEW", "set a key only if its value is OLD", (3, Some(3))).writes(),
+    on_key("cas", "cas KEY OLD NEW", "set a key only if its value is OLD", (3, Some(3)))
+        .parses(Command::parse_cas)
+        .writes(),
     on_key(
         INCR,
         "incr KEY [AMOUNT] [--expire=TIME]",
         "add to a counter, and print its value",
         (1, Some(3)),
     )
+    .parses(Command::parse_incr)
     .writes(),
     on_key(
         "setdefault",
@@ -50,13 +56,19 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         "set a key unless it has a value, and print its value",
         (2, Some(2)),
     )
+    .parses(|it| Ok(Command::SetDefault(it.key()?, it.value(1)?)))
     .writes(),
     on_key(
         "set_signed",
         "set_signed NAME SEQ VALUE",
         "publish a value that only this node can change; SEQ must rise",
         (3, Some(3)),
-    ),
+    )
+    .parses(|it| {
+        let (name, value) = (it.key()?, it.value(2)?);
+        let sequence = it.word(1).parse().map_err(|_| it.expected(1, "a sequence number"))?;
+        Ok(RingOperation::SetSigned { name, value, sequence }.into())
+    }),
     CommandSpec::new(
         "get_signed",
         "get_signed ID NAME",
@@ -64,15 +76,22 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         (2, Some(2)),
         Completes::Peers,
     )
+    .parses(|it| {
+        Ok(RingOperation::GetSigned { author: it.node()?, name: parse_key(it.word(1))? }.into())
+    })
     .reads()
     .needs_network(),
-    plain("join", "store data for the network"),
-    plain("unjoin", "stop storing, and hand the data to other nodes"),
+    plain("join", "store data for the network").parses(|_| Ok(RingOperation::Join.into())),
+    plain("unjoin", "stop storing, and hand the data to other nodes")
+        .parses(|_| Ok(RingOperation::Unjoin.into())),
     super::recover::COMMAND,
     withheld::COMMAND,
     on_key("explain", "explain KEY", "show the route to the five positions of a key", (1, Some(1)))
+        .parses(|it| Ok(RingOperation::Explain(it.key()?).into()))
         .reads(),
-    plain("ring", "show this node's position on the ring, and its neighbours").reads(),
+    plain("ring", "show this node's position on the ring, and its neighbours")
+        .parses(|_| Ok(RingOperation::Position.into()))
+        .reads(),
 ];
 
 const fn plain(name: &'static str, help: &'static str) -> CommandSpec {

@@ -8,6 +8,7 @@ use tokio::time::timeout;
 
 use super::ChordNode;
 use crate::model::error::{Error, ErrorKind};
+use crate::model::operation::RingOperation;
 use crate::model::output::{Answer, Output, Style};
 use crate::model::spec::{CommandSpec, Completes};
 use crate::node::monitor::Monitored as _;
@@ -18,7 +19,8 @@ pub(super) const COMMAND: CommandSpec = CommandSpec::new(
     "give up all unreachable members for good; writes can be lost",
     (0, Some(1)),
     Completes::Nothing,
-);
+)
+.parses(|it| Ok(RingOperation::Recover { accepts_loss: it.words == ["--accept-loss"] }.into()));
 
 impl ChordNode {
     pub(super) async fn recover(&self, accepts_loss: bool) -> Answer {

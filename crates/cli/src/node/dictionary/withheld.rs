@@ -5,7 +5,7 @@ use serde_json::Value as Json;
 
 use super::remark;
 use crate::model::key;
-use crate::model::operation::Decision;
+use crate::model::operation::{Decision, Operation};
 use crate::model::output::{Output, Style};
 use crate::model::spec::{CommandSpec, Completes};
 
@@ -16,6 +16,7 @@ pub(crate) const COMMAND: CommandSpec = CommandSpec::new(
     (0, Some(1)),
     Completes::Nothing,
 )
+.parses(|it| Ok(Operation::Withheld(it.optional(0, Decision::parse)?).into()))
 .needs_network();
 
 impl Decision {

@@ -36,6 +36,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         (1, None),
         Completes::Paths,
     )
+    .parses(|it| FileOperation::parse_share(it).map(Into::into))
     .in_background(),
     UNSHARE,
     SHARED,
@@ -46,6 +47,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         (1, Some(4)),
         Completes::Nothing,
     )
+    .parses(|it| FileOperation::parse_fetch(it).map(Into::into))
     .in_background(),
     CommandSpec::plain(WAIT, "wait until share and fetch are done"),
     CommandSpec::plain(CANCEL, "stop them"),
@@ -57,10 +59,12 @@ pub(crate) const UNSHARE: CommandSpec = CommandSpec::new(
     "stop sharing a file or directory",
     (1, Some(1)),
     Completes::Shared,
-);
+)
+.parses(|it| Ok(FileOperation::Unshare(it.word(0).to_owned()).into()));
 
 pub(crate) const SHARED: CommandSpec =
-    CommandSpec::plain("shared", "list the shared files, and their links");
+    CommandSpec::plain("shared", "list the shared files, and their links")
+        .parses(|_| Ok(FileOperation::Shared.into()));
 
 /// The files of a node over a mesh.
 pub(crate) struct FilesPart {

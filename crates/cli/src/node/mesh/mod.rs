@@ -1,5 +1,6 @@
 //! `rs2p mesh`: a mesh node in a session.
 
+mod commands;
 mod errors;
 mod invitation;
 mod monitor;
@@ -26,7 +27,7 @@ use crate::model::spec::{CommandSpec, Completes};
 use crate::node::layer::Layer;
 use crate::node::listen::Listening;
 use crate::term::progress::Progress;
-use part::COMMANDS;
+use commands::COMMANDS;
 
 pub(crate) use part::MeshPart;
 pub(crate) use start::{listen_failure, mesh_builder, start_failure};

@@ -28,77 +28,10 @@ use crate::config::options::MeshOptions;
 use crate::model::error::Error;
 use crate::model::operation::{MeshOperation, Operation};
 use crate::model::output::{Answer, Output, Style, name, row};
-use crate::model::spec::{CommandSpec, Completes};
+use crate::model::spec::Completes;
 use crate::node::files::{self, FilesPart};
 use crate::node::layer::{self, unsupported};
 use crate::term::progress::Progress;
-
-/// The commands of a mesh, which layers above a mesh have, too.
-pub(super) const COMMANDS: &[CommandSpec] = &[
-    CommandSpec::new(
-        "connect",
-        "connect HOST:PORT",
-        "connect to a node",
-        (1, Some(1)),
-        Completes::Addresses,
-    ),
-    CommandSpec::new(
-        "peers",
-        "peers",
-        "list the connected peers",
-        (0, Some(0)),
-        Completes::Nothing,
-    )
-    .reads(),
-    text("send", "send TEXT...", "send a message to every node of the network"),
-    text("whisper", "whisper TEXT...", "send a message to the connected peers only"),
-    text("reply", "reply TEXT...", "answer the sender of the last message"),
-    CommandSpec::new(
-        "send_to",
-        "send_to ID TEXT...",
-        "send a message to one node",
-        (2, None),
-        Completes::Peers,
-    )
-    .needs_network(),
-    CommandSpec::new(
-        "disconnect",
-        "disconnect ID",
-        "disconnect a peer",
-        (1, Some(1)),
-        Completes::Peers,
-    ),
-    CommandSpec::new(
-        "request_peers",
-        "request_peers",
-        "ask the peers for their peers",
-        (0, Some(0)),
-        Completes::Nothing,
-    ),
-    CommandSpec::new(
-        "bootstrap",
-        "bootstrap HOST:PORT...",
-        "find nodes of this network through seeds, and register there",
-        (1, None),
-        Completes::Nothing,
-    ),
-    CommandSpec::new(
-        "status",
-        "status",
-        "show how the node is doing",
-        (0, Some(0)),
-        Completes::Nothing,
-    )
-    .reads(),
-    crate::node::monitor::HEALTH,
-    crate::node::monitor::MEMBERS,
-    CommandSpec::new("id", "id", "print the node's id", (0, Some(0)), Completes::Nothing).reads(),
-];
-
-/// A command whose arguments are a message.
-const fn text(name: &'static str, usage: &'static str, help: &'static str) -> CommandSpec {
-    CommandSpec::new(name, usage, help, (1, None), Completes::Nothing).needs_network().takes_text()
-}
 
 /// The mesh of a node of any layer.
 pub(crate) struct MeshPart {
@@ -231,7 +164,7 @@ impl MeshPart {
         self.socket.node().read(|node| node.mesh().peer_count()).unwrap_or(0)
     }
 
-    /// Runs a command of [`COMMANDS`], or one for files.
+    /// Runs a command of [`COMMANDS`](super::commands::COMMANDS), or one for files.
     pub(crate) async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
         match operation {
             Operation::Connect(to) => self.connect(to.first().ok_or_else(unsupported)?).await,

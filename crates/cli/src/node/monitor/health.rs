@@ -1,9 +1,8 @@
 //! Whether a node can serve now, and if not, why.
 
-use crate::model::calls::Standing;
 use crate::model::error::ErrorKind;
 use crate::model::output::{Output, Style, row};
-use crate::model::replies::Tolerance;
+use crate::model::replies::{Readiness, Tolerance};
 
 /// The verdict behind `health`, `doctor`, `/readyz` and the notifications of systemd.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -93,24 +92,21 @@ impl Health {
         &self.warnings
     }
 
-    /// What a connection for calls is told.
-    pub(crate) fn standing(self) -> Standing {
-        Standing {
+    /// For programs, without the tolerance.
+    pub(crate) fn readiness(&self) -> Readiness {
+        Readiness {
             ready: self.is_ready(),
             state: self.state().name().to_owned(),
-            reason: self.obstacle.map(|it| it.reason),
-            warnings: self.warnings,
+            reason: self.reason().map(str::to_owned),
+            remedy: self.obstacle.as_ref().map(|it| it.remedy.clone()),
+            warnings: self.warnings.clone(),
+            tolerance: None,
         }
     }
 
     /// The reply of `health`.
     pub(crate) fn to_output(&self) -> Output {
-        let output = Output::reply("health")
-            .field("ready", self.is_ready())
-            .field("state", self.state().name())
-            .field("reason", self.reason())
-            .field("remedy", self.obstacle.as_ref().map(|it| &*it.remedy))
-            .field("warnings", self.warnings());
+        let output = Output::reply("health").with(self.readiness());
         let output = match &self.obstacle {
             None => output.line([(Style::Good, "ready".to_owned())]),
             Some(Obstacle { reason, remedy, .. }) => output

@@ -18,6 +18,7 @@ use async_trait::async_trait;
 use rs2p_members::{MemberInfo, Members};
 use rs2p_mesh::MeshSocket;
 
+use crate::model::command::Command;
 use crate::model::error::Error;
 use crate::model::spec::{CommandSpec, Completes};
 
@@ -61,6 +62,7 @@ pub(crate) const HEALTH: CommandSpec = CommandSpec::new(
     (0, Some(0)),
     Completes::Nothing,
 )
+.parses(|_| Ok(Command::Health))
 .reads();
 
 pub(crate) const MEMBERS: CommandSpec = CommandSpec::new(
@@ -70,4 +72,5 @@ pub(crate) const MEMBERS: CommandSpec = CommandSpec::new(
     (0, Some(0)),
     Completes::Nothing,
 )
+.parses(|_| Ok(Command::Members))
 .reads();

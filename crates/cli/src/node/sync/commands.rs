@@ -32,11 +32,19 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         "set KEY VALUE [LEASE] [--expire=TIME] [--force]",
         "set a key, and lock it for other nodes",
         (2, Some(5)),
-    ),
-    on_key("del", "del KEY [--force]", "delete a key (also: delete)", (1, Some(2))),
-    on_key("entry", "entry KEY", "show a key's value, owner, age and lease", (1, Some(1))).reads(),
-    on_key("renew", "renew KEY [LEASE]", "start the lease of a key anew", (1, Some(2))).writes(),
-    on_key("release", "release KEY", "let other nodes write a key", (1, Some(1))).writes(),
+    )
+    .parses(Command::parse_set),
+    on_key("del", "del KEY [--force]", "delete a key (also: delete)", (1, Some(2)))
+        .parses(Command::parse_del),
+    on_key("entry", "entry KEY", "show a key's value, owner, age and lease", (1, Some(1)))
+        .parses(|it| Ok(Command::Entry(it.key()?)))
+        .reads(),
+    on_key("renew", "renew KEY [LEASE]", "start the lease of a key anew", (1, Some(2)))
+        .parses(Command::parse_renew)
+        .writes(),
+    on_key("release", "release KEY", "let other nodes write a key", (1, Some(1)))
+        .parses(|it| Ok(Command::Release(it.key()?)))
+        .writes(),
     crate::node::dictionary::withheld::COMMAND,
 ];
 

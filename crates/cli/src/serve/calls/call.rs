@@ -15,12 +15,12 @@ use crate::model::calls::Failure;
 use crate::model::command::Command;
 use crate::model::cost;
 use crate::model::error::{Error, ErrorKind, Outcome};
-use crate::model::names::{CANCEL, END, HOLD, KEEP, LOCK_ACQUIRE, WAIT};
+use crate::model::names::{END, HOLD, KEEP, LOCK_ACQUIRE};
 use crate::model::output::Output;
 use crate::model::spec::Right;
 use crate::model::stream::{self, Stream};
-use crate::node::by_url;
 use crate::node::dictionary::{Reply, on, with_fields};
+use crate::node::{by_url, help};
 use crate::term::progress::Progress;
 
 pub(super) struct Call {
@@ -130,7 +130,7 @@ async fn begin<'a>(
         let (reply, open) = Box::pin(Open::start(host, stream)).await?;
         return Ok(Begun::Stream(reply, Box::new(open)));
     }
-    if [WAIT, CANCEL, "quit", "stop"].contains(&name.as_str()) {
+    if help::built_in(&order.words).is_some() {
         return Err(Error::usage(format!(
             "`{name}` is no call: send it on a connection without `hello`"
         )));

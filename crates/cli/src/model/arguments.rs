@@ -1,0 +1,79 @@
+//! The words that follow the name of a command, as its [row](super::spec) reads them.
+
+use rs2p_base::{Endpoint, NodeId};
+use rs2p_wire::Value;
+
+use crate::model::error::Error;
+use crate::model::key::parse_key;
+use crate::model::values::dial_address;
+use crate::model::words;
+
+/// Their number has been checked, so only optional ones can be missing.
+#[derive(Clone, Copy)]
+pub(crate) struct Arguments<'a> {
+    pub(crate) name: &'static str,
+    pub(crate) usage: &'static str,
+    pub(crate) words: &'a [String],
+}
+
+impl<'a> Arguments<'a> {
+    /// Empty if it is missing.
+    pub(crate) fn word(self, index: usize) -> &'a str {
+        self.words.get(index).map_or("", String::as_str)
+    }
+
+    /// All from this one on.
+    pub(crate) fn rest(self, index: usize) -> &'a [String] {
+        self.words.get(index..).unwrap_or_default()
+    }
+
+    /// The first one, as a key or a prefix.
+    pub(crate) fn key(self) -> Result<Vec<u8>, Error> {
+        parse_key(self.word(0))
+    }
+
+    pub(crate) fn value(self, index: usize) -> Result<Value, Error> {
+        words::value(self.word(index))
+    }
+
+    pub(crate) fn values(self, from: usize) -> Result<Vec<Value>, Error> {
+        words::values(self.rest(from))
+    }
+
+    /// Reads one with a parser of [`values`](super::values).
+    pub(crate) fn read<T>(
+        self,
+        index: usize,
+        parse: fn(&str) -> Result<T, String>,
+    ) -> Result<T, Error> {
+        parse(self.word(index)).map_err(Error::usage)
+    }
+
+    /// Reads one unless it is missing.
+    pub(crate) fn optional<T>(
+        self,
+        index: usize,
+        parse: fn(&str) -> Result<T, Error>,
+    ) -> Result<Option<T>, Error> {
+        self.words.get(index).map(|word| parse(word)).transpose()
+    }
+
+    /// The first one, as the id of a node.
+    pub(crate) fn node(self) -> Result<NodeId, Error> {
+        self.word(0).parse().map_err(|_| self.expected(0, "the full id of a node"))
+    }
+
+    /// The first one, as an address.
+    pub(crate) fn address(self) -> Result<Endpoint, Error> {
+        dial_address(self.word(0)).map_err(Error::failed)
+    }
+
+    pub(crate) fn addresses(self) -> Result<Vec<Endpoint>, Error> {
+        self.words.iter().map(|word| dial_address(word).map_err(Error::failed)).collect()
+    }
+
+    /// The error for one that is not what the command needs.
+    pub(crate) fn expected(self, index: usize, what: &str) -> Error {
+        Error::usage(format!("`{}` is not {what}", self.word(index)))
+    }
+}
