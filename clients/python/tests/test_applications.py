@@ -37,6 +37,7 @@ def test_a_time_to_live_is_read_renewed_and_removed(keys):
     with pytest.raises(rs2p.NotFound):
         keys.ttl("absent")
     assert keys.get_many(["b", "absent", "a"]) == {"a": 1, "b": b"\0"}
+    assert keys.get_many([b"a", "a"]) == {b"a": 1, "a": 1}
     assert keys.get_many([]) == {}
     with pytest.raises(TypeError):
         keys.get_many("ab")

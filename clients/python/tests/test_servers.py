@@ -146,6 +146,16 @@ def test_a_lock_of_a_ring_outlasts_a_restart_of_the_local_member(start):
         assert successor.token > guard.token
 
 
+def test_a_lock_ends_with_a_local_node_that_has_no_store(start):
+    node = start("chord", name="app", memory=True)
+    lock = rs2p.attach("app", client_timeout=LIMIT).lock("job", lease=3600)
+    guard = lock.acquire()
+    node.close()
+    assert guard.lost.wait(LIMIT)
+    with pytest.raises(rs2p.LockLost):
+        lock.release()
+
+
 def test_attach_needs_no_program_and_no_short_path(start, home, monkeypatch):
     os.mkdir(long := f"{home}/{'d' * 120}")
     monkeypatch.setenv("XDG_RUNTIME_DIR", long)

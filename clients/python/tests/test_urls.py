@@ -55,6 +55,35 @@ def test_a_client_needs_only_the_url_the_token_and_the_certificate(serve, token,
         assert client.id == node.id
 
 
+def test_one_url_of_a_local_node_gives_all_commands(serve, start, token, monkeypatch):
+    node, peer = serve("sync"), start()
+    monkeypatch.setenv("RS2P_TOKEN_FILE", str(token))
+    with rs2p.attach(node.url, client_timeout=LIMIT) as client, peer.messages() as inbox:
+        assert client.connect(peer.address) == peer.id
+        client.send("hello")
+        assert inbox.get(LIMIT).sender == node.id
+    for name, options in [([node.url], {}), (node.url, {"token_file": token})]:
+        client = rs2p.attach(name, client_timeout=LIMIT, **options)
+        with client, pytest.raises(rs2p.Usage):
+            client.send("hello")
+
+
+@pytest.mark.parametrize("where", ["absent", "another node", "another user"])
+def test_a_node_without_a_socket_here_is_used_by_url(serve, start, token, monkeypatch, where):
+    node, other = serve("sync"), start()
+    node["k"] = 1
+    if where == "another user":
+        monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
+    else:
+        path = other.status()["socket"] if where == "another node" else "/nonexistent/n.sock"
+        monkeypatch.setattr(rs2p._client, "Socket", lambda _: rs2p._local.Socket(path))
+    monkeypatch.setenv("RS2P_TOKEN_FILE", str(token))
+    with rs2p.attach(node.url, client_timeout=LIMIT) as client:
+        assert (client.id, client["k"]) == (node.id, 1)
+        with pytest.raises(rs2p.Usage):
+            client.send("hello")
+
+
 def test_a_certificate_has_to_be_trusted_and_to_name_the_server(serve, attach, home):
     (cert, key), (nameless, its_key) = certificate(home, "DNS:other.test"), certificate(home)
     named, plain = serve(http_cert=cert, http_key=key), serve(http_cert=nameless, http_key=its_key)

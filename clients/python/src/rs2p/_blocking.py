@@ -67,7 +67,8 @@ def attach(
 
     `name` defaults to RS2P_NODE, then to the only node that runs. URLs come as a list, or separated
     by commas. The last four arguments are for URLs, and default to RS2P_TOKEN, RS2P_TOKEN_FILE,
-    RS2P_CA and RS2P_ALLOW_HTTP. A mesh node rejects the methods for keys.
+    RS2P_CA and RS2P_ALLOW_HTTP. Without them, one URL as text leads to the control socket if this
+    user runs the node on this machine. A mesh node rejects the methods for keys.
     """
     access = Access(token, token_file, ca, allow_http)
     return Dictionary(run(attach_to(name, program, client_timeout, call_timeout, access)))

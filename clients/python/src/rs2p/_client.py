@@ -83,24 +83,53 @@ def attach_to(
 ) -> Steps[Pool]:
     limits = _limits(timeout, call_timeout)
     name = (os.environ.get("RS2P_NODE") or None) if name is None else name
+    prefers_socket = False
     if isinstance(name, str) and "://" in name:
         name = [url.strip() for url in name.split(",")]
+        prefers_socket = len(name) == 1 and access == Access()
     if not (name is None or isinstance(name, str)):
         if not name:
             raise Usage("the list of URLs is empty")
         try:
-            return (yield from _connect([Url(it, access.with_defaults()) for it in name], limits))
-        except Unsupported:
+            pool = yield from _connect([Url(it, access.with_defaults()) for it in name], limits)
+        except Unsupported as error:
             if len(name) > 1 or access != Access():
                 raise
-        # The program finds the socket of an older node, which has to be on this machine.
-        name = name[0]
-    elif access != Access():
+            # The program finds the socket of an older node, which has to be on this machine.
+            status = yield from _result(Process.status(name[0], program, limits.silence), limits)
+            if local := (yield from _connect_if_local(status, limits)):
+                return local
+            raise error from None
+        return (yield from _prefer_socket(pool)) if prefers_socket else pool
+    if access != Access():
         raise Usage("`token`, `token_file`, `ca` and `allow_http` need the URL of a node")
-    elif program is None:
+    if program is None:
         return (yield from _connect([Named(name)], limits))
     status = yield from _result(Process.status(name, program, limits.silence), limits)
     return (yield from _connect([Socket(status["socket"])], limits))
+
+
+def _prefer_socket(pool: Pool) -> Steps[Pool]:
+    """The control socket has all commands, also those that act as the node."""
+    try:
+        local = yield from _connect_if_local((yield from pool.ask(["status"])), pool.limits)
+    except BaseException:
+        pool.close()
+        raise
+    if local:
+        pool.close()
+    return local or pool
+
+
+def _connect_if_local(status: Object, limits: Limits) -> Steps[Pool | None]:
+    address = Socket(status.get("socket") or "")
+    if not (yield from in_thread(lambda: address.leads_to(status["id"], limits.silence))):
+        return None
+    pool = yield from _connect([address], limits)
+    if pool.identity["id"] == status["id"]:
+        return pool
+    pool.close()
+    return None
 
 
 def _limits(timeout: Duration, call_timeout: Duration | None) -> Limits:

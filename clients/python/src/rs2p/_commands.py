@@ -156,11 +156,13 @@ def set_many(
 
 
 def get_many(self: Client, keys: Iterable[Key]) -> Steps[dict[Key, Any]]:
-    """Returns those of the keys that exist, with their values. This is no snapshot."""
+    """Returns the keys that exist, as they were given, with their values. This is no snapshot."""
     if isinstance(keys, (str, bytes)):
         raise TypeError("`get_many` takes several keys, such as a list")
-    words = [key_word(key) for key in keys]
-    return items_of((yield from self._ask("get_many", *words))) if words else {}
+    words = {key: key_word(key) for key in keys}
+    items = items_of((yield from self._ask("get_many", *words.values()))) if words else {}
+    found = {_bytes_of(key): value for key, value in items.items()}
+    return {key: found[it] for key in words if (it := _bytes_of(key)) in found}
 
 
 def increment(self: Client, key: Key, by: int = 1, *, expire: Duration | None = None) -> Steps[int]:
@@ -235,6 +237,10 @@ def ls(self: Client, prefix: Key = "") -> Steps[list[Key]]:
 def copy(self: Client, prefix: Key = "") -> Steps[dict[Key, Any]]:
     """Returns the keys with a prefix, and their values."""
     return items_of((yield from self._ask("items", key_word(prefix))))
+
+
+def _bytes_of(key: Key) -> bytes:
+    return key.encode() if isinstance(key, str) else key
 
 
 def _options(expire: Duration | None, lease: Duration | None, force: bool) -> list[str]:

@@ -173,7 +173,7 @@ class Hold(Renewed):
     def _move(self, error: Error) -> Steps[bool]:
         """Continues at any member. Returns whether there is a stream to follow."""
         link = self._request and self._request.link
-        if not (link and link.is_ring and link.has_numbers) or self._pool.process:
+        if not (link and link.keeps_locks):
             self._loss = self._loss or str(error)
             return False
         while self.held:

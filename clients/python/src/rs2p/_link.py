@@ -99,6 +99,8 @@ class Link:
         self.has_numbers = greeting["reply"] == "hello"
         self.is_ring = greeting.get("layer") in ("chord", "seed")
         self.is_remote = wire.is_remote
+        #: Whether a lock can continue after the end of this link.
+        self.keeps_locks = self.has_numbers and bool(greeting.get("keeps_locks"))
         self.error: Error | None = None
         self.requests: dict[int, Request] = {}
         self.streams = 0

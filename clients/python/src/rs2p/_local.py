@@ -32,6 +32,17 @@ class Socket:
             Path(holder, "d").symlink_to(target)
             return Wire(socket.AF_UNIX, f"{holder}/d/{self._path.name}", timeout)
 
+    def leads_to(self, node: str, timeout: float) -> bool:
+        """Whether this user runs the node with that id here. Any machine can have the same path."""
+        if os.name != "posix" or self._path.suffix != ".sock":
+            return False
+        with suppress(OSError, ValueError):
+            if self._path.stat().st_uid == os.geteuid():
+                wire = self.open(timeout)
+                with wire.socket:
+                    return wire.ask(["id"]).get("id") == node
+        return False
+
 
 class Named:
     """The node with a name, or else the only one that runs."""

@@ -361,6 +361,10 @@ class Pool:
             raise error_of(greeting)
         if self.identity and self.identity["id"] != greeting["id"]:
             self._check_successor(address, wire, greeting)
+        if greeting.get("layer") in ("chord", "seed") and not self.process:
+            # Without a store, a node that restarts alone would grant its locks again.
+            status = {} if wire.is_remote else wire.ask({"call": 0, "words": ["status"]})
+            greeting["keeps_locks"] = wire.is_remote or bool(status.get("chord", {}).get("store"))
         return {**greeting, "asked_at": asked_at}
 
     def _check_successor(self, address: Address, wire: Wire, greeting: Object) -> None:
