@@ -29,13 +29,18 @@ class Control {
   /**
    * @param {string | Endpoint[]} target The path of a control socket, or endpoints.
    * @param {number} timeout
-   * @param {MemberOptions & { ordered?: boolean, isFinal?: boolean }} options
+   * @param {MemberOptions & { ordered?: boolean, isFinal?: boolean, keepsLocks?: boolean }} options
    */
   constructor(target, timeout, options = {}) {
     const endpoints = typeof target === "string" ? [new LocalEndpoint(target)] : target;
     this.members = new Members(endpoints, timeout, options);
     /** Whether no node will take the place of one that ends. */
     this.isFinal = options.isFinal ?? false;
+    /**
+     * Whether a ring's lock can continue after its connection. Without a store, a local node that
+     * restarts alone would grant it again.
+     */
+    this.keepsLocks = options.keepsLocks ?? this.members.isRemote;
     this.#isOrdered = options.ordered ?? !this.members.isRemote;
   }
 
@@ -86,7 +91,7 @@ class Control {
   #strictness() {
     if (!this.#isOrdered) return "keys";
     const { isRemote, latest } = this.members;
-    return isRemote || latest?.isRing ? "writes" : "all";
+    return isRemote || latest?.isRing ? "turns" : "all";
   }
 
   /** @param {Call} call @param {unknown} [error] */

@@ -4,7 +4,7 @@ const { decode, itemsIn, keyWord, timeWord, valueIn, valueWord } = require("./co
 const { Rs2pError, allow } = require("./error.js");
 const { Lock } = require("./lock.js");
 const { Mesh } = require("./mesh.js");
-const { CALL, only } = require("./options.js");
+const { CALL, keyOptions, only } = require("./options.js");
 const { Registration } = require("./registration.js");
 const { View } = require("./view.js");
 const { Watch } = require("./watch.js");
@@ -49,12 +49,12 @@ class Dictionary extends Mesh {
   async get(key, options) {
     const word = keyWord(key);
     const request = { words: ["get", word], keys: [word] };
-    return valueIn(await this.control.ask(request, only(options, CALL)));
+    return valueIn(await this.control.ask(request, keyOptions(options, arguments)));
   }
 
   /** @param {Key} key @param {CallOptions} [options] */
   async has(key, options) {
-    return (await this.get(key, options)) !== undefined;
+    return (await this.get(key, keyOptions(options, arguments))) !== undefined;
   }
 
   /**
@@ -191,7 +191,7 @@ class Dictionary extends Mesh {
 
   /** Deletes a key, and returns its value or `undefined`. @param {Key} key @param {CallOptions} [options] */
   async pop(key, options) {
-    const reply = this.control.ask(write("pop", key), only(options, CALL));
+    const reply = this.control.ask(write("pop", key), keyOptions(options, arguments));
     return reply.then(valueIn, allow("not_found"));
   }
 

@@ -77,9 +77,9 @@ class RemoteEndpoint {
     this.#url = new URL(url);
     this.#url.pathname = `${this.#url.pathname.replace(/\/+$/, "")}/v1/control`;
     this.#access = access;
-    this.isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(this.#url.hostname);
+    const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(this.#url.hostname);
     const allowsHttp = access.allowHttp ?? /^(true|1|yes|on)$/i.test(env("ALLOW_HTTP") ?? "");
-    if (this.#url.protocol === "http:" && !this.isLoopback && !allowsHttp) {
+    if (this.#url.protocol === "http:" && !isLoopback && !allowsHttp) {
       throw usage(
         `${url} would receive the token without encryption: use https://, or \`allowHttp\` if ` +
           "you trust the network",

@@ -1,6 +1,7 @@
 // The client of rs2p. `sync`, `chord` and `mesh` start a node, and `attach` finds a running one.
 "use strict";
 
+const fs = require("node:fs");
 const { Ext, timeWord } = require("./codec.js");
 const { Control } = require("./control.js");
 const { Dictionary } = require("./dictionary.js");
@@ -14,6 +15,7 @@ const { Registration } = require("./registration.js");
 const { Supervisor } = require("./supervisor.js");
 const { Watch } = require("./watch.js");
 
+/** @import { Answer } from "./codec.js" */
 /** @typedef {import("./endpoint.js").Access} Access */
 /** @typedef {import("./options.js").CallOptions} CallOptions */
 /** @typedef {import("./codec.js").Key} Key */
@@ -26,8 +28,8 @@ const { Watch } = require("./watch.js");
  * @property {number} [timeout] Milliseconds after which a node without a sign of life counts as
  *   `unresponsive`; 15,000 by default. It does not limit a slow command of a working node.
  *   By URL, it also limits how long a call looks for a member.
- * @property {boolean} [ordered] Whether writes of different keys, sends and listings run in the
- *   order of their calls. By default they do, except by URL. Calls for one key always do.
+ * @property {boolean} [ordered] Whether reads, writes and sends run in the order of their calls;
+ *   consecutive reads overlap. By default they do, except by URL. Calls for one key always do.
  * @property {(text: string) => void} [onWarning] Receives the warnings of the node, instead of
  *   `process.emitWarning`.
  */
@@ -54,35 +56,81 @@ const mesh = (options) => start(Mesh, "mesh", options);
  * Connects to a running node of this machine, or to the members of a network by their URLs. A mesh
  * node rejects the methods for keys.
  * @param {string | string[]} [target] A name, which is needed if several nodes run; or URLs, also
- *   in one string with commas. By default `RS2P_NODE`.
+ *   in one string with commas. By default `RS2P_NODE`. One URL as a string, without the options of
+ *   `Access`, leads to the control socket if this user runs the node on this machine.
  * @param {ClientOptions & Access} [options]
  */
 async function attach(target, options) {
   const given = target ?? process.env.RS2P_NODE ?? "";
   if (!Array.isArray(given) && !/:\/\/|[#?@]/.test(given))
     return attachByProgram(/** @type {string | undefined} */ (target), only(options, CLIENT));
-  const all = only(options, [...CLIENT, "token", "tokenFile", "ca", "allowHttp"]);
+  const all = only(options, [...CLIENT, ...ACCESS]);
   const urls = Array.isArray(given) ? given.map(String) : String(given).split(",");
   const endpoints = urls.map((url) => new RemoteEndpoint(url.trim(), all));
   const [first] = endpoints;
   if (!first) throw new Rs2pError("usage", "the list of URLs is empty");
   const { timeout, ...rest } = settings(all);
-  return connected(new Dictionary(new Control(endpoints, timeout, rest), {})).catch((error) => {
+  const isAlone = endpoints.length === 1 && ACCESS.every((name) => all[name] === undefined);
+  let node;
+  try {
+    node = await connected(new Dictionary(new Control(endpoints, timeout, rest), {}));
+  } catch (error) {
     // A node of an earlier release names its control socket, which works on this machine.
-    if (error.kind !== "unsupported" || endpoints.length > 1 || !first.isLoopback) throw error;
+    if (/** @type {Rs2pError} */ (error).kind !== "unsupported" || !isAlone) throw error;
     return attachByProgram(first.name, all).catch(() => Promise.reject(error));
-  });
+  }
+  return isAlone && !Array.isArray(given) ? preferSocket(node, first.name, all) : node;
+}
+
+/**
+ * The control socket has all commands, also those that act as the node.
+ * @param {Dictionary} node @param {string} url @param {ClientOptions} options
+ */
+async function preferSocket(node, url, options) {
+  let chosen;
+  try {
+    const status = await node.status();
+    const isLocal = await runsHere(status, settings(options).timeout);
+    return (chosen = isLocal ? await attachBySocket(url, status, options) : node);
+  } finally {
+    if (chosen !== node) await node.close();
+  }
+}
+
+/**
+ * Whether this user runs the node on this machine. Any machine can have a socket with its path.
+ * @param {Answer} status @param {number} timeout
+ */
+async function runsHere({ id, socket }, timeout) {
+  if (typeof socket !== "string") return false;
+  const probe = new Control(socket, timeout);
+  try {
+    const isOwn = process.geteuid
+      ? socket.endsWith(".sock") && fs.statSync(socket).uid === process.geteuid()
+      : socket.startsWith(LOCAL_PIPE);
+    return isOwn && (await probe.ask({ words: ["id"] })).id === id;
+  } catch {
+    return false;
+  } finally {
+    await probe.close();
+  }
 }
 
 /** @param {string | undefined} name @param {ClientOptions} options */
 async function attachByProgram(name, options) {
-  const { timeout, ...rest } = settings(options);
+  const { timeout } = settings(options);
   const args = ["status", "--json", `--timeout=${timeWord(timeout)}`];
   if (name !== undefined) args.push(`--node=${name}`);
   const status = await new Program(options.program, args, timeout).description();
-  const node = await connected(
-    new Dictionary(new Control(status.socket, timeout, rest), { name, ...status }),
-  );
+  return attachBySocket(name, status, options);
+}
+
+/** @param {string | undefined} name @param {Answer} status @param {ClientOptions} options */
+async function attachBySocket(name, status, options) {
+  const { timeout, ...rest } = settings(options);
+  const keepsLocks = Boolean(status.chord?.store);
+  const control = new Control(status.socket, timeout, { ...rest, keepsLocks });
+  const node = await connected(new Dictionary(control, { name, ...status }));
   if (node.id === status.id) return node;
   await node.close();
   throw new Rs2pError("unreachable", "the node has ended, and another one has its name");
@@ -120,6 +168,7 @@ async function start(Node, layer, options = {}) {
     ...rest,
     acceptsEmpty: restart,
     isFinal: !restart,
+    keepsLocks: restart && !flags.memory,
     explain: (error) => supervisor.explain(error),
   });
   return connected(new Node(control, ready, supervisor));
@@ -150,6 +199,10 @@ const emitWarning = (/** @type {string} */ text) => process.emitWarning(text, "R
 const TIMEOUT = 15_000;
 /** The names of `ClientOptions`. */
 const CLIENT = ["program", "timeout", "ordered", "onWarning"];
+/** The names of `Access`. */
+const ACCESS = /** @type {const} */ (["token", "tokenFile", "ca", "allowHttp"]);
+/** Other pipes of Windows lead to other machines. */
+const LOCAL_PIPE = "\\\\.\\pipe\\";
 
 exports.sync = sync;
 exports.chord = chord;

@@ -210,9 +210,12 @@ class Link {
     // A node without calls sends no heartbeats.
     if (!this.hasCalls && this.node.id && !this.#asker && this.#silentTicks > 0)
       this.#ask(["status"]).catch(() => {});
-    if (this.#silentTicks > TICKS) {
+    // Calls that wait behind a write of this link need time for the member that has replaced it.
+    const limit = this.#isRetired ? SUSPECT_TICKS + 1 : TICKS;
+    if (this.#silentTicks > limit) {
       const node = this.endpoint.isRemote ? this.endpoint.name : "the node";
-      this.end(new Rs2pError("unresponsive", `${node} has not answered for ${this.#timeout} ms`));
+      const silence = Math.round((this.#timeout * limit) / TICKS);
+      this.end(new Rs2pError("unresponsive", `${node} has not answered for ${silence} ms`));
     } else if (wasHealthy !== this.isHealthy) this.#listener.onChange(this);
   }
 

@@ -124,7 +124,7 @@ class Lock {
   #onGrant(grant) {
     this.token = BigInt(grant.token);
     this.warning = grant.warning ?? undefined;
-    this.#isShared = this.#hold?.link?.isRing === true && !this.#control.isFinal;
+    this.#isShared = this.#hold?.link?.isRing === true && this.#control.keepsLocks;
     // The age of an own request is certain, however the clocks of two machines differ.
     this.#renews = this.#isShared && this.#control.members.isRemote;
     if (this.#renews) this.#extendFrom(this.#hold?.sentAt ?? 0, grant);

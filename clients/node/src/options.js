@@ -26,6 +26,14 @@ function only(options, names) {
   return options;
 }
 
+/**
+ * The options of a method for one key. In their place, `keys.map(node.get, node)` passes an index
+ * and the array.
+ * @param {CallOptions | undefined} options @param {IArguments} all
+ */
+const keyOptions = (options, all) =>
+  typeof options === "number" && Array.isArray(all[2]) ? {} : only(options, CALL);
+
 /** @param {number} timeout */
 function checkTimeout(timeout) {
   if (timeout >= 1 && timeout < 2 ** 30) return;
@@ -56,6 +64,7 @@ const NONE = Object.freeze({});
 const CALL = ["signal", "timeout"];
 
 exports.only = only;
+exports.keyOptions = keyOptions;
 exports.checkTimeout = checkTimeout;
 exports.onAbort = onAbort;
 exports.CALL = CALL;

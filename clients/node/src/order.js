@@ -5,10 +5,10 @@
 
 /**
  * - `keys`: calls for the same key keep their order.
- * - `writes`: so do all writes and sends among each other, and listings among those.
+ * - `turns`: only consecutive reads overlap, and consecutive increments.
  * - `all`: only consecutive reads overlap. This suits a node that answers from its own memory: calls
  *   that follow a write share a connection on which the node keeps the order, and saves them together.
- * @typedef {"keys" | "writes" | "all"} Strictness
+ * @typedef {"keys" | "turns" | "all"} Strictness
  */
 
 /**
@@ -78,14 +78,10 @@ class Order {
   #enterLanes(turn) {
     const { keys = [], writes, commutes } = turn.call.request;
     const writeMode = commutes ? "commute" : undefined;
-    if (Array.isArray(keys)) {
-      for (const key of keys.length > 1 ? new Set(keys) : keys)
-        this.#enter(turn, key, writes ? writeMode : "read");
-    }
-    if (this.#strictness === "keys") return;
-    if (writes) this.#enter(turn, "writes", writeMode);
-    else this.#enter(turn, keys === "all" ? "writes" : "reads", "read");
-    if (writes && keys === "all") this.#enter(turn, "reads", undefined);
+    const mode = writes ? writeMode : "read";
+    if (this.#strictness === "turns") this.#enter(turn, "all", mode);
+    else if (Array.isArray(keys))
+      for (const key of keys.length > 1 ? new Set(keys) : keys) this.#enter(turn, key, mode);
   }
 
   /** @param {Turn} turn @param {string} lane @param {string | undefined} mode */

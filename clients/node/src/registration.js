@@ -1,6 +1,6 @@
 "use strict";
 
-const { keyWord, timeWord, valueWord } = require("./codec.js");
+const { keyWord, timeWord, valueIn, valueWord } = require("./codec.js");
 const { Rs2pError, allow, isPassing } = require("./error.js");
 const { backOff } = require("./members.js");
 
@@ -100,12 +100,23 @@ class Registration {
     for (let attempt = 0; isWanted(); attempt++) {
       await this.#control.members.pause(backOff(attempt));
       try {
+        // Another client may have replaced the key while no node could report that.
+        const found = isWanted() ? await this.#read() : undefined;
+        if (isWanted() && found !== undefined && valueWord(found) !== this.#value)
+          return this.#lose(new Rs2pError("conflict", "it was replaced"));
         return isWanted() && (await this.#start());
       } catch (thrown) {
         const error = /** @type {Rs2pError} */ (thrown);
-        if (isWanted() && !isPassing(error)) this.#lose(error);
+        const isGone = this.#control.isFinal && error.kind === "unreachable";
+        // A conflict is the lease of the last `sync` node, which runs out.
+        const isFinal = isGone || !(isPassing(error) || error.kind === "conflict");
+        if (isWanted() && isFinal) this.#lose(error);
       }
     }
+  }
+
+  async #read() {
+    return valueIn(await this.#control.ask({ words: ["get", this.#key] }));
   }
 
   /** @param {Rs2pError} error */

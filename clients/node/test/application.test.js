@@ -201,6 +201,15 @@ describe("a local node", suite, () => {
     await next.withLock("job", () => {}, { lease, wait: 0 });
   });
 
+  it("takes locks with it if it has no store, and the registrations of its owner", async (t) => {
+    const node = await open(t, rs2p.chord);
+    const lock = await (await attach(t, node.name)).lock("job", { lease });
+    const registration = await node.register("me", 1, { expire: lease });
+    process.kill(node.pid, "SIGKILL");
+    await until(() => lock.signal.aborted && registration.signal.aborted);
+    await fails(lock.release(), "lock_lost");
+  });
+
   it("serves the released calls if it has no call ids", async (t) => {
     const node = await open(t, rs2p.sync);
     const { socket } = await node.status();

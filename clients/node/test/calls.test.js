@@ -21,8 +21,27 @@ async function log(node, client) {
 }
 
 describe("order", suite, () => {
-  it("reads overlap, and wait only for writes of their key", async (t) => {
+  it("consecutive reads overlap, between the writes of any key", async (t) => {
     const [node, client] = await ScriptedNode.local(t);
+    const calls = [client.set("a", 1), client.get("b"), client.get("c"), client.set("d", 1)];
+    for (const [index, sent] of [1, 3, 3, 4].entries()) {
+      await node.call(sent - 1);
+      assert.equal((await log(node, client)).length, sent);
+      node.calls[index].send({ reply: "any" });
+    }
+    await Promise.all(calls);
+    assert.deepEqual(node.log, ["set a", "get b", "get c", "set d"]);
+  });
+
+  it("a method for one key is a callback of `map`", async (t) => {
+    const [node, client] = await ScriptedNode.local(t);
+    node.answers.get = node.answers.pop = () => ({ reply: "any", value: true });
+    for (const method of [client.get, client.has, client.pop])
+      assert.deepEqual(await Promise.all(["a", "b"].map(method, client)), [true, true]);
+  });
+
+  it("without `ordered`, reads wait only for writes of their key", async (t) => {
+    const [node, client] = await ScriptedNode.local(t, {}, { ordered: false });
     const calls = [client.set("a", 1), client.get("a"), client.get("b"), client.get("b")];
     assert.deepEqual(await log(node, client), ["set a", "get b", "get b"]);
     node.calls[2].send({ reply: "get", value: 3 });
@@ -99,7 +118,7 @@ describe("limits of time", suite, () => {
   });
 
   it("`timeout` counts from the call, and only a sent write has an unknown outcome", async (t) => {
-    const [node, client] = await ScriptedNode.local(t);
+    const [node, client] = await ScriptedNode.local(t, {}, { ordered: false });
     const first = client.set("a", 1);
     await fails(client.set("a", 2, { timeout: 20 }), "timeout", { outcomeUnknown: false });
     await fails(client.get("b", { timeout: 20 }), "timeout", { outcomeUnknown: false });

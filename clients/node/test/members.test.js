@@ -70,6 +70,16 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     assert.equal(await client.get("a", { timeout: LONG }), 1);
   });
 
+  it("a write at a silent member leaves the calls behind it time for another", async (t) => {
+    const [client, a, b] = await scriptedMembers(t, [{}, {}], { timeout: 20_000 });
+    const heartbeats = setInterval(() => b.announce({ event: "heartbeat" }), 500);
+    t.after(() => clearInterval(heartbeats));
+    a.hello = undefined;
+    b.answers.get = () => ({ reply: "get", value: 1 });
+    const write = fails(client.set("a", 2), "unresponsive", { outcomeUnknown: true });
+    assert.deepEqual(await Promise.all([write, client.get("a")]), [undefined, 1]);
+  });
+
   it("a member of another network is never used", async (t) => {
     const warnings = [];
     const [client, a, b] = await scriptedMembers(t, [{}, {}], {
@@ -114,6 +124,7 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     const [client, a, b] = await scriptedMembers(t, [{}, {}], { onWarning() {} });
     a.answers.keep = b.answers.keep = () => ({ reply: "keep" });
     b.answers.hold = () => grant;
+    b.answers.get = () => ({ reply: "get", value: 1 });
     const registration = await client.register("me", 1);
     const waiting = client.lock("job", { lease });
     await a.call(1);
@@ -124,7 +135,7 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     b.calls.find(({ words }) => words[0] === "keep").send({ event: "key_lost" }, { event: "end" });
     await until(() => registration.signal.aborted);
     await registration.close();
-    assert.equal(b.calls.length, 2);
+    assert.deepEqual(b.log.sort(), ["get me", "hold job", "keep me"]);
   });
 
   it("each warning of a node is passed on once", async (t) => {
@@ -135,6 +146,21 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     a.answers.set = () => ({ reply: "set", warning: "alone" });
     await client.set("a", 1);
     assert.deepEqual(warnings, [`${a.url}: disk`, `${a.url}: clock`, "alone"]);
+  });
+
+  it("a registration does not overwrite a value that was written during an outage", async (t) => {
+    const [client, node] = await scriptedMembers(t, [{}], { onWarning() {} });
+    node.answers.keep = () => ({ reply: "keep" });
+    node.answers.get = () => ({ reply: "get", value: { port: 1 } });
+    const registration = await client.register("me", { port: 1 });
+    node.disconnect();
+    await node.call(2);
+    await client.flush();
+    node.answers.get = () => ({ reply: "get", value: { port: 2 } });
+    node.disconnect();
+    await until(() => registration.signal.aborted);
+    assert.equal(registration.signal.reason.kind, "conflict");
+    assert.deepEqual(node.log, ["keep me", "get me", "keep me", "get me"]);
   });
 
   it("wrong URLs are refused without being repeated", async () => {

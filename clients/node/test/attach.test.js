@@ -1,0 +1,45 @@
+// One URL leads to the control socket of a local node, and never to that of another node.
+"use strict";
+
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { it } = require("node:test");
+const rs2p = require("rs2p");
+const { ScriptedNode, TOKEN } = require("./scripted.js");
+const { LONG, home, start } = require("./support.js");
+
+const tokenFile = (process.env.RS2P_TOKEN_FILE = `${home}/token`);
+fs.writeFileSync(tokenFile, TOKEN, { mode: 0o600 });
+
+async function attach(t, target, options) {
+  const client = await rs2p.attach(target, { timeout: LONG, onWarning() {}, ...options });
+  t.after(() => client.close());
+  return client;
+}
+
+it("one URL of a local node gives all commands, in order", { timeout: LONG }, async (t) => {
+  const node = await start(t, rs2p.sync, { http: "127.0.0.1:0", httpToken: tokenFile });
+  const peer = await start(t, rs2p.sync);
+  const [inbox, { http }] = [await peer.messages(), await node.status()];
+  const client = await attach(t, http, { program: `${home}/absent` });
+  assert.equal(await client.connect(peer.address), peer.id);
+  const calls = [client.set("a", 1), client.set("b", 2), client.keys(), client.send("hello")];
+  assert.deepEqual((await Promise.all(calls))[2], ["a", "b"]);
+  assert.equal((await inbox.next()).value.sender, node.id);
+  for (const byUrl of [await attach(t, [http]), await attach(t, http, { tokenFile })])
+    await assert.rejects(byUrl.send("hello"), { kind: "usage" });
+});
+
+it("a node without a socket here is used by URL", { timeout: LONG }, async (t) => {
+  const local = await start(t, rs2p.sync);
+  const { socket } = await local.status();
+  async function isUsedByUrl(hello, socket) {
+    const node = await ScriptedNode.remote(t, hello);
+    node.answers.status = () => ({ reply: "status", id: node.hello.id, socket });
+    node.answers.get = () => ({ reply: "get", value: "remote" });
+    assert.equal(await (await attach(t, node.url)).get("a"), "remote");
+  }
+  for (const path of [socket, `${home}/absent.sock`, null]) await isUsedByUrl({}, path);
+  t.mock.method(process, "geteuid", () => process.getuid() + 1);
+  await isUsedByUrl({ id: local.id }, socket);
+});
