@@ -163,13 +163,18 @@ impl<'a> Open<'a> {
 
     /// Releases the lock, or deletes the key.
     async fn finish(self, host: &Host) -> End {
+        let is_shared = host.dictionary().is_ok_and(|node| node.shared_locks().is_some());
         let finished = match self {
             Self::Watch(_) => Ok(()),
-            Self::Lock(Lock { held: Some(held), .. }) => {
+            Self::Lock(Lock { held: Some(held), .. }) if !is_shared => {
                 held.release().await;
                 Ok(())
             }
-            Self::Lock(Lock { id, .. }) => host.release(&id).await.map(drop),
+            // Unlike a guard, a release by token reports whether the ring has confirmed it.
+            Self::Lock(Lock { id, held, .. }) => {
+                drop(held);
+                host.release(&id).await.map(drop)
+            }
             Self::Key(kept) => kept.delete().await,
         };
         // A conflict means that it is no longer the client's.

@@ -24,6 +24,16 @@ fn another_member_continues_and_releases_the_lock_of_one_that_is_killed() {
 }
 
 #[test]
+fn a_release_that_the_ring_does_not_confirm_ends_with_a_warning() {
+    let mut ring =
+        Node::chord_ring_with(2, &["--memory", "--partition", "consistency", "--timeout", "2s"]);
+    let mut client = Client::local(&ring[0]);
+    until("the lock", || client.ask("hold job 1h")["reply"] == "hold");
+    ring.pop().unwrap().kill();
+    assert!(client.cancel(client.last)["warning"].is_string());
+}
+
+#[test]
 fn any_member_renews_and_releases_an_acquired_lock() {
     let mut ring = Node::chord_ring_with(2, &["--memory"]);
     let granted = ring[0].ask_until("lock_acquire a 1h 10s", |it| it["token"].is_string());
