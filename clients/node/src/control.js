@@ -77,8 +77,15 @@ class Control {
       if (!releases && !(stream?.holds && call.hasReplied)) call.giveUp(closed());
     }
     const releases = Promise.allSettled(Array.from(this.holders, (release) => release()));
-    const released = releases.then(() => this.members.released());
+    let isReleased = false;
+    const released = releases.then(async (results) => {
+      await this.members.released();
+      isReleased = results.every(
+        (it) => it.status === "fulfilled" || it.reason.kind === "lock_lost",
+      );
+    });
     await this.members.pause(this.members.timeout, released);
+    if (!isReleased) this.members.warn("locks or registered keys may stay until they expire");
     this.members.close();
   }
 

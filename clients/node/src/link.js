@@ -44,6 +44,8 @@ class Link {
   hasCalls = false;
   /** Added to a time of the node's clock, it gives one of this machine that is not later. */
   clockOffset = 0;
+  /** The id of the node's ring, if that is consistent. @type {string | undefined} */
+  ring;
 
   /** @param {Endpoint} endpoint @param {number} timeout @param {LinkListener} listener */
   constructor(endpoint, timeout, listener) {
@@ -183,7 +185,8 @@ class Link {
   }
 
   /** @param {Answer} health */
-  #noteHealth({ ready, warnings = [] }) {
+  #noteHealth({ ready, warnings = [], ring }) {
+    this.ring = ring ?? undefined;
     this.#isReady = ready !== false;
     for (const text of warnings) if (!this.#warnings.includes(text)) this.#listener.onWarning(text);
     this.#warnings = warnings;

@@ -168,6 +168,8 @@ class Lock {
     const call = this.#control.start({ words, releases: true }, { timeout });
     await call.reply.catch((error) => {
       const isRepeated = mayBeReleased || call.attempts > 1;
+      if (error.kind !== "conflict")
+        this.#control.members.warn(`a lock may stay until it expires: ${error.message}`);
       if (error.kind !== "conflict" || !isRepeated) this.#lose(error.message);
     });
   }

@@ -32,6 +32,8 @@ class Members {
   #ids = new Set();
   /** @type {Set<string>} */
   #warned = new Set();
+  /** By URL: the first consistent ring that a member has named. @type {string | undefined} */
+  #ring;
   #isSearching = false;
   /** Calls wait while the client tries each other member once. */
   #isMoving = false;
@@ -194,6 +196,11 @@ class Members {
   /** Throws unless the node has the data that the client has used so far. @param {Link} link */
   async #checkIdentity(link) {
     const { id, network } = link.node;
+    if (this.#ring !== undefined && link.ring !== this.#ring) {
+      const { name } = link.endpoint;
+      if (link.ring) throw new Rs2pError("other_network", `${name} belongs to another ring`);
+      throw new Rs2pError("unreachable", `${name} has not joined the ring yet`);
+    }
     if (!this.latest || this.#ids.has(id)) return;
     const known = this.latest.node.network;
     const replaced = "the node has ended, and another one has its name";
@@ -217,6 +224,7 @@ class Members {
     this.#fallback = this.problem = undefined;
     this.#isMoving = this.#isDoubted = false;
     this.#errors.clear();
+    this.#noteRing();
     if (this.#ids.size >= MAX_IDS) this.#ids.clear();
     this.#ids.add(link.node.id);
     this.onNode(link.node);
@@ -231,6 +239,10 @@ class Members {
       this.#waiting.delete(call);
       call.send(link);
     }
+  }
+
+  #noteRing() {
+    if (this.isRemote) this.#ring ??= this.#current?.ring;
   }
 
   #refuseWaiting() {
@@ -248,6 +260,7 @@ class Members {
 
   /** @param {Link} link */
   #onChange(link) {
+    this.#noteRing();
     if (link.error) {
       this.#links.delete(link);
       if (link === this.#fallback) this.#fallback = undefined;

@@ -80,6 +80,33 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     assert.deepEqual(await Promise.all([write, client.get("a")]), [undefined, 1]);
   });
 
+  it("a member of another ring, or of none, is not used", async (t) => {
+    const [client, a, b] = await scriptedMembers(t, [{}, {}], { onWarning() {} });
+    a.announce({ event: "health", ready: true, ring: "first" });
+    await client.flush();
+    b.answers.get = () => ({ reply: "get", value: 1 });
+    b.hello.ring = "second";
+    a.kill();
+    const { members } = client.control;
+    const read = client.get("a");
+    await until(() => /another ring/.test(members.problem.message));
+    b.hello.ring = null;
+    await until(() => /not joined/.test(members.problem.message));
+    assert.deepEqual(b.log, []);
+    b.hello.ring = "first";
+    assert.equal(await read, 1);
+  });
+
+  it("`close` warns if a key may stay", async (t) => {
+    const warnings = [];
+    const [client, a] = await scriptedMembers(t, [{}], { onWarning: (it) => warnings.push(it) });
+    a.answers.keep = () => ({ reply: "keep" });
+    await client.register("me", 1);
+    a.kill();
+    await client.close();
+    assert.match(warnings.at(-1), /may stay until/);
+  });
+
   it("a member of another network is never used", async (t) => {
     const warnings = [];
     const [client, a, b] = await scriptedMembers(t, [{}, {}], {
