@@ -62,13 +62,14 @@ def test_a_value_that_would_end_the_connection_spares_its_watches(start):
         assert next_of(changes, "update").value == 1
 
 
-def test_a_registration_returns_after_a_deletion_and_yields_to_another_value(keys):
+def test_a_registration_yields_to_a_deletion_and_to_another_value(keys):
     with keys.register("me", b"here", expire=3600):
         assert keys["me"] == b"here"
     assert "me" not in keys
     with keys.register("me", "here", expire=9) as registration:
         del keys["me"]
-        until(lambda: keys.get("me") == "here")
+        assert registration.lost.wait(LIMIT) and "me" not in keys
+    with keys.register("me", "here", expire=9) as registration:
         until(lambda: keys.set("me", "other") or registration.lost.wait(4))
     assert keys["me"] == "other"
 
@@ -81,7 +82,7 @@ def test_a_registration_ends_with_its_killed_process(start, python):
     until(lambda: "me" not in node)
 
 
-def test_close_frees_locks_and_registrations_and_ends_waits(keys):
+def test_close_frees_locks_and_registrations_and_ends_waits(keys, caplog):
     client = rs2p.attach(client_timeout=LIMIT)
     guard = client.lock("job", lease=3600).acquire()
     client.register("me", 1, expire=3600)
@@ -91,6 +92,7 @@ def test_close_frees_locks_and_registrations_and_ends_waits(keys):
         client.close()
         assert isinstance(waiter.exception(), (rs2p.Unreachable, rs2p.LockLost))
     assert not guard.held and guard.lost.wait(LIMIT) and "me" not in keys
+    assert "may stay" not in caplog.text
     with keys.lock("job", wait=LIMIT):
         pass
 

@@ -179,6 +179,25 @@ def test_a_member_of_another_network_is_refused(serve, relay, attach):
         client.get("k")
 
 
+def test_a_member_of_another_ring_with_the_same_key_is_refused(serve, relay, attach):
+    node, other = (serve(partition="consistency", create=True) for _ in range(2))
+    first = relay(node.url)
+    client = attach(first)
+    first.target = ("127.0.0.1", int(other.url.rpartition(":")[2]))
+    first.cut()
+    first.is_down = False
+    with pytest.raises(rs2p.OtherNetwork, match="another ring"):
+        client.get("k")
+
+
+def test_a_deletion_that_no_node_confirms_is_logged(ways, attach, caplog):
+    _, first, _ = ways
+    registration = attach(first, client_timeout=5).register("me", 1, expire=3600)
+    first.cut()
+    registration.close()
+    until(lambda: "me may stay until it expires" in caplog.text)
+
+
 @pytest.mark.parametrize("current", [False, True])
 def test_a_watch_delivers_what_has_changed_while_it_was_away(ways, attach, current):
     node, first, _ = ways

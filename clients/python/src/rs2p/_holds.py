@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import os
 from collections.abc import Callable
-from contextlib import suppress
 from time import monotonic, time
 from typing import Any, Generic, TypeVar
 
@@ -36,6 +35,7 @@ class Renewed:
         self._pool = client._pool
         self._on_loss = on_loss
         self._pid = os.getpid()
+        self._words: list[str] = []
         self._request: Request | None = None
         self._lines: Box[Line] = Box()
         self._is_resuming = False
@@ -60,11 +60,23 @@ class Renewed:
             self._request.cancel()
 
     def _confirms_release(self, line: Line) -> bool:
-        if isinstance(line, Error) or line.get("reason") or not self._is_released:
+        if isinstance(line, Error) or line["event"] != "end" or line.get("reason"):
             return False
         if warning := line.get("warning"):
-            log.warning("%s", warning)
-        return True
+            _warn_unreleased(self._words[1], warning)
+        return self._is_released
+
+    def _try_release(self, words: list[str], is_write: bool) -> Steps[None]:
+        """Releases without a stream. After a conflict, there is nothing left to release."""
+        try:
+            yield from self._pool.ask(words, is_write=is_write)
+        except Error as error:
+            if error.kind != "conflict" and not self._pool.is_closed:
+                _warn_unreleased(words[1], error)
+
+    def _await_release(self, key: str) -> Steps[None]:
+        if not (yield from self._done.take(monotonic() + self._pool.limits.silence)):
+            _warn_unreleased(key, "no node has answered in time")
 
     def _is_inherited(self) -> bool:
         return os.getpid() != self._pid
@@ -81,7 +93,6 @@ class Hold(Renewed):
         self._loss: str | None = None
         self._deadlines = (0.0, 0.0)
         self._overdue_at = 0.0
-        self._words: list[str] = []
 
     @property
     def remaining(self) -> float:
@@ -140,7 +151,7 @@ class Hold(Renewed):
         was_held = self.held
         self._cancel()
         if not self._is_inherited() and was_held:
-            yield from self._done.take(monotonic() + self._pool.limits.silence)
+            yield from self._await_release(self._words[1])
 
     def _follow(self) -> Steps[None]:
         try:
@@ -187,8 +198,7 @@ class Hold(Renewed):
                     self._loss = None if self._is_released else str(failure)
             yield from sleep(PAUSE)
         if not self._loss:
-            with suppress(Error):  # The lock then ends with its lease.
-                yield from self._pool.ask(["lock_release", self._words[1], str(self.token)])
+            yield from self._try_release(["lock_release", self._words[1], str(self.token)], False)
         return False
 
     def _leave_if_slow(self) -> Steps[None]:
@@ -262,13 +272,16 @@ class Kept(Renewed):
         was_released = self._is_released
         self._cancel()
         if not (was_released or self._is_inherited()):
-            yield from self._done.take(monotonic() + self._pool.limits.silence)
+            yield from self._await_release(self._words[1])
 
     def _follow(self) -> Steps[None]:
         try:
             while (line := (yield from self._lines.take())) and not self._confirms_release(line):
                 kind = "end" if isinstance(line, Error) else line["event"]
-                if kind in ("end", "key_lost") and not (yield from self._move()):
+                if kind == "key_lost":
+                    self._lose("it was replaced or deleted")
+                    break
+                if kind == "end" and not (yield from self._move()):
                     break
         finally:
             self._done.put(True)
@@ -291,14 +304,17 @@ class Kept(Renewed):
                     self._lose(str(error))
                     return False
             yield from sleep(5 * PAUSE)
-        with suppress(Error):  # The key then expires.
-            yield from pool.ask(["set_if", key, self._value, absent], is_write=True)
+        yield from self._try_release(["set_if", key, self._value, absent], True)
         return False
 
     def _lose(self, reason: str) -> None:
         if not self._is_released:
             log.warning("the key %s is not kept any more: %s", self._words[1], reason)
             self._on_loss()
+
+
+def _warn_unreleased(key: str, reason: object) -> None:
+    log.warning("%s may stay until it expires: %s", key, reason)
 
 
 #: The part of a lock's time that is certain by URL, where clocks differ in speed.

@@ -58,7 +58,7 @@ class Pool:
         self, addresses: Sequence[Address], limits: Limits, process: Process | None = None
     ) -> None:
         self.addresses, self.limits, self.process = addresses, limits, process
-        #: The `id`, `listen` and `network` of the latest node.
+        #: The `id`, `listen` and `network` of the latest node, and the first `ring` by URL.
         self.identity: Object = {}
         #: Whether a call waits for a node that is down.
         self.is_patient = isinstance(addresses[0], (Url, Shared))
@@ -184,6 +184,8 @@ class Pool:
             for request in held:
                 request.cancel()
             yield from sleep(0.005)
+        for request in self._holding_requests():
+            log.warning("%s may stay until it expires: no node has answered", request.words[1])
 
     def abandon(self) -> None:
         """Closes soon. The garbage collector can call this at any point."""
@@ -217,6 +219,8 @@ class Pool:
             if not self.process:
                 troubles.append(f"the node {link.name} is not ready: {health.get('reason')}")
         if link in self._links[:1]:
+            if link.is_remote and health.get("ring"):
+                self.identity.setdefault("ring", health["ring"])
             self._troubles = troubles
             for trouble in troubles:
                 if trouble not in known:
@@ -361,6 +365,10 @@ class Pool:
             raise error_of(greeting)
         if self.identity and self.identity["id"] != greeting["id"]:
             self._check_successor(address, wire, greeting)
+        if (ring := self.identity.get("ring")) and greeting.get("ring") != ring:
+            if greeting.get("ring"):
+                raise Replaced(f"the node at {address} belongs to another ring than before")
+            raise Unreachable(f"the node at {address} has not joined the ring yet")
         if greeting.get("layer") in ("chord", "seed") and not self.process:
             # Without a store, a node that restarts alone would grant its locks again.
             status = {} if wire.is_remote else wire.ask({"call": 0, "words": ["status"]})
@@ -381,7 +389,8 @@ class Pool:
 
     def _adopt(self, greeted: Greeted) -> None:
         link, greeting = self._link_of(greeted), greeted.greeting
-        self.identity = {it: greeting[it] for it in ("id", "listen", "network") if it in greeting}
+        known = {it: greeting[it] for it in ("id", "listen", "network") if it in greeting}
+        self.identity = {**self.identity, **known}
         with self._mutex:
             self._place = greeted.place
             self._open.add(link)
