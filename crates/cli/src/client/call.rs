@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::connection::{Connection, Protocol};
 use super::target::Target;
@@ -13,11 +13,12 @@ use crate::model::output::Answer;
 use crate::model::words::Words;
 
 /// Makes a call that is safe to repeat, and returns its reply. With several URLs, `node` is replaced
-/// if it fails or is not ready.
+/// if it fails or is not ready. A refusal after `until` is final.
 pub(super) async fn start(
     target: &Target,
     node: &mut Connection,
     words: impl Fn() -> Vec<String>,
+    until: Option<Instant>,
 ) -> Answer {
     let (count, mut refusals) = (target.urls().len(), 0);
     loop {
@@ -34,7 +35,9 @@ pub(super) async fn start(
             Ok(None) => continue,
             Ok(Some(answer)) => {
                 refusals += 1;
-                if refusals >= count || !answer.read().is_ok_and(|it: Failure| it.retry) {
+                let is_late = until.is_some_and(|until| Instant::now() > until);
+                if refusals >= count || is_late || !answer.read().is_ok_and(|it: Failure| it.retry)
+                {
                     return answer.check().cloned();
                 }
             }

@@ -17,7 +17,7 @@ use crate::model::calls::Hello;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::names::{HEALTH, HEARTBEAT, HELLO, RECORDS, STOP_FAILED};
 use crate::model::output::{Answer, Output};
-use crate::model::replies::{Readiness, Records, StopFailure};
+use crate::model::replies::{Affiliation, Readiness, Records, StopFailure};
 use crate::term::input::MAX_LINE;
 
 /// Commands go out, output comes in.
@@ -43,6 +43,7 @@ pub(crate) struct Connection {
     pub(super) protocol: Protocol,
     /// Whether the node could serve when it last reported that.
     pub(super) is_ready: bool,
+    pub(super) affiliation: Affiliation,
     /// The most that the node's clock can be ahead of this one, in milliseconds. Known after `hello`.
     pub(super) clock_lead: i64,
 }
@@ -120,6 +121,7 @@ impl Connection {
             node: node.to_owned(),
             protocol,
             is_ready: true,
+            affiliation: Affiliation::default(),
             clock_lead: 0,
         };
         let interval = (limit / HEARTBEATS).as_millis().to_string();
@@ -131,7 +133,9 @@ impl Connection {
     }
 
     async fn begin_records(&mut self, interval: &str) -> Result<(), Error> {
-        let mut reply: Records = self.ask(&[RECORDS, interval], |_| {}).await?.read()?;
+        let answer = self.ask(&[RECORDS, interval], |_| {}).await?;
+        self.affiliation = answer.read()?;
+        let mut reply: Records = answer.read()?;
         self.has_heartbeat = reply.layer.is_some();
         if !self.has_heartbeat {
             reply = self.ask(&[RECORDS], |_| {}).await?.read()?;
@@ -151,7 +155,12 @@ impl Connection {
         let Hello { layer, now_ms, .. } = reply.read()?;
         (self.layer, self.has_heartbeat) = (layer, true);
         self.clock_lead = now_ms.cast_signed().saturating_sub(sent);
-        self.is_ready = reply.read::<Readiness>()?.ready;
+        self.note_health(&reply)
+    }
+
+    fn note_health(&mut self, report: &Output) -> Result<(), Error> {
+        self.is_ready = report.read::<Readiness>()?.ready;
+        self.affiliation = report.read()?;
         Ok(())
     }
 
@@ -208,7 +217,7 @@ impl Connection {
             })?;
             match output.get("event") {
                 Some(event) if event == HEARTBEAT => continue,
-                Some(event) if event == HEALTH => self.is_ready = output.read::<Readiness>()?.ready,
+                Some(event) if event == HEALTH => self.note_health(&output)?,
                 Some(_) => {}
                 None => self.unanswered = self.unanswered.saturating_sub(1),
             }
@@ -332,6 +341,10 @@ impl Connection {
     }
 
     fn lost(&self, error: &io::Error) -> Error {
+        // A killed node does not close its TLS session.
+        if error.kind() == io::ErrorKind::UnexpectedEof {
+            return self.ended();
+        }
         Error::unreachable(format!("the connection to the node `{}` is lost: {error}", self.node))
     }
 

@@ -53,7 +53,7 @@ pub(super) async fn run(
 
 /// Sets the key, and again after each outage. It ends only with an error.
 async fn follow(target: &Target, node: &mut Connection, keep: &Keep<String>) -> Result<(), Error> {
-    call::start(target, node, || keep.to_words()).await?;
+    call::start(target, node, || keep.to_words(), None).await?;
     finish(target, &on(KEEP, &keep.key).line([remark("set until this process ends".to_owned())]))?;
     loop {
         let mut is_connected = match target.next_or_move(node).await {
@@ -79,7 +79,7 @@ async fn follow(target: &Target, node: &mut Connection, keep: &Keep<String>) -> 
                     let same = Target { node: Some(name), ..target.clone() };
                     *node = same.connect_to(&same.urls_after(&node.node), Protocol::Calls).await?;
                 }
-                call::start(target, node, || keep.to_words()).await
+                call::start(target, node, || keep.to_words(), None).await
             };
             match resumed.await {
                 Ok(_) => break,

@@ -1,5 +1,6 @@
 //! The node that a command is for: one of this machine, or one of the members at some URLs.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
@@ -11,6 +12,7 @@ use super::connection::{Connection, Protocol};
 use crate::config::url::{self, Access, LOCAL_ONLY, is_url, name_or_url};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::Output;
+use crate::model::replies::Affiliation;
 use crate::model::values::timeout;
 
 /// Which node is meant, and how its answer is printed.
@@ -44,6 +46,38 @@ pub(crate) struct Target {
     /// Whether text is printed without a line ending of this program's.
     #[arg(skip)]
     pub(crate) raw: bool,
+
+    #[arg(skip)]
+    pub(super) first: Arc<First>,
+}
+
+/// The network and the ring with which a command with several URLs has begun. Any other would report its keys as absent.
+#[derive(Debug, Default)]
+pub(super) struct First {
+    network: OnceLock<String>,
+    ring: OnceLock<String>,
+}
+
+impl First {
+    fn admit(&self, node: Connection) -> Result<Connection, Error> {
+        let Affiliation { network: Some(network), ring } = &node.affiliation else {
+            return Ok(node);
+        };
+        let other = match (self.ring.get(), ring) {
+            _ if self.network.get().is_some_and(|first| first != network) => "network",
+            (Some(first), Some(ring)) if first != ring => "ring",
+            (Some(_), None) => {
+                let text = format!("the node `{}` has not joined the ring yet", node.node);
+                return Err(Error::unreachable(text));
+            }
+            _ => return Ok(node),
+        };
+        let text = format!(
+            "the node `{}` belongs to another {other} than the first one: check the URLs",
+            node.node
+        );
+        Err(Error::new(ErrorKind::OtherNetwork, text))
+    }
 }
 
 impl Target {
@@ -91,8 +125,11 @@ impl Target {
                 .extend(next.map(|url| Connection::open_url(url, &self.access, limit, protocol)));
             tokio::select! {
                 biased;
-                attempt = attempts.next() => match attempt {
-                    Some(Ok(node)) if node.is_ready => return Ok(node),
+                attempt = attempts.next() => match attempt.map(|it| self.first.admit(it?)) {
+                    Some(Ok(node)) if node.is_ready => {
+                        self.stay_with(&node);
+                        return Ok(node);
+                    }
                     Some(Ok(node)) => unready = unready.or(Some(node)),
                     Some(Err(error)) => failures.push(error),
                     None => break,
@@ -101,7 +138,19 @@ impl Target {
                 () = sleep(LOOK_EVERY), if untried.len() == 0 && unready.is_some() => break,
             }
         }
-        unready.ok_or_else(|| summary(failures))
+        unready.inspect(|node| self.stay_with(node)).ok_or_else(|| summary(failures))
+    }
+
+    /// From now on, only members with the data of this one are used.
+    fn stay_with(&self, node: &Connection) {
+        let (Affiliation { network, ring }, first) = (&node.affiliation, &self.first);
+        for (known, named) in [(&first.network, network), (&first.ring, ring)] {
+            if let (None, Some(named)) = (known.get(), named)
+                && self.urls().len() > 1
+            {
+                known.get_or_init(|| named.clone());
+            }
+        }
     }
 
     /// The next output of a node. While that is not ready, another member that is takes its place,
@@ -110,6 +159,8 @@ impl Target {
         &self,
         node: &mut Connection,
     ) -> Result<Option<Output>, Error> {
+        // It may have joined its ring since its greeting.
+        self.stay_with(node);
         if !node.is_ready {
             let (mut others, protocol) = (self.urls_after(&node.node), node.protocol);
             others.pop();

@@ -24,14 +24,13 @@ pub(crate) struct Request {
     pub(crate) cancel: Option<u64>,
 }
 
-/// The reply to `hello`, besides the node's [`Readiness`](super::replies::Readiness).
+/// The reply to `hello`, besides the node's [`Readiness`](super::replies::Readiness) and
+/// [`Affiliation`](super::replies::Affiliation).
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Hello {
     pub(crate) id: String,
     pub(crate) listen: String,
     pub(crate) layer: String,
-    /// Equal on all nodes of a network.
-    pub(crate) network: String,
     pub(crate) version: String,
     /// The node's clock, from 1970.
     pub(crate) now_ms: u64,

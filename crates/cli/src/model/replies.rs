@@ -55,6 +55,15 @@ pub(crate) struct Records {
     pub(crate) ready: Option<bool>,
 }
 
+/// Of `records`, `hello` and the event `health`: whose data the node has. Earlier releases lack it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Affiliation {
+    /// Equal on all nodes of a network.
+    pub(crate) network: Option<String>,
+    /// The id of its consistent ring, once it has one. Two rings can have the same network.
+    pub(crate) ring: Option<String>,
+}
+
 /// Of the events of `backup_stream`.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct BackupPart {

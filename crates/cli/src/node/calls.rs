@@ -9,13 +9,13 @@ use tokio::time::{sleep, timeout};
 
 use super::host::Host;
 use crate::model::error::{Error, ErrorKind};
-use crate::model::replies::Readiness;
+use crate::model::replies::{Affiliation, Readiness};
 
 pub(crate) struct Calls {
     commands: Places,
     /// Apart, so that locks and their waiters keep no command out.
     holders: Places,
-    readiness: watch::Sender<Readiness>,
+    readiness: watch::Sender<(Readiness, Affiliation)>,
 }
 
 struct Places {
@@ -64,8 +64,14 @@ impl Places {
 }
 
 impl Host {
-    /// Whether the node can serve now, and each later change of that.
-    pub(crate) fn readiness(&self) -> watch::Receiver<Readiness> {
+    /// Whether the node can serve now, and with whose data.
+    pub(crate) fn standing(&self) -> (Readiness, Affiliation) {
+        let health = self.health();
+        (health.readiness(), Affiliation { network: Some(self.network.clone()), ring: health.ring })
+    }
+
+    /// The same, and each later change of that.
+    pub(crate) fn readiness(&self) -> watch::Receiver<(Readiness, Affiliation)> {
         self.update_readiness();
         self.calls.readiness.subscribe()
     }
@@ -85,7 +91,7 @@ impl Host {
 
     fn update_readiness(&self) {
         self.calls.readiness.send_if_modified(|known| {
-            let now = self.health().readiness();
+            let now = self.standing();
             std::mem::replace(known, now) != *known
         });
     }

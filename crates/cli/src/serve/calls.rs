@@ -23,7 +23,7 @@ use crate::model::calls::{Failure, Hello, Request};
 use crate::model::error::Error;
 use crate::model::names::{HEALTH, HELLO};
 use crate::model::output::Output;
-use crate::model::replies::Readiness;
+use crate::model::replies::{Affiliation, Readiness};
 use crate::model::words::{self, Words};
 use crate::node::host::Host;
 use crate::term::input::{Input, Typed};
@@ -85,7 +85,7 @@ pub(crate) async fn serve(
     let (outbox, writing) = Outbox::open(writer);
     let mut writing = std::pin::pin!(writing);
     let mut readiness = host.readiness();
-    let reply = hello(&host).with(&*readiness.borrow_and_update());
+    let reply = with_latest(hello(&host), &mut readiness);
     outbox.send(Frame::plain(&reply)).await;
     let reader = Reader(Arc::new(Connection {
         host,
@@ -228,7 +228,6 @@ fn hello(host: &Host) -> Output {
         id: text("id"),
         listen: text("listen"),
         layer: host.layer.name().to_owned(),
-        network: host.network.clone(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         now_ms: now_ms(),
     })
@@ -239,11 +238,16 @@ fn now_ms() -> u64 {
 }
 
 /// Sends each change of the node's readiness.
-async fn report(mut readiness: watch::Receiver<Readiness>, outbox: &Outbox) {
+async fn report(mut readiness: watch::Receiver<(Readiness, Affiliation)>, outbox: &Outbox) {
     while readiness.changed().await.is_ok() {
-        let event = Output::event(HEALTH).with(&*readiness.borrow_and_update());
+        let event = with_latest(Output::event(HEALTH), &mut readiness);
         outbox.send(Frame::plain(&event)).await;
     }
+}
+
+fn with_latest(output: Output, reports: &mut watch::Receiver<(Readiness, Affiliation)>) -> Output {
+    let (readiness, affiliation) = &*reports.borrow_and_update();
+    output.with(readiness).with(affiliation)
 }
 
 /// A request counts as one more call for each so many bytes.

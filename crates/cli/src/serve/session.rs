@@ -262,8 +262,9 @@ impl Client {
                     self.watching.spawn(super::heartbeat::send(host, printer, interval.clone()));
                 }
                 let layer = Some(self.host.layer.name().to_owned());
-                let ready = Some(self.host.health().is_ready());
-                Ok(Output::reply(RECORDS).with(Records { layer, ready }))
+                let (readiness, affiliation) = self.host.standing();
+                let ready = Some(readiness.ready);
+                Ok(Output::reply(RECORDS).with(Records { layer, ready }).with(affiliation))
             }
             (CANDIDATES, [of, begun]) if matches!(self.kind, Kind::Process) => {
                 let (host, of, begun) = (self.host.clone(), Completes::of_name(of), begun.clone());

@@ -130,6 +130,41 @@ fn a_lock_a_kept_key_and_a_watch_outlive_their_member() {
 }
 
 #[test]
+fn a_command_moves_neither_to_another_ring_nor_to_another_network() {
+    let network = Network::new();
+    let consistent = ["--memory", "--partition", "consistency"];
+    for (args, other) in
+        [(&consistent[..], "ring"), (&["--memory", "--subnet", "other"], "network")]
+    {
+        let (mut first, second) = (network.ring(1, &consistent), network.ring(1, args));
+        first[0].ask("set s/a 1");
+        let urls = [url(&first[0]), url(&second[0])];
+        // A watch prefers the first member only if that answers soon.
+        second[0].signal(Signal::SIGSTOP);
+        let watch = Process::start(&mut network.command(&urls, "watch s/ --json"));
+        watch.object(|it| it["event"] == "caught_up");
+        second[0].signal(Signal::SIGCONT);
+        first[0].signal(Signal::SIGKILL);
+        let (status, lines, errors) = watch.end();
+        let all = format!("{lines:?} {errors}");
+        assert!(status == Some(8) && all.contains(&format!("another {other}")), "{all}");
+        assert!(!all.contains("s/a"), "{all}");
+    }
+}
+
+#[test]
+fn a_token_that_becomes_read_only_renews_nothing() {
+    let network = Network::new();
+    let mut ring = network.ring(1, &["--memory"]);
+    let keep =
+        Process::start(&mut network.command(&[url(&ring[0])], "keep a 1 --expire 4s --json"));
+    keep.line();
+    std::fs::write(network.home.path().join("token"), format!("{TOKEN} read-only")).unwrap();
+    assert_eq!(keep.end().0, Some(2));
+    ring[0].ask_until("ttl a", |it| it["kind"] == "not_found");
+}
+
+#[test]
 fn a_lock_by_url_ends_its_command_when_no_member_renews_it() {
     let network = Network::new();
     let ring = network.ring(1, &["--memory"]);

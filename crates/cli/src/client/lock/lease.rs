@@ -73,7 +73,9 @@ impl Lease {
             let rest =
                 || wait.map(|it| it.saturating_sub(Duration::from_secs(begun.elapsed().as_secs())));
             let words = || Hold { claim: Claim::Wait(rest()), ..hold.clone() }.to_words();
-            call::start(&self.target, &mut self.node, words).await?
+            // Even a single try passes over members that refuse at once.
+            let until = wait.and_then(|wait| begun.checked_add(wait.max(SHORTEST_ATTEMPT)));
+            call::start(&self.target, &mut self.node, words, until).await?
         } else {
             self.ask_locally(&hold).await?
         };

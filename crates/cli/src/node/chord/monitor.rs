@@ -26,6 +26,9 @@ impl Monitored for ChordNode {
     fn health(&self, is_cut_off: bool) -> Health {
         let Ok(status) = self.socket.status() else { return Health::stopping() };
         let mut health = Health::default();
+        // Available rings merge, and then take the id of one of them.
+        let ring = status.ring.id.filter(|_| status.partition == Partition::Consistency);
+        health.ring = ring.map(|id| id.to_string());
         if status.membership == Membership::Leaving {
             let reason = "this node is handing over its records";
             health.fail(State::Stopping, reason, "wait until it has left the ring");

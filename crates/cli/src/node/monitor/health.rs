@@ -12,6 +12,8 @@ pub(crate) struct Health {
     warnings: Vec<String>,
     /// Only a ring has one.
     pub(crate) tolerance: Option<Tolerance>,
+    /// The id of the node's consistent ring.
+    pub(crate) ring: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -115,6 +115,13 @@ impl<'a> Open<'a> {
                 {
                     return End::because("the client has not answered the renewals");
                 }
+                // The rights of its token can have changed.
+                Step::Renewal(..)
+                    if let Some(Err(refusal)) =
+                        connection.remote.as_ref().map(|it| it.admit(HOLD)) =>
+                {
+                    return End::because(refusal.text);
+                }
                 Step::Event(event) | Step::Renewal(event, _) => (Some(event), None),
                 Step::Last(event, end) => (event, Some(end)),
             };
