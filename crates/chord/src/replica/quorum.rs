@@ -93,6 +93,7 @@ impl<'a> Reports<'a> {
     ///
     /// A lease rests on a round that a majority has stored, so it lasts as long as the oldest of a majority of rounds.
     /// A missing replica may have stored one just now. If the missing ones are a majority, no wait outlasts them.
+    /// Without any replica, the claim waits for a whole lease, in which one can still return with the records.
     pub(super) fn lease_ticks(&self, claimed: Range, left: impl Fn(NodeId) -> u32) -> u32 {
         let of_group = |group: &&Group| {
             let (owner, others) = group.replicas.split_first()?;
@@ -107,9 +108,14 @@ impl<'a> Reports<'a> {
             }));
             waits.sort_unstable_by_key(|ticks| Reverse(*ticks));
             let missing = group.replicas.len() - waits.len();
-            waits.get((group.majority() - 1).saturating_sub(missing)).copied()
+            let deciding = waits.get((group.majority() - 1).saturating_sub(missing));
+            Some(deciding.copied().unwrap_or(ticks_left(0)))
         };
-        self.parts(claimed).iter().flat_map(|it| &it.groups).filter_map(of_group).max().unwrap_or(0)
+        let of_part = |part: &Part<'_>| match &part.groups[..] {
+            [] => Some(ticks_left(0)),
+            groups => groups.iter().filter_map(of_group).max(),
+        };
+        self.parts(claimed).iter().filter_map(of_part).max().unwrap_or(0)
     }
 
     /// Whether a replica has reported that should have the records of a part.
@@ -420,6 +426,7 @@ mod tests {
         assert_eq!(lease_ticks(&[(2, 0, 1), (3, 0, 5), (4, 0, 0), (5, 0, 3)]), 3);
         assert_eq!(lease_ticks(&[(2, 0, 1), (3, 0, 5), (4, 0, 0)]), 5);
         assert_eq!(lease_ticks(&[(2, 0, 1), (4, 0, 0)]), 1, "a forced claim");
+        assert_eq!(lease_ticks(&[(9, 0, 0)]), ticks_left(0), "no replica has reported");
         assert_eq!(lease_ticks(&[(1, 0, 0), (2, 0, 5), (3, 0, 5)]), 0, "the owner has promised");
     }
 
