@@ -52,7 +52,8 @@ pub struct ChordStatus {
     pub tombstones: usize,
     /// Outdated records that it [withholds](crate::Chord::withheld). They do not count among the `records`.
     pub withheld: usize,
-    /// Bytes of keys and values held. A value of 256 bytes or more counts once for all positions of its key.
+    /// Bytes of keys and values held, including withheld ones. A value of 256 bytes or more counts once for all
+    /// positions of its key.
     pub bytes: usize,
     /// The `bytes` from which the node is full: see [`follows_disk`](crate::ChordOptions::follows_disk).
     pub max_bytes: usize,

@@ -232,7 +232,11 @@ impl Run {
             bytes += record.key.as_ref().map_or(0, |key| key.len());
             assert!(record.key.as_ref().is_none_or(|key| Slot::of(slot.table(), key) == slot));
         }
-        assert_eq!((records, tombstones, bytes), (status.records, status.tombstones, status.bytes));
+        assert_eq!((records, tombstones), (status.records, status.tombstones));
+        // Withheld values take room too, but the node shows only their keys.
+        bytes += self.bench.chord().withheld().map(|key| key.len()).sum::<usize>();
+        let values = status.withheld..=status.withheld * LARGEST;
+        assert!(values.contains(&(status.bytes - bytes)), "{bytes} of {}", status.bytes);
     }
 
     fn finish(self) -> ChordCounts {
