@@ -196,8 +196,8 @@ pub(crate) struct InspectArgs {
 /// The commands of a node as its `help` lists them, and what else its users need.
 fn node_help(commands: &[&CommandSpec], text: &str) -> String {
     let mut help = "Commands, one per line, words quoted as in a shell:\n".to_owned();
-    for CommandSpec { usage, help: about, .. } in commands {
-        help += &format!("  {usage:25} {about}\n");
+    for spec in commands {
+        help += &format!("  {:25} {}\n", spec.usage(), spec.help);
     }
     help + "  help, quit\n\n" + text + EXIT_STATUS
 }

@@ -17,6 +17,7 @@ mod files;
 mod foreign;
 mod health;
 mod import;
+mod invocation;
 mod keep;
 mod lock;
 mod pipes;

@@ -1,57 +1,20 @@
 //! Subcommands that are derived from the command tables of the layers.
 //!
-//! Every command of a prompt is a subcommand, unless [`PROMPT_ONLY`] gives a reason against it.
-//! Commands with options of their own are declared in [`verbs`](super::verbs).
+//! Every command of a prompt is a subcommand, unless its row says otherwise. Subcommands with options
+//! or examples of their own are declared in [`verbs`](super::verbs).
 
 use clap::{Arg, ArgAction, ArgMatches, Args as _, Command, FromArgMatches, Subcommand};
 
+use super::invocation::Invocation;
 use super::target::Target;
-use super::value::{path_word, value_word};
-use crate::model::error::Error;
-use crate::model::key;
-use crate::model::names::{CANCEL, EXPORT_PAGE, IMPORT_LINES, ITEMS_PAGE, LS_PAGE, SET_IF, WAIT};
-use crate::model::spec::CommandSpec;
-use crate::node::{LAYERS, commands_of};
+use crate::model::parameter::{Parameter, Role};
+use crate::node::{LAYERS, commands_of, forms_of};
 
 /// A command of a prompt, as it was typed in a shell.
 #[derive(Debug)]
 pub(crate) struct Prompted {
-    name: String,
-    arguments: Vec<String>,
-    /// Each is one word, with its value if it has one.
-    flags: Vec<String>,
+    pub(super) invocation: Invocation,
     pub(super) target: Target,
-}
-
-impl Prompted {
-    /// The command for the node, which has another working directory and standard input.
-    pub(super) fn words(&self) -> Result<Vec<String>, Error> {
-        let forms = forms(&self.name);
-        let placeholders = forms.iter().map(|(spec, _)| placeholders(spec)).max_by_key(Vec::len);
-        let placeholders = placeholders.unwrap_or_default();
-        let mut words = vec![self.name.clone()];
-        for (argument, placeholder) in self.arguments.iter().zip(placeholders.iter().cycle()) {
-            words.push(match (*placeholder, argument.strip_prefix('@')) {
-                ("VALUE", _) => value_word(argument.clone())?,
-                // The node would take it for a flag.
-                ("PREFIX", _) if argument.starts_with("--") => key::to_hex(argument.as_bytes()),
-                ("PATH" | "FILE", _) => path_word(argument.as_ref())?,
-                ("@FILE", Some(path)) if !path.starts_with('@') => {
-                    format!("@{}", path_word(path.as_ref())?)
-                }
-                _ => argument.clone(),
-            });
-        }
-        // An option must not take the place of an argument that is missing.
-        if let Some((spec, _)) = forms.iter().find(|(spec, _)| spec.arity.1.is_none())
-            && !self.flags.is_empty()
-            && !self.arguments.len().is_multiple_of(placeholders.len())
-        {
-            return Err(Error::usage(format!("usage: {}", spec.usage)));
-        }
-        words.extend(self.flags.iter().cloned());
-        Ok(words)
-    }
 }
 
 impl Subcommand for Prompted {
@@ -75,18 +38,18 @@ impl FromArgMatches for Prompted {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let missing = || clap::Error::new(clap::error::ErrorKind::MissingSubcommand);
         let (name, matches) = matches.subcommand().ok_or_else(missing)?;
+        let name = names().find(|known| *known == name).ok_or_else(missing)?;
         let arguments = matches.try_get_many::<String>(ARGUMENTS).ok().flatten();
-        let given = flags(name).into_iter().filter(|flag| matches.get_flag(flag));
-        let option = |(name, _)| Some(format!("--{name}={}", matches.get_one::<String>(name)?));
-        Ok(Self {
-            name: name.to_owned(),
+        let given = |option: &Parameter| match option.role {
+            Role::Option(_) => matches.get_one::<String>(long(option)).map(|it| option.with(it)),
+            _ => matches.get_flag(long(option)).then(|| option.name.to_owned()),
+        };
+        let invocation = Invocation {
+            name,
             arguments: arguments.into_iter().flatten().cloned().collect(),
-            flags: given
-                .map(|flag| format!("--{flag}"))
-                .chain(options(name).into_iter().filter_map(option))
-                .collect(),
-            target: Target::from_arg_matches(matches)?,
-        })
+            options: options(name).filter_map(given).collect(),
+        };
+        Ok(Self { invocation, target: Target::from_arg_matches(matches)? })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -96,31 +59,16 @@ impl FromArgMatches for Prompted {
 
 /// The commands of all layers that scripts need, some of them repeatedly.
 fn names() -> impl Iterator<Item = &'static str> {
-    let names = LAYERS.into_iter().flat_map(commands_of).map(|spec| spec.name);
-    names.filter(|name| PROMPT_ONLY.iter().all(|(excluded, _)| excluded != name))
-}
-
-/// The meanings of a command, each with the layers that have it.
-fn forms(name: &str) -> Vec<(&'static CommandSpec, Vec<&'static str>)> {
-    let mut forms: Vec<(&CommandSpec, Vec<_>)> = Vec::new();
-    for layer in LAYERS {
-        for spec in commands_of(layer).into_iter().filter(|spec| spec.name == name) {
-            match forms.iter_mut().find(|(known, _)| known.usage == spec.usage) {
-                Some((_, layers)) => layers.push(layer),
-                None => forms.push((spec, vec![layer])),
-            }
-        }
-    }
-    forms
+    LAYERS.into_iter().flat_map(commands_of).filter(|spec| spec.is_subcommand).map(|spec| spec.name)
 }
 
 fn subcommand(name: &'static str) -> Command {
-    let forms = forms(name);
+    let forms = forms_of(name);
     let (mut about, mut usage, mut nodes) = (Vec::new(), Vec::new(), "Nodes:".to_owned());
     for (spec, layers) in &forms {
         about.push(format!("{} (`rs2p {}`)", spec.help, layers.join("`, `rs2p ")));
         let layers = layers.join(", ");
-        for form in spec.usage.split(" | ") {
+        for form in spec.usages() {
             usage.push(format!("rs2p {form} [OPTIONS]"));
             nodes += &format!("\n  rs2p {form:30} {layers}");
         }
@@ -130,10 +78,8 @@ fn subcommand(name: &'static str) -> Command {
         first.make_ascii_uppercase();
     }
     let mut command = Target::augment_args(Command::new(name));
-    if let Some(placeholders) =
-        forms.iter().map(|(spec, _)| placeholders(spec)).find(|all| !all.is_empty())
-    {
-        let mut help: Vec<_> = placeholders.iter().filter_map(|it| explanation(it)).collect();
+    if let Some((spec, _)) = forms.iter().find(|(spec, _)| spec.arguments().next().is_some()) {
+        let mut help: Vec<_> = spec.arguments().filter_map(|it| it.help).collect();
         help.push("Put -- before an argument that begins with -.");
         // The node checks their number, which can depend on its kind.
         let arguments = Arg::new(ARGUMENTS)
@@ -143,73 +89,34 @@ fn subcommand(name: &'static str) -> Command {
             .required(forms.iter().all(|(spec, _)| !spec.takes(0)));
         command = command.arg(arguments.help(help.join(" ")));
     }
-    let switches =
-        flags(name).into_iter().map(|it| Arg::new(it).long(it).action(ArgAction::SetTrue));
-    let options = options(name)
-        .into_iter()
-        .map(|(name, value)| Arg::new(name).long(name).value_name(value).help(explanation(value)));
     command
-        .args(switches)
-        .args(options)
+        .args(options(name).map(to_arg))
         .about(about)
         .long_about(None)
         .override_usage(usage.join("\n       "))
         .after_help(nodes)
 }
 
-/// The words of a usage after the name, without brackets and dots. Of alternatives, the last one.
-fn usage_words(spec: &CommandSpec) -> impl Iterator<Item = &'static str> + use<> {
-    let form = spec.usage.rsplit(" | ").next().unwrap_or_default();
-    form.split(' ')
-        .skip(1)
-        .map(|word| word.trim_matches(['[', ']', '.']))
-        .filter(|it| !it.is_empty())
+/// The options of a command on any kind of node.
+fn options(name: &str) -> impl Iterator<Item = &'static Parameter> + use<> {
+    let parameters = forms_of(name).into_iter().flat_map(|(spec, _)| spec.parameters);
+    parameters.filter(|it| it.role != Role::Argument)
 }
 
-fn placeholders(spec: &CommandSpec) -> Vec<&'static str> {
-    usage_words(spec).filter(|word| !word.starts_with("--")).collect()
+fn to_arg(option: &Parameter) -> Arg {
+    let arg = Arg::new(long(option)).long(long(option)).help(option.help);
+    match option.role {
+        Role::Option(placeholder) => arg.value_name(placeholder),
+        _ => arg.action(ArgAction::SetTrue),
+    }
 }
 
-/// The switches of a command, without their dashes.
-fn flags(name: &str) -> Vec<&'static str> {
-    dashed(name).filter(|word| !word.contains('=')).collect()
-}
-
-/// Its options that have a value, each with the placeholder of that.
-fn options(name: &str) -> Vec<(&'static str, &'static str)> {
-    dashed(name).filter_map(|word| word.split_once('=')).collect()
-}
-
-fn dashed(name: &str) -> impl Iterator<Item = &'static str> + use<> {
-    let words = forms(name).into_iter().flat_map(|(spec, _)| usage_words(spec));
-    words.filter_map(|word| word.strip_prefix("--"))
-}
-
-fn explanation(placeholder: &str) -> Option<&'static str> {
-    Some(match placeholder {
-        "VALUE" => "VALUE is text, json:VALUE, @FILE, or - for standard input.",
-        "LEASE" => "LEASE is a time such as 90s or 10m.",
-        "TIME" => "TIME is a time to live such as 90s or 7days. `expire` also takes `never`.",
-        "AMOUNT" => "AMOUNT is an integer, 1 by default.",
-        "JSON" => "JSON is an object such as '{\"cpu\":2}'.",
-        "ID" => "ID is the id of a node, as `rs2p peers` prints it.",
-        "@FILE" => "@FILE stands for the contents of a file, and @@TEXT for the text @TEXT.",
-        _ => return None,
-    })
+/// The name of an option, without its dashes.
+fn long(option: &Parameter) -> &'static str {
+    option.name.trim_start_matches('-')
 }
 
 const ARGUMENTS: &str = "arguments";
-
-/// Commands of a prompt that are no subcommands, and why.
-const PROMPT_ONLY: &[(&str, &str)] = &[
-    (WAIT, "a subcommand waits for its own answer"),
-    (CANCEL, "it applies to the commands of one connection"),
-    (EXPORT_PAGE, "a step of `rs2p export`"),
-    (IMPORT_LINES, "a step of `rs2p import`"),
-    (LS_PAGE, "`rs2p ls` lists all pages"),
-    (ITEMS_PAGE, "`rs2p items` lists all pages"),
-    (SET_IF, "only the HTTP interface shows entity tags"),
-];
 
 #[cfg(test)]
 mod tests {
@@ -219,21 +126,20 @@ mod tests {
     use crate::args::{self, Cli};
 
     #[test]
-    fn every_prompt_command_has_a_subcommand_or_a_reason() {
+    fn every_prompt_command_has_a_subcommand_unless_its_row_says_otherwise() {
         let program = args::command();
         for spec in LAYERS.into_iter().flat_map(commands_of) {
             let subcommand = program.find_subcommand(spec.name);
             let is_client =
                 subcommand.is_some_and(|it| it.get_arguments().any(|it| it.get_id() == "node"));
-            let has_reason = PROMPT_ONLY.iter().any(|(name, _)| *name == spec.name);
-            assert_ne!(is_client, has_reason, "{}", spec.name);
+            assert_eq!(is_client, spec.is_subcommand, "{}", spec.name);
         }
     }
 
     #[test]
     fn paths_become_absolute_and_options_may_follow_the_arguments() {
         let words = |line: &str| match Cli::parse_from(line.split(' ')).command {
-            args::Command::Prompted(it) => (it.words().unwrap(), it.target.json),
+            args::Command::Prompted(it) => (it.invocation.into_words().unwrap(), it.target.json),
             other => panic!("{other:?}"),
         };
         let file = std::path::absolute("a").unwrap().display().to_string();
@@ -250,6 +156,6 @@ mod tests {
         else {
             panic!("another command");
         };
-        assert!(odd.words().is_err());
+        assert!(odd.invocation.into_words().is_err());
     }
 }

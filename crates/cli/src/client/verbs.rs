@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
+use super::invocation::Invocation;
 use super::prompt::Prompted;
 use super::target::Target;
-use super::value::value_word;
 use super::{ask, attach, export, files, health, import, keep, lock, watch};
 use crate::config::url::hide_options;
 use crate::model::command::Write;
@@ -379,26 +379,22 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
     if matches!(verb, Verb::Share { .. } | Verb::Attach { .. } | Verb::Stop { .. }) {
         verb.target().require_local()?;
     }
-    let (target, words) = match verb {
+    let (target, invocation) = match verb {
         Verb::Get { key, index, raw, target } => {
-            let target = Target { raw, ..target };
-            (target, [Some("get".to_owned()), Some(key), index].into_iter().flatten().collect())
+            (Target { raw, ..target }, Invocation::new("get", [key].into_iter().chain(index)))
         }
-        Verb::Set { key, value, lease, expire, force, target } => {
-            let options = Write { lease, expiry: expire, force }.to_words();
-            (
-                target,
-                ["set".to_owned(), key, value_word(value)?].into_iter().chain(options).collect(),
-            )
+        Verb::Set { key, value, lease, expire: expiry, force, target } => {
+            (target, Invocation::new("set", [key, value]).with(Write { lease, expiry, force }))
         }
-        Verb::Cas { key, old, new, target } => {
-            (target, vec!["cas".to_owned(), key, value_word(old)?, value_word(new)?])
-        }
+        Verb::Cas { key, old, new, target } => (target, Invocation::new("cas", [key, old, new])),
         Verb::Del { key, force, target } => {
-            let options = Write { force, ..Write::default() }.to_words();
-            (target, ["del".to_owned(), key].into_iter().chain(options).collect())
+            (target, Invocation::new("del", [key]).with(Write { force, ..Write::default() }))
         }
-        Verb::Ls { prefix, target } => (target, vec!["ls".to_owned(), prefix]),
+        Verb::Ls { prefix, target } => (target, Invocation::new("ls", [prefix])),
+        Verb::Send { text, target } => (target, Invocation::new("send", text)),
+        Verb::Peers { target } => (target, Invocation::new("peers", [])),
+        Verb::Status { target } => (target, Invocation::new("status", [])),
+        Verb::Prompted(Prompted { invocation, target }) => (target, invocation),
         Verb::Export { file, force, target } => {
             return export::run(&target, file.as_deref(), force).await;
         }
@@ -409,9 +405,6 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
         Verb::Watch { prefix, options, target } => {
             return watch::run(&target, &prefix, options).await;
         }
-        Verb::Send { text, target } => (target, [vec!["send".to_owned()], text].concat()),
-        Verb::Peers { target } => (target, vec!["peers".to_owned()]),
-        Verb::Status { target } => (target, vec!["status".to_owned()]),
         Verb::Health { options, target } => return health::run(&target, options).await,
         Verb::Share { options, target } => return files::share(&target, &options).await,
         Verb::Fetch { options, target } => return files::fetch(&target, &options).await,
@@ -421,7 +414,6 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
         Verb::Keep { options, target } => return keep::run(target, options).await,
         Verb::Attach { target } => return attach::run(&target).await,
         Verb::Stop { target } => return ask::stop(&target).await,
-        Verb::Prompted(command) => (command.target.clone(), command.words()?),
     };
-    ask::ask(&target, &words).await
+    ask::ask(&target, &invocation.into_words()?).await
 }

@@ -5,14 +5,14 @@ use rs2p_wire::Value;
 
 use crate::model::error::Error;
 use crate::model::key::parse_key;
+use crate::model::spec::CommandSpec;
 use crate::model::values::dial_address;
 use crate::model::words;
 
 /// Their number has been checked, so only optional ones can be missing.
 #[derive(Clone, Copy)]
 pub(crate) struct Arguments<'a> {
-    pub(crate) name: &'static str,
-    pub(crate) usage: &'static str,
+    pub(crate) spec: &'a CommandSpec,
     pub(crate) words: &'a [String],
 }
 

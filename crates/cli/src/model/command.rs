@@ -10,10 +10,11 @@ use crate::model::condition::Condition;
 use crate::model::error::Error;
 use crate::model::export::{Line, Record};
 use crate::model::key::parse_key;
-use crate::model::names::{DROP_EXPIRY, FORCE, INCR};
+use crate::model::names::{ALL, DROP_EXPIRY, FORCE, INCR};
 use crate::model::operation::{
     FileOperation, KadOperation, MeshOperation, Operation, RingOperation,
 };
+use crate::model::parameter::EXPIRY;
 use crate::model::values::{Lease, amount, expiry, lock_wait, time_to_live};
 use crate::model::words;
 
@@ -110,7 +111,7 @@ impl Command {
     }
 
     pub(crate) fn parse_del(given: Arguments<'_>) -> Result<Self, Error> {
-        Ok(Self::Del(given.key()?, Write::parse(given.name, given.rest(1))?))
+        Ok(Self::Del(given.key()?, Write::parse(given.spec.name, given.rest(1))?))
     }
 
     pub(crate) fn parse_set_if(given: Arguments<'_>) -> Result<Self, Error> {
@@ -131,11 +132,11 @@ impl Command {
     pub(crate) fn parse_update(given: Arguments<'_>) -> Result<Self, Error> {
         match given.words {
             [rest @ .., option] | [option, rest @ ..]
-                if rest.len() % 2 == 0 && option.starts_with(EXPIRY) =>
+                if rest.len() % 2 == 0 && EXPIRY.value_in(option).is_some() =>
             {
                 Ok(Self::Update(
                     pairs(rest)?,
-                    Write::parse(given.name, std::slice::from_ref(option))?,
+                    Write::parse(given.spec.name, std::slice::from_ref(option))?,
                 ))
             }
             words => Ok(Self::Update(pairs(words)?, Write::default())),
@@ -147,23 +148,22 @@ impl Command {
             [by, options @ ..] if !by.starts_with("--") => (given.read(1, amount)?, options),
             options => (1, options),
         };
-        Ok(Self::Incr(given.key()?, by, Write::parse(given.name, options)?))
+        Ok(Self::Incr(given.key()?, by, Write::parse(given.spec.name, options)?))
     }
 
     pub(crate) fn parse_expire(given: Arguments<'_>) -> Result<Self, Error> {
         let (expiry, options) =
-            (given.read(1, time_to_live)?, Write::parse(given.name, given.rest(2))?);
+            (given.read(1, time_to_live)?, Write::parse(given.spec.name, given.rest(2))?);
         Ok(Self::Expire(given.key()?, None, Write { expiry, ..options }))
     }
 
     pub(crate) fn parse_clear(given: Arguments<'_>) -> Result<Self, Error> {
         let has = |flag| given.words.iter().any(|word| word == flag);
-        let mut prefixes =
-            given.words.iter().filter(|word| !["--all", FORCE].contains(&word.as_str()));
+        let mut prefixes = given.words.iter().filter(|word| ![ALL, FORCE].contains(&word.as_str()));
         let (prefix, None) = (prefixes.next(), prefixes.next()) else {
             return Err(Error::usage("`clear` takes one prefix"));
         };
-        Self::clear(parse_key(prefix.map_or("", String::as_str))?, has("--all"), has(FORCE))
+        Self::clear(parse_key(prefix.map_or("", String::as_str))?, has(ALL), has(FORCE))
     }
 
     pub(crate) fn parse_acquire(given: Arguments<'_>) -> Result<Self, Error> {
@@ -271,7 +271,7 @@ impl From<KadOperation> for Command {
 impl Write {
     pub(crate) fn to_words(self) -> impl Iterator<Item = String> {
         let lease = self.lease.map(|Lease(lease)| format!("{}s", lease.as_secs()));
-        let expiry = self.expiry.map(|time| format!("{EXPIRY}{}s", time.as_secs()));
+        let expiry = self.expiry.map(|time| EXPIRY.with(&format!("{}s", time.as_secs())));
         [lease, expiry, self.force.then(|| FORCE.to_owned())].into_iter().flatten()
     }
 
@@ -280,8 +280,7 @@ impl Write {
         for word in words {
             if word == FORCE {
                 options.force = true;
-            } else if let (Some(time), "set" | "update" | INCR) = (word.strip_prefix(EXPIRY), name)
-            {
+            } else if let (Some(time), "set" | "update" | INCR) = (EXPIRY.value_in(word), name) {
                 options.expiry =
                     Some(expiry(time).map_err(|it| Error::usage(format!("--expire: {it}")))?);
             } else if name == "set" && options.lease.is_none() {
@@ -336,8 +335,6 @@ fn split_flags(words: &[String]) -> (Flags, Vec<&str>) {
         words.iter().map(String::as_str).partition(|word| [FORCE, DROP_EXPIRY].contains(word));
     (Flags { force: flags.contains(&FORCE), drop_expiry: flags.contains(&DROP_EXPIRY) }, rest)
 }
-
-const EXPIRY: &str = "--expire=";
 
 /// Keys of a page.
 const MAX_PAGE: usize = 10_000;

@@ -14,6 +14,7 @@ pub(crate) mod key;
 pub(crate) mod names;
 pub(crate) mod operation;
 pub(crate) mod output;
+pub(crate) mod parameter;
 pub(crate) mod replies;
 pub(crate) mod spec;
 pub(crate) mod stream;

@@ -40,6 +40,7 @@ pub(crate) const SET_IF: &str = "set_if";
 pub(crate) const LS_PAGE: &str = "ls_page";
 pub(crate) const EXPORT_PAGE: &str = "export_page";
 pub(crate) const IMPORT_LINES: &str = "import_lines";
+pub(crate) const ALL: &str = "--all";
 pub(crate) const FORCE: &str = "--force";
 pub(crate) const DROP_EXPIRY: &str = "--drop-expiry";
 

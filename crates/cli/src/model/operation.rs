@@ -98,12 +98,12 @@ impl Decision {
 
 impl FileOperation {
     pub(crate) fn parse_share(given: Arguments<'_>) -> Result<Self, Error> {
-        let (paths, sharing) = Sharing::parse(given.usage, given.words)?;
+        let (paths, sharing) = Sharing::parse(&given.spec.usage(), given.words)?;
         Ok(Self::Share { paths, sharing })
     }
 
     pub(crate) fn parse_fetch(given: Arguments<'_>) -> Result<Self, Error> {
-        let (link, to, mode) = FetchMode::parse(given.usage, given.words)?;
+        let (link, to, mode) = FetchMode::parse(&given.spec.usage(), given.words)?;
         Ok(Self::Fetch { link, to, mode })
     }
 }

@@ -1,11 +1,12 @@
 //! The rows of the tables in which each kind of node lists its commands.
 //!
-//! A row declares all of a command: its name, help and arguments, how those become a [`Command`], and
-//! who may run it. Help, completion, subcommands and the checks of tokens are derived from it.
+//! A row declares all of a command: its name, help and parameters, how those become a [`Command`], and
+//! who may run it. Usage, help, completion, subcommands and the checks of tokens are derived from it.
 
 use crate::model::arguments::Arguments;
 use crate::model::command::Command;
 use crate::model::error::Error;
+use crate::model::parameter::{Completes, Parameter, Role, Source};
 
 type Parser = fn(Arguments<'_>) -> Result<Command, Error>;
 
@@ -13,13 +14,10 @@ type Parser = fn(Arguments<'_>) -> Result<Command, Error>;
 #[derive(Debug)]
 pub(crate) struct CommandSpec {
     pub(crate) name: &'static str,
-    /// The command with its arguments.
-    pub(crate) usage: &'static str,
+    pub(crate) parameters: &'static [Parameter],
     pub(crate) help: &'static str,
-    /// The least and the greatest number of arguments.
+    /// The least and the greatest number of words after its name.
     pub(crate) arity: (usize, Option<usize>),
-    /// What its first argument is.
-    pub(crate) completes: Completes,
     /// Whether other commands run while it goes on.
     pub(crate) in_background: bool,
     /// Whether it needs the network: after the start it waits until the node has
@@ -27,6 +25,8 @@ pub(crate) struct CommandSpec {
     pub(crate) needs_network: bool,
     /// Whether its arguments are a text that people type without quotes.
     pub(crate) takes_text: bool,
+    /// Whether `rs2p NAME` sends it.
+    pub(crate) is_subcommand: bool,
     /// What a token has to permit; nothing if it works only on the node's machine. It applies to
     /// the commands of this name on all kinds of node.
     pub(crate) right: Option<Right>,
@@ -48,20 +48,18 @@ pub(crate) enum Right {
 impl CommandSpec {
     pub(crate) const fn new(
         name: &'static str,
-        usage: &'static str,
+        parameters: &'static [Parameter],
         help: &'static str,
-        arity: (usize, Option<usize>),
-        completes: Completes,
     ) -> Self {
         Self {
             name,
-            usage,
+            parameters,
             help,
-            arity,
-            completes,
+            arity: arity(parameters),
             in_background: false,
             needs_network: false,
             takes_text: false,
+            is_subcommand: true,
             right: None,
             is_repeatable: false,
             parser: None,
@@ -70,7 +68,40 @@ impl CommandSpec {
 
     /// A command without arguments.
     pub(crate) const fn plain(name: &'static str, help: &'static str) -> Self {
-        Self::new(name, name, help, (0, Some(0)), Completes::Nothing)
+        Self::new(name, &[], help)
+    }
+
+    /// Its parameters, without the options.
+    pub(crate) fn arguments(&self) -> impl Iterator<Item = &'static Parameter> + use<> {
+        self.parameters.iter().filter(|it| it.role == Role::Argument)
+    }
+
+    /// What its first argument can be completed to.
+    pub(crate) fn completes(&self) -> Completes {
+        self.arguments().next().map_or(Completes::Nothing, |it| it.completes)
+    }
+
+    /// The command with its parameters, on one line.
+    pub(crate) fn usage(&self) -> String {
+        self.usages().join(" | ")
+    }
+
+    /// The same, with a line for each way to write it.
+    pub(crate) fn usages(&self) -> Vec<String> {
+        let (mut plain, mut with_file) = (self.name.to_owned(), self.name.to_owned());
+        for parameter in self.parameters {
+            parameter.append_to(&mut plain);
+            match parameter.source {
+                Source::TextOrFile => parameter.named("@FILE").append_to(&mut with_file),
+                _ => parameter.append_to(&mut with_file),
+            }
+        }
+        if plain == with_file { vec![plain] } else { vec![plain, with_file] }
+    }
+
+    /// The error for words that do not fit its parameters.
+    pub(crate) fn wrong_usage(&self) -> Error {
+        Error::usage(format!("usage: {}", self.usage()))
     }
 
     /// Whether it can have so many arguments.
@@ -81,14 +112,24 @@ impl CommandSpec {
 
     /// The command that these arguments stand for.
     pub(crate) fn parse(&self, words: &[String]) -> Result<Command, Error> {
-        let Self { name, usage, .. } = *self;
+        let name = self.name;
         if !self.takes(words.len()) {
-            return Err(Error::usage(format!("usage: {usage}")));
+            return Err(self.wrong_usage());
         }
         let parser = self.parser.ok_or_else(|| {
             Error::usage(format!("`{name}` is no call: send it on a connection without `hello`"))
         })?;
-        parser(Arguments { name, usage, words })
+        parser(Arguments { spec: self, words })
+    }
+
+    /// The same, but with another number of words than its parameters suggest.
+    pub(crate) const fn with_arity(self, least: usize, most: Option<usize>) -> Self {
+        Self { arity: (least, most), ..self }
+    }
+
+    /// The same, but only prompts and programs send it.
+    pub(crate) const fn no_subcommand(self) -> Self {
+        Self { is_subcommand: false, ..self }
     }
 
     /// The same, with the function that reads its arguments.
@@ -127,39 +168,39 @@ impl CommandSpec {
     }
 }
 
-/// What the first argument of a command can be completed to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Completes {
-    Nothing,
-    /// Addresses to dial.
-    Addresses,
-    /// Ids of peers.
-    Peers,
-    /// Keys of a dictionary.
-    Keys,
-    /// Files and directories.
-    Paths,
-    /// Those that are shared.
-    Shared,
+const fn arity(mut parameters: &[Parameter]) -> (usize, Option<usize>) {
+    let (mut least, mut most) = (0, Some(0));
+    while let [first, rest @ ..] = parameters {
+        let (own_least, own_most) = first.arity();
+        least += own_least;
+        most = match (most, own_most) {
+            (Some(before), Some(own)) => Some(before + own),
+            _ => None,
+        };
+        parameters = rest;
+    }
+    (least, most)
 }
 
-impl Completes {
-    const ALL: [Self; 6] =
-        [Self::Nothing, Self::Addresses, Self::Peers, Self::Keys, Self::Paths, Self::Shared];
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::parameter::{EXPIRY, KEY, PREFIX, TEXT, TEXT_OR_FILE, VALUE, modifier};
 
-    /// By which another process names it.
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Nothing => "nothing",
-            Self::Addresses => "addresses",
-            Self::Peers => "peers",
-            Self::Keys => "keys",
-            Self::Paths => "paths",
-            Self::Shared => "shared",
+    #[test]
+    fn the_usage_and_the_number_of_words_follow_from_the_parameters() {
+        const ROWS: [(&[Parameter], &str, &[usize]); 6] = [
+            (&[], "a", &[0]),
+            (&[KEY, VALUE, EXPIRY], "a KEY VALUE [--expire=TIME]", &[2, 3]),
+            (&[KEY, VALUE.repeated()], "a KEY VALUE ...", &[2, 3, 4]),
+            (&[TEXT.optional()], "a [TEXT...]", &[0, 1, 2, 3, 4]),
+            (&[PREFIX.optional(), modifier("--b")], "a [PREFIX [--b]]", &[0, 1, 2]),
+            (&[TEXT_OR_FILE], "a TEXT | a @FILE", &[1]),
+        ];
+        for (parameters, usage, counts) in ROWS {
+            let spec = CommandSpec::new("a", parameters, "");
+            assert_eq!(spec.usage(), usage);
+            assert_eq!(Vec::from_iter((0..5).filter(|count| spec.takes(*count))), counts);
         }
-    }
-
-    pub(crate) fn of_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|of| of.name() == name)
     }
 }

@@ -8,7 +8,8 @@ use rs2p_wire::Value;
 use crate::model::error::Error;
 use crate::model::key::{self, parse_key};
 use crate::model::names::{CURRENT, HOLD, KEEP, WATCH, WATCH_MESSAGES};
-use crate::model::spec::{CommandSpec, Completes};
+use crate::model::parameter::{KEY, LEASE, PREFIX, TIME, VALUE, modifier, word};
+use crate::model::spec::CommandSpec;
 use crate::model::values::{Lease, expiry, lock_token};
 use crate::model::words;
 
@@ -61,14 +62,14 @@ impl Stream {
         Ok(Some(match (name, words) {
             (WATCH, _) => Self::Watch(Subject::parse(words)?),
             (WATCH_MESSAGES, []) => Self::Watch(Subject::Messages),
-            (WATCH_MESSAGES, _) => return Err(usage(&MESSAGES)),
+            (WATCH_MESSAGES, _) => return Err(MESSAGES.wrong_usage()),
             (HOLD, _) => Self::Hold(Hold::parse(words)?),
             (KEEP, [key, value, ttl]) => Self::Keep(Keep {
                 key: parse_key(key)?,
                 value: words::value(value)?,
                 ttl: expiry(ttl).map_err(Error::usage)?,
             }),
-            (KEEP, _) => return Err(usage(&KEEPING)),
+            (KEEP, _) => return Err(KEEPING.wrong_usage()),
             _ => return Ok(None),
         }))
     }
@@ -83,14 +84,14 @@ impl Subject {
             [prefix, option] if option == CURRENT => {
                 Ok(Self::Keys { prefix: parse_key(prefix)?, lists: true })
             }
-            _ => Err(usage(&WATCHING)),
+            _ => Err(WATCHING.wrong_usage()),
         }
     }
 }
 
 impl Hold {
     pub(crate) fn parse(words: &[String]) -> Result<Self, Error> {
-        let ([key, lease] | [key, lease, _]) = words else { return Err(usage(&HOLDING)) };
+        let ([key, lease] | [key, lease, _]) = words else { return Err(HOLDING.wrong_usage()) };
         let (key, Lease(lease)) = (parse_key(key)?, lease.parse().map_err(Error::usage)?);
         let claim = words.get(2).map_or(Ok(Claim::Wait(None)), |word| Claim::parse(word));
         Ok(Self { key, lease, claim: claim.map_err(Error::usage)? })
@@ -124,18 +125,12 @@ impl Keep<String> {
     }
 }
 
-fn usage(spec: &CommandSpec) -> Error {
-    Error::usage(format!("usage: {}", spec.usage))
-}
-
 const TOKEN: &str = "--token=";
 
 const WATCHING: CommandSpec = CommandSpec::new(
     WATCH,
-    "watch [PREFIX [--current]]",
+    &[PREFIX.optional(), modifier(CURRENT)],
     "send all events, or the changes of some keys",
-    (0, Some(2)),
-    Completes::Keys,
 )
 .reads();
 
@@ -144,22 +139,15 @@ const MESSAGES: CommandSpec =
 
 const HOLDING: CommandSpec = CommandSpec::new(
     HOLD,
-    "hold KEY LEASE [WAIT]",
+    &[KEY, LEASE, word("WAIT").optional()],
     "take a lock, and keep renewing it",
-    (2, Some(3)),
-    Completes::Keys,
 )
 .writes()
 .repeatable();
 
-const KEEPING: CommandSpec = CommandSpec::new(
-    KEEP,
-    "keep KEY VALUE TIME",
-    "set a key that expires, and keep renewing it",
-    (3, Some(3)),
-    Completes::Keys,
-)
-.writes();
+const KEEPING: CommandSpec =
+    CommandSpec::new(KEEP, &[KEY, VALUE, TIME], "set a key that expires, and keep renewing it")
+        .writes();
 
 #[cfg(test)]
 mod tests {

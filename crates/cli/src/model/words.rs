@@ -275,9 +275,7 @@ mod tests {
 
     #[test]
     fn a_message_needs_no_quotes_at_a_terminal() {
-        use crate::model::spec::{CommandSpec, Completes};
-        const SEND: CommandSpec =
-            CommandSpec::new("send", "", "", (1, None), Completes::Nothing).takes_text();
+        const SEND: CommandSpec = CommandSpec::plain("send", "").takes_text();
         let of_line = |line: &str| of_line(line, true, &[&SEND]).unwrap();
         assert_eq!(of_line("send it's  Bob's"), ["send", "it's", "Bob's"]);
         assert_eq!(

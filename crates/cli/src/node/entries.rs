@@ -7,18 +7,15 @@ use serde_json::{Value as Json, json};
 
 use crate::model::command::Command;
 use crate::model::output::{Output, Span, Style};
+use crate::model::parameter::PREFIX;
 use crate::model::spec::CommandSpec;
 use crate::model::{cost, json, key};
 use crate::node::dictionary::{duration, on_key, remark};
 
-pub(crate) const COMMAND: CommandSpec = on_key(
-    "entries",
-    "entries [PREFIX]",
-    "show up to 50 keys with their values and leases",
-    (0, Some(1)),
-)
-.parses(|it| Ok(Command::Entries(it.key()?)))
-.reads();
+pub(crate) const COMMAND: CommandSpec =
+    on_key("entries", &[PREFIX.optional()], "show up to 50 keys with their values and leases")
+        .parses(|it| Ok(Command::Entries(it.key()?)))
+        .reads();
 
 /// The keys of one reply.
 pub(crate) const MAX_KEYS: usize = 50;

@@ -2,7 +2,8 @@
 
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Style};
-use crate::model::spec::{CommandSpec, Completes};
+use crate::model::parameter::word;
+use crate::model::spec::CommandSpec;
 
 /// A command that ends something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,21 +14,8 @@ pub(crate) enum Built {
 
 /// Commands that are not the layer's.
 pub(crate) const BUILT_IN: &[CommandSpec] = &[
-    CommandSpec::new(
-        "help",
-        "help [COMMAND]",
-        "list the commands",
-        (0, Some(1)),
-        Completes::Nothing,
-    )
-    .reads(),
-    CommandSpec::new(
-        "quit",
-        "quit",
-        "end the node (also: exit, Ctrl-D)",
-        (0, Some(0)),
-        Completes::Nothing,
-    ),
+    CommandSpec::new("help", &[word("COMMAND").optional()], "list the commands").reads(),
+    CommandSpec::plain("quit", "end the node (also: exit, Ctrl-D)"),
 ];
 
 pub(crate) fn built_in(words: &[String]) -> Option<Built> {
@@ -48,13 +36,13 @@ pub(crate) fn help(commands: &[&CommandSpec], note: &str, name: Option<&str>) ->
     let list: serde_json::Value = chosen
         .iter()
         .map(|spec| {
-            serde_json::json!({ "command": spec.name, "usage": spec.usage, "help": spec.help })
+            serde_json::json!({ "command": spec.name, "usage": spec.usage(), "help": spec.help })
         })
         .collect();
     let mut output = Output::reply("help").field("commands", list);
-    let width = chosen.iter().map(|spec| spec.usage.len()).max().unwrap_or(0);
+    let width = chosen.iter().map(|spec| spec.usage().len()).max().unwrap_or(0);
     for spec in chosen {
-        let usage = format!("{:width$}", spec.usage);
+        let usage = format!("{:width$}", spec.usage());
         output = output.line([(Style::Bold, usage), (Style::Plain, format!("  {}", spec.help))]);
     }
     if name.is_none() {
@@ -134,9 +122,9 @@ mod tests {
     #[test]
     fn a_mistyped_command_gets_the_one_that_was_meant() {
         const COMMANDS: &[CommandSpec] = &[
-            CommandSpec::new("set", "set", "", (0, None), Completes::Nothing),
-            CommandSpec::new("keys", "keys", "", (0, None), Completes::Nothing),
-            CommandSpec::new("status", "status", "", (0, None), Completes::Nothing),
+            CommandSpec::plain("set", ""),
+            CommandSpec::plain("keys", ""),
+            CommandSpec::plain("status", ""),
         ];
         let commands: Vec<_> = COMMANDS.iter().collect();
         let meant = |word: &str| unknown(word, &commands).text;

@@ -44,6 +44,20 @@ pub(crate) fn commands_of(layer: &str) -> Vec<&'static CommandSpec> {
     }
 }
 
+/// The meanings of a command, each with the layers that have it.
+pub(crate) fn forms_of(name: &str) -> Vec<(&'static CommandSpec, Vec<&'static str>)> {
+    let mut forms: Vec<(&CommandSpec, Vec<_>)> = Vec::new();
+    for layer in LAYERS {
+        for spec in commands_of(layer).into_iter().filter(|spec| spec.name == name) {
+            match forms.iter_mut().find(|(known, _)| known.parameters == spec.parameters) {
+                Some((_, layers)) => layers.push(layer),
+                None => forms.push((spec, vec![layer])),
+            }
+        }
+    }
+    forms
+}
+
 /// The command of this name, if it works by URL.
 pub(crate) fn by_url(name: &str) -> Option<&'static CommandSpec> {
     const BACKUP: &CommandSpec = &CommandSpec {

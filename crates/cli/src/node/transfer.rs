@@ -14,8 +14,9 @@ use crate::model::export::{Line, Record};
 use crate::model::names::{EXPORT_PAGE, FORCE, IMPORT_LINES};
 use crate::model::operation::Operation;
 use crate::model::output::{Answer, Output, printable};
+use crate::model::parameter::{FILE, switch, word};
 use crate::model::replies::{ExportPage, ImportCounts};
-use crate::model::spec::{CommandSpec, Completes};
+use crate::model::spec::CommandSpec;
 use crate::model::{cost, key};
 use crate::node::dictionary::{self, Dictionary, remark};
 
@@ -55,31 +56,24 @@ pub(crate) enum Outcome {
 }
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
-    CommandSpec::new(
-        "backup",
-        "backup FILE",
-        "copy this node's store to a new file",
-        (1, Some(1)),
-        Completes::Paths,
-    )
-    .parses(|it| Ok(Operation::Backup(it.word(0).to_owned()).into())),
+    CommandSpec::new("backup", &[FILE], "copy this node's store to a new file")
+        .parses(|it| Ok(Operation::Backup(it.word(0).to_owned()).into())),
     CommandSpec::new(
         EXPORT_PAGE,
-        "export_page [AFTER] [--force]",
+        &[word("AFTER").optional(), switch(FORCE)],
         "one step of `rs2p export`, for programs",
-        (0, Some(2)),
-        Completes::Nothing,
     )
+    .no_subcommand()
     .parses(Command::parse_export)
     .reads()
     .needs_network(),
     CommandSpec::new(
         IMPORT_LINES,
-        "import_lines LINE ...",
+        &[word("LINE").repeated()],
         "one step of `rs2p import`, for programs",
-        (0, None),
-        Completes::Nothing,
     )
+    .with_arity(0, None)
+    .no_subcommand()
     .parses(Command::parse_import)
     .writes()
     .needs_network(),

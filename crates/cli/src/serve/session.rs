@@ -21,8 +21,8 @@ use crate::model::names::{
     BACKUP_STREAM, CANCEL, CANDIDATES, HOLD, IDENTIFY, LOCK_ACQUIRE, RECORDS, WAIT, WATCH,
 };
 use crate::model::output::{Answer, Output, Style};
+use crate::model::parameter::Completes;
 use crate::model::replies::{Candidates, Grant, Records};
-use crate::model::spec::Completes;
 use crate::model::stream::Subject;
 use crate::model::{cost, words};
 use crate::node::dictionary::Reply;

@@ -17,7 +17,8 @@ use tokio::sync::mpsc;
 
 use super::input::{Input, Inputs, Typed};
 use super::printer::shows_colours;
-use crate::model::spec::{CommandSpec, Completes};
+use crate::model::parameter::Completes;
+use crate::model::spec::CommandSpec;
 use crate::model::words::has_link;
 
 /// An editor that does not read yet.
@@ -203,7 +204,7 @@ impl Completer for Helper {
             (Some(_), Some(_)) => Vec::new(),
             (Some("help"), None) => self.commands.iter().map(|spec| spec.name.to_owned()).collect(),
             (Some(name), None) => match self.commands.iter().find(|spec| spec.name == name) {
-                Some(spec) => (self.candidates)(spec.completes, begun),
+                Some(spec) => (self.candidates)(spec.completes(), begun),
                 None => Vec::new(),
             },
         };
@@ -219,16 +220,16 @@ impl Hinter for Helper {
         self.is_blank.set(line.is_empty());
         let name = line.strip_suffix(' ').filter(|_| at == line.len())?;
         let spec = self.commands.iter().find(|spec| spec.name == name)?;
-        spec.usage.strip_prefix(line).map(Arguments)
+        spec.usage().strip_prefix(line).map(|rest| Arguments(rest.to_owned()))
     }
 }
 
 /// What may follow a command's name: shown, and not to be inserted.
-struct Arguments(&'static str);
+struct Arguments(String);
 
 impl Hint for Arguments {
     fn display(&self) -> &str {
-        self.0
+        &self.0
     }
 
     fn completion(&self) -> Option<&str> {

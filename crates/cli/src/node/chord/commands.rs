@@ -25,7 +25,8 @@ use crate::model::key::parse_key;
 use crate::model::names::INCR;
 use crate::model::operation::{Decision, RingOperation};
 use crate::model::output::{Answer, Output, Style};
-use crate::model::spec::{CommandSpec, Completes};
+use crate::model::parameter::{AMOUNT, EXPIRY, KEY, NODE, VALUE, word};
+use crate::model::spec::CommandSpec;
 use crate::node::dictionary::withheld;
 use crate::node::dictionary::{
     Conditional, Dictionary, Item, Replicas, Reply, absent, duration, on, on_key, read, written,
@@ -33,36 +34,27 @@ use crate::node::dictionary::{
 use crate::node::locks::SharedLocks;
 
 pub(super) const SET: CommandSpec =
-    on_key("set", "set KEY VALUE [--expire=TIME]", "set a key", (2, Some(3)))
-        .parses(Command::parse_set)
-        .writes();
+    on_key("set", &[KEY, VALUE, EXPIRY], "set a key").parses(Command::parse_set).writes();
 
 /// Commands that other dictionaries do not have.
 pub(super) const COMMANDS: &[CommandSpec] = &[
-    on_key("cas", "cas KEY OLD NEW", "set a key only if its value is OLD", (3, Some(3)))
-        .parses(Command::parse_cas)
+    on_key(
+        "cas",
+        &[KEY, VALUE.named("OLD"), VALUE.named("NEW")],
+        "set a key only if its value is OLD",
+    )
+    .parses(Command::parse_cas)
+    .writes(),
+    on_key(INCR, &[KEY, AMOUNT.optional(), EXPIRY], "add to a counter, and print its value")
+        .parses(Command::parse_incr)
+        .writes(),
+    on_key("setdefault", &[KEY, VALUE], "set a key unless it has a value, and print its value")
+        .parses(|it| Ok(Command::SetDefault(it.key()?, it.value(1)?)))
         .writes(),
     on_key(
-        INCR,
-        "incr KEY [AMOUNT] [--expire=TIME]",
-        "add to a counter, and print its value",
-        (1, Some(3)),
-    )
-    .parses(Command::parse_incr)
-    .writes(),
-    on_key(
-        "setdefault",
-        "setdefault KEY VALUE",
-        "set a key unless it has a value, and print its value",
-        (2, Some(2)),
-    )
-    .parses(|it| Ok(Command::SetDefault(it.key()?, it.value(1)?)))
-    .writes(),
-    on_key(
         "set_signed",
-        "set_signed NAME SEQ VALUE",
+        &[KEY.named("NAME"), word("SEQ"), VALUE],
         "publish a value that only this node can change; SEQ must rise",
-        (3, Some(3)),
     )
     .parses(|it| {
         let (name, value) = (it.key()?, it.value(2)?);
@@ -71,32 +63,27 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     }),
     CommandSpec::new(
         "get_signed",
-        "get_signed ID NAME",
+        &[NODE, KEY.named("NAME")],
         "read and verify a value that the node ID has published",
-        (2, Some(2)),
-        Completes::Peers,
     )
     .parses(|it| {
         Ok(RingOperation::GetSigned { author: it.node()?, name: parse_key(it.word(1))? }.into())
     })
     .reads()
     .needs_network(),
-    plain("join", "store data for the network").parses(|_| Ok(RingOperation::Join.into())),
-    plain("unjoin", "stop storing, and hand the data to other nodes")
+    CommandSpec::plain("join", "store data for the network")
+        .parses(|_| Ok(RingOperation::Join.into())),
+    CommandSpec::plain("unjoin", "stop storing, and hand the data to other nodes")
         .parses(|_| Ok(RingOperation::Unjoin.into())),
     super::recover::COMMAND,
     withheld::COMMAND,
-    on_key("explain", "explain KEY", "show the route to the five positions of a key", (1, Some(1)))
+    on_key("explain", &[KEY], "show the route to the five positions of a key")
         .parses(|it| Ok(RingOperation::Explain(it.key()?).into()))
         .reads(),
-    plain("ring", "show this node's position on the ring, and its neighbours")
+    CommandSpec::plain("ring", "show this node's position on the ring, and its neighbours")
         .parses(|_| Ok(RingOperation::Position.into()))
         .reads(),
 ];
-
-const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
-    CommandSpec::new(name, name, help, (0, Some(0)), Completes::Nothing)
-}
 
 impl ChordNode {
     /// `withheld [drop|offer]`
@@ -425,7 +412,7 @@ fn options(Write { lease, expiry, force }: Write) -> Result<WriteOptions, Error>
         return Err(Error::usage(format!(
             "a lease or --force is not an option of a write in a chord network, whose keys have no \
              leases: leave it out. usage: {}",
-            SET.usage
+            SET.usage()
         )));
     }
     Ok(expiry.into_iter().fold(WriteOptions::new(), WriteOptions::expire_after))

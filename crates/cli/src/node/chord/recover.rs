@@ -10,17 +10,18 @@ use super::ChordNode;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::RingOperation;
 use crate::model::output::{Answer, Output, Style};
-use crate::model::spec::{CommandSpec, Completes};
+use crate::model::parameter::switch;
+use crate::model::spec::CommandSpec;
 use crate::node::monitor::Monitored as _;
+
+const ACCEPT_LOSS: &str = "--accept-loss";
 
 pub(super) const COMMAND: CommandSpec = CommandSpec::new(
     "recover",
-    "recover [--accept-loss]",
+    &[switch(ACCEPT_LOSS)],
     "give up all unreachable members for good; writes can be lost",
-    (0, Some(1)),
-    Completes::Nothing,
 )
-.parses(|it| Ok(RingOperation::Recover { accepts_loss: it.words == ["--accept-loss"] }.into()));
+.parses(|it| Ok(RingOperation::Recover { accepts_loss: it.words == [ACCEPT_LOSS] }.into()));
 
 impl ChordNode {
     pub(super) async fn recover(&self, accepts_loss: bool) -> Answer {

@@ -7,14 +7,13 @@ use super::remark;
 use crate::model::key;
 use crate::model::operation::{Decision, Operation};
 use crate::model::output::{Output, Style};
-use crate::model::spec::{CommandSpec, Completes};
+use crate::model::parameter::word;
+use crate::model::spec::CommandSpec;
 
 pub(crate) const COMMAND: CommandSpec = CommandSpec::new(
     "withheld",
-    "withheld [drop|offer]",
+    &[word("drop|offer").optional()],
     "list, drop or offer old keys that may have been deleted",
-    (0, Some(1)),
-    Completes::Nothing,
 )
 .parses(|it| Ok(Operation::Withheld(it.optional(0, Decision::parse)?).into()))
 .needs_network();

@@ -17,7 +17,8 @@ use crate::model::error::{Error, ErrorKind};
 use crate::model::names::{CANCEL, WAIT};
 use crate::model::operation::{FetchMode, FileOperation, Sharing};
 use crate::model::output::{Answer, Output, Style, name};
-use crate::model::spec::{CommandSpec, Completes};
+use crate::model::parameter::{Completes, PATH, word};
+use crate::model::spec::CommandSpec;
 use crate::term::progress::Progress;
 use arguments::place;
 use progress_bar::{Hashing, StageProgress, Step};
@@ -31,10 +32,8 @@ use update::Warnings;
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     CommandSpec::new(
         "share",
-        "share PATH ...",
+        &[PATH.repeated()],
         "share privately, and print the link; takes --exclude PATTERN and --once",
-        (1, None),
-        Completes::Paths,
     )
     .parses(|it| FileOperation::parse_share(it).map(Into::into))
     .in_background(),
@@ -42,23 +41,20 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     SHARED,
     CommandSpec::new(
         "fetch",
-        "fetch LINK [PATH]",
+        &[word("LINK"), PATH.optional()],
         "fetch into this directory, or to a path; takes --update and --force",
-        (1, Some(4)),
-        Completes::Nothing,
     )
+    .with_arity(1, Some(4))
     .parses(|it| FileOperation::parse_fetch(it).map(Into::into))
     .in_background(),
-    CommandSpec::plain(WAIT, "wait until share and fetch are done"),
-    CommandSpec::plain(CANCEL, "stop them"),
+    CommandSpec::plain(WAIT, "wait until share and fetch are done").no_subcommand(),
+    CommandSpec::plain(CANCEL, "stop them").no_subcommand(),
 ];
 
 pub(crate) const UNSHARE: CommandSpec = CommandSpec::new(
     "unshare",
-    "unshare PATH",
+    &[PATH.completing(Completes::Shared)],
     "stop sharing a file or directory",
-    (1, Some(1)),
-    Completes::Shared,
 )
 .parses(|it| Ok(FileOperation::Unshare(it.word(0).to_owned()).into()));
 

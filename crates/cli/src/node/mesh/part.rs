@@ -28,7 +28,7 @@ use crate::config::options::MeshOptions;
 use crate::model::error::Error;
 use crate::model::operation::{MeshOperation, Operation};
 use crate::model::output::{Answer, Output, Style, name, row};
-use crate::model::spec::Completes;
+use crate::model::parameter::Completes;
 use crate::node::files::{self, FilesPart};
 use crate::node::layer::{self, unsupported};
 use crate::term::progress::Progress;

@@ -20,7 +20,7 @@ use rs2p_mesh::MeshSocket;
 
 use crate::model::command::Command;
 use crate::model::error::Error;
-use crate::model::spec::{CommandSpec, Completes};
+use crate::model::spec::CommandSpec;
 
 pub(crate) use health::{Health, State};
 
@@ -55,22 +55,14 @@ pub(crate) trait Monitored: Sync {
     fn measure(&self);
 }
 
-pub(crate) const HEALTH: CommandSpec = CommandSpec::new(
-    "health",
-    "health",
-    "show whether the node can serve now",
-    (0, Some(0)),
-    Completes::Nothing,
-)
-.parses(|_| Ok(Command::Health))
-.reads();
+pub(crate) const HEALTH: CommandSpec =
+    CommandSpec::plain("health", "show whether the node can serve now")
+        .parses(|_| Ok(Command::Health))
+        .reads();
 
-pub(crate) const MEMBERS: CommandSpec = CommandSpec::new(
-    "members",
+pub(crate) const MEMBERS: CommandSpec = CommandSpec::plain(
     "members",
     "list the nodes of the network, with their state and share of the data",
-    (0, Some(0)),
-    Completes::Nothing,
 )
 .parses(|_| Ok(Command::Members))
 .reads();

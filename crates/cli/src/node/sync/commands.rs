@@ -16,7 +16,9 @@ use crate::model::budget::Share;
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::{Condition, etag};
 use crate::model::error::{Cause, Error, ErrorKind};
+use crate::model::names::FORCE;
 use crate::model::output::{Answer, Output, row};
+use crate::model::parameter::{EXPIRY, KEY, LEASE, VALUE, switch};
 use crate::model::spec::CommandSpec;
 use crate::model::values::Lease;
 use crate::model::{cost, json, key};
@@ -29,20 +31,18 @@ use crate::node::dictionary::{
 pub(super) const COMMANDS: &[CommandSpec] = &[
     on_key(
         "set",
-        "set KEY VALUE [LEASE] [--expire=TIME] [--force]",
+        &[KEY, VALUE, LEASE.optional(), EXPIRY, switch(FORCE)],
         "set a key, and lock it for other nodes",
-        (2, Some(5)),
     )
     .parses(Command::parse_set),
-    on_key("del", "del KEY [--force]", "delete a key (also: delete)", (1, Some(2)))
-        .parses(Command::parse_del),
-    on_key("entry", "entry KEY", "show a key's value, owner, age and lease", (1, Some(1)))
+    on_key("del", &[KEY, switch(FORCE)], "delete a key (also: delete)").parses(Command::parse_del),
+    on_key("entry", &[KEY], "show a key's value, owner, age and lease")
         .parses(|it| Ok(Command::Entry(it.key()?)))
         .reads(),
-    on_key("renew", "renew KEY [LEASE]", "start the lease of a key anew", (1, Some(2)))
+    on_key("renew", &[KEY, LEASE.optional()], "start the lease of a key anew")
         .parses(Command::parse_renew)
         .writes(),
-    on_key("release", "release KEY", "let other nodes write a key", (1, Some(1)))
+    on_key("release", &[KEY], "let other nodes write a key")
         .parses(|it| Ok(Command::Release(it.key()?)))
         .writes(),
     crate::node::dictionary::withheld::COMMAND,

@@ -10,7 +10,8 @@ use super::cluster::{Cluster, name};
 use super::{Kind, Options};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Style};
-use crate::model::spec::{CommandSpec, Completes};
+use crate::model::parameter::{Parameter, word};
+use crate::model::spec::CommandSpec;
 use crate::model::words;
 use crate::term::editor::{Editor, Terminal};
 use crate::term::input::{Input, Inputs, is_interactive, read_input};
@@ -257,11 +258,12 @@ impl Demo<'_> {
 }
 
 fn help() -> Output {
-    let list =
-        COMMANDS.iter().map(|it| json!({ "command": it.name, "usage": it.usage, "help": it.help }));
+    let list = COMMANDS
+        .iter()
+        .map(|it| json!({ "command": it.name, "usage": it.usage(), "help": it.help }));
     let output = Output::reply("help").field("commands", list.collect::<Json>());
     let line = |it: &CommandSpec| {
-        [(Style::Bold, format!("{:20}", it.usage)), (Style::Plain, it.help.to_owned())]
+        [(Style::Bold, format!("{:20}", it.usage())), (Style::Plain, it.help.to_owned())]
     };
     COMMANDS.iter().map(line).fold(output, Output::line).line([(Style::Faint, NOTE.to_owned())])
 }
@@ -295,23 +297,21 @@ fn usage(text: String) -> Error {
 }
 
 const COMMANDS: &[CommandSpec] = &[
-    command(
+    CommandSpec::new(
         "kill",
-        "kill [NUMBER...]",
+        &[NUMBERS],
         "kill these nodes, or a third of all, without warning them",
     ),
-    command(
+    CommandSpec::new(
         "revive",
-        "revive [NUMBER...]",
+        &[NUMBERS],
         "start these nodes again, or all, with their ids and data",
     ),
-    command("nodes", "nodes", "list the nodes, the dashboard and the commands to try"),
-    command("quit", "quit", "end all nodes, and remove their files (also: Ctrl-D)"),
+    CommandSpec::plain("nodes", "list the nodes, the dashboard and the commands to try"),
+    CommandSpec::plain("quit", "end all nodes, and remove their files (also: Ctrl-D)"),
 ];
 
-const fn command(name: &'static str, usage: &'static str, help: &'static str) -> CommandSpec {
-    CommandSpec::new(name, usage, help, (0, None), Completes::Nothing)
-}
+const NUMBERS: Parameter = word("NUMBER").list().optional();
 
 const NOTE: &str = "Commands such as `get` work in another terminal: `nodes` shows how.";
 
