@@ -53,6 +53,30 @@ def test_arguments_are_applied_or_reported(start):
     assert isinstance(rs2p.__version__, str)
 
 
+def test_a_bool_is_no_duration_and_a_lone_surrogate_no_text(start):
+    node = start()
+    for call in [
+        lambda: node.set("k", 1, expire=True),
+        lambda: node.set("k", 1, lease=False),
+        lambda: node.touch("k", "5"),
+        lambda: node.register("k", 1, expire=True),
+        lambda: node.lock("k", wait=True).acquire(),
+        lambda: start(call_timeout=True),
+    ]:
+        with pytest.raises(TypeError, match="a duration is seconds"):
+            call()
+    for call in [
+        lambda: node.get("\udcff"),
+        lambda: node.set("-\udcff", 1),
+        lambda: node.set("k", {"a": ["\ud800"]}),
+        lambda: node.watch("\udcff"),
+        lambda: node.lock("\udcff").acquire(),
+    ]:
+        with pytest.raises(rs2p.Usage, match="lone surrogate"):
+            call()
+    assert node.copy() == {}
+
+
 def test_a_value_that_would_end_the_connection_spares_its_watches(start):
     node = start()
     with node.watch() as changes:

@@ -149,8 +149,9 @@ def test_the_wait_for_a_lock_includes_the_search_for_a_member(ways, attach):
     _, first, _ = ways
     client = attach(first, client_timeout=3600)
     first.cut()
-    with pytest.raises(rs2p.Unreachable):
-        client.lock("job", wait=0.5).acquire()
+    for wait in (0.5, 0):
+        with pytest.raises(rs2p.Unreachable):
+            client.lock("job", wait=wait).acquire()
 
 
 def test_a_silent_address_does_not_delay_the_others(ways, attach):
@@ -272,6 +273,29 @@ def test_a_grant_that_arrives_late_does_not_last_longer(ways, attach):
         first.answers.set()
         assert guard.result()._deadlines[0] < granted + 60 + 1
     lock.release()
+
+
+@pytest.mark.parametrize("way", ["socket", "url"])
+def test_a_waiter_that_is_paused_past_its_lease_still_gets_the_lock(serve, python, token, way):
+    node = serve(name="paused")
+    code = """if True:
+        import rs2p, sys
+        access = {"token_file": sys.argv[2]} if "://" in sys.argv[1] else {}
+        client = rs2p.attach(sys.argv[1], client_timeout=3600, **access)
+        start = rs2p._link.Link.start
+        rs2p._link.Link.start = lambda *it: (start(*it), print("sent"))[0]
+        with client.lock("job", lease=4) as guard:
+            print(guard.token)
+    """
+    with node.lock("job"):
+        waiter = python(code, node.url if way == "url" else "paused", token)
+        assert waiter.stdout.readline() == "sent\n"
+        waiter.send_signal(signal.SIGSTOP)
+    late = int(until(lambda: is_locked(node, "job"))["token"])
+    time.sleep(4)
+    waiter.send_signal(signal.SIGCONT)
+    assert int(waiter.communicate(timeout=LIMIT)[0].split()[-1]) > late
+    assert waiter.returncode == 0
 
 
 def is_locked(node, key):

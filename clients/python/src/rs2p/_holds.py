@@ -9,7 +9,7 @@ from time import monotonic, time
 from typing import Any, Generic, TypeVar
 
 from ._client import Client
-from ._errors import Error, LockLost, Unreachable
+from ._errors import Error, LockLost, Timeout, Unreachable
 from ._link import Line, Request
 from ._pool import PAUSE
 from ._tasks import Box, Steps, log, sleep
@@ -118,33 +118,53 @@ class Hold(Renewed):
             raise self._error()
 
     def _acquire(self, key: Key, lease: Duration, wait: Duration | None) -> Steps[None]:
-        words = ["hold", key_word(key), duration_word(lease)]
-        pool, begun = self._pool, monotonic()
-        limit, patience = [] if wait is None else [duration_word(wait)], begun + pool.limits.silence
-        end = math.inf if wait is None else begun + seconds_of(wait)
+        self._words = ["hold", key_word(key), duration_word(lease)]
+        limit = [] if wait is None else [duration_word(wait)]
+        end = math.inf if wait is None else monotonic() + seconds_of(wait)
         try:
-            while True:
-                try:
-                    grant = yield from self._ask([*words, *limit], None, math.inf)
+            for _ in range(_MAX_LATE_GRANTS):
+                grant = yield from self._request_grant(limit, end)
+                self._renew(grant)
+                if self._left() > seconds_of(lease) / 4:
                     break
-                except Error as error:
-                    if self._request and self._request.link and not error.answer:
-                        patience = monotonic() + pool.limits.silence  # A node has served until now.
-                    if wait:
-                        patience = min(patience, end)
-                    if not pool.can_repeat(error) or monotonic() >= patience:
-                        raise
-                yield from sleep(PAUSE)
-                limit = limit and [duration_word(max(end - monotonic(), 0))]
-            self._words, self.token, self.warning = words, int(grant["token"]), grant["warning"]
-            self._renew(grant)
+                # This process was paused, or the grant was delayed. Nothing has run under it.
+                yield from self._return_grant()
+                limit = _rest(limit, end)
+            else:
+                raise Timeout("each grant of the lock has arrived too late: choose a longer lease")
+            self.token, self.warning = int(grant["token"]), grant["warning"]
             self.check()
             if self.warning:
                 log.warning("lock %s: %s", grant["key"], self.warning)
-            pool.tasks.spawn(self._follow())
+            self._pool.tasks.spawn(self._follow())
         except BaseException:
             self._cancel()
             raise
+
+    def _request_grant(self, limit: list[str], end: float) -> Steps[Object]:
+        pool, begun = self._pool, monotonic()
+        patience = begun + pool.limits.silence
+        while True:
+            try:
+                return (yield from self._ask([*self._words, *limit], None, math.inf))
+            except Error as error:
+                if self._request and self._request.link and not error.answer:
+                    patience = monotonic() + pool.limits.silence  # A node has served until now.
+                # Even a single attempt passes over members that fail at once.
+                patience = min(patience, max(end, begun + _SHORTEST_SEARCH))
+                if not pool.can_repeat(error) or monotonic() >= patience:
+                    raise
+            yield from sleep(PAUSE)
+            limit = _rest(limit, end)
+
+    def _return_grant(self) -> Steps[None]:
+        """Waits for the release, because a further request could find the lock taken before."""
+        assert self._request
+        self._request.cancel()
+        self._is_resuming, deadline = False, monotonic() + self._pool.limits.silence
+        while isinstance(line := (yield from self._lines.take(deadline)), dict):
+            if line["event"] == "end":
+                break
 
     def _release(self) -> Steps[None]:
         """Waits until the lock is free, or has run out."""
@@ -313,9 +333,18 @@ class Kept(Renewed):
             self._on_loss()
 
 
+def _rest(limit: list[str], end: float) -> list[str]:
+    """The word for what is left of a wait, if that has a limit."""
+    return limit and [duration_word(max(end - monotonic(), 0))]
+
+
 def _warn_unreleased(key: str, reason: object) -> None:
     log.warning("%s may stay until it expires: %s", key, reason)
 
 
 #: The part of a lock's time that is certain by URL, where clocks differ in speed.
 _CERTAIN = 0.98
+#: After so many grants that have arrived too late to be of use, the lease counts as too short.
+_MAX_LATE_GRANTS = 3
+#: Seconds for which a lock looks for a member, however short its wait is.
+_SHORTEST_SEARCH = 1.0

@@ -20,7 +20,7 @@ from typing import Protocol, Union
 from . import _fork
 from ._errors import Error, TooLarge, Unreachable, Unresponsive, error_of
 from ._tasks import Box, start_thread
-from ._values import Object, value_word
+from ._values import Object, utf8, value_word
 from ._wire import CHUNK, NO_SIGPIPE, Wire
 
 Line = Union[Object, Error]
@@ -78,8 +78,8 @@ class Request(Box[Line]):
             if data is not None:
                 at = 3 if words[0] == "set_if" else 2
                 words = [*words[:at], value_word(data), *words[at + 1 :]]
-            return f"[{','.join(map(encode_basestring, words))}]\n".encode()
-        text = f'"words":[{",".join(map(encode_basestring, words))}]'.encode()
+            return utf8(f"[{','.join(map(encode_basestring, words))}]\n")
+        text = utf8(f'"words":[{",".join(map(encode_basestring, words))}]')
         # The node would end the connection, and with it the calls of others.
         if len(text) > _LONGEST_REQUEST or (data and len(data) > _LARGEST_VALUE):
             raise TooLarge("a value has at most 16 MiB, and a call 34 MiB")

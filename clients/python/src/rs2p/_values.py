@@ -64,10 +64,19 @@ class Message:
 def key_word(key: Key) -> str:
     if isinstance(key, str):
         # The node would read these as bytes, or as an option.
-        return "hex:" + key.encode().hex() if key.startswith(("hex:", "-")) else key
+        return "hex:" + utf8(key).hex() if key.startswith(("hex:", "-")) else key
     if isinstance(key, (bytes, bytearray, memoryview)):
         return "hex:" + key.hex()
     raise TypeError(f"a key is str or bytes, not {type(key).__name__}")
+
+
+def utf8(text: str) -> bytes:
+    try:
+        return text.encode()
+    except UnicodeEncodeError as error:
+        which = ascii(text[error.start])
+        remedy = "give it as bytes, for example from `os.fsencode`"
+        raise Usage(f"a key or value has the lone surrogate {which}: {remedy}") from None
 
 
 def value_word(value: Any) -> str:
@@ -88,7 +97,11 @@ def stored(value: Any) -> Any:
 
 
 def seconds_of(duration: Duration) -> float:
-    return duration.total_seconds() if isinstance(duration, timedelta) else duration
+    if isinstance(duration, timedelta):
+        return duration.total_seconds()
+    if isinstance(duration, bool) or not hasattr(duration, "__float__"):
+        raise TypeError(f"a duration is seconds or a timedelta, not {type(duration).__name__}")
+    return duration
 
 
 def duration_word(duration: Duration) -> str:
