@@ -3,6 +3,7 @@
 
 const { randomUUID } = require("node:crypto");
 const { Rs2pError } = require("./error.js");
+const { checkDuration } = require("./options.js");
 
 /** @typedef {string | Uint8Array} Key Text and its UTF-8 bytes are the same key. */
 /** @typedef {Record<string, any>} Answer One line of the node. */
@@ -18,6 +19,13 @@ class Ext {
 
 /** Always as bytes, so that no key is mistaken for an option. @param {Key} key */
 function keyWord(key) {
+  if (typeof key === "string" && key.length <= SHORT_KEY) {
+    // A Buffer costs more than this loop.
+    let [word, at] = ["hex:", 0];
+    for (; at < key.length && key.charCodeAt(at) < ASCII.length; at++)
+      word += ASCII[key.charCodeAt(at)];
+    if (at === key.length) return word;
+  }
   if (key instanceof Uint8Array || (typeof key === "string" && key.isWellFormed())) {
     return `hex:${hex(key)}`;
   }
@@ -28,7 +36,10 @@ function keyWord(key) {
 const valueWord = (value) => `json:exact:${encode(value, 0)}`;
 
 /** @param {number} milliseconds */
-const timeWord = (milliseconds) => `${Math.ceil(milliseconds)}ms`;
+function timeWord(milliseconds) {
+  checkDuration(milliseconds);
+  return `${Math.ceil(milliseconds)}ms`;
+}
 
 /** @param {any} value @param {number} depth @returns {string} */
 function encode(value, depth) {
@@ -103,6 +114,12 @@ function plainForm(answer) {
  * @returns {Answer}
  */
 function parse(line) {
+  const read = line.length < 1024 && READ.exec(line);
+  if (read) {
+    const [call, key, value] = [Number(read[1]), read[2], read[3]];
+    if (value !== undefined) return { call, reply: "get", key, value };
+    return { call, reply: "get", key, bytes: Number(read[4]) };
+  }
   if (!/[:,[]-?\d{16}/.test(line)) return JSON.parse(line);
   const mark = randomUUID();
   let inString = false;
@@ -127,6 +144,11 @@ const isPlain = (value) =>
 const hex = (/** @type {Key} */ data) => Buffer.from(data).toString("hex");
 const bytes = (/** @type {string} */ text) => Buffer.from(text, "hex");
 
+const ASCII = Array.from({ length: 128 }, (_, code) => hex(String.fromCharCode(code)));
+const SHORT_KEY = 64;
+/** The reply to `get` with a text without escapes, or with raw bytes. */
+const READ =
+  /^\{"call":(\d{1,15}),"reply":"get","key":"([^"\\]*)",(?:"value":"([^"\\]*)"|"bytes":(\d{1,9}))\}$/;
 const TAGS = ["bin", "ext", "$f32", "$f64", "$map"];
 /** Protects the stack. The node's limit is lower. */
 const MAX_DEPTH = 512;

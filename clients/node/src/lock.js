@@ -2,7 +2,7 @@
 
 const { keyWord, timeWord } = require("./codec.js");
 const { Rs2pError } = require("./error.js");
-const { only } = require("./options.js");
+const { checkDuration, only } = require("./options.js");
 
 /** @import { Call, Request } from "./call.js" */
 /** @import { Answer, Key } from "./codec.js" */
@@ -58,12 +58,29 @@ class Lock {
   /** @param {Control} control @param {Key} key @param {LockOptions} [options] */
   static async acquire(control, key, options) {
     const { lease = 30_000, wait = Infinity, signal } = only(options, ["lease", "wait", "signal"]);
-    const lock = new Lock(control, keyWord(key), lease);
-    lock.#hold = control.start(lock.#request(wait), { signal });
+    checkDuration(wait);
+    const [word, end] = [keyWord(key), performance.now() + Number(wait)];
+    for (let late = 0; late < MAX_LATE_GRANTS; late++) {
+      const left = late === 0 ? wait : Math.max(0, end - performance.now());
+      try {
+        return await Lock.#take(new Lock(control, word, lease), left, signal);
+      } catch (error) {
+        // This process was paused, or the grant was delayed. Nothing has run under it.
+        if (signal?.aborted || !(error instanceof Rs2pError && error.kind === "lock_lost"))
+          throw error;
+      }
+    }
+    const text = "each grant of the lock has arrived too late: choose a longer lease";
+    throw new Rs2pError("timeout", text);
+  }
+
+  /** @param {Lock} lock @param {number} wait @param {AbortSignal} [signal] */
+  static async #take(lock, wait, signal) {
+    lock.#hold = lock.#control.start(lock.#request(wait), { signal });
     await lock.#hold.reply;
     try {
       // The deadline counts from the request, which may have waited for long.
-      if (lock.#renews && lock.remaining < lease / 2) await lock.#confirm(signal);
+      if (lock.#renews && lock.remaining < lock.#lease / 2) await lock.#confirm(signal);
       signal?.throwIfAborted();
       lock.#check();
       lock.signal.throwIfAborted();
@@ -239,6 +256,8 @@ class Lock {
   }
 }
 
+/** After so many grants that have arrived too late to be of use, the lease counts as too short. */
+const MAX_LATE_GRANTS = 3;
 /** Longer timers would fire at once. */
 const MAX_DELAY = 2 ** 30;
 

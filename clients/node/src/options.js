@@ -34,8 +34,15 @@ function only(options, names) {
 const keyOptions = (options, all) =>
   typeof options === "number" && Array.isArray(all[2]) ? {} : only(options, CALL);
 
+/** Refuses what only a conversion would turn into a time, as `true`. @param {unknown} time */
+function checkDuration(time) {
+  if (typeof time !== "boolean" && !(time instanceof Date) && !Number.isNaN(Number(time))) return;
+  throw new Rs2pError("usage", `a duration is a number of milliseconds, not ${time}`);
+}
+
 /** @param {number} timeout */
 function checkTimeout(timeout) {
+  checkDuration(timeout);
   if (timeout >= 1 && timeout < 2 ** 30) return;
   throw new Rs2pError("usage", "`timeout` is out of range: give 1 to 2 ** 30 milliseconds");
 }
@@ -65,6 +72,7 @@ const CALL = ["signal", "timeout"];
 
 exports.only = only;
 exports.keyOptions = keyOptions;
+exports.checkDuration = checkDuration;
 exports.checkTimeout = checkTimeout;
 exports.onAbort = onAbort;
 exports.CALL = CALL;

@@ -282,6 +282,9 @@ describe("with a scripted node", suite, () => {
   it("arguments of another shape are refused", async (t) => {
     const client = await scripted(t, {});
     await fails(client.set("a", 1, 1000), "usage");
+    for (const it of [{ expire: true }, { lease: new Date() }, { timeout: true }, { expire: "1s" }])
+      await fails(client.set("a", 1, it), "usage");
+    await fails(client.lock("a", { wait: true }), "usage");
     for (const it of [["ab"], Promise.resolve({})]) await fails(client.update(it), "usage");
   });
 
@@ -298,11 +301,15 @@ describe("with a scripted node", suite, () => {
   it("a lock ends at the earlier deadline, unless it is renewed", async (t) => {
     const far = { left_ms: lease, until_ms: Date.now() + lease };
     const grant = { reply: "hold", token: "1", ...far };
-    for (const near of [{ left_ms: 500 }, { until_ms: Date.now() }]) {
+    // A grant that is over on arrival is requested again.
+    for (const [near, kind] of [
+      [{ left_ms: 500 }, "lock_lost"],
+      [{ until_ms: Date.now() }, "timeout"],
+    ]) {
       const client = await scripted(t, { hold: [{ ...grant, ...near }] });
       await fails(
         client.withLock("a", (it) => once(it.signal, "abort"), { lease: 1000 }),
-        "lock_lost",
+        kind,
       );
     }
     const client = await scripted(t, {

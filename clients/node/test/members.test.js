@@ -144,7 +144,20 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     a.answers.lock_renew = () => ({ reply: "lock_renew", left_ms: 0.9 * lease });
     await client.withLock("job", (lock) => assert.ok(lock.remaining > lease / 2), { lease });
     a.answers.lock_renew = () => ({ error: "it has ended", kind: "conflict" });
-    await fails(client.withLock("job", assert.fail, { lease }), "lock_lost");
+    await fails(client.withLock("job", assert.fail, { lease }), "timeout");
+  });
+
+  it("a grant that has ended during a pause is given back, and requested again", async (t) => {
+    const [client, a] = await scriptedMembers(t, [{}]);
+    const grants = [
+      { ...grant, left_ms: 1 },
+      { ...grant, token: "8" },
+    ];
+    a.answers.hold = () => grants.shift();
+    a.answers.lock_renew = () => ({ error: "it has ended", kind: "conflict" });
+    assert.equal(await client.withLock("job", (lock) => lock.token, { lease, wait: 0 }), 8n);
+    assert.deepEqual(a.log, ["hold job", "lock_renew job", "hold job"]);
+    assert.equal(a.cancelled[0], a.calls[0].call);
   });
 
   it("a wait for a lock and a registered key move on", async (t) => {
