@@ -20,6 +20,8 @@ class Connection {
   #size = 0;
   /** @type {Answer | undefined} */
   #header;
+  /** What errors call the other side. */
+  #node;
   #onLine;
   #onEnd;
   /** Why it has ended. @type {Rs2pError | undefined} */
@@ -33,13 +35,14 @@ class Connection {
    * @param {(error: Rs2pError) => void} onEnd Called once, and not before the constructor returns.
    */
   constructor(endpoint, onLine, onEnd) {
+    this.#node = endpoint.isRemote ? `the node at ${endpoint.name}` : "the node";
     this.#onLine = onLine;
     this.#onEnd = onEnd;
     try {
       this.#hangUp = endpoint.dial(
-        (socket) =>
-          this.#use(socket, endpoint.isRemote ? `the node at ${endpoint.name}` : "the node"),
+        (socket) => this.#use(socket),
         (error) => this.end(error),
+        (buffer, length) => this.#read(buffer, length),
       );
     } catch (error) {
       const text = `cannot connect to ${endpoint.name}: ${error}`;
@@ -78,34 +81,38 @@ class Connection {
     this.#onEnd(error);
   }
 
-  /** @param {Socket} socket @param {string} node */
-  #use(socket, node) {
+  /** @param {Socket} socket */
+  #use(socket) {
+    const node = this.#node;
     this.#socket = socket;
     socket.on("error", (it) => this.end(unreachable(`${node} cannot be reached: ${it.message}`)));
     socket.on("close", () => this.end(unreachable(`${node} has ended`)));
-    socket.on("data", (chunk) => {
-      this.activity++;
-      try {
-        this.#receive(chunk);
-      } catch (error) {
-        this.end(new Rs2pError("failed", `the answer of ${node} cannot be read: ${error}`));
-      }
-    });
+    socket.on("data", (chunk) => this.#read(chunk, chunk.length));
     if (this.error) socket.destroy();
     this.flush();
   }
 
-  /** @param {Buffer} chunk */
-  #receive(chunk) {
+  /** @param {Buffer} chunk Only valid during this call. @param {number} length */
+  #read(chunk, length) {
+    this.activity++;
+    try {
+      this.#receive(chunk, length);
+    } catch (error) {
+      this.end(new Rs2pError("failed", `the answer of ${this.#node} cannot be read: ${error}`));
+    }
+  }
+
+  /** @param {Buffer} chunk @param {number} length */
+  #receive(chunk, length) {
     let start = 0;
     while (!this.error) {
       const header = this.#header;
-      if (!header && start === chunk.length) return;
+      if (!header && start === length) return;
       const end = header ? start + header.bytes - this.#size : chunk.indexOf(NEWLINE, start);
-      if (end < 0 || end > chunk.length) return this.#keep(chunk.subarray(start));
+      if (end < 0 || end + (header ? 0 : 1) > length) return this.#keep(chunk, start, length);
       if (header) {
         this.#header = undefined;
-        header.value = this.#take(chunk.subarray(start, end));
+        header.value = this.#take(chunk, start, end);
         start = end;
         this.#onLine(header);
         continue;
@@ -113,7 +120,7 @@ class Connection {
       const answer = parse(
         this.#size === 0
           ? chunk.toString("utf8", start, end)
-          : this.#take(chunk.subarray(start, end)).toString(),
+          : this.#take(chunk, start, end).toString(),
       );
       start = end + 1;
       if (hasRawValue(answer)) this.#header = answer;
@@ -121,18 +128,26 @@ class Connection {
     }
   }
 
-  /** @param {Buffer} part */
-  #keep(part) {
-    if (part.length > 0) this.#parts.push(part);
-    this.#size += part.length;
+  /** @param {Buffer} chunk @param {number} start @param {number} end */
+  #keep(chunk, start, end) {
+    if (end > start) this.#parts.push(copy(chunk, start, end));
+    this.#size += end - start;
     if (this.#size > MAX_STRING_LENGTH) throw new RangeError("it is too long");
   }
 
-  /** A copy, so that a small value does not keep a whole chunk in memory. @param {Buffer} last */
-  #take(last) {
+  /** The kept parts, and the last one. @param {Buffer} chunk @param {number} start @param {number} end */
+  #take(chunk, start, end) {
+    if (this.#size === 0) return copy(chunk, start, end);
     this.#size = 0;
-    return Buffer.concat([...this.#parts.splice(0), last]);
+    return Buffer.concat([...this.#parts.splice(0), chunk.subarray(start, end)]);
   }
+}
+
+/** @param {Buffer} chunk @param {number} start @param {number} end */
+function copy(chunk, start, end) {
+  const bytes = Buffer.allocUnsafe(end - start);
+  chunk.copy(bytes, 0, start, end);
+  return bytes;
 }
 
 /**
@@ -142,6 +157,9 @@ class Connection {
 function encodeWords(words) {
   // The node would not answer, and later answers would reach the wrong callers.
   if (words.length === 0) throw new Rs2pError("usage", "the command is empty");
+  const [name = "", key = ""] = words;
+  // Most reads. This is faster than `JSON.stringify`.
+  if (words.length === 2 && PLAIN.test(name) && PLAIN.test(key)) return `["${name}","${key}"]`;
   const text = JSON.stringify(words);
   if (text.includes("\\ud") && !words.every((word) => word.isWellFormed()))
     throw new Rs2pError("usage", "an argument is not a well-formed string");
@@ -159,6 +177,8 @@ const hasRawValue = ({ bytes, call, event }) =>
 const unreachable = (/** @type {string} */ text) => new Rs2pError("unreachable", text);
 
 const NEWLINE = 10;
+/** A word that needs no escapes, and is far below the limits. */
+const PLAIN = /^[\w:]{0,1024}$/;
 const MAX_JOINED = 1 << 16;
 /** The node's limit, less room for the fields around the words. */
 const MAX_LINE = (34 << 20) - 100;

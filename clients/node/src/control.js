@@ -6,6 +6,7 @@ const { Rs2pError, closed } = require("./error.js");
 const { Members } = require("./members.js");
 const { checkTimeout } = require("./options.js");
 const { Order } = require("./order.js");
+const { Table } = require("./table.js");
 
 /** @import { Request } from "./call.js" */
 /** @import { Endpoint } from "./endpoint.js" */
@@ -15,8 +16,8 @@ const { Order } = require("./order.js");
 /** All calls of one client, from their start to the client's end. */
 class Control {
   #order = new Order();
-  /** @type {Set<Call>} */
-  #calls = new Set();
+  /** @type {Table<Call, true>} */
+  #calls = new Table();
   /** @type {Promise<void> | undefined} */
   #closing;
   #isOrdered;
@@ -52,7 +53,7 @@ class Control {
       throw new Rs2pError("usage", "`signal` is not an AbortSignal");
     options.signal?.throwIfAborted();
     const call = new Call(this.members, request, options, this.#onOver);
-    this.#calls.add(call);
+    this.#calls.set(call, true);
     if (request.keys === "earlier") this.#afterAll(call);
     else if (request.keys) this.#order.add(call, this.#strictness());
     else call.begin();
@@ -72,7 +73,7 @@ class Control {
   async #close() {
     this.isClosed = this.members.isClosing = true;
     // From the last one on, so that the end of a call does not start the next.
-    for (const call of [...this.#calls].reverse()) {
+    for (const [call] of this.#calls.entries().reverse()) {
       const { releases, stream } = call.request;
       if (!releases && !(stream?.holds && call.hasReplied)) call.giveUp(closed());
     }

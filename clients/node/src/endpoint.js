@@ -14,8 +14,9 @@ const { Rs2pError } = require("./error.js");
  * @typedef {object} Endpoint
  * @property {string} name
  * @property {boolean} isRemote
- * @property {(use: (socket: net.Socket) => void, fail: (error: Rs2pError) => void) => () => void} dial
- *   Returns a function that ends the attempt.
+ * @property {(use: (socket: net.Socket) => void, fail: (error: Rs2pError) => void,
+ *   read: (buffer: Buffer, length: number) => void) => () => void} dial Returns a function that ends
+ *   the attempt. Data arrives as events of the socket, or in a buffer that `read` only borrows.
  */
 
 /**
@@ -37,22 +38,31 @@ class LocalEndpoint {
   }
 
   /** @type {Endpoint["dial"]} */
-  dial(use) {
+  dial(use, _, read) {
+    // This saves the stream of the socket, and an allocation for each reply.
+    const onread = {
+      buffer: BUFFER,
+      callback: (/** @type {number} */ length) => (read(BUFFER, length), true),
+    };
+    const connect = (/** @type {string} */ path) => net.connect({ path, onread });
     const isLong = process.platform !== "win32" && Buffer.byteLength(this.name) > MAX_PATH;
-    const socket = isLong ? connectByLink(this.name) : net.connect(this.name);
+    const socket = isLong ? connectByLink(this.name, connect) : connect(this.name);
     use(socket);
     return () => socket.destroy();
   }
 }
 
-/** Reaches a socket whose path is too long for an address. @param {string} target */
-function connectByLink(target) {
+/**
+ * Reaches a socket whose path is too long for an address.
+ * @param {string} target @param {(path: string) => net.Socket} connect
+ */
+function connectByLink(target, connect) {
   // TMPDIR may be as long as the path.
   const folder = fs.mkdtempSync("/tmp/rs2p-");
   const remove = () => fs.rmSync(folder, { recursive: true, force: true });
   try {
     fs.symlinkSync(path.resolve(target), `${folder}/socket`);
-    return net.connect(`${folder}/socket`).once("connect", remove).once("close", remove);
+    return connect(`${folder}/socket`).once("connect", remove).once("close", remove);
   } catch (error) {
     remove();
     throw error;
@@ -191,6 +201,8 @@ const usage = (/** @type {string} */ text) => new Rs2pError("usage", text);
 
 /** Bytes of the path in a socket address on macOS. Linux allows 107. */
 const MAX_PATH = 103;
+/** Takes what any control socket receives, for one call of its reader. */
+const BUFFER = Buffer.allocUnsafeSlow(1 << 16);
 const MAX_REFUSAL = 16 << 10;
 
 exports.LocalEndpoint = LocalEndpoint;

@@ -3,6 +3,7 @@
 const { Connection, encodeWords } = require("./connection.js");
 const { Rs2pError, closed } = require("./error.js");
 const { PlainCalls } = require("./plain.js");
+const { Table } = require("./table.js");
 
 /** @import { Call } from "./call.js" */
 /** @import { Answer } from "./codec.js" */
@@ -16,8 +17,8 @@ const { PlainCalls } = require("./plain.js");
 
 /** The calls to one node, on one connection. It ends if the node shows no sign of life. */
 class Link {
-  /** The calls whose last line has not arrived. @type {Map<number, Call>} */
-  #calls = new Map();
+  /** The calls whose last line has not arrived. @type {Table<number, Call>} */
+  #calls = new Table();
   /** Those among them that are no streams. */
   #running = 0;
   #lastCall = 0;
@@ -132,7 +133,7 @@ class Link {
   retire() {
     this.#isRetired = true;
     const error = new Rs2pError("unreachable", `the client has left ${this.endpoint.name}`);
-    for (const [id, call] of [...this.#calls]) {
+    for (const [id, call] of this.#calls.entries()) {
       const how = call.departure();
       if (how === "stay") continue;
       if (how === "cancel") this.#connection.write(`{"cancel":${id}}\n`);
@@ -227,7 +228,7 @@ class Link {
     clearInterval(this.#timer);
     this.#listener.onChange(this);
     this.#asker?.({});
-    for (const [id, call] of [...this.#calls]) {
+    for (const [id, call] of this.#calls.entries()) {
       this.#forget(id, call);
       call.lose(error, true);
     }

@@ -83,7 +83,7 @@ class Members {
 
   /** @param {Call} call */
   forget(call) {
-    this.#waiting.delete(call);
+    if (this.#waiting.size > 0) this.#waiting.delete(call);
   }
 
   /** Prefers another member to this one, if one is ready. @param {Link | undefined} link */

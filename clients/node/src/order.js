@@ -1,6 +1,8 @@
 // A node runs calls concurrently. This module holds back those that have to follow others.
 "use strict";
 
+const { Table } = require("./table.js");
+
 /** @import { Call, Limit } from "./call.js" */
 
 /**
@@ -25,10 +27,10 @@
 /** @typedef {{ call: Call, groups: Group[], blocked: number, runs: boolean, limit?: Limit }} Turn */
 
 class Order {
-  /** The last group of each lane in use. @type {Map<string, Group>} */
-  #lanes = new Map();
-  /** @type {Map<Call, Turn>} */
-  #turns = new Map();
+  /** The last group of each lane in use. @type {Table<string, Group>} */
+  #lanes = new Table();
+  /** @type {Table<Call, Turn>} */
+  #turns = new Table();
   /** Those that wait only for a place, from `#head` on. @type {Turn[]} */
   #ready = [];
   #head = 0;
@@ -51,7 +53,7 @@ class Order {
 
   /** The replies to all calls so far that are not over. */
   replies() {
-    return Array.from(this.#turns.keys(), (call) => call.reply);
+    return this.#turns.entries().map(([call]) => call.reply);
   }
 
   /** @param {Call} call */
@@ -116,7 +118,7 @@ class Order {
   /** @param {Limit} [limit] */
   #start(limit) {
     // A call can end while it begins. A loop instead of recursion protects the stack.
-    if (this.#isStarting) return;
+    if (this.#isStarting || this.#ready.length === 0) return;
     this.#isStarting = true;
     while (this.#running < MAX_RUNNING && this.#head < this.#ready.length) {
       const turn = /** @type {Turn} */ (this.#ready[this.#head++]);
@@ -125,8 +127,7 @@ class Order {
       this.#running++;
       turn.call.begin(turn.limit ?? limit);
     }
-    if (this.#head === this.#ready.length) this.#ready.length = this.#head = 0;
-    else if (this.#head > this.#ready.length / 2) {
+    if (this.#head > this.#ready.length / 2) {
       this.#ready = this.#ready.slice(this.#head);
       this.#head = 0;
     }
