@@ -71,7 +71,7 @@ class Lock {
       }
     }
     const text = "each grant of the lock has arrived too late: choose a longer lease";
-    throw new Rs2pError("timeout", text);
+    throw new Rs2pError("lock_lost", text);
   }
 
   /** @param {Lock} lock @param {number} wait @param {AbortSignal} [signal] */

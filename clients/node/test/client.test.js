@@ -301,15 +301,11 @@ describe("with a scripted node", suite, () => {
   it("a lock ends at the earlier deadline, unless it is renewed", async (t) => {
     const far = { left_ms: lease, until_ms: Date.now() + lease };
     const grant = { reply: "hold", token: "1", ...far };
-    // A grant that is over on arrival is requested again.
-    for (const [near, kind] of [
-      [{ left_ms: 500 }, "lock_lost"],
-      [{ until_ms: Date.now() }, "timeout"],
-    ]) {
+    for (const near of [{ left_ms: 500 }, { until_ms: Date.now() }]) {
       const client = await scripted(t, { hold: [{ ...grant, ...near }] });
       await fails(
         client.withLock("a", (it) => once(it.signal, "abort"), { lease: 1000 }),
-        kind,
+        "lock_lost",
       );
     }
     const client = await scripted(t, {

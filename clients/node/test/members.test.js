@@ -144,7 +144,7 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     a.answers.lock_renew = () => ({ reply: "lock_renew", left_ms: 0.9 * lease });
     await client.withLock("job", (lock) => assert.ok(lock.remaining > lease / 2), { lease });
     a.answers.lock_renew = () => ({ error: "it has ended", kind: "conflict" });
-    await fails(client.withLock("job", assert.fail, { lease }), "timeout");
+    await fails(client.withLock("job", assert.fail, { lease }), "lock_lost");
   });
 
   it("a grant that has ended during a pause is given back, and requested again", async (t) => {
