@@ -199,6 +199,9 @@ def test_a_node_without_numbered_calls_serves_as_before(start, relay, home):
             assert repr([node["k"], next_of(changes, "update").value]) == repr([value] * 2)
         with node.lock("job", lease=3600), pytest.raises(rs2p.Conflict):
             node.lock("job", wait=0).acquire()
+        for call in (lambda: node.ttl("k"), lambda: node.set_many({"k": 2}, expire=5)):
+            with pytest.raises(rs2p.Unsupported, match="upgrade"):
+                call()
         node.lock("job", lease=3600, wait=LIMIT).acquire()
         asyncio.run(read())
     with owner.lock("job", wait=LIMIT):

@@ -9,7 +9,7 @@ from time import monotonic, time
 from typing import Any, Generic, TypeVar
 
 from ._client import Client
-from ._errors import Error, LockLost, Timeout, Unreachable
+from ._errors import Error, LockLost, Unreachable
 from ._link import Line, Request
 from ._pool import PAUSE
 from ._tasks import Box, Steps, log, sleep
@@ -131,7 +131,7 @@ class Hold(Renewed):
                 yield from self._return_grant()
                 limit = _rest(limit, end)
             else:
-                raise Timeout("each grant of the lock has arrived too late: choose a longer lease")
+                raise LockLost("each grant of the lock has arrived too late: choose a longer lease")
             self.token, self.warning = int(grant["token"]), grant["warning"]
             self.check()
             if self.warning:

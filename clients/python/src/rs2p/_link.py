@@ -18,7 +18,7 @@ from time import monotonic
 from typing import Protocol, Union
 
 from . import _fork
-from ._errors import Error, TooLarge, Unreachable, Unresponsive, error_of
+from ._errors import Error, TooLarge, Unreachable, Unresponsive, Unsupported, error_of
 from ._tasks import Box, start_thread
 from ._values import Object, utf8, value_word
 from ._wire import CHUNK, NO_SIGPIPE, Wire
@@ -74,6 +74,8 @@ class Request(Box[Line]):
         """A numbered call lacks its beginning."""
         words, data = self.words, self.data
         if not has_numbers:
+            if words[0] in _NEW or " ".join(words[:2]).startswith("update --expire="):
+                raise Unsupported(_TOO_OLD)
             words = ["watch"] if words[0] == "watch_messages" else words
             if data is not None:
                 at = 3 if words[0] == "set_if" else 2
@@ -471,6 +473,9 @@ class Link:
 
 
 _END = {"event": "end"}
+#: The commands that came together with numbered calls.
+_NEW = frozenset(["incr", "ttl", "expire", "get_many", "keep"])
+_TOO_OLD = "the node runs an earlier release of rs2p, which lacks this function: upgrade it"
 _parse_json = json.JSONDecoder().raw_decode
 #: Calls in progress on one link, besides streams. Further ones wait in the client.
 _MAX_CALLS = 1024
