@@ -92,7 +92,7 @@ pub(super) async fn stop(target: &Target) -> Result<(), Error> {
 
 /// Prints an answer, and turns a failed command into a failure of this program.
 pub(super) fn finish(target: &Target, answer: &Output) -> Result<(), Error> {
-    let error = answer.get("error").and_then(Json::as_str);
+    let error = answer.error_text();
     if target.json {
         stdout::write(answer.to_json().as_bytes())?;
     } else if error.is_none() && !target.quiet {

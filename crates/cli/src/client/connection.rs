@@ -148,7 +148,7 @@ impl Connection {
     async fn begin_calls(&mut self, interval: &str) -> Result<(), Error> {
         let sent = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
         let reply = self.ask(&[HELLO, interval], |_| {}).await?;
-        if let Some(error) = reply.get("error").and_then(|it| it.as_str()) {
+        if let Some(error) = reply.error_text() {
             let is_full = reply.get("kind") == Some(&serde_json::json!(ErrorKind::Full));
             return Err(if is_full { Error::new(ErrorKind::Full, error) } else { self.outdated() });
         }

@@ -19,6 +19,7 @@ use crate::config::home::Places;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::{FetchMode, Sharing};
 use crate::model::output::Answer;
+use crate::model::replies::files::OUTDATED;
 use crate::node::files::{NO_PUBLIC_UPDATE, STAGED, arguments, fetch_directly, refuse_nested};
 use crate::term::signals::Signals;
 
@@ -152,7 +153,7 @@ async fn deliver(target: &Target, word: &str, options: &FetchOptions) -> Result<
     let directory = pipes::private_directory()?;
     let copy = directory.path().join("copy");
     let reply = receive(target, word, &copy, relay, FetchMode::File).await?;
-    if reply.check()?.get("outdated").is_some() {
+    if reply.check()?.get(OUTDATED).is_some() {
         notices::warn("the file has changed at the sharer since the link was made");
     }
     // The sharer may have ended, and taken the only other copy with it.

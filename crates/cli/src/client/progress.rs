@@ -8,6 +8,7 @@ use indicatif::{MultiProgress, ProgressBar};
 use serde_json::Value as Json;
 
 use crate::model::output::{Output, printable};
+use crate::model::replies::files::Advance;
 use crate::node::files::progress_bar::{BYTES, VALUES, advance, style};
 
 /// A bar, once there is something to show. It is invisible where no terminal is.
@@ -33,14 +34,13 @@ impl Bar {
             }
             _ => Ok(()),
         };
-        let number = |key: &str| event.get(key).and_then(Json::as_u64);
-        let text = |key: &str| event.get(key).and_then(Json::as_str).unwrap_or_default();
-        let (done, total, template) = match (number("bytes_done"), number("values_done")) {
-            (Some(done), _) => (done, number("bytes"), BYTES),
-            (None, Some(done)) => (done, number("values"), VALUES),
+        let step: Advance = event.read().unwrap_or_default();
+        let (done, total, template) = match (step.bytes_done, step.values_done) {
+            (Some(done), _) => (done, step.bytes, BYTES),
+            (None, Some(done)) => (done, step.values, VALUES),
             (None, None) => return,
         };
-        self.at(text("doing"), template, Path::new(text("path")), (done, total.unwrap_or(done)));
+        self.at(&step.doing, template, Path::new(&step.path), (done, total.unwrap_or(done)));
     }
 
     pub(super) fn at(&mut self, doing: &str, template: &str, path: &Path, at: (u64, u64)) {

@@ -8,7 +8,7 @@ use clap::Subcommand;
 use super::invocation::Invocation;
 use super::prompt::Prompted;
 use super::target::Target;
-use super::{ask, attach, export, files, health, import, keep, lock, watch};
+use super::{ask, attach, backup, export, files, health, import, keep, lock, watch};
 use crate::config::url::hide_options;
 use crate::model::command::Write;
 use crate::model::error::Error;
@@ -401,7 +401,7 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
         Verb::Import { file, options, target } => {
             return import::run(&target, &file, options).await;
         }
-        Verb::Backup { file, target } => return super::backup::run(&target, &file).await,
+        Verb::Backup { file, target } => return backup::run(&target, &file).await,
         Verb::Watch { prefix, options, target } => {
             return watch::run(&target, &prefix, options).await;
         }

@@ -8,6 +8,8 @@ use serde_json::{Map, Value as Json};
 
 use crate::model::budget::Share;
 use crate::model::error::{Error, ErrorKind};
+use crate::model::replies::files::{FetchedCopy, PrivateShare, PublicShare};
+use crate::model::replies::{OwnId, Published, Recovery};
 use crate::model::{json, key};
 
 /// What is printed, in both forms.
@@ -152,7 +154,7 @@ impl Output {
 
     /// Fails if the command has.
     pub(crate) fn check(&self) -> Result<&Self, Error> {
-        let text = self.get("error").and_then(Json::as_str).unwrap_or_default();
+        let text = self.error_text().unwrap_or_default();
         self.kind.map_or(Ok(self), |kind| Err(Error::new(kind, text)))
     }
 
@@ -181,6 +183,11 @@ impl Output {
     /// Why the command did not do what it is for, if it did not.
     pub(crate) fn kind(&self) -> Option<ErrorKind> {
         self.kind
+    }
+
+    /// The reason, if this is an error.
+    pub(crate) fn error_text(&self) -> Option<&str> {
+        self.get("error")?.as_str()
     }
 
     /// A field for programs.
@@ -283,15 +290,16 @@ impl Output {
     /// Whether its data alone would mislead: the command has failed, may have skipped or renamed files, has
     /// published nothing, may have lost writes, or leaves something public.
     pub(crate) fn needs_remarks(&self) -> bool {
-        let is_zero = |name| self.get(name).is_some_and(|it| it == 0);
         self.kind.is_some()
             || match self.get("reply").and_then(Json::as_str) {
                 Some("share" | "fetch") => true,
                 // Scripts compare the verdict, and count the rows.
                 Some("health" | "members") => self.lines.len() > 1,
                 Some("unshare") => self.lines.len() > 1,
-                Some("recover") => !is_zero("forced") || self.get("emptied").is_some(),
-                Some("put") => is_zero("stored") && is_zero("had"),
+                Some("recover") => {
+                    !matches!(self.read(), Ok(Recovery { forced: 0, emptied: None, .. }))
+                }
+                Some("put") => matches!(self.read(), Ok(Published { stored: 0, had: 0, .. })),
                 _ => false,
             }
     }
@@ -318,10 +326,13 @@ impl Output {
                     push_line(&mut data, &text);
                 }
             }
-            "id" => push_line(&mut data, field("id")?.as_str()?),
-            "share" => push_line(&mut data, field("link").or(field("magnet"))?.as_str()?),
-            "put" => push_line(&mut data, field("key")?.as_str()?),
-            "fetch" => push_line(&mut data, field("path")?.as_str()?),
+            "id" => push_line(&mut data, &self.read::<OwnId>().ok()?.id),
+            "share" => match self.read() {
+                Ok(PrivateShare { link, .. }) => push_line(&mut data, &link),
+                Err(_) => push_line(&mut data, &self.read::<PublicShare>().ok()?.magnet),
+            },
+            "put" => push_line(&mut data, &self.read::<Published>().ok()?.key),
+            "fetch" => push_line(&mut data, &self.read::<FetchedCopy>().ok()?.path),
             _ => return None,
         }
         Some(data)

@@ -1,6 +1,11 @@
 //! The fields of the replies that the program reads itself. Other releases send and read them, too.
+//!
+//! Keys and values are not among them: a struct would copy each value once more.
 
-use serde::de::IgnoredAny;
+pub(crate) mod files;
+pub(crate) mod nodes;
+pub(crate) mod status;
+
 use serde::{Deserialize, Serialize};
 
 /// Of `export_page`.
@@ -42,7 +47,7 @@ pub(crate) struct LockDeadline {
 }
 
 /// Of `lock_acquire` and `lock_renew`.
-#[derive(Serialize)]
+#[derive(Deserialize, Serialize)]
 pub(crate) struct Renewal {
     pub(crate) token: String,
     pub(crate) left_ms: u64,
@@ -98,53 +103,33 @@ pub(crate) enum WatchedKind {
     Other,
 }
 
-/// Of `status`, on every kind of node.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct Status {
+/// Of `id`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct OwnId {
     pub(crate) id: String,
-    pub(crate) listen: String,
-    pub(crate) http: String,
-    #[serde(alias = "contacts")]
-    pub(crate) peers: u64,
-    pub(crate) excluded: Option<bool>,
-    pub(crate) encryption: Option<String>,
-    pub(crate) observed: Option<String>,
-    pub(crate) reached_from: Option<String>,
-    pub(crate) clock_offset: Option<i64>,
-    pub(crate) store_problem: Option<String>,
-    pub(crate) incompatible: Vec<Advice>,
-    pub(crate) problems: Vec<Recent>,
-    #[serde(alias = "sync", alias = "chord")]
-    pub(crate) dictionary: DictionaryStatus,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct DictionaryStatus {
-    pub(crate) store_problem: Option<String>,
-    pub(crate) withheld: u64,
-    pub(crate) problem: Option<Advice>,
-    #[serde(alias = "other_rings")]
-    pub(crate) differences: Vec<Advice>,
+/// Of `recover`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Recovery {
+    pub(crate) members: u64,
+    /// Ranges that had no majority.
+    pub(crate) forced: u64,
+    /// Ranges that have lost all replicas, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) emptied: Option<u64>,
 }
 
-/// A problem of a node's status.
-#[derive(Default, Deserialize, PartialEq)]
-#[serde(default)]
-pub(crate) struct Advice {
-    pub(crate) what: String,
-    pub(crate) remedy: String,
-    /// Whether its cause is on this node.
-    pub(crate) local: bool,
-}
-
-/// An entry of `problems`. Those of `kad` have another form.
-#[derive(Deserialize)]
-#[serde(untagged)]
-pub(crate) enum Recent {
-    Mesh { what: String },
-    Other(IgnoredAny),
+/// Of `put`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Published {
+    pub(crate) key: String,
+    pub(crate) index: String,
+    pub(crate) stored: usize,
+    pub(crate) had: usize,
+    /// Why no node has the value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reason: Option<String>,
 }
 
 /// Of `candidates`.
@@ -169,14 +154,6 @@ pub(crate) struct Readiness {
     #[serde(default)]
     pub(crate) warnings: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) tolerance: Option<Tolerance>,
-}
-
-/// Of `members`, without its lists.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct Findings {
-    pub(crate) warnings: Vec<String>,
     pub(crate) tolerance: Option<Tolerance>,
 }
 

@@ -9,6 +9,7 @@ use crate::model::command::{Command, LockStep};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::{FileOperation, Operation};
 use crate::model::output::{Output, row};
+use crate::model::replies::status::Program;
 use crate::model::spec::CommandSpec;
 use crate::node::dictionary::{self, Dictionary, Reply};
 use crate::node::help;
@@ -85,9 +86,8 @@ impl Host {
         let mut output = self.layer.run(operation, progress).await?;
         if is_status {
             let version = env!("CARGO_PKG_VERSION");
-            output = self.with_access(
-                output.field("version", version).line(row("program", format!("rs2p {version}"))),
-            );
+            output = output.line(row("program", format!("rs2p {version}")));
+            output = self.with_program(output, Some(version));
         }
         Ok(Reply::Done(output))
     }
@@ -100,12 +100,16 @@ impl Host {
         })
     }
 
-    /// Adds the socket and the HTTP interface to `ready` or `status`.
-    pub(crate) fn with_access(&self, output: Output) -> Output {
-        let output = output.field("socket", self.socket.as_ref().map(|it| it.to_string_lossy()));
-        let Some(HttpAccess { url, token_file }) = &self.http else { return output };
-        let output = output.field("http", &**url);
-        let text = format!("{url}, with the token in {}", token_file.display());
-        output.field("http_token_file", token_file.to_string_lossy()).line(row("http", text))
+    /// Adds the socket and the HTTP interface to `ready`, and with the version to `status`.
+    pub(crate) fn with_program(&self, output: Output, version: Option<&str>) -> Output {
+        let http = self.http.as_ref();
+        let output = output.with(Program {
+            version: version.map(str::to_owned),
+            socket: self.socket.as_ref().map(|it| it.to_string_lossy().into_owned()),
+            http: http.map(|it| it.url.clone()),
+            http_token_file: http.map(|it| it.token_file.to_string_lossy().into_owned()),
+        });
+        let Some(HttpAccess { url, token_file }) = http else { return output };
+        output.line(row("http", format!("{url}, with the token in {}", token_file.display())))
     }
 }

@@ -164,7 +164,8 @@ struct Session<'a> {
 
 impl Session<'_> {
     async fn run(self, signals: Signals, editor: Option<Editor>) -> Result<(), Error> {
-        let ready = self.host.with_access(self.host.layer.ready().field("name", &*self.host.name));
+        let ready = self.host.layer.ready().field("name", &*self.host.name);
+        let ready = self.host.with_program(ready, None);
         self.printer.print(ready.line(entry::invitation(&self.host))).await;
         let events = {
             let (host, printer) = (self.host.clone(), self.printer.clone());

@@ -22,6 +22,7 @@ use crate::model::names::{
 };
 use crate::model::output::{Answer, Output, Style};
 use crate::model::parameter::Completes;
+use crate::model::replies::files::Identity;
 use crate::model::replies::{Candidates, Grant, Records};
 use crate::model::stream::Subject;
 use crate::model::{cost, words};
@@ -276,8 +277,8 @@ impl Client {
             (IDENTIFY, [path]) if matches!(self.kind, Kind::Process) => {
                 let path = path.clone();
                 let identify = move || crate::node::files::identity(path.as_ref());
-                Ok(Output::reply(IDENTIFY)
-                    .field("identity", spawn_blocking(identify).await.ok().flatten()))
+                let identity = spawn_blocking(identify).await.ok().flatten();
+                Ok(Output::reply(IDENTIFY).with(Identity { identity }))
             }
             (WATCH, words) => {
                 // Events of earlier commands would come before their answers.

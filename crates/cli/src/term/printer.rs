@@ -191,7 +191,7 @@ impl Printer {
         // Reading an absent key is no failure of a script.
         let incomplete = output.get("incomplete").and_then(|it| it.as_str());
         if let Some(kind) = output.kind()
-            && (output.get("error").is_some() || incomplete.is_some())
+            && (output.error_text().is_some() || incomplete.is_some())
         {
             self.failure.get_or_init(|| Error::new(kind, incomplete.unwrap_or_default()));
         }

@@ -4,13 +4,12 @@ use std::fs::File;
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 use std::path::Path;
 
-use serde_json::Value as Json;
-
 use crate::client::target::Target;
 use crate::client::temporary::remark;
 use crate::config::secret::Secret;
 use crate::model::error::Error;
 use crate::model::output::{Output, printable};
+use crate::model::replies::files::Mistakes;
 
 pub(super) fn is_attended() -> bool {
     io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal()
@@ -23,8 +22,8 @@ pub(super) fn warn(text: &str) {
 }
 
 pub(super) fn warnings_of(reply: &Output) {
-    let warnings = reply.get("warnings").and_then(Json::as_array).into_iter().flatten();
-    warnings.filter_map(Json::as_str).for_each(warn);
+    let Mistakes { warnings } = reply.read().unwrap_or_default();
+    warnings.iter().for_each(|warning| warn(warning));
 }
 
 /// Names the secrets that a `kad` node would publish. A warning of its scan would come too late.

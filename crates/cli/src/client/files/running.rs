@@ -4,8 +4,6 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf, absolute};
 use std::time::Duration;
 
-use serde_json::Value as Json;
-
 use super::notices::{before_publishing, secrets_in, warnings_of};
 use crate::client::ask::{answer_of, finish};
 use crate::client::connection::Connection;
@@ -17,6 +15,7 @@ use crate::model::error::{Error, ErrorKind};
 use crate::model::names::IDENTIFY;
 use crate::model::operation::{FetchMode, Sharing};
 use crate::model::output::{Answer, Output};
+use crate::model::replies::files::{FetchedCopy, Identity, PrivateShare, SharedPaths};
 use crate::node::files::{MEMBERS, PIPE_IT, identity};
 use crate::term::signals::Signals;
 use crate::term::stdout;
@@ -86,7 +85,7 @@ async fn share_paths(
     // The text of the reply has both.
     if target.json || target.quiet {
         warnings_of(&answer);
-        if answer.get("link").is_some() {
+        if answer.read::<PrivateShare>().is_ok() {
             remark(target, &Output::note(MEMBERS));
         }
     } else if answer.kind().is_none() && !io::stdout().is_terminal() {
@@ -99,15 +98,11 @@ async fn share_paths(
 }
 
 async fn until_unshared(node: &mut Connection, file: &Path) -> Result<(), Error> {
-    let file = Json::from(path_word(&rs2p_files::fs::real_path(file)?)?);
+    let file = path_word(&rs2p_files::fs::real_path(file)?)?;
     loop {
         let listing = node.ask(&["shared"], |_| {}).await?;
-        if !listing
-            .check()?
-            .get("paths")
-            .and_then(Json::as_array)
-            .is_some_and(|it| it.contains(&file))
-        {
+        let SharedPaths { paths } = listing.check()?.read()?;
+        if !paths.contains(&file) {
             return Ok(());
         }
         tokio::time::sleep(POLL).await;
@@ -129,7 +124,7 @@ pub(super) async fn fetch(target: &Target, link: &str, to: &Path, mode: FetchMod
     let words = [&["fetch"], mode.words(), &[link, &path]].concat();
     let words = Vec::from_iter(words.into_iter().map(str::to_owned));
     let (answer, printed) = answer_of(&mut node, target, &words).await?;
-    if let Some(copy) = answer.get("path").and_then(Json::as_str) {
+    if let Ok(FetchedCopy { path: copy, .. }) = &answer.read() {
         if let Err(error) = Path::new(copy).metadata() {
             let text = format!(
                 "the node `{}` has written {copy:?}, but this command cannot see it: {error}. {remedy}",
@@ -154,17 +149,20 @@ async fn require_same(
 ) -> Result<(), Error> {
     let reply = node.ask(&[IDENTIFY, &path_word(path)?], |_| {}).await?;
     let name = &node.node;
-    match (reply.get("identity"), identity(path)) {
+    let theirs: Option<Identity> = reply.check().ok().map(Output::read).transpose()?;
+    match (theirs, identity(path)) {
         (None, _) if !is_basic => {
             let text = format!(
                 "the node `{name}` runs an older rs2p, which lacks these options: restart it with this one"
             );
             Err(Error::new(ErrorKind::Unsupported, text))
         }
-        (Some(theirs), Some(ours)) if *theirs != ours => Err(Error::failed(format!(
-            "the node `{name}` does not see the same {path:?} as this command: it may run in a sandbox, or as \
+        (Some(theirs), Some(ours)) if theirs.identity.as_ref() != Some(&ours) => {
+            Err(Error::failed(format!(
+                "the node `{name}` does not see the same {path:?} as this command: it may run in a sandbox, or as \
              another user. {remedy}"
-        ))),
+            )))
+        }
         _ => Ok(()),
     }
 }

@@ -1,11 +1,15 @@
 //! The commands `explain`, `ring` and `status`.
 
 use rs2p_base::NodeId;
-use rs2p_chord::{Chord, ChordStatus, Membership, NotServing, Partition, Path, distance};
+use rs2p_chord::{
+    Chord, ChordStatus, Membership, NotServing, OtherRing, Partition, Path, distance,
+};
 use serde_json::{Value as Json, json};
 
 use super::ChordNode;
+use crate::model::error::Error;
 use crate::model::output::{Answer, Output, Span, Style, name, row};
+use crate::model::replies::status as reply;
 use crate::node::dictionary::{self, withheld};
 
 pub(super) const REJOIN: &str =
@@ -62,68 +66,8 @@ impl ChordNode {
         let _ = self.socket.serves().await;
         let status = self.socket.status()?;
         let counts = status.counts;
-        let announced = self.chord().map(|it| it.read(Chord::announced_keys)).transpose()?;
         let partition = mode(status.partition);
-        let json_counts = json!({
-            "served": counts.served,
-            "routed": counts.routed,
-            "dropped": counts.dropped,
-            "lookups": counts.lookups,
-            "hops": counts.hops,
-            "most_hops": counts.most_hops,
-            "retried": counts.retried,
-            "leases": counts.leases,
-            "forced": counts.forced,
-            "transferred": counts.transferred,
-            "moved": counts.moved,
-            "refused": counts.refused,
-            "disk_reads": counts.disk_reads,
-            "failed_reads": counts.failed_reads,
-            "malformed": counts.malformed,
-            "suspected": counts.suspected,
-            "displaced": counts.displaced,
-            // Fields of earlier releases. Owners order all writes, so none is dated anew, and reads
-            // repair nothing.
-            "repaired": counts.transferred,
-            "silent": counts.suspected,
-            "redated": 0,
-            "read_repairs": 0,
-        });
-        let mut json = json!({
-            "partition": partition,
-            "lease": status.lease.map(|lease| json!({
-                "from": lease.range.from.to_string(),
-                "to": lease.range.to.to_string(),
-                "epoch": lease.epoch,
-            })),
-            "replicas": ids(&status.replicas),
-            "membership": membership(status.membership),
-            "predecessor": status.predecessor.map(|id| id.to_string()),
-            "successors": ids(&status.successors),
-            "storing_peers": status.storing_peers,
-            "suspect_peers": status.suspect_peers,
-            "fingers": status.fingers,
-            "shortcuts": status.shortcuts,
-            "records": status.records,
-            "tombstones": status.tombstones,
-            "bytes": status.bytes,
-            "max_bytes": status.max_bytes,
-            "max_records": status.max_records,
-            "full": status.is_full,
-            "withheld": status.withheld,
-            "cached_bytes": status.cached_bytes,
-            "operations": status.operations,
-            // Fields of earlier releases.
-            "keys": announced,
-            "silent_peers": status.suspect_peers,
-            "store": self.store.as_ref().map(|path| path.to_string_lossy()),
-            "store_bytes": self.socket.store_size(),
-            "store_problem": unsaved,
-            "counts": json_counts,
-        });
-        for (name, value) in health(self, &status) {
-            json[name] = value;
-        }
+        let fields = self.fields(&status, unsaved.clone())?;
         let storing = format!(
             "{} of the peers; {} do not answer",
             status.storing_peers, status.suspect_peers
@@ -147,11 +91,11 @@ impl ChordNode {
             }
             None => "none: records live in memory".to_owned(),
         };
-        self.mesh.status(|output| {
-            let output = output.field("chord", json).line(row("ring", standing(&status)));
+        self.mesh.status(reply::Status { chord: Some(fields), ..Default::default() }, |output| {
+            let output = output.line(row("ring", standing(&status)));
             let others = status.other_rings.iter().map(|other| row("conflict", other.to_string()));
             let withheld = (status.withheld > 0).then(|| withheld::problem(status.withheld as u64));
-            Ok(others
+            others
                 .chain(withheld.map(|(what, remedy)| row("withheld", format!("{what}; {remedy}"))))
                 .fold(output, Output::line)
                 .line(row("settings", status.ring.to_string()))
@@ -168,7 +112,82 @@ impl ChordNode {
                 .line(row("records", records))
                 .line(row("requests", requests))
                 .line(row("lookups", lookups))
-                .line(row("store", store)))
+                .line(row("store", store))
+        })
+    }
+
+    /// The field `chord` of `status`.
+    fn fields(
+        &self,
+        status: &ChordStatus,
+        store_problem: Option<String>,
+    ) -> Result<reply::ChordStatus, Error> {
+        let counts = status.counts;
+        let problem = status.serves.as_ref().err().map(|it| reply::Advice {
+            what: cause(it),
+            remedy: self.remedy(it, status).to_owned(),
+        });
+        Ok(reply::ChordStatus {
+            partition: mode(status.partition).to_owned(),
+            lease: status.lease.map(|lease| reply::RingLease {
+                from: lease.range.from.to_string(),
+                to: lease.range.to.to_string(),
+                epoch: lease.epoch,
+            }),
+            replicas: ids(&status.replicas),
+            membership: membership(status.membership).to_owned(),
+            predecessor: status.predecessor.map(|id| id.to_string()),
+            successors: ids(&status.successors),
+            storing_peers: status.storing_peers,
+            suspect_peers: status.suspect_peers,
+            fingers: status.fingers,
+            shortcuts: status.shortcuts,
+            records: status.records,
+            tombstones: status.tombstones,
+            bytes: status.bytes,
+            max_bytes: status.max_bytes,
+            max_records: status.max_records,
+            full: status.is_full,
+            withheld: status.withheld,
+            cached_bytes: status.cached_bytes,
+            operations: status.operations,
+            // Two fields of earlier releases.
+            keys: self.chord().map(|it| it.read(Chord::announced_keys)).transpose()?,
+            silent_peers: status.suspect_peers,
+            store: self.store.as_ref().map(|path| path.to_string_lossy().into_owned()),
+            store_bytes: self.socket.store_size(),
+            store_problem,
+            counts: reply::ChordCounts {
+                served: counts.served,
+                routed: counts.routed,
+                dropped: counts.dropped,
+                lookups: counts.lookups,
+                hops: counts.hops,
+                most_hops: counts.most_hops,
+                retried: counts.retried,
+                leases: counts.leases,
+                forced: counts.forced,
+                transferred: counts.transferred,
+                moved: counts.moved,
+                refused: counts.refused,
+                disk_reads: counts.disk_reads,
+                failed_reads: counts.failed_reads,
+                malformed: counts.malformed,
+                suspected: counts.suspected,
+                displaced: counts.displaced,
+                // Fields of earlier releases. Owners order all writes, so none is dated anew, and reads
+                // repair nothing.
+                repaired: counts.transferred,
+                silent: counts.suspected,
+                redated: 0,
+                read_repairs: 0,
+            },
+            ring_id: status.ring.id.map(|id| id.to_string()),
+            replication: status.ring.replicas,
+            serves: problem.is_none(),
+            problem,
+            waits_for: ids(&status.waits_for),
+            other_rings: status.other_rings.iter().map(other_ring).collect(),
         })
     }
 
@@ -212,29 +231,15 @@ fn mode(partition: Partition) -> &'static str {
     }
 }
 
-/// The fields that identify the ring, and tell whether the node can serve.
-fn health(node: &ChordNode, status: &ChordStatus) -> [(&'static str, Json); 6] {
-    let problem = status.serves.as_ref().err();
-    let problem = problem.map(|it| json!({ "what": cause(it), "remedy": node.remedy(it, status) }));
-    let others = status.other_rings.iter().map(|other| {
-        json!({
-            "peer": other.peer.to_string(),
-            "addr": other.address.as_ref().map(ToString::to_string),
-            "ring_id": other.theirs.id.map(|id| id.to_string()),
-            "partition": mode(other.theirs.partition),
-            "replication": other.theirs.replicas,
-            "what": other.cause(),
-            "remedy": other.remedy(),
-        })
-    });
-    [
-        ("ring_id", json!(status.ring.id.map(|id| id.to_string()))),
-        ("replication", json!(status.ring.replicas)),
-        ("serves", json!(problem.is_none())),
-        ("problem", json!(problem)),
-        ("waits_for", json!(ids(&status.waits_for))),
-        ("other_rings", others.collect()),
-    ]
+fn other_ring(other: &OtherRing) -> reply::OtherRing {
+    reply::OtherRing {
+        peer: other.peer.to_string(),
+        addr: other.address.as_ref().map(ToString::to_string),
+        ring_id: other.theirs.id.map(|id| id.to_string()),
+        partition: mode(other.theirs.partition).to_owned(),
+        replication: other.theirs.replicas,
+        advice: reply::Advice { what: other.cause(), remedy: other.remedy().to_owned() },
+    }
 }
 
 pub(super) fn cause(problem: &NotServing) -> String {

@@ -11,6 +11,7 @@ use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::RingOperation;
 use crate::model::output::{Answer, Output, Style};
 use crate::model::parameter::switch;
+use crate::model::replies::Recovery;
 use crate::model::spec::CommandSpec;
 use crate::node::monitor::Monitored as _;
 
@@ -47,18 +48,17 @@ impl ChordNode {
         };
         self.accepted.store(status.counts.forced, Ordering::Relaxed);
         rs2p_members::forget_absent(self.socket.mesh(), &*self.members(self.describe()).await?)?;
-        let mut output = Output::reply("recover").field("members", members).field("forced", forced);
+        let fields = Recovery { members, forced, emptied: Some(emptied).filter(|it| *it > 0) };
         let mut text = format!("remaining members: {members}");
         if forced > 0 {
             text = format!("{text}; ranges without a majority, which can lack writes: {forced}");
         }
         if emptied > 0 {
             text = format!("{text}; ranges that have lost all replicas, and so keys: {emptied}");
-            output = output.field("emptied", emptied);
         } else if forced == 0 {
             text += "; all ranges had a majority";
         }
-        Ok(output.line([(Style::Faint, text)]))
+        Ok(Output::reply("recover").with(fields).line([(Style::Faint, text)]))
     }
 }
 

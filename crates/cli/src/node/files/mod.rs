@@ -18,6 +18,7 @@ use crate::model::names::{CANCEL, WAIT};
 use crate::model::operation::{FetchMode, FileOperation, Sharing};
 use crate::model::output::{Answer, Output, Style, name};
 use crate::model::parameter::{Completes, PATH, word};
+use crate::model::replies::files::SharedPaths;
 use crate::model::spec::CommandSpec;
 use crate::term::progress::Progress;
 use arguments::place;
@@ -141,8 +142,9 @@ impl FilesPart {
             let (link, path) = (link.to_string(), path.to_string_lossy());
             json!({ "path": path, "size": size, "files": files, "link": link })
         };
+        let paths = all.iter().map(|held| held.path.to_string_lossy().into_owned()).collect();
         let output = Output::reply("shared")
-            .field("paths", all.iter().map(|held| held.path.to_string_lossy()).collect::<Json>())
+            .with(SharedPaths { paths })
             .field("files", all.iter().map(to_json).collect::<Json>());
         Ok(replies::listing(output, all.iter().map(|it| (&*it.path, it.size, it.link.to_string()))))
     }

@@ -12,6 +12,7 @@ use rs2p_bytestag::Magnet;
 use tokio::time::Instant;
 
 use crate::model::output::{Output, printable};
+use crate::model::replies::files::Advance;
 use crate::term::progress::Progress;
 
 /// One stage of a command.
@@ -91,30 +92,26 @@ impl StageProgress {
         let (done, total) = step.bytes;
         self.show(BYTES, step.path, (done, total));
         let is_last = total > 0 && done == total;
-        let path = step.path;
-        self.tell(done, is_last, |output| {
-            let output = output.field("path", path.to_string_lossy());
-            let output = match step.magnet {
-                Some(magnet) => output.field("magnet", magnet.to_string()),
-                None => output,
-            };
-            let output = match step.files {
-                Some((done, total)) => output.field("files", total).field("files_done", done),
-                None => output,
-            };
-            output.field("bytes", total).field("bytes_done", done)
+        self.tell(done, is_last, || Advance {
+            path: step.path.to_string_lossy().into_owned(),
+            magnet: step.magnet.map(ToString::to_string),
+            files: step.files.map(|(_, total)| total),
+            files_done: step.files.map(|(done, _)| done),
+            bytes: Some(total),
+            bytes_done: Some(done),
+            ..Advance::default()
         });
     }
 
     /// Tells how many values are done.
     pub(crate) fn values(&mut self, path: &Path, magnet: &Magnet, (done, total): (u64, u64)) {
         self.show(VALUES, path, (done, total));
-        self.tell(done, done == total, |output| {
-            output
-                .field("path", path.to_string_lossy())
-                .field("magnet", magnet.to_string())
-                .field("values", total)
-                .field("values_done", done)
+        self.tell(done, done == total, || Advance {
+            path: path.to_string_lossy().into_owned(),
+            magnet: Some(magnet.to_string()),
+            values: Some(total),
+            values_done: Some(done),
+            ..Advance::default()
         });
     }
 
@@ -127,7 +124,7 @@ impl StageProgress {
         }
     }
 
-    fn tell(&mut self, done: u64, is_last: bool, with: impl FnOnce(Output) -> Output) {
+    fn tell(&mut self, done: u64, is_last: bool, counts: impl FnOnce() -> Advance) {
         let now = Instant::now();
         if let Some(output) = self.output {
             let is_early = now - output < INTERVAL && !is_last;
@@ -136,9 +133,12 @@ impl StageProgress {
             }
         }
         (self.output, self.done) = (Some(now), done);
-        let output =
-            Output::event("progress").field("command", self.command).field("doing", self.doing);
-        self.progress.report(&with(output));
+        let (command, doing) = (self.command.to_owned(), self.doing.to_owned());
+        self.progress.report(&Output::event("progress").with(Advance {
+            command,
+            doing,
+            ..counts()
+        }));
     }
 }
 

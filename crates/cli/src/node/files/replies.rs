@@ -9,6 +9,7 @@ use serde_json::Value as Json;
 
 use crate::model::error::Error;
 use crate::model::output::{Answer, Output, Style};
+use crate::model::replies::files::{FetchedCopy, Mistakes, OUTDATED, PrivateShare};
 use crate::node::dictionary::bytes;
 
 /// The reply to a private `share` of `paths`.
@@ -16,19 +17,21 @@ pub(crate) fn shared(paths: &[String], shared: &Shared) -> Output {
     let path = if let [path] = paths { path } else { "files" };
     let link = shared.link.to_string();
     let text = format!("{path}: {}, {}, shared as", files(shared.files), bytes(shared.size));
+    let several = if paths.len() > 1 { paths } else { &[] };
     let mut output = Output::reply("share")
-        .field("link", &*link)
-        .field("path", path)
-        .field("files", shared.files)
-        .field("size", shared.size)
+        .with(PrivateShare {
+            link: link.clone(),
+            path: path.to_owned(),
+            files: shared.files,
+            size: shared.size,
+            paths: several.to_vec(),
+        })
+        .with(Mistakes { warnings: shared.warnings.clone() })
         .line([(Style::Plain, text)])
         .line([(Style::Bold, link)]);
-    if paths.len() > 1 {
+    if !several.is_empty() {
         let text = format!("the folder `files` has: {}", paths.join(", "));
-        output = output.field("paths", paths).line([(Style::Faint, text)]);
-    }
-    if !shared.warnings.is_empty() {
-        output = output.field("warnings", shared.warnings.clone());
+        output = output.line([(Style::Faint, text)]);
     }
     let mut skipped = Skipped::new(shared.skipped.total());
     for (reason, count) in shared.skipped.counts() {
@@ -72,10 +75,11 @@ pub(crate) fn listing<'a>(
 /// The reply to `fetch`.
 pub(crate) fn fetched(path: &Path, size: u64, count: u64) -> Output {
     let path = path.strip_prefix(".").unwrap_or(path);
-    let output = Output::reply("fetch")
-        .field("path", path.to_string_lossy())
-        .field("size", size)
-        .field("files", count);
+    let output = Output::reply("fetch").with(FetchedCopy {
+        path: path.to_string_lossy().into_owned(),
+        size: Some(size),
+        files: Some(count),
+    });
     let text = format!("  {}, {}", files(count), bytes(size));
     output.line([(Style::Bold, path.display().to_string()), (Style::Plain, text)])
 }
@@ -96,9 +100,11 @@ pub(super) fn received(copy: &Fetched) -> Output {
 
 /// The reply to a `fetch` in which some files have failed.
 pub(super) fn lacking(path: &Path, missing: &Paths, notes: [&Paths; 3]) -> Output {
-    let path = path.to_string_lossy();
+    let path = path.to_string_lossy().into_owned();
     let advice = "with a new link, `rs2p fetch --update LINK PATH` completes this copy";
-    let output = Output::reply("fetch").field("path", &*path).line([(Style::Bold, path.into())]);
+    let output = Output::reply("fetch")
+        .with(FetchedCopy { path: path.clone(), size: None, files: None })
+        .line([(Style::Bold, path)]);
     with_missing(with_notes(output, notes), missing).line([(Style::Faint, advice.to_owned())])
 }
 
@@ -111,7 +117,7 @@ fn with_notes(output: Output, [replaced, skipped, outdated]: [&Paths; 3]) -> Out
         "not shared (a link that leads outside, or no ordinary file)",
         skipped,
     );
-    with_paths(output, "outdated", "changed at the sharer since the link was made", outdated)
+    with_paths(output, OUTDATED, "changed at the sharer since the link was made", outdated)
 }
 
 fn with_missing(output: Output, missing: &Paths) -> Output {

@@ -14,6 +14,7 @@ use crate::config::secret::Secret;
 use crate::model::error::Error;
 use crate::model::operation::FetchMode;
 use crate::model::output::{Answer, Output, Style};
+use crate::model::replies::files::Mistakes;
 
 pub(crate) fn selection(paths: &[PathBuf], exclude: &[String]) -> Selection {
     let selection = exclude.iter().fold(Selection::new(paths), |all, it| all.exclude_list(it));
@@ -71,7 +72,7 @@ pub(super) fn answer(
     let warned = |reply: Output| match warnings.get() {
         Some(all) if !all.is_empty() && reply.get("replaced").is_some() => {
             let lines = all.iter().map(|it| [(Style::Faint, format!("warning: {it}"))]);
-            lines.fold(reply.field("warnings", all.clone()), Output::line)
+            lines.fold(reply.with(Mistakes { warnings: all.clone() }), Output::line)
         }
         _ => reply,
     };

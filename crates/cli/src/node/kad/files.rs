@@ -12,6 +12,7 @@ use super::{KadNode, notice};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::{FetchMode, Sharing};
 use crate::model::output::{Answer, Output, Style};
+use crate::model::replies::files::{PublicShare, SharedPaths};
 use crate::node::dictionary::bytes;
 use crate::node::files::arguments::{self, place};
 use crate::node::files::progress_bar::{Hashing, StageProgress, Step};
@@ -57,21 +58,20 @@ impl KadNode {
         drop(hashing);
         let size: u64 = shared.files.iter().map(|(file, _)| file.size()).sum();
         let magnet = shared.magnet.to_string();
-        let describe = |output: Output| {
-            output
-                .field("magnet", &*magnet)
-                .field("path", path)
-                .field("files", shared.files.len())
-                .field("size", size)
+        let fields = PublicShare {
+            magnet: magnet.clone(),
+            path: path.to_owned(),
+            files: shared.files.len(),
+            size,
         };
         // Others can fetch from this node at once, so the link does not wait for copies.
         let text =
             format!("{path}: {}, {}, shared as", files(shared.files.len() as u64), bytes(size));
         let lines = [[(Style::Plain, text)], [(Style::Bold, magnet.clone())]];
-        let event = describe(Output::event("shared"));
+        let event = Output::event("shared").with(&fields);
         progress.print(lines.into_iter().fold(event, Output::line)).await;
         let unpublished = self.publish(path, &shared, progress).await?;
-        let output = describe(Output::reply("share")).field("unpublished", unpublished);
+        let output = Output::reply("share").with(fields).field("unpublished", unpublished);
         let output = skipped(&shared.notes, shared.notes_left_out).conclude(output, &before);
         let line = match unpublished {
             0 => (Style::Good, "other nodes have a copy: this node can stop".to_owned()),
@@ -140,8 +140,8 @@ impl KadNode {
                 })
             })
             .collect();
-        let paths: Json = roots.iter().map(|path| path.to_string_lossy()).collect();
-        let output = Output::reply("shared").field("paths", paths).field("files", list);
+        let paths = roots.iter().map(|path| path.to_string_lossy().into_owned()).collect();
+        let output = Output::reply("shared").with(SharedPaths { paths }).field("files", list);
         let all = all.iter().map(|(file, magnet)| (file.path(), file.size(), magnet.to_string()));
         Ok(replies::listing(output, all))
     }

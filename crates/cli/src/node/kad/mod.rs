@@ -28,6 +28,7 @@ use crate::model::names::HIDDEN;
 use crate::model::operation::{FileOperation, KadOperation, Operation};
 use crate::model::output::{Answer, Output, Style, name};
 use crate::model::parameter::Completes;
+use crate::model::replies::OwnId;
 use crate::model::spec::CommandSpec;
 use crate::node::files::arguments;
 use crate::node::layer::{self, Layer};
@@ -209,7 +210,7 @@ impl Layer for KadNode {
             Operation::Status => self.status(),
             Operation::Id => {
                 let id = self.node.id().to_string();
-                Ok(Output::reply("id").field("id", &*id).line([(Style::Name, id)]))
+                Ok(Output::reply("id").with(OwnId { id: id.clone() }).line([(Style::Name, id)]))
             }
             _ => Err(layer::unsupported()),
         }

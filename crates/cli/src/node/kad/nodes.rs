@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::KadNode;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Span, Style, row};
+use crate::model::replies::status::{KadCounts, KadStatus, OtherVersion, Versions};
 use crate::node::dictionary::bytes;
 use crate::node::files::arguments::place;
 
@@ -78,43 +79,45 @@ impl KadNode {
         let shared = self.node.shared().len();
         let unsaved = self.node.store_problems().borrow().as_ref().map(ToString::to_string);
         let (store_bytes, others) = (self.node.store_size(), self.node.other_versions()?);
-        let other_version = |(node, version): &(Contact, u64)| json!({ "id": node.id.to_string(), "addr": node.address.to_string(), "version": version });
-        let output = Output::reply("status")
-            .field("id", &*id)
-            .field("listen", &*listen)
-            .field("contacts", status.contacts)
-            .field("isolated_since", status.isolated_since.map(Time::as_secs))
-            .field("duplicate_id", status.same_id.map(|address| address.to_string()))
-            .field("seen_from", status.seen_from.map(|ip| ip.to_string()))
-            .field("problems", problems.clone())
-            .field("limits", crate::node::limits::to_json(&limits))
-            .field("own_values", status.own_values)
-            .field("foreign_values", status.foreign_values)
-            .field("foreign_bytes", status.foreign_bytes)
-            .field("capacity", status.capacity)
-            .field("shared_files", shared)
-            .field("unpublished", status.unpublished)
-            .field("to_publish", status.to_publish)
-            .field("uploads", status.uploads)
-            .field("downloads", status.downloads)
-            .field("questions", status.questions)
-            .field("operations", status.operations)
-            .field("store", self.store.as_ref().map(|path| path.to_string_lossy().into_owned()))
-            .field("store_bytes", store_bytes)
-            .field("versions", json!({ "kad": PROTOCOL_VERSION }))
-            .field("other_versions", others.iter().map(other_version).collect::<Json>())
-            .field("store_problem", unsaved.clone())
-            .field(
-                "counts",
-                json!({
-                    "sent": counts.sent,
-                    "received": counts.received,
-                    "over_rate": counts.over_rate,
-                    "unreadable": counts.unreadable,
-                    "unexpected": counts.unexpected,
-                    "silent": counts.silent,
-                }),
-            );
+        let other_version = |(node, version): &(Contact, u64)| OtherVersion {
+            id: node.id.to_string(),
+            addr: node.address.to_string(),
+            version: *version,
+        };
+        let output = Output::reply("status").with(KadStatus {
+            id: id.clone(),
+            listen: listen.clone(),
+            contacts: status.contacts,
+            isolated_since: status.isolated_since.map(Time::as_secs),
+            duplicate_id: status.same_id.map(|address| address.to_string()),
+            seen_from: status.seen_from.map(|ip| ip.to_string()),
+            problems: problems.clone(),
+            limits: crate::node::limits::listed(&limits),
+            own_values: status.own_values,
+            foreign_values: status.foreign_values,
+            foreign_bytes: status.foreign_bytes,
+            capacity: status.capacity,
+            shared_files: shared,
+            unpublished: status.unpublished,
+            to_publish: status.to_publish,
+            uploads: status.uploads,
+            downloads: status.downloads,
+            questions: status.questions,
+            operations: status.operations,
+            store: self.store.as_ref().map(|path| path.to_string_lossy().into_owned()),
+            store_bytes,
+            versions: Versions::from_iter([("kad".to_owned(), PROTOCOL_VERSION.into())]),
+            other_versions: others.iter().map(other_version).collect(),
+            store_problem: unsaved.clone(),
+            counts: KadCounts {
+                sent: counts.sent,
+                received: counts.received,
+                over_rate: counts.over_rate,
+                unreadable: counts.unreadable,
+                unexpected: counts.unexpected,
+                silent: counts.silent,
+            },
+        });
         let own = format!(
             "{}, of which {} nobody else has yet; {shared} files are shared",
             status.own_values, status.unpublished

@@ -10,6 +10,7 @@ use super::KadNode;
 use super::nodes::{explained, nodes};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Style};
+use crate::model::replies::Published;
 use crate::node::dictionary::bytes;
 
 impl KadNode {
@@ -33,15 +34,13 @@ impl KadNode {
         };
         let count = copies.stored + copies.had;
         let reason = self.node.why_unpublished(id)?.filter(|_| count == 0);
-        let output = Output::reply("put")
-            .field("key", id.key.to_string())
-            .field("index", id.index.to_string())
-            .field("stored", copies.stored)
-            .field("had", copies.had);
-        let output = match &reason {
-            Some(reason) => output.field("reason", reason.to_string()),
-            None => output,
-        };
+        let output = Output::reply("put").with(Published {
+            key: id.key.to_string(),
+            index: id.index.to_string(),
+            stored: copies.stored,
+            had: copies.had,
+            reason: reason.as_ref().map(ToString::to_string),
+        });
         let key = (Style::Bold, id.key.to_string());
         if count > 0 {
             return Ok(output.line([key, (Style::Plain, format!("  is at {}", nodes(count)))]));

@@ -13,7 +13,6 @@ use rs2p_mesh::{
     AnyEvent, MeshEvent, MeshSocket, NodeEvent, PeerInfo, PortMapping, Protocol as _, Received,
 };
 use rs2p_wire::Value;
-use serde_json::{Value as Json, json};
 use tokio::sync::{Mutex as AsyncMutex, watch};
 use tokio::time::{Instant, timeout};
 
@@ -29,6 +28,9 @@ use crate::model::error::Error;
 use crate::model::operation::{MeshOperation, Operation};
 use crate::model::output::{Answer, Output, Style, name, row};
 use crate::model::parameter::Completes;
+use crate::model::replies::OwnId;
+use crate::model::replies::nodes::{Peer, PeerList};
+use crate::model::replies::status::Status;
 use crate::node::files::{self, FilesPart};
 use crate::node::layer::{self, unsupported};
 use crate::term::progress::Progress;
@@ -169,10 +171,10 @@ impl MeshPart {
         match operation {
             Operation::Connect(to) => self.connect(to.first().ok_or_else(unsupported)?).await,
             Operation::Bootstrap(seeds) => self.bootstrap(seeds).await.map(|(output, _)| output),
-            Operation::Status => self.status(Ok),
+            Operation::Status => self.status(Status::default(), |output| output),
             Operation::Id => {
                 let id = self.socket.id().to_string();
-                Ok(Output::reply("id").field("id", &*id).line([(Style::Name, id)]))
+                Ok(Output::reply("id").with(OwnId { id: id.clone() }).line([(Style::Name, id)]))
             }
             Operation::Files(operation) => self.files.run(operation, progress).await,
             Operation::Mesh(operation) => match operation {
@@ -335,19 +337,14 @@ impl MeshPart {
         let peers: Vec<_> = self.socket.node().read(|node| {
             node.mesh().peers().map(|peer| (node.mesh().peer_versions(peer.id), peer)).collect()
         })?;
-        let list: Json = peers
-            .iter()
-            .map(|(versions, peer)| {
-                json!({
-                    "id": peer.id.to_string(),
-                    "addr": peer.address.to_string(),
-                    "outgoing": peer.outgoing,
-                    "encryption": self.encryption,
-                    "versions": versions_json(versions),
-                })
-            })
-            .collect();
-        let output = Output::reply("peers").field("peers", list);
+        let list = peers.iter().map(|(versions, peer)| Peer {
+            id: peer.id.to_string(),
+            addr: peer.address.to_string(),
+            outgoing: peer.outgoing,
+            encryption: self.encryption.to_owned(),
+            versions: versions_json(versions),
+        });
+        let output = Output::reply("peers").with(PeerList { peers: list.collect() });
         if peers.is_empty() {
             let text = "no peers: `connect HOST:PORT` connects to a node";
             return Ok(output.line([(Style::Faint, text.to_owned())]));
@@ -390,8 +387,8 @@ impl MeshPart {
         Ok(output.line([(Style::Faint, "disconnected ".to_owned()), name(&peer.to_string())]))
     }
 
-    /// How the node is doing; `own` adds what the layer above has to say.
-    pub(crate) fn status(&self, own: impl FnOnce(Output) -> Answer) -> Answer {
+    /// How the node is doing; `layer` has the fields of the layer above, and `own` adds its lines.
+    pub(crate) fn status(&self, layer: Status, own: impl FnOnce(Output) -> Output) -> Answer {
         let (mut status, traffic) = self.socket.status()?;
         let now = self.socket.node().call(|_, now| now)?;
         status.recent_errors.extend(status.limits.iter().map(|it| (it.last, it.to_string())));
@@ -401,26 +398,27 @@ impl MeshPart {
             .recent_errors
             .extend(of_this_machine.borrow().iter().map(|it| (now, it.to_string())));
         let uptime = self.started.elapsed();
-        let problems: Json = status
-            .recent_errors
-            .iter()
-            .map(|(time, what)| json!({ "time": time.as_secs(), "what": what }))
-            .collect();
-        let output = Output::reply("status")
-            .field("id", self.socket.id().to_string())
-            .field("listen", self.listen())
-            .field("encryption", self.encryption)
-            .field("websocket", self.websocket())
-            .field("uptime", uptime.as_secs_f64())
-            .field("advertised", self.socket.advertised()?.map(|address| address.to_string()))
-            .field("problems", problems);
-        let mut output = status_fields(output, &status, &traffic)
-            .line(row("node", self.socket.id().to_string()))
+        let (id, key) = (self.socket.id(), self.key.as_ref());
+        let fields = Status {
+            id: id.to_string(),
+            listen: self.listen(),
+            encryption: self.encryption.to_owned(),
+            websocket: self.websocket(),
+            uptime: uptime.as_secs_f64(),
+            advertised: self.socket.advertised()?.map(|address| address.to_string()),
+            key: key.iter().flat_map(|key| key.fingerprints()).map(|it| it.to_string()).collect(),
+            signed: key.is_some_and(NetworkKey::signs),
+            excluded: status.revoked.contains(&id),
+            ..layer
+        };
+        let mut output = Output::reply("status")
+            .with(status_fields(&status, &traffic, fields))
+            .line(row("node", id.to_string()))
             .line(row("running", format!("{} s, listening on {}", uptime.as_secs(), self.listen())))
             .line(row("links", self.links().to_owned()));
-        output = access(output, self.key.as_ref(), &status, self.socket.id());
+        output = access(output, key, &status, id);
         output = status_lines(output, &status, &traffic, now);
-        output = own(output)?;
+        output = own(output);
         for (time, what) in &status.recent_errors {
             output = output.line([
                 (Style::Bad, "problem   ".into()),
@@ -472,12 +470,7 @@ impl MeshPart {
             }
             // People read it in the log.
             MeshEvent::Incompatible(mismatch) => {
-                let fields = mismatch_fields(mismatch).into_iter();
-                Some(
-                    fields.fold(Output::event("incompatible"), |it, (key, value)| {
-                        it.field(key, value)
-                    }),
-                )
+                Some(Output::event("incompatible").with(mismatch_fields(mismatch)))
             }
             MeshEvent::Missed { count, .. } => Some(Output::missed_broadcasts(*count)),
             MeshEvent::Isolated => {

@@ -3,65 +3,65 @@
 use rs2p_base::net::TrafficCount;
 use rs2p_base::{KeyKind, NetworkKey, NodeId, Time};
 use rs2p_mesh::{MeshStatus, ProtocolVersion, Scope, VersionMismatch};
-use serde_json::{Value as Json, json};
 
 use crate::config::network;
 use crate::model::output::{Output, Style, row};
+use crate::model::replies::status::{MeshCounts, Mismatch, Problem, Status, Traffic, Versions};
 use crate::node::limits;
 
-/// For programs.
-pub(super) fn status_fields(output: Output, status: &MeshStatus, traffic: &TrafficCount) -> Output {
+/// For programs. `rest` has the fields that the mesh does not report.
+pub(super) fn status_fields(status: &MeshStatus, traffic: &TrafficCount, rest: Status) -> Status {
     let counts = &status.counts;
-    let incompatible = status.incompatible.iter().map(|node| {
-        let time = ("time", node.time.as_secs().into());
-        mismatch_fields(&node.mismatch).into_iter().chain([time]).collect::<Json>()
+    let problems = status.recent_errors.iter();
+    let incompatible = status.incompatible.iter().map(|node| Mismatch {
+        time: Some(node.time.as_secs()),
+        ..mismatch_fields(&node.mismatch)
     });
-    output
-        .field("versions", versions_json(&status.versions))
-        .field("incompatible", incompatible.collect::<Json>())
-        .field("limits", limits::to_json(&status.limits))
-        .field("peers", status.peers)
-        .field("outgoing", status.outgoing)
-        .field("opening", status.opening)
-        .field("dialling", status.dialling)
-        .field("addresses", status.addresses)
-        .field("deferred", status.deferred)
-        .field("seen", status.seen)
-        .field("observed", status.observed.map(|ip| ip.to_string()))
-        .field("reached_from", status.reached_from.map(scope))
-        .field("clock_offset", status.clock_offset)
-        // Its name in earlier releases, as is `unanswered` below.
-        .field("clock_off", status.clock_offset)
-        .field("isolated_since", status.isolated_since.map(Time::as_secs))
-        .field(
-            "counts",
-            json!({
-                "sent": counts.sent,
-                "delivered": counts.delivered,
-                "relayed": counts.relayed,
-                "duplicates": counts.duplicates,
-                "expired": counts.expired,
-                "malformed": counts.malformed,
-                "rate_limited": counts.rate_limited,
-                "unanswered": counts.rate_limited,
-                "unrequested": counts.unrequested,
-                "oversized": counts.oversized,
-                "over_rate": counts.over_rate,
-                "skipped": counts.skipped,
-                "refused": counts.refused,
-            }),
-        )
-        .field(
-            "traffic",
-            json!({
-                "frames_received": traffic.frames_received,
-                "bytes_received": traffic.bytes_received,
-                "frames_sent": traffic.frames_sent,
-                "bytes_sent": traffic.bytes_sent,
-                "duplicates": traffic.duplicates,
-                "malformed": traffic.malformed,
-            }),
-        )
+    Status {
+        problems: problems
+            .map(|(time, what)| Problem { time: time.as_secs(), what: what.clone() })
+            .collect(),
+        versions: versions_json(&status.versions),
+        incompatible: incompatible.collect(),
+        limits: limits::listed(&status.limits),
+        peers: status.peers,
+        outgoing: status.outgoing,
+        opening: status.opening,
+        dialling: status.dialling,
+        addresses: status.addresses,
+        deferred: status.deferred,
+        seen: status.seen,
+        observed: status.observed.map(|ip| ip.to_string()),
+        reached_from: status.reached_from.map(|it| scope(it).to_owned()),
+        clock_offset: status.clock_offset,
+        clock_off: status.clock_offset,
+        isolated_since: status.isolated_since.map(Time::as_secs),
+        counts: MeshCounts {
+            sent: counts.sent,
+            delivered: counts.delivered,
+            relayed: counts.relayed,
+            duplicates: counts.duplicates,
+            expired: counts.expired,
+            malformed: counts.malformed,
+            rate_limited: counts.rate_limited,
+            unanswered: counts.rate_limited,
+            unrequested: counts.unrequested,
+            oversized: counts.oversized,
+            over_rate: counts.over_rate,
+            skipped: counts.skipped,
+            refused: counts.refused,
+        },
+        traffic: Traffic {
+            frames_received: traffic.frames_received,
+            bytes_received: traffic.bytes_received,
+            frames_sent: traffic.frames_sent,
+            bytes_sent: traffic.bytes_sent,
+            duplicates: traffic.duplicates,
+            malformed: traffic.malformed,
+        },
+        revoked: status.revoked.iter().map(ToString::to_string).collect(),
+        ..rest
+    }
 }
 
 /// For people.
@@ -113,21 +113,15 @@ pub(super) fn status_lines(
     output
 }
 
-/// Adds the network key and the revocations to the status, as fields and as lines.
+/// Adds the lines about the network key and the revocations.
 pub(super) fn access(
-    output: Output,
+    mut output: Output,
     key: Option<&NetworkKey>,
     status: &MeshStatus,
     own: NodeId,
 ) -> Output {
     /// Ids that people are shown.
     const SHOWN: usize = 10;
-    let secrets = key.iter().flat_map(|key| key.fingerprints()).map(|it| it.to_string());
-    let mut output = output
-        .field("key", secrets.collect::<Json>())
-        .field("signed", key.is_some_and(NetworkKey::signs))
-        .field("revoked", status.revoked.iter().map(ToString::to_string).collect::<Json>())
-        .field("excluded", status.revoked.contains(&own));
     if let Some(key) = key {
         let members = match key.kind() {
             KeyKind::Trusting => "trusted",
@@ -149,19 +143,20 @@ pub(super) fn access(
 }
 
 /// A node of another version, for programs.
-pub(super) fn mismatch_fields(mismatch: &VersionMismatch) -> [(&'static str, Json); 6] {
-    [
-        ("id", mismatch.node.to_string().into()),
-        ("addr", mismatch.address.as_ref().map(ToString::to_string).into()),
-        ("protocol", mismatch.protocol.into()),
-        ("ours", mismatch.ours.into()),
-        ("theirs", mismatch.theirs.into()),
-        ("what", mismatch.to_string().into()),
-    ]
+pub(super) fn mismatch_fields(mismatch: &VersionMismatch) -> Mismatch {
+    Mismatch {
+        id: mismatch.node.to_string(),
+        addr: mismatch.address.as_ref().map(ToString::to_string),
+        protocol: mismatch.protocol.to_owned(),
+        ours: mismatch.ours,
+        theirs: mismatch.theirs,
+        what: mismatch.to_string(),
+        time: None,
+    }
 }
 
-pub(super) fn versions_json(versions: &[ProtocolVersion]) -> Json {
-    versions.iter().map(|it| (it.name(), it.version())).collect()
+pub(super) fn versions_json(versions: &[ProtocolVersion]) -> Versions {
+    versions.iter().map(|it| (it.name().to_owned(), it.version().into())).collect()
 }
 
 pub(super) fn versions_text(versions: &[ProtocolVersion]) -> String {

@@ -108,7 +108,8 @@ impl Health {
 
     /// The reply of `health`.
     pub(crate) fn to_output(&self) -> Output {
-        let output = Output::reply("health").with(self.readiness());
+        let output = Output::reply("health")
+            .with(Readiness { tolerance: self.tolerance, ..self.readiness() });
         let output = match &self.obstacle {
             None => output.line([(Style::Good, "ready".to_owned())]),
             Some(Obstacle { reason, remedy, .. }) => output

@@ -1,16 +1,20 @@
 //! The reply of `members`, for every kind of network.
 
 use rs2p_members::{AbsentMember, Member, MemberRole, Members};
-use serde_json::{Value as Json, json};
 
 use super::ring;
 use crate::model::output::{Output, Style, name};
+use crate::model::replies::nodes::{ListedMember, MemberList};
 
 pub(crate) fn to_output(listing: &Members) -> Output {
-    let output = Output::reply("members")
-        .field("members", listing.members.iter().map(|it| to_json(it, listing)).collect::<Json>())
-        .field("links", json!(listing.links))
-        .field("absent", json!(listing.absent));
+    let (tolerance, warnings) = (ring::tolerance(listing), ring::warnings(listing));
+    let output = Output::reply("members").with(MemberList {
+        members: listing.members.iter().map(|it| listed(it, listing)).collect(),
+        links: listing.links.clone(),
+        absent: listing.absent.clone(),
+        tolerance,
+        warnings: warnings.clone(),
+    });
     let absent: Vec<_> = listing.absent.iter().map(as_member).collect();
     let all = || listing.members.iter().chain(&absent);
     let rows: Vec<_> = all().map(cells).collect();
@@ -43,9 +47,7 @@ pub(crate) fn to_output(listing: &Members) -> Output {
             listing.is_in_other_ring(member).then(|| (Style::Bad, "  other ring".to_owned()));
         output = output.line(line(cells, styles).into_iter().chain(own).chain(foreign));
     }
-    let warnings = ring::warnings(listing);
-    output = ring::tolerance(listing).into_iter().fold(output, ring::with_tolerance);
-    output = output.field("warnings", &*warnings);
+    output = tolerance.into_iter().fold(output, ring::with_tolerance);
     output = warnings.into_iter().fold(output, |output, it| output.line([(Style::Faint, it)]));
     if !listing.is_truncated {
         return output;
@@ -64,28 +66,28 @@ fn as_member(absent: &AbsentMember) -> Member {
     member
 }
 
-fn to_json(member: &Member, all: &Members) -> Json {
+fn listed(member: &Member, all: &Members) -> ListedMember {
     let it = &member.description;
     let namesakes = all.members.iter().filter(|other| other.description.name == it.name);
-    json!({
-        "id": member.id,
-        "addr": it.addr,
-        "name": it.name.as_ref().filter(|_| namesakes.count() == 1),
-        "self": member.is_self,
-        "peer": member.is_peer,
-        "role": it.role,
-        "version": it.version,
-        "protocols": it.protocols,
-        "state": it.state,
-        "share": it.share,
-        "records": it.records,
-        "bytes": it.bytes,
-        "other_ring": all.is_in_other_ring(member),
-        "lease": it.lease,
-        "replicas": it.replicas,
-        "spare_replicas": it.spare_replicas,
-        "has_store": it.has_store,
-    })
+    ListedMember {
+        id: member.id.clone(),
+        addr: it.addr.clone(),
+        name: it.name.clone().filter(|_| namesakes.count() == 1),
+        is_self: member.is_self,
+        is_peer: member.is_peer,
+        role: it.role,
+        version: it.version.clone(),
+        protocols: it.protocols.clone(),
+        state: it.state.clone(),
+        share: it.share,
+        records: it.records,
+        bytes: it.bytes,
+        other_ring: all.is_in_other_ring(member),
+        lease: it.lease.clone(),
+        replicas: it.replicas.clone(),
+        spare_replicas: it.spare_replicas,
+        has_store: it.has_store,
+    }
 }
 
 fn cells(member: &Member) -> [String; 6] {

@@ -41,10 +41,9 @@ pub(super) fn tolerance(listing: &Members) -> Option<Tolerance> {
     Some(Tolerance { failures, whole_ring: true, durable_replicas })
 }
 
+/// Adds its line for people.
 pub(super) fn with_tolerance(output: Output, tolerance: Tolerance) -> Output {
-    output
-        .field("tolerance", serde_json::json!(tolerance))
-        .line([(Style::Faint, sentence(tolerance))])
+    output.line([(Style::Faint, sentence(tolerance))])
 }
 
 pub(crate) fn sentence(Tolerance { failures, whole_ring, durable_replicas }: Tolerance) -> String {

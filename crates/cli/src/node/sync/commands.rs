@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use rs2p_base::Time;
 use rs2p_sync::{Gap, Replica, SyncError, WriteError, WriteOptions};
 use rs2p_wire::{Limits, RawValue, Value};
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 
 use super::render::{seconds, time};
 use super::{SyncNode, replicas};
@@ -19,6 +19,7 @@ use crate::model::error::{Cause, Error, ErrorKind};
 use crate::model::names::FORCE;
 use crate::model::output::{Answer, Output, row};
 use crate::model::parameter::{EXPIRY, KEY, LEASE, VALUE, switch};
+use crate::model::replies::status::{Status, SyncCounts, SyncStatus};
 use crate::model::spec::CommandSpec;
 use crate::model::values::Lease;
 use crate::model::{cost, json, key};
@@ -101,35 +102,35 @@ impl SyncNode {
         let status = self.socket.status()?;
         let now = self.network_time()?;
         let counts = status.counts;
-        let json = json!({
-            "keys": status.keys,
-            "bytes": status.bytes,
-            "tombstones": status.tombstones,
-            "lease": self.lease.map(|Lease(lease)| lease.as_secs()),
-            "store": self.store.as_ref().map(|path| path.to_string_lossy()),
-            "store_bytes": self.socket.store_size(),
-            "store_problem": unsaved,
-            "handing_over": status.handing_over,
-            "exchanging": status.exchanging,
-            "same_as_peer": status.same_as_peer.map(Time::as_secs),
-            "withheld": status.withheld,
-            "differences": replicas::to_json(&status.differences),
-            "counts": {
-                "written": counts.written,
-                "taken": counts.taken,
-                "lost": counts.lost,
-                "no_room": counts.no_room,
-                "ahead": counts.ahead,
-                "forgotten": counts.forgotten,
-                "malformed": counts.malformed,
-                "repaired": counts.repaired,
-                "unsigned": counts.unsigned,
+        let fields = SyncStatus {
+            keys: status.keys,
+            bytes: status.bytes,
+            tombstones: status.tombstones,
+            lease: self.lease.map(|Lease(lease)| lease.as_secs()),
+            store: self.store.as_ref().map(|path| path.to_string_lossy().into_owned()),
+            store_bytes: self.socket.store_size(),
+            store_problem: unsaved.clone(),
+            handing_over: status.handing_over,
+            exchanging: status.exchanging,
+            same_as_peer: status.same_as_peer.map(Time::as_secs),
+            withheld: status.withheld,
+            differences: replicas::listed(&status.differences),
+            counts: SyncCounts {
+                written: counts.written,
+                taken: counts.taken,
+                lost: counts.lost,
+                no_room: counts.no_room,
+                ahead: counts.ahead,
+                forgotten: counts.forgotten,
+                malformed: counts.malformed,
+                repaired: counts.repaired,
+                unsigned: counts.unsigned,
                 // Nodes never drop a key because their peers lack it. Scripts may check that.
-                "given_up": 0,
-                "same": counts.same,
-                "different": counts.different,
+                given_up: 0,
+                same: counts.same,
+                different: counts.different,
             },
-        });
+        };
         let keys = format!(
             "{} ({} B), {} deletions remembered",
             status.keys, status.bytes, status.tombstones
@@ -153,14 +154,13 @@ impl SyncNode {
             }
             None => "none: the dictionary lives in memory".to_owned(),
         };
-        self.mesh.status(|output| {
+        self.mesh.status(Status { sync: Some(fields), ..Status::default() }, |output| {
             let output = output
-                .field("sync", json)
                 .line(row("keys", keys))
                 .line(row("writes", writes))
                 .line(row("leases", leases))
                 .line(row("replica", compared));
-            Ok(replicas::with_lines(output, &status).line(row("store", store)))
+            replicas::with_lines(output, &status).line(row("store", store))
         })
     }
 

@@ -1,11 +1,11 @@
 //! Replicas that keep differing, and the operator's decision about withheld records.
 
-use rs2p_sync::{Difference, SyncStatus};
-use serde_json::{Value as Json, json};
+use rs2p_sync::SyncStatus;
 
 use super::SyncNode;
 use crate::model::operation::Decision;
 use crate::model::output::{Answer, Output, row};
+use crate::model::replies::status::{Advice, Difference};
 use crate::node::dictionary::withheld;
 
 impl SyncNode {
@@ -23,15 +23,12 @@ impl SyncNode {
 }
 
 /// The field `differences` of `status`.
-pub(super) fn to_json(differences: &[Difference]) -> Json {
-    let one = |it: &Difference| {
-        json!({
-            "peer": it.peer.to_string(),
-            "cause": it.cause.name(),
-            "local": it.is_local,
-            "what": it.to_string(),
-            "remedy": it.cause.remedy(),
-        })
+pub(super) fn listed(differences: &[rs2p_sync::Difference]) -> Vec<Difference> {
+    let one = |it: &rs2p_sync::Difference| Difference {
+        peer: it.peer.to_string(),
+        cause: it.cause.name().to_owned(),
+        local: it.is_local,
+        advice: Advice { what: it.to_string(), remedy: it.cause.remedy().to_owned() },
     };
     differences.iter().map(one).collect()
 }

@@ -167,7 +167,7 @@ async fn execute(
         }
         reply @ Reply::Rejected(..) => reply.finish().await?.with(Failure::from(Outcome::Refused)),
         reply => match reply.finish().await? {
-            output if output.get("error").is_some() => output.with(Failure::from(Outcome::Unknown)),
+            output if output.error_text().is_some() => output.with(Failure::from(Outcome::Unknown)),
             output => output,
         },
     };

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rs2p_base::{NetworkKey, NodeId};
-use serde_json::Value as Json;
+use rs2p_members::MemberRole;
 use tempfile::{NamedTempFile, TempDir};
 use tokio::time::{sleep, timeout};
 
@@ -15,7 +15,8 @@ use super::{Kind, Options};
 use crate::config::secret::key_text;
 use crate::model::error::Error;
 use crate::model::output::Answer;
-use crate::model::replies::Status;
+use crate::model::replies::nodes::{ListedMember, MemberList};
+use crate::model::replies::status::{Program, Status};
 
 /// Dropping it kills all nodes, and then removes their files.
 pub(super) struct Cluster<'a> {
@@ -138,10 +139,9 @@ impl<'a> Cluster<'a> {
 
     /// What the network still lacks; nothing once it has settled.
     pub(super) async fn unsettled(&mut self) -> Result<Option<String>, Error> {
-        let answer = self.ask(&["members"]).await?;
-        let members = answer.get("members").and_then(Json::as_array);
+        let MemberList { members, .. } = self.ask(&["members"]).await?.read()?;
         let running: Vec<_> = self.running().map(|index| &*self.nodes[index].id).collect();
-        Ok(lack(members.map_or(&[], Vec::as_slice), &running))
+        Ok(lack(&members, &running))
     }
 
     async fn settle(&mut self) -> Result<(), Error> {
@@ -198,9 +198,10 @@ impl<'a> Cluster<'a> {
 
 impl Node {
     async fn of(mut process: Process) -> Result<Self, Error> {
-        let Status { id, listen: address, http: url, .. } =
-            ask(&mut process, &["status"]).await?.read()?;
-        Ok(Self { process: Some(process), id, address, url })
+        let status = ask(&mut process, &["status"]).await?;
+        let (Status { id, listen: address, .. }, Program { http, .. }) =
+            (status.read()?, status.read()?);
+        Ok(Self { process: Some(process), id, address, url: http.unwrap_or_default() })
     }
 }
 
@@ -210,7 +211,7 @@ pub(super) fn name(index: usize) -> String {
 
 async fn ask(process: &mut Process, words: &[&str]) -> Answer {
     let answer = process.connect().await?.ask(words, |_| {}).await?;
-    match answer.get("error").and_then(Json::as_str) {
+    match answer.error_text() {
         Some(error) => Err(Error::failed(error)),
         None => Ok(answer),
     }
@@ -218,27 +219,26 @@ async fn ask(process: &mut Process, words: &[&str]) -> Answer {
 
 /// Compares the answer to `members`, which is in the order of the ring, with the ids that run. Nodes
 /// that the user has added count as well.
-fn lack(members: &[Json], running: &[&str]) -> Option<String> {
-    let is_listed = |id: &Json| members.iter().any(|member| member["id"] == *id);
-    if let Some(id) = running.iter().find(|id| !is_listed(&Json::from(**id))) {
+fn lack(members: &[ListedMember], running: &[&str]) -> Option<String> {
+    let is_listed = |id: &str| members.iter().any(|member| member.id == id);
+    if let Some(id) = running.iter().find(|id| !is_listed(id)) {
         return Some(format!("the node {id} has not joined"));
     }
-    let ring: Vec<_> = members.iter().filter(|member| member["role"] != "client").collect();
-    let replicas = |member: &Json| member["replicas"].as_array().cloned().unwrap_or_default();
-    let copies = ring.iter().map(|member| replicas(member).len()).max();
+    let ring: Vec<_> = members.iter().filter(|it| it.role != Some(MemberRole::Client)).collect();
+    let copies = ring.iter().map(|it| it.replicas.as_ref().map_or(0, Vec::len)).max();
     let successors = ring.iter().cycle().skip(1);
     ring.iter().zip(successors).find_map(|(member, successor)| {
-        let (own, end) = (replicas(member), &member["lease"]["to"]);
-        let lack = if member["state"] != "ready" {
+        let replicas = member.replicas.as_deref().unwrap_or_default();
+        let lack = if member.state != "ready" {
             "is not ready"
-        } else if !end.is_null() && *end != successor["id"] {
+        } else if member.lease.as_ref().is_some_and(|lease| lease.to != successor.id) {
             "has not taken over its range"
-        } else if Some(own.len()) != copies || !own.iter().all(is_listed) {
+        } else if Some(replicas.len()) != copies || !replicas.iter().all(|id| is_listed(id)) {
             "lacks replicas"
         } else {
             return None;
         };
-        Some(format!("the node {} {lack}", member["id"].as_str().unwrap_or_default()))
+        Some(format!("the node {} {lack}", member.id))
     })
 }
 
@@ -279,16 +279,19 @@ const SAMPLES: &[(&str, &str)] = &[
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value as Json, json};
 
     use super::*;
 
     #[test]
     fn a_ring_has_settled_when_its_ranges_and_replicas_are_those_of_running_nodes() {
         fn member(id: &str, to: &str, replicas: &[&str]) -> Json {
-            json!({ "id": id, "state": "ready", "lease": { "to": to }, "replicas": replicas })
+            json!({ "id": id, "state": "ready", "lease": { "from": id, "to": to, "epoch": 1 }, "replicas": replicas })
         }
-        let of_a = |a| lack(&[a, member("b", "a", &["b", "a"])], &["a", "b"]);
+        let of_a = |a: Json| {
+            let all = [a, member("b", "a", &["b", "a"])];
+            lack(&all.map(|it| serde_json::from_value(it).unwrap()), &["a", "b"])
+        };
         assert_eq!(of_a(member("a", "b", &["a", "b"])), None);
         assert!(of_a(member("c", "b", &["c", "b"])).unwrap().ends_with("a has not joined"));
         assert!(of_a(json!({ "id": "a", "state": "connecting" })).unwrap().ends_with("not ready"));

@@ -8,13 +8,15 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rs2p_base::{CloseReason, IpScope};
 
-use super::recent::Connected;
 use super::remote::UPGRADE;
 use super::{Finding, Report};
 use crate::client::connection::Connection;
 use crate::config::home::Places;
 use crate::model::error::Error;
-use crate::model::replies::{DictionaryStatus, Findings, Readiness, Recent, Status};
+use crate::model::output::Output;
+use crate::model::replies::Readiness;
+use crate::model::replies::nodes::{MemberList, PeerList};
+use crate::model::replies::status::{Advice, KadStatus, Status};
 use crate::node::dictionary::{bytes, withheld};
 use crate::node::monitor::ring;
 
@@ -36,35 +38,32 @@ pub(super) async fn check(report: &mut Report, limit: Duration) {
     let answers = join_all(names.iter().map(async |name| {
         let mut node = Connection::open(Some(name), limit).await?;
         let status = node.ask(&["status"], |_| {}).await?;
-        let health = node.ask(&["health"], |_| {}).await?;
+        // Earlier releases have only the status.
+        let health: Option<Readiness> = node.ask(&["health"], |_| {}).await?.read().ok();
         // Only in a small ring does `health` ask the other nodes.
-        let is_whole = health.get("tolerance").is_some_and(|it| it["whole_ring"] == true);
-        let mut findings = Findings::default();
+        let is_whole = health.as_ref().and_then(|it| it.tolerance).is_some_and(|it| it.whole_ring);
+        let mut findings = MemberList::default();
         if matches!(&*node.layer, "chord" | "sync") && !is_whole {
             findings = node.ask(&["members"], |_| {}).await?.read()?;
         }
         // `kad` has no such command, and a node with too many clients refuses it. All errors are shown then.
         let peers = node.ask(&["peers"], |_| {}).await.and_then(|it| it.read());
-        let peers: Connected = peers.unwrap_or_default();
+        let peers: PeerList = peers.unwrap_or_default();
         Ok::<_, Error>((node.layer, status, health, findings, peers))
     }));
     for (name, answer) in names.iter().zip(answers.await) {
         match answer {
-            Ok((layer, status, health, findings, peers)) => {
-                match status.check().and_then(|it| it.read()) {
-                    Ok(status) => {
-                        check_node(report, name, &layer, &status);
-                        // Earlier releases have only the status.
-                        let health: Option<Readiness> = health.read().ok();
-                        let is_sound = health.as_ref().is_some_and(|it| is_sound(it, &findings));
-                        check_recent(report, name, &status, |it| peers.settles(it, is_sound));
-                        if let Some(health) = health {
-                            check_health(report, name, &status, health, findings);
-                        }
+            Ok((layer, status, health, findings, peers)) => match Summary::read(&layer, &status) {
+                Ok(status) => {
+                    check_node(report, name, &layer, &status);
+                    let is_sound = health.as_ref().is_some_and(|it| is_sound(it, &findings));
+                    check_recent(report, name, &status.mesh, |it| peers.settles(it, is_sound));
+                    if let Some(health) = health {
+                        check_health(report, name, &status, health, findings);
                     }
-                    Err(error) => report.wrong(name, error.text, "restart the node"),
                 }
-            }
+                Err(error) => report.wrong(name, error.text, "restart the node"),
+            },
             Err(failure) => {
                 let text = failure.text().unwrap_or("it does not answer");
                 report.wrong(name, text, "resume its process, or restart it");
@@ -122,10 +121,57 @@ fn room(directory: &Path) -> Option<u64> {
     }
 }
 
-fn check_node(report: &mut Report, name: &str, layer: &str, status: &Status) {
+/// The status of any kind of node.
+#[derive(Default)]
+struct Summary {
+    /// Of a `kad` node, only its address and the number of its peers.
+    mesh: Status,
+    store_problem: Option<String>,
+    withheld: usize,
+    /// Why a member of a ring does not serve.
+    obstacle: Option<Advice>,
+    /// How its data or its ring differs from those of its peers.
+    differences: Vec<Advice>,
+}
+
+impl Summary {
+    fn read(layer: &str, reply: &Output) -> Result<Self, Error> {
+        if layer == "kad" {
+            let KadStatus { listen, contacts, store_problem, .. } = reply.check()?.read()?;
+            let mesh = Status { listen, peers: contacts, ..Status::default() };
+            return Ok(Self { mesh, store_problem, ..Self::default() });
+        }
+        let mut mesh: Status = reply.check()?.read()?;
+        Ok(match (mesh.sync.take(), mesh.chord.take()) {
+            (Some(sync), _) => {
+                // Records that a node withholds make it differ from every peer.
+                let differences =
+                    sync.differences.into_iter().filter(|it| sync.withheld == 0 || !it.local);
+                Self {
+                    mesh,
+                    store_problem: sync.store_problem,
+                    withheld: sync.withheld,
+                    obstacle: None,
+                    differences: differences.map(|it| it.advice).collect(),
+                }
+            }
+            (None, Some(chord)) => Self {
+                mesh,
+                store_problem: chord.store_problem,
+                withheld: chord.withheld,
+                obstacle: chord.problem,
+                differences: chord.other_rings.into_iter().map(|it| it.advice).collect(),
+            },
+            (None, None) => Self { mesh, ..Self::default() },
+        })
+    }
+}
+
+fn check_node(report: &mut Report, name: &str, layer: &str, summary: &Summary) {
+    let status = &summary.mesh;
     let (listen, peers) = (&status.listen, status.peers);
     let running = format!("`rs2p {layer}` on {listen}");
-    if status.excluded == Some(true) {
+    if status.excluded {
         let advice = "its data is unchanged; to join again, start a node with a new --name and the current key";
         return report.wrong(name, format!("{running} runs, but {}", CloseReason::Revoked), advice);
     }
@@ -145,29 +191,29 @@ fn check_node(report: &mut Report, name: &str, layer: &str, status: &Status) {
             text,
             format!("for others, start it with --name {name} --listen 0.0.0.0:PORT{key}"),
         );
-    } else if peers > 0 && status.encryption.is_some() {
+    } else if peers > 0 && layer != "kad" {
         let [observed, from] =
             [&status.observed, &status.reached_from].map(|it| it.as_deref().unwrap_or_default());
         check_reach(report, name, listen, observed, from);
     }
-    let off = status.clock_offset.unwrap_or_default();
+    let off = status.clock_offset;
     if off != 0 {
         let (by, which) = (off.unsigned_abs(), if off < 0 { "ahead of" } else { "behind" });
         let text = format!("this machine's clock is {by} s {which} that of most peers");
         report.wrong(name, text, "set it, for example by turning on time synchronisation");
     }
-    if let Some(problem) = store_problem(status) {
+    if let Some(problem) = &summary.store_problem {
         let advice = "data is kept in memory until it can be written";
         report.wrong(name, format!("data is not saved: {problem}"), advice);
     }
-    check_dictionary(report, name, &status.dictionary);
+    check_dictionary(report, name, summary);
     for refused in &status.incompatible {
         report.wrong(name, &refused.what, UPGRADE);
     }
 }
 
 /// Whether the node is in a ring that can bear a failure, and has no other finding.
-fn is_sound(health: &Readiness, findings: &Findings) -> bool {
+fn is_sound(health: &Readiness, findings: &MemberList) -> bool {
     health.reason.is_none()
         && health.warnings.is_empty()
         && findings.warnings.is_empty()
@@ -179,30 +225,25 @@ fn is_sound(health: &Readiness, findings: &Findings) -> bool {
 
 /// Reports the latest error that still matters.
 fn check_recent(report: &mut Report, name: &str, status: &Status, is_over: impl Fn(&str) -> bool) {
-    let matters = |it: &&Recent| matches!(it, Recent::Mesh { what } if !is_over(what));
-    if let Some(Recent::Mesh { what: last }) = status.problems.iter().rfind(matters)
+    if let Some(last) = status.problems.iter().map(|it| &it.what).rfind(|it| !is_over(it))
         && status.incompatible.iter().all(|it| it.what != *last)
     {
         report.doubtful(name, last, format!("`rs2p status -n {name}` shows more"));
     }
 }
 
-fn store_problem(status: &Status) -> Option<&String> {
-    status.dictionary.store_problem.as_ref().or(status.store_problem.as_ref())
-}
-
 /// Reports why a node cannot serve, and what weakens its network, unless its status has shown that.
 fn check_health(
     report: &mut Report,
     name: &str,
-    status: &Status,
+    status: &Summary,
     health: Readiness,
-    findings: Findings,
+    findings: MemberList,
 ) {
-    let is_shown = status.dictionary.problem.is_some()
+    let is_shown = status.obstacle.is_some()
         || match &*health.state {
-            "disk_failing" => store_problem(status).is_some(),
-            "refused" => status.excluded == Some(true) || !status.incompatible.is_empty(),
+            "disk_failing" => status.store_problem.is_some(),
+            "refused" => status.mesh.excluded || !status.mesh.incompatible.is_empty(),
             _ => false,
         };
     let warnings = [health.warnings, findings.warnings].concat();
@@ -234,14 +275,12 @@ fn check_health(
     }
 }
 
-fn check_dictionary(report: &mut Report, name: &str, status: &DictionaryStatus) {
+fn check_dictionary(report: &mut Report, name: &str, status: &Summary) {
     if status.withheld > 0 {
-        let (text, advice) = withheld::problem(status.withheld);
+        let (text, advice) = withheld::problem(status.withheld as u64);
         report.wrong(name, text, advice);
     }
-    // Records that a node withholds make it differ from every peer.
-    let differences = status.differences.iter().filter(|it| status.withheld == 0 || !it.local);
-    let mut problems: Vec<_> = status.problem.iter().chain(differences).collect();
+    let mut problems: Vec<_> = status.obstacle.iter().chain(&status.differences).collect();
     problems.dedup();
     for problem in problems {
         report.wrong(name, &problem.what, &problem.remedy);

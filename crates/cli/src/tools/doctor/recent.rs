@@ -1,20 +1,10 @@
 //! Which of a node's recent errors still matter. Its status has them only as text.
 
 use rs2p_base::CloseReason;
-use serde::Deserialize;
 
-/// The reply of `peers`.
-#[derive(Default, Deserialize)]
-pub(super) struct Connected {
-    peers: Vec<Peer>,
-}
+use crate::model::replies::nodes::PeerList;
 
-#[derive(Deserialize)]
-struct Peer {
-    addr: String,
-}
-
-impl Connected {
+impl PeerList {
     /// Whether an error is harmless, or over. In a ring that `is_sound`, no lost connection is missed.
     pub(super) fn settles(&self, error: &str, is_sound: bool) -> bool {
         let Some((place, reason)) = error.split_once(": ") else { return false };
@@ -42,10 +32,12 @@ const LOSSES: [&str; 3] = ["closed by the peer", "idle timeout", "(os error "];
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::replies::nodes::Peer;
 
     #[test]
     fn only_errors_of_connections_that_are_back_or_not_needed_are_over() {
-        let connected = Connected { peers: vec![Peer { addr: "a:1".to_owned() }] };
+        let connected =
+            PeerList { peers: vec![Peer { addr: "a:1".to_owned(), ..Peer::default() }] };
         for (error, expected) in [
             ("b:1: connected to self", [true, true]),
             ("cannot reach a:1: refused", [true, true]),

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use rs2p_base::{NetworkKey, NodeId};
-use serde_json::Value as Json;
 
 use crate::client::connection::Connection;
 use crate::config::home::Places;
 use crate::model::error::Error;
+use crate::model::replies::nodes::{MemberList, PeerList};
+use crate::model::replies::status::Status;
 
 /// A warning for each id that may belong to no node.
 pub(super) fn check(key: &NetworkKey, nodes: &[NodeId]) -> Vec<String> {
@@ -34,20 +35,22 @@ async fn ask(
     known: &mut BTreeSet<String>,
 ) -> Result<(), Error> {
     let mut node = Connection::open(Some(name), LIMIT).await?;
-    let status = node.ask(&["status"], |_| {}).await?;
-    let mut secrets = status.get("key").and_then(Json::as_array).into_iter().flatten();
-    let own = Vec::from_iter(key.fingerprints().iter().map(|it| Json::from(it.to_string())));
-    if !secrets.any(|it| own.contains(it)) {
+    // A `kad` node has no key.
+    if node.layer == "kad" {
         return Ok(());
     }
-    known.extend(status.get("id").and_then(Json::as_str).map(str::to_owned));
-    for command in ["peers", "members"] {
-        if wanted.is_subset(known) {
-            break;
-        }
-        let reply = node.ask(&[command], |_| {}).await?;
-        let listed = [command, "absent"].into_iter().filter_map(|it| reply.get(it)?.as_array());
-        known.extend(listed.flatten().filter_map(|it| Some(it["id"].as_str()?.to_owned())));
+    let status: Status = node.ask(&["status"], |_| {}).await?.read()?;
+    if !key.fingerprints().iter().any(|it| status.key.contains(&it.to_string())) {
+        return Ok(());
+    }
+    known.insert(status.id);
+    if !wanted.is_subset(known) {
+        let PeerList { peers } = node.ask(&["peers"], |_| {}).await?.read()?;
+        known.extend(peers.into_iter().map(|it| it.id));
+    }
+    if !wanted.is_subset(known) {
+        let MemberList { members, absent, .. } = node.ask(&["members"], |_| {}).await?.read()?;
+        known.extend(members.into_iter().map(|it| it.id).chain(absent.into_iter().map(|it| it.id)));
     }
     Ok(())
 }
