@@ -1,6 +1,8 @@
 //! All records of a replica: found by key in constant time, listed in order, and compared with those of other nodes
 //! by hashes. The indexes hold only the ids of [slots](crate::slots).
 
+mod watched;
+
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::hash::BuildHasher as _;
@@ -10,6 +12,7 @@ use foldhash::fast::SeedableRandomState;
 use hashbrown::HashTable;
 use rs2p_wire::RawValue;
 
+use self::watched::Watched;
 use crate::key::{Key, position};
 use crate::merkle::Tree;
 use crate::order::Order;
@@ -20,6 +23,8 @@ use crate::slots::{Id, Slots, hasher};
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) tree: Tree,
+    /// The keys of the locks that this node holds or waits for.
+    pub(crate) watched: Watched,
     index: HashTable<Id>,
     hasher: SeedableRandomState,
     /// Records with a value, by key.
@@ -59,6 +64,7 @@ impl Table {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             tree: Tree::default(),
+            watched: Watched::default(),
             index: HashTable::new(),
             hasher: hasher(seed),
             live: Order::default(),
@@ -178,6 +184,7 @@ impl Table {
             (id, false)
         };
         self.tree.insert(position, id);
+        self.watched.note(position);
         self.list(id, &new, was_live);
     }
 
@@ -187,7 +194,9 @@ impl Table {
         let record = self.tree.slots.record(id);
         self.unlist(id, &Listing::of(key, &record), false);
         self.undefer(key);
-        self.tree.remove(position(key), id);
+        let position = position(key);
+        self.tree.remove(position, id);
+        self.watched.note(position);
         self.tree.slots.remove(id);
         Some(record)
     }

@@ -67,10 +67,14 @@ pub(super) fn take(
         let options = WriteOptions::new().lease(lease).expire_after(ttl);
         writer.write_value(cx, key, &placeholder::value(), &options)?;
     }
-    let clock = clock(cx);
-    writer.store.locked.retain(|_, end| *end > clock);
-    writer.store.locked.insert(position(key), clock + lease.as_secs() + 1);
+    writer.store.locked.insert(position(key), clock(cx) + lease.as_secs() + 1);
     Ok(())
+}
+
+/// Forgets the locks that have run out, such as those of an earlier run.
+pub(super) fn prune(cx: &Cx<'_>, store: &mut Store) {
+    let clock = clock(cx);
+    store.locked.retain(|_, end| *end > clock);
 }
 
 /// Ends the lease, unless another write has replaced it.

@@ -13,11 +13,12 @@ mod tickets;
 mod token;
 mod waves;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::{Capability, NodeId, PeerLimit, RequestId};
+use rs2p_base::{Capability, Deadlines, NodeId, PeerLimit, RequestId};
 use rs2p_mesh::{PeerInfo, Received};
 
 use self::claim::Waiter;
@@ -53,6 +54,11 @@ pub(crate) struct Locks {
     waves: Waves,
     /// By the positions of their keys.
     queues: BTreeMap<u64, Queue>,
+    /// The queues that have to advance, because of a request or a reply, and when the others have to.
+    changed: BTreeSet<u64>,
+    due: Deadlines<u64>,
+    /// Whether the replica was complete at the last step. No lock is claimed before.
+    was_complete: bool,
     /// The lock and the state of each open request.
     requests: BTreeMap<RequestId, (u64, LockState)>,
     /// Requests that have released their locks, by the number of the wave that announces it.
@@ -84,6 +90,7 @@ impl Locks {
         let (request, key) = (cx.request_id(), Bytes::copy_from_slice(key));
         queue.push(cx.now(), Waiter { request, key, lock, lease, turn, wait });
         self.requests.insert(request, (lock, LockState::Waiting));
+        self.changed.insert(lock);
         Ok(request)
     }
 
@@ -94,6 +101,7 @@ impl Locks {
     pub(crate) fn unlock(&mut self, cx: &mut Cx<'_>, writer: &mut Writer<'_>, request: RequestId) {
         let open = self.requests.get(&request).filter(|(_, state)| *state != LockState::Releasing);
         let Some((lock, _)) = open else { return };
+        self.changed.insert(*lock);
         let queue = self.queues.get_mut(lock);
         match queue.and_then(|queue| queue.remove(cx, writer, &mut self.waves, request)) {
             Some(wave) => {
@@ -106,9 +114,10 @@ impl Locks {
 
     /// Returns `false`, and does nothing, if the request does not have its lock.
     pub(crate) fn abandon(&mut self, cx: &mut Cx<'_>, request: RequestId) -> bool {
-        let queue = self.requests.get(&request).and_then(|(lock, _)| self.queues.get_mut(lock));
-        let is_abandoned = queue.is_some_and(|queue| queue.abandon(request));
+        let Some(&(lock, _)) = self.requests.get(&request) else { return false };
+        let is_abandoned = self.queues.get_mut(&lock).is_some_and(|queue| queue.abandon(request));
         if is_abandoned {
+            self.changed.insert(lock);
             self.report(cx, request, LockState::Ended);
         }
         is_abandoned
@@ -118,6 +127,7 @@ impl Locks {
         for queue in self.queues.values_mut() {
             queue.withdraw(cx, &mut self.waves);
         }
+        self.changed.extend(self.queues.keys());
         self.waves.say_goodbye(cx);
     }
 
@@ -147,35 +157,59 @@ impl Locks {
     }
 
     /// Acts on everything that has happened: on messages, on changes of the dictionary, and on the time.
+    ///
+    /// A step advances only the locks that it concerns. What has no such trace, as a revocation or a correction of the
+    /// clock, takes effect with the review of all locks at the next tick.
     pub(crate) fn advance(&mut self, cx: &mut Cx<'_>, writer: &mut Writer<'_>) {
+        let now = cx.now();
         self.waves.advance(cx);
-        let next = loop {
+        let was_complete = mem::replace(&mut self.was_complete, writer.store.was_complete);
+        if mem::take(&mut self.waves.needs_review) || was_complete != self.was_complete {
+            self.changed.extend(self.queues.keys());
+            lease::prune(cx, writer.store);
+        }
+        self.changed.extend(self.waves.tickets.take_changed());
+        self.changed.extend(writer.store.table.watched.take_changed());
+        self.changed.extend(std::iter::from_fn(|| self.due.pop_due(now)));
+        loop {
             self.take_replies(cx);
-            let mut reports = Vec::new();
-            let queues = self.queues.values_mut();
-            let next =
-                queues.filter_map(|it| it.advance(cx, writer, &mut self.waves, &mut reports)).min();
-            for (request, state) in reports {
-                self.report(cx, request, state);
+            for lock in mem::take(&mut self.changed) {
+                self.advance_queue(cx, writer, lock);
             }
             // A node without peers answers itself.
             if self.waves.replies.is_empty() {
-                break next;
+                break;
             }
-        };
-        self.queues.retain(|_, queue| !queue.is_idle());
-        let now = cx.now();
-        if let Some(next) = next.into_iter().chain(self.waves.next_deadline(now)).min()
+        }
+        if let Some(next) = self.due.next().into_iter().chain(self.waves.next_deadline(now)).min()
             && cx.timer(Timer::Locks).is_none_or(|set| next < set)
         {
             cx.set_timer(Timer::Locks, next.since(now));
         }
     }
 
+    fn advance_queue(&mut self, cx: &mut Cx<'_>, writer: &mut Writer<'_>, lock: u64) {
+        let Some(queue) = self.queues.get_mut(&lock) else { return };
+        writer.store.table.watched.add(lock);
+        let mut reports = Vec::new();
+        let next = queue.advance(cx, writer, &mut self.waves, &mut reports);
+        if queue.is_idle() {
+            self.queues.remove(&lock);
+            self.due.set(lock, None);
+            writer.store.table.watched.remove(lock);
+        } else {
+            self.due.set(lock, next);
+        }
+        for (request, state) in reports {
+            self.report(cx, request, state);
+        }
+    }
+
     fn take_replies(&mut self, cx: &mut Cx<'_>) {
-        for (round, answer) in std::mem::take(&mut self.waves.replies) {
+        for (round, answer) in mem::take(&mut self.waves.replies) {
             if let Some(queue) = self.queues.get_mut(&round.lock) {
                 queue.on_reply(cx, round.number, answer.as_ref());
+                self.changed.insert(round.lock);
             }
             if answer.is_some()
                 && let Some(request) = self.releases.remove(&round.number)

@@ -1,6 +1,6 @@
 //! The latest ticket of each node for each lock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rs2p_base::{Deadlines, NodeId, Time};
@@ -27,6 +27,8 @@ pub(super) struct Tickets {
     per_peer: BTreeMap<NodeId, usize>,
     /// The highest token of all tickets that were removed.
     floor: u64,
+    /// The locks whose tickets have changed.
+    changed: BTreeSet<u64>,
 }
 
 #[derive(Debug)]
@@ -72,6 +74,7 @@ impl Tickets {
             None => via,
         };
         self.take_live(slot);
+        self.changed.insert(slot.0);
         let token = if ticket.token <= ceiling { ticket.token } else { 0 };
         let entry = Entry { ticket, via, asked, highest: highest.max(token) };
         if is_live {
@@ -116,6 +119,11 @@ impl Tickets {
         entries.map(|(_, entry)| entry.highest).fold(self.floor, u64::max)
     }
 
+    /// The locks whose tickets have changed since the last call.
+    pub(super) fn take_changed(&mut self) -> BTreeSet<u64> {
+        std::mem::take(&mut self.changed)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.live.is_empty()
     }
@@ -132,6 +140,7 @@ impl Tickets {
         let mut nodes = Vec::new();
         while let Some(entry) = self.expiry.pop_due(now).and_then(|slot| self.take_live(slot)) {
             nodes.push(entry.ticket.node);
+            self.changed.insert(entry.ticket.round.lock);
             self.end(now, (entry.ticket.round.lock, entry.ticket.round.instance), entry);
         }
         nodes

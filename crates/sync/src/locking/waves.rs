@@ -32,6 +32,8 @@ pub(super) struct Waves {
     pub(super) peers: Peers,
     /// Replies to the tickets of this node: `None` confirms that a peer has stored one.
     pub(super) replies: Vec<(Round, Option<Answer>)>,
+    /// Whether a tick has passed, or a peer has left. Both can concern any lock.
+    pub(super) needs_review: bool,
     instance: Option<u64>,
     rounds: u64,
     open: BTreeMap<Round, Wave>,
@@ -101,6 +103,7 @@ impl Waves {
 
     pub(super) fn on_disconnected(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         self.peers.on_disconnected(cx.now(), peer);
+        self.needs_review = true;
         let waiting = self.open.iter().filter(|(_, wave)| wave.pending.contains(&peer));
         // The answers of the nodes behind it are lost.
         for round in waiting.map(|(round, _)| *round).collect::<Vec<_>>() {
@@ -132,6 +135,7 @@ impl Waves {
                 self.peers.restart_timeouts(now);
             }
             self.peers.prune(now);
+            self.needs_review = true;
         }
         while let Some(round) = self.checks.pop_due(now) {
             self.check(cx, round);

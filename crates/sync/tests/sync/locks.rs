@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rs2p_base::RequestId;
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeInit, NodeSet, Rule, Sim};
-use rs2p_sync::{LockRefusal, LockState, Replica, SyncConfig, SyncNode, WriteError};
+use rs2p_sync::{LockRefusal, LockState, Replica, SyncConfig, SyncNode, WriteError, WriteOptions};
 use rs2p_wire::SubFlag;
 
 use crate::sync::bench::{Bench, Kind};
@@ -372,6 +372,36 @@ fn the_requests_of_a_node_are_limited() {
         (for_one, (0..2_000).filter(|number| accepts(&number.to_string())).count())
     });
     assert_eq!(count, Some((4_096, 1_023)));
+}
+
+#[test]
+fn each_of_a_thousand_locks_is_renewed_and_reacts_at_once() {
+    let mut net = Net::new(PAIR, FAST);
+    let mut lock_all = |node| {
+        let lock = |key: usize| {
+            let id = call(&mut net.0, node, |sync, cx| sync.lock(cx, key.to_string(), LEASE, None));
+            net.0.run_for(FAST);
+            (node, id.unwrap().unwrap())
+        };
+        Vec::from_iter((0..1_000).map(lock))
+    };
+    let (holders, waiters) = (lock_all(NodeIndex(0)), lock_all(NodeIndex(1)));
+    net.0.run_for(LEASE);
+    assert!(holders.iter().all(|holder| net.token(*holder).is_some()));
+    // Within less than a tick, at which a node looks at all its locks.
+    for key in [10, 500] {
+        net.unlock(holders[key]);
+        net.granted(&[waiters[key]], 10 * FAST);
+    }
+    for key in [20, 600] {
+        let force = WriteOptions::new().force();
+        call(&mut net.0, NodeIndex(1), |sync, cx| sync.set_with(cx, key.to_string(), 1, &force))
+            .unwrap()
+            .unwrap();
+        net.0.run_for(10 * FAST);
+        assert_eq!(net.state(holders[key]), LockState::Lost);
+    }
+    assert_eq!(holders.iter().filter(|holder| net.token(**holder).is_some()).count(), 996);
 }
 
 #[test]
