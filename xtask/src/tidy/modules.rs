@@ -18,6 +18,7 @@ const TREES: &[Tree] = &[
     ("crates/bytestag/src/transfer/", "crate::transfer::", BYTESTAG_TRANSFER),
     ("crates/chord/src/", "crate::", CHORD),
     ("crates/cli/src/", "crate::", CLI),
+    ("crates/cli/src/client/", "crate::client::", CLI_CLIENT),
     ("crates/files/src/", "crate::", FILES),
     ("crates/mesh/src/", "crate::", MESH),
     ("crates/mesh/src/net/", "crate::net::", MESH_NET),
@@ -89,6 +90,16 @@ const CLI: Layers = &[
     &["config"],
     &["term"],
     &["model"],
+];
+
+const CLI_CLIENT: Layers = &[
+    &["verbs"],
+    &["backup", "files", "health", "import", "keep", "lock", "prompt", "watch"],
+    &["attach", "export", "invocation", "temporary"],
+    &["ask", "call"],
+    &["target"],
+    &["connection"],
+    &["batches", "foreign", "pipes", "progress", "search", "value"],
 ];
 
 const FILES: Layers = &[
@@ -210,7 +221,7 @@ fn check_in((root, prefix, layers): Tree, file: &str, text: &str) -> Vec<Finding
         let code = line.split("//").next().unwrap_or_default().replace(&relative_root, prefix);
         // An exported macro expands in other crates, which can only name public paths.
         let code = code.replace("$crate::", "");
-        for used in code.split(prefix).skip(1).map(first_name) {
+        for used in code.split(prefix).skip(1).flat_map(first_names) {
             let what = match layer(used) {
                 Some(other) if other > own || used == module => continue,
                 Some(_) if layers == SYNC && EXCEPTIONS.contains(&(module, used)) => continue,
@@ -221,6 +232,15 @@ fn check_in((root, prefix, layers): Tree, file: &str, text: &str) -> Vec<Finding
         }
     }
     findings
+}
+
+/// The modules with which a path begins: several in a group such as `{a, b::C}`.
+fn first_names(path: &str) -> Vec<&str> {
+    let group = path.strip_prefix('{').and_then(|rest| Some(rest.split_once('}')?.0));
+    match group.filter(|group| !group.contains('{')) {
+        Some(group) => group.split(',').map(|it| first_name(it.trim())).collect(),
+        None => vec![first_name(path)],
+    }
 }
 
 fn first_name(path: &str) -> &str {
@@ -253,6 +273,13 @@ mod tests {
                     use crate::machine::D;";
         let findings = check("crates/mesh/src/net/socket.rs", text);
         assert_eq!(findings.iter().map(|finding| finding.line).collect::<Vec<_>>(), [1, 2]);
+    }
+
+    #[test]
+    fn the_client_of_the_program_has_layers_of_its_own() {
+        let text = "use super::ask::finish;\nuse super::{search, value};\nuse crate::client::{pipes, verbs};";
+        let findings = check("crates/cli/src/client/connection.rs", text);
+        assert_eq!(findings.iter().map(|finding| finding.line).collect::<Vec<_>>(), [1, 3]);
     }
 
     #[test]
