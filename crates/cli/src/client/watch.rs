@@ -15,7 +15,7 @@ use crate::model::names::{CURRENT, WATCH};
 use crate::model::output::Output;
 use crate::model::replies::{Watched, WatchedKind};
 use crate::model::{json, key};
-use crate::node::watch::deleted;
+use crate::node::watch::{deleted, resumed, stale};
 use crate::term::printer::shows_colours;
 use crate::term::stdout;
 
@@ -38,6 +38,8 @@ pub(super) async fn run(target: &Target, prefix: &str, options: Options) -> Resu
     let lists = options.current || options.reconnect;
     let words: Vec<_> = [WATCH, prefix].into_iter().chain(lists.then_some(CURRENT)).collect();
     let mut view = View::new(options);
+    // With one node, released scripts expect only changes between two events `caught_up`.
+    view.reports_outages = target.json && target.urls().len() > 1;
     loop {
         let failure = match follow(target, &mut node, &words, &mut view).await {
             Err(failure) if options.reconnect && failure.is_outage() => failure,
@@ -66,6 +68,11 @@ pub(super) async fn run(target: &Target, prefix: &str, options: Options) -> Resu
             };
             // Nobody may read remarks.
             let _ = writeln!(io::stderr(), "warning: {reason}; {next}");
+        }
+        if let Some(event) = view.on_outage(&failure)
+            && !print(target, &event)?
+        {
+            return Ok(());
         }
         node = reopen(target, &node.node).await?;
         view.restart();
@@ -176,17 +183,45 @@ struct View {
     /// Known keys that the restarted node has not listed yet.
     unconfirmed: BTreeSet<Vec<u8>>,
     prints_current: bool,
+    /// Whether `stale` and `resumed` enclose a change of member.
+    reports_outages: bool,
+    source: Source,
+}
+
+/// What the reader knows about the source of the changes.
+#[derive(Clone, Copy, PartialEq)]
+enum Source {
+    Live,
+    /// The node has sent `stale`, and will send `resumed`.
+    Stale,
+    /// The reader has got `stale` for an earlier connection, so no node will send `resumed`.
+    Replaced,
 }
 
 impl View {
     fn new(Options { current, reconnect }: Options) -> Self {
         let known = reconnect.then(BTreeMap::new);
-        Self { known, unconfirmed: BTreeSet::new(), prints_current: current }
+        Self {
+            known,
+            unconfirmed: BTreeSet::new(),
+            prints_current: current,
+            reports_outages: false,
+            source: Source::Live,
+        }
+    }
+
+    /// What to print when the connection is lost.
+    fn on_outage(&mut self, failure: &Error) -> Option<Output> {
+        let was_live = std::mem::replace(&mut self.source, Source::Stale) == Source::Live;
+        (was_live && self.reports_outages).then(|| stale(&failure.text))
     }
 
     fn restart(&mut self) {
         self.unconfirmed = self.known.iter().flat_map(BTreeMap::keys).cloned().collect();
         self.prints_current = true;
+        if self.source == Source::Stale {
+            self.source = Source::Replaced;
+        }
     }
 
     /// What to print for an event of the node.
@@ -197,7 +232,17 @@ impl View {
             let is_complete = watched.event == WatchedKind::CaughtUp && gap(watched).is_none();
             let gone = self.unconfirmed.extract_if(.., |_| is_complete);
             let gone = gone.filter_map(|key| known.remove(&key).map(|_| deleted(&key)));
-            return gone.chain([event]).collect();
+            let mut outputs = Vec::from_iter(gone.chain([event]));
+            match watched.event {
+                WatchedKind::Stale => self.source = Source::Stale,
+                WatchedKind::Resumed => self.source = Source::Live,
+                _ if is_complete && self.source == Source::Replaced => {
+                    self.source = Source::Live;
+                    outputs.extend(self.reports_outages.then(resumed));
+                }
+                _ => {}
+            }
+            return outputs;
         };
         self.unconfirmed.remove(&key);
         let is_news = match event.get("value") {
@@ -244,6 +289,34 @@ mod tests {
         assert_eq!(printed(&mut view, [listed("b", 2), incomplete]), "set\tb\t2\n");
         view.restart();
         assert_eq!(printed(&mut view, [listed("a", 1), listed("b", 2), end()]), "del\tc\n");
+    }
+
+    #[test]
+    fn one_stale_and_one_resumed_enclose_a_change_of_member() {
+        let mut view = View::new(Options { current: false, reconnect: true });
+        view.reports_outages = true;
+        let names = |view: &mut View, event: Output| {
+            let outputs = view.apply(&event.read().unwrap(), event);
+            Vec::from_iter(outputs.iter().map(|it| it.get("event").unwrap().clone()))
+        };
+        let (lost, end) = (Error::unreachable("lost"), || Output::event("caught_up"));
+        assert!(view.on_outage(&lost).unwrap().is("stale"));
+        view.restart();
+        assert!(view.on_outage(&lost).is_none());
+        view.restart();
+        assert_eq!(names(&mut view, end()), ["caught_up", "resumed"]);
+
+        // A member that is stale itself is left for another one.
+        assert_eq!(names(&mut view, stale("cut off")), ["stale"]);
+        view.restart();
+        assert_eq!(names(&mut view, end()), ["caught_up", "resumed"]);
+
+        // The new member is stale too, and reports the end of that itself.
+        view.on_outage(&lost);
+        view.restart();
+        assert_eq!(names(&mut view, stale("cut off")), ["stale"]);
+        assert_eq!(names(&mut view, end()), ["caught_up"]);
+        assert_eq!(names(&mut view, resumed()), ["resumed"]);
     }
 
     #[test]

@@ -148,13 +148,15 @@ impl KeyWatch {
         if std::mem::replace(&mut self.is_stale, reason.is_some()) == self.is_stale {
             return None;
         }
-        let resumed =
-            || Output::event(RESUMED).line([(Style::Good, "changes arrive again".to_owned())]);
         Some(reason.as_deref().map_or_else(resumed, stale))
     }
 }
 
-fn stale(reason: &str) -> Output {
+pub(crate) fn resumed() -> Output {
+    Output::event(RESUMED).line([(Style::Good, "changes arrive again".to_owned())])
+}
+
+pub(crate) fn stale(reason: &str) -> Output {
     let text = format!("changes may be delayed: {reason}");
     Output::event(STALE).field("reason", reason).line([(Style::Bad, text)])
 }

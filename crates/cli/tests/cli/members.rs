@@ -111,7 +111,15 @@ fn a_lock_a_kept_key_and_a_watch_outlive_their_member() {
         let first = ring.remove(0);
         first.signal(signal);
         ring[0].ask_until("del s/gone", |it| it["reply"] == "del" || it["kind"] == "not_found");
-        assert_eq!(watch.object(|it| it["key"].is_string())["key"], "s/gone");
+        let mut events = vec![watch.object(|_| true)];
+        assert_eq!(events[0]["event"], "stale", "{signal}");
+        // The deletion can come with the new member's list, or after it.
+        let has = |events: &[Value], name: &str| events.iter().any(|it| it["event"] == name);
+        while !has(&events, "delete") || !has(&events, "resumed") {
+            events.push(watch.object(|_| true));
+        }
+        let keys = events.iter().filter_map(|it| it["key"].as_str());
+        assert_eq!(Vec::from_iter(keys), ["s/gone"], "{events:?}");
         let is_moved = |it: &Value| it["node"].is_string() && it["node"] != first.id;
         assert_eq!(ring[0].ask_until("lock_holder job", is_moved)["token"], token, "{signal}");
         // Only a renewal makes the time to live rise.
