@@ -28,6 +28,7 @@ pub(crate) struct Ephemeral {
 
 #[derive(Debug)]
 struct Request {
+    id: RequestId,
     key: Bytes,
     value: RawValue,
     ttl: Duration,
@@ -50,16 +51,17 @@ impl Client {
         if self.ephemeral.requests.len() >= MAX_REQUESTS {
             return Err(TooManyOperations { limit: MAX_REQUESTS }.into());
         }
-        let mut request = Request {
+        let ttl = ttl.clamp(SHORTEST_TTL, LONGEST_TTL);
+        let id = self.write(cx, calls, key, Some(set(value.clone(), ttl)))?;
+        let request = Request {
+            id,
             key: Bytes::copy_from_slice(key),
             value,
-            ttl: ttl.clamp(SHORTEST_TTL, LONGEST_TTL),
+            ttl,
             state: LockState::Waiting,
-            write: None,
+            write: Some((id, cx.now)),
             late_sets: 0,
         };
-        let id = self.write(cx, calls, key, request.change())?;
-        request.write = Some((id, cx.now));
         self.ephemeral.requests.insert(id, request);
         self.ephemeral.writes.insert(id, id);
         Ok(id)
@@ -72,7 +74,7 @@ impl Client {
         if request.is_live() && !is_shared {
             // The deletion waits behind a write in progress.
             request.write = None;
-            request.enter(cx, id, LockState::Releasing);
+            request.enter(cx, LockState::Releasing);
             self.advance_ephemeral(cx, calls, id);
         } else if request.state != LockState::Releasing {
             self.ephemeral.remove(cx, id);
@@ -95,7 +97,7 @@ impl Client {
         let Some(request) = requests.get_mut(&id) else { return };
         match request.state {
             LockState::Held { until, .. } if until <= cx.now => {
-                return request.enter(cx, id, LockState::Lost);
+                return request.enter(cx, LockState::Lost);
             }
             LockState::Held { until, .. } => due.set(id, Some(until)),
             _ => {}
@@ -127,7 +129,7 @@ impl Ephemeral {
     pub(crate) fn remove(&mut self, cx: &mut Cx<'_>, id: RequestId) {
         let Some(mut request) = self.requests.remove(&id) else { return };
         self.due.set(id, None);
-        request.enter(cx, id, LockState::Ended);
+        request.enter(cx, LockState::Ended);
     }
 
     /// Takes the results of this module's writes. Returns any other event.
@@ -152,9 +154,9 @@ impl Ephemeral {
     ) {
         let Some(request) = self.requests.get_mut(&id) else { return };
         let next = match request.state {
-            LockState::Waiting => request.on_set(cx, id, began, result),
+            LockState::Waiting => request.on_set(cx, began, result),
             LockState::Held { until, .. } if cx.now < until => {
-                request.on_renewed(cx, id, began, result).min(until)
+                request.on_renewed(cx, began, result).min(until)
             }
             // If the deletion has not reached the owner, the key expires.
             LockState::Releasing => return self.remove(cx, id),
@@ -181,7 +183,7 @@ impl Request {
     fn change(&self) -> Option<Change> {
         let (value, millis, is_relative) = (self.value.clone(), self.ttl.as_millis() as u64, true);
         match self.state {
-            LockState::Waiting => Some(Change::SetExpiring { value, millis, is_relative }),
+            LockState::Waiting => Some(set(value, self.ttl)),
             LockState::Held { .. } => {
                 Some(Change::Expire { expected: Some(value), millis: Some(millis), is_relative })
             }
@@ -191,16 +193,10 @@ impl Request {
     }
 
     /// Returns the time of the next step.
-    fn on_set(
-        &mut self,
-        cx: &mut Cx<'_>,
-        id: RequestId,
-        began: Time,
-        result: Result<(), WriteError>,
-    ) -> Time {
+    fn on_set(&mut self, cx: &mut Cx<'_>, began: Time, result: Result<(), WriteError>) -> Time {
         let error = match result {
             // A renewal that takes as long has to end before the deadline.
-            Ok(()) if cx.now.since(began) < self.ttl * 2 / 5 => return self.hold(cx, id, began),
+            Ok(()) if cx.now.since(began) < self.ttl * 2 / 5 => return self.hold(cx, began),
             Ok(()) if self.late_sets < MAX_LATE_SETS => {
                 self.late_sets += 1;
                 return cx.now;
@@ -211,22 +207,16 @@ impl Request {
             },
             Err(error) => error,
         };
-        self.enter(cx, id, LockState::Failed(LockError::Write(error)));
+        self.enter(cx, LockState::Failed(LockError::Write(error)));
         cx.now
     }
 
     /// Returns the time of the next step.
-    fn on_renewed(
-        &mut self,
-        cx: &mut Cx<'_>,
-        id: RequestId,
-        began: Time,
-        result: Result<(), WriteError>,
-    ) -> Time {
+    fn on_renewed(&mut self, cx: &mut Cx<'_>, began: Time, result: Result<(), WriteError>) -> Time {
         match result {
-            Ok(()) => self.hold(cx, id, began),
+            Ok(()) => self.hold(cx, began),
             Err(WriteError::Conflict) => {
-                self.enter(cx, id, LockState::Lost);
+                self.enter(cx, LockState::Lost);
                 cx.now
             }
             Err(_) => cx.now + self.ttl / 20,
@@ -234,17 +224,21 @@ impl Request {
     }
 
     /// The owner counts from a moment after `began`. A tenth is left for clocks that differ.
-    fn hold(&mut self, cx: &mut Cx<'_>, id: RequestId, began: Time) -> Time {
-        self.enter(cx, id, LockState::Held { token: 0, until: began + self.ttl * 9 / 10 });
+    fn hold(&mut self, cx: &mut Cx<'_>, began: Time) -> Time {
+        self.enter(cx, LockState::Held { token: 0, until: began + self.ttl * 9 / 10 });
         began + self.ttl / 4
     }
 
-    fn enter(&mut self, cx: &mut Cx<'_>, request: RequestId, state: LockState) {
+    fn enter(&mut self, cx: &mut Cx<'_>, state: LockState) {
         if self.state != state {
             self.state = state.clone();
-            cx.events.push(ChordEvent::Lock { request, state });
+            cx.events.push(ChordEvent::Lock { request: self.id, state });
         }
     }
+}
+
+fn set(value: RawValue, ttl: Duration) -> Change {
+    Change::SetExpiring { value, millis: ttl.as_millis() as u64, is_relative: true }
 }
 
 const SHORTEST_TTL: Duration = Duration::from_secs(1);

@@ -40,9 +40,7 @@ impl Chord {
         key: impl AsRef<[u8]>,
         token: u64,
     ) -> Result<RequestId, LockError> {
-        self.enter(cx, |node, cx| {
-            node.locks.by_token.start(cx, &mut node.calls, key.as_ref(), token, LockStep::Renew)
-        })
+        self.step_by_token(cx, key.as_ref(), token, LockStep::Renew)
     }
 
     /// As [`renew_lock`](Self::renew_lock), but releases the lock.
@@ -55,9 +53,7 @@ impl Chord {
         key: impl AsRef<[u8]>,
         token: u64,
     ) -> Result<RequestId, LockError> {
-        self.enter(cx, |node, cx| {
-            node.locks.by_token.start(cx, &mut node.calls, key.as_ref(), token, LockStep::Release)
-        })
+        self.step_by_token(cx, key.as_ref(), token, LockStep::Release)
     }
 
     /// Looks up the holder of a key's lock. The event [`Holder`](crate::ChordEvent::Holder) reports the result.
@@ -92,6 +88,16 @@ impl Chord {
             node.locks.abandon(cx, &mut node.calls, request);
             node.client.ephemeral.remove(cx, request);
         });
+    }
+
+    fn step_by_token(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: &[u8],
+        token: u64,
+        step: LockStep,
+    ) -> Result<RequestId, LockError> {
+        self.enter(cx, |node, cx| node.locks.by_token.start(cx, &mut node.calls, key, token, step))
     }
 }
 
