@@ -37,8 +37,9 @@ pub enum LockState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LockHolder {
-    /// The node that has taken or last renewed it. After another member has become the owner of the lock, it is `None`
-    /// until the next renewal: for up to a quarter of the lease. It is also `None` while the owner runs rs2p 0.1.0.
+    /// The node that has taken or last renewed it. Between a change of the lock's owner and the next renewal, it is the
+    /// node that has taken it. It is `None` in that time if neither the owner nor this node has been connected to that
+    /// one, or if that one runs rs2p 0.1.1 or earlier.
     pub node: Option<NodeId>,
     /// Its fencing token.
     pub token: u64,

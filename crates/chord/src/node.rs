@@ -309,7 +309,7 @@ impl Node {
     }
 
     fn answer(&mut self, cx: &mut Cx<'_>, route: Route, mut answer: Answer) {
-        self.grants.name_holder(&mut answer);
+        self.grants.name_holder(cx, &mut answer);
         if matches!(answer, Answer::Refused { reason: Refusal::Full })
             && self.replica.store().is_overfull(cx)
             && self.standing.may_withdraw(&self.peers)
@@ -334,7 +334,7 @@ impl Node {
         }
     }
 
-    fn on_completed(&mut self, cx: &mut Cx<'_>, call: Completed) {
+    fn on_completed(&mut self, cx: &mut Cx<'_>, mut call: Completed) {
         if let (Caller::Client | Caller::Replica | Caller::Mirrors, Ok(reply)) =
             (call.caller, &call.result)
         {
@@ -345,6 +345,9 @@ impl Node {
                 self.locks.on_completed(cx, &mut self.calls, call)
             }
             Caller::Client => {
+                if let Ok(reply) = &mut call.result {
+                    self.grants.name_holder(cx, &mut reply.answer);
+                }
                 let owner = call.result.as_ref().ok().and_then(|it| it.route.hops.last());
                 let knows_earlier = !self.legacy.is_present()
                     && owner.is_some_and(|id| *id == cx.id || self.peers.knows_horizons(*id));

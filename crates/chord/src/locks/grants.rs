@@ -133,12 +133,18 @@ impl Grants {
         Some(Request { route, to: None, op })
     }
 
-    /// Appends the holder's node to an answer with the record of a lock.
-    pub(crate) fn name_holder(&self, answer: &mut Answer) -> Option<()> {
+    /// Appends the holder's node to an answer with the record of a lock, unless that has it. A new owner has not seen
+    /// a step of the holder, but may know the node of its ticket. Otherwise the reader may.
+    pub(crate) fn name_holder(&self, cx: &Cx<'_>, answer: &mut Answer) -> Option<()> {
         let Answer::Expiring { value, expiry: Expiry::LOCK } = answer else { return None };
         let Value::Array(mut fields) = value.to_value() else { return None };
-        let ticket = Ticket { client: fields.first()?.as_u64()?, number: fields.get(1)?.as_u64()? };
-        let node = self.nodes.get(&ticket)?;
+        let [client, number, _, _] = &*fields else { return None };
+        let ticket = Ticket { client: client.as_u64()?, number: number.as_u64()? };
+        let node = self.nodes.get(&ticket).copied().or_else(|| {
+            let former = cx.mesh.known_peers().into_iter().map(|peer| peer.id);
+            let mut known = cx.mesh.peers().map(|peer| peer.id).chain(former).chain([cx.id]);
+            known.find(|id| Ticket::fingerprint(*id) == ticket.client)
+        })?;
         fields.push(node.to_bytes().to_vec().into());
         *value = RawValue::new(&Value::Array(fields), &UNLIMITED).ok()?;
         Some(())

@@ -72,11 +72,11 @@ impl Requests {
             return Err(LockError::TooManyWaiters);
         }
         self.count += 1;
-        let id = cx.mesh.request_id();
+        let (id, number) = (cx.mesh.request_id(), cx.incarnation.wrapping_add(self.count));
         let request = Request {
             id,
             name: Bytes::copy_from_slice(name),
-            ticket: Ticket { client: cx.incarnation, number: self.count },
+            ticket: Ticket { client: Ticket::fingerprint(cx.id), number },
             lease: lease.clamp(SHORTEST_LEASE, LONGEST_LEASE),
             gives_up: wait.map(|wait| cx.now + wait),
             state: LockState::Waiting,
@@ -86,7 +86,7 @@ impl Requests {
             late_grants: 0,
         };
         self.requests.insert(id, request);
-        self.tickets.insert(self.count, id);
+        self.tickets.insert(number, id);
         self.advance(cx, calls, id);
         Ok(id)
     }

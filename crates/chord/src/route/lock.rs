@@ -1,13 +1,24 @@
 //! The parts of requests and replies that concern locks.
 
+use rs2p_base::NodeId;
+
 use crate::space::{wire_enum, wire_struct};
 
 /// Identifies a request for a lock, from its first message to its release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Ticket {
-    /// The incarnation of the client.
+    /// The [fingerprint](Self::fingerprint) of the node that has made the request. Earlier releases have their
+    /// incarnation here.
     pub(crate) client: u64,
+    /// Each incarnation of a node begins to count elsewhere.
     pub(crate) number: u64,
+}
+
+impl Ticket {
+    /// Stands for a node among those that another one knows. A chosen id can begin or end like many others.
+    pub(crate) fn fingerprint(node: NodeId) -> u64 {
+        node.to_words().into_iter().fold(0, |all, word| all ^ word)
+    }
 }
 
 /// Each step can be repeated without a further effect.

@@ -24,6 +24,22 @@ fn another_member_continues_and_releases_the_lock_of_one_that_is_killed() {
 }
 
 #[test]
+fn a_new_owner_names_the_node_of_a_holder_before_any_renewal() {
+    let mut ring = Node::chord_ring_with(3, &["--memory", "--partition", "consistency"]);
+    // Some of these locks belong to the member that fails, and it has taken half of them.
+    let holders = Vec::from_iter((0..40).map(|key| {
+        let node = &mut ring[key % 2 * 2];
+        node.ask_until(&format!("lock_acquire {key} 1h"), |it| it["token"].is_string());
+        node.id.clone()
+    }));
+    ring.pop().unwrap().kill();
+    for (key, id) in holders.iter().enumerate() {
+        let holder = ring[1].ask_until(&format!("lock_holder {key}"), |it| it["token"].is_string());
+        assert_eq!(holder["node"], *id, "{key}");
+    }
+}
+
+#[test]
 fn a_release_that_the_ring_does_not_confirm_ends_with_a_warning() {
     let mut ring =
         Node::chord_ring_with(2, &["--memory", "--partition", "consistency", "--timeout", "2s"]);
