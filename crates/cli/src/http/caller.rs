@@ -41,11 +41,20 @@ impl Caller {
         // It also looks whenever its task wakes for another reason.
         std::future::poll_fn(|cx| {
             while glances.poll_tick(cx).is_ready() {}
-            let ready = self.socket.with(|it| it.ready(Interest::READABLE).now_or_never());
-            let has_left = ready.is_some_and(|it| !it.is_ok_and(|it| !it.is_read_closed()));
-            if has_left { Poll::Ready(()) } else { Poll::Pending }
+            if self.has_closed() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
+    }
+
+    /// Whether the client has closed its side. It may still read.
+    pub(super) fn has_closed(&self) -> bool {
+        let ready = self.socket.with(|it| it.ready(Interest::READABLE).now_or_never());
+        ready.is_some_and(|it| !it.is_ok_and(|it| !it.is_read_closed()))
+    }
+
+    /// Whether the connection is reset. That is how a client that has left answers the next bytes.
+    pub(super) fn is_gone(&self) -> bool {
+        self.socket.with(|it| it.peer_addr().is_err() || !matches!(it.take_error(), Ok(None)))
     }
 
     /// What its token permits now.

@@ -52,6 +52,28 @@ fn a_client_that_has_left_does_not_get_the_lock() {
 }
 
 #[test]
+fn a_grant_is_released_if_its_client_has_left_but_not_if_that_still_reads() {
+    for layer in ["sync", "chord"] {
+        let (mut node, client) = start(layer, &["--memory"]);
+        // The node finds each request together with the end of its connection.
+        let send = |key: &str, is_left: bool| {
+            let mut connection = client.connect();
+            node.signal("SIGSTOP");
+            let request = client.request(&format!("POST /v1/locks/{key}?lease=1h"), &[], b"");
+            connection.write_all(&request).unwrap();
+            connection.shutdown(Shutdown::Write).unwrap();
+            let connection = Some(connection).filter(|_| !is_left);
+            node.signal("SIGCONT");
+            connection.map(|it| Response::read(&mut BufReader::new(it)).unwrap().json())
+        };
+        send("left", true);
+        let token = send("reads", false).unwrap()["token"].as_str().unwrap().to_owned();
+        assert_eq!(node.ask("lock_acquire left 1h 20s")["reply"], "lock_acquire", "{layer}");
+        assert_eq!(node.ask(&format!("lock_renew reads {token}"))["reply"], "lock_renew");
+    }
+}
+
+#[test]
 fn a_release_without_a_majority_is_no_success() {
     let mut ring =
         Node::chord_ring_with(2, &["--memory", "--partition", "consistency", "--timeout", "2s"]);
