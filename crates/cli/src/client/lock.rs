@@ -98,6 +98,7 @@ pub(super) async fn run(target: &Target, options: &Options) -> Result<(), Error>
 
 /// Waits for the lock, unless a signal ends the wait.
 async fn take(target: &Target, options: &Options, requests: &mut Requests) -> Result<Lease, Error> {
+    let (begun, mut late_grants) = (Instant::now(), 0);
     loop {
         let is_suspended = requests.is_suspended();
         let mut lease = tokio::select! {
@@ -111,25 +112,29 @@ async fn take(target: &Target, options: &Options, requests: &mut Requests) -> Re
         let status = tokio::select! {
             biased;
             status = requests.interruption() => status,
-            taken = lease.take(&options.key, options.wait) => {
+            taken = lease.take(&options.key, options.wait, begun) => {
                 if let Some(warning) = taken? {
                     remark(target, &format!("warning: {warning}"));
                 }
                 if lease.loss().is_none() {
                     return Ok(lease);
                 }
-                lease.release().await;
-                let text = format!(
-                    "the lease of `{}` was nearly over when it was granted: try a longer --lease",
-                    options.key
-                );
-                return Err(Error::new(ErrorKind::Conflict, text));
+                // This process was paused, or the grant was delayed. Nothing has run under it.
+                late_grants += 1;
+                None
             }
         };
         // It may have been granted in this moment. A suspended process leaves the queue, too.
         lease.release().await;
         if let Some(status) = status {
             return Err(Error::exit(status));
+        }
+        if late_grants == MAX_LATE_GRANTS {
+            let text = format!(
+                "the lease of `{}` was nearly over each time it was granted: try a longer --lease",
+                options.key
+            );
+            return Err(Error::new(ErrorKind::Conflict, text));
         }
     }
 }
@@ -203,6 +208,9 @@ const TOKEN: &str = "RS2P_LOCK_TOKEN";
 /// How often the deadline is compared with the clocks. A timer would miss the time for which the
 /// machine was suspended.
 const TICK: Duration = Duration::from_millis(100);
+
+/// After so many grants that have arrived too late to be of use, the lease counts as too short.
+const MAX_LATE_GRANTS: u8 = 3;
 
 /// After so long the user is told that only background processes hold the lock.
 const NOTICEABLE: Duration = Duration::from_secs(1);

@@ -12,9 +12,9 @@ use futures_util::future::join_all;
 use rs2p_mesh::LockGuard;
 use tokio::sync::OwnedRwLockReadGuard;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::model::error::{Error, ErrorKind};
+use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::key;
 use crate::model::names::{LOCK_ACQUIRE, LOCK_RELEASE, LOCK_RENEW};
 use crate::model::output::{Answer, Output, Style};
@@ -80,7 +80,38 @@ struct Granted {
 }
 
 impl Host {
+    /// Waits for a lock. The `wait` counts from this call.
     pub(crate) async fn take_lock(
+        &self,
+        key: &[u8],
+        lease: Duration,
+        wait: Option<Duration>,
+    ) -> Result<Held, Error> {
+        tokio::select! {
+            biased;
+            taken = self.request_lock(key, lease, wait) => taken,
+            Some(outage) = self.outage_after(wait) => {
+                let text = format!("the lock `{}` was not granted in time: {outage}", key::to_text(key));
+                Err(Error::new(ErrorKind::Timeout, text).with_outcome(Outcome::NotNow))
+            }
+        }
+    }
+
+    /// Completes when the wait is over, and the ring has no majority. The library goes on waiting for
+    /// the answer of the owner, which is right for a slow connection and for a takeover.
+    async fn outage_after(&self, wait: Option<Duration>) -> Option<String> {
+        // A dictionary grants locks without its peers.
+        let node = self.layer.dictionary().filter(|node| node.shared_locks().is_some())?;
+        sleep(wait?.max(SHORTEST_WAIT)).await;
+        loop {
+            if let Some(outage) = node.outage() {
+                return Some(outage);
+            }
+            sleep(GLANCE).await;
+        }
+    }
+
+    async fn request_lock(
         &self,
         key: &[u8],
         lease: Duration,
@@ -94,13 +125,13 @@ impl Host {
             };
             Error::new(ErrorKind::Conflict, text)
         };
+        let begun = Instant::now();
+        let left = || wait.map(|wait| wait.saturating_sub(begun.elapsed()));
         let warning = self.ready_for_commands().await;
         self.require_member()?;
-        let begun = Instant::now();
-        let local = timeout(wait.unwrap_or(Duration::MAX), self.local_lock(key).read_owned());
+        let local = timeout(left().unwrap_or(Duration::MAX), self.local_lock(key).read_owned());
         let local = local.await.map_err(|_| not_free())?;
-        let wait = wait.map(|wait| wait.saturating_sub(begun.elapsed()));
-        let guard = self.layer.lock(key, lease, wait).await?.ok_or_else(not_free)?;
+        let guard = self.layer.lock(key, lease, left()).await?.ok_or_else(not_free)?;
         // The holder's lease also runs out here if this node is excluded while it waits.
         self.require_member()?;
         Ok(Held { guard: Some(guard), warning, _local: local })
@@ -282,6 +313,13 @@ fn not_held((key, token): &Id) -> Error {
     );
     Error::new(ErrorKind::Conflict, text)
 }
+
+/// How long even a single attempt waits for the ring. The lock's range may have a majority although
+/// that of this node has none.
+const SHORTEST_WAIT: Duration = Duration::from_secs(1);
+
+/// How often an overdue request looks for an outage.
+const GLANCE: Duration = Duration::from_millis(250);
 
 const MAX_GRANTS: usize = 1_024;
 

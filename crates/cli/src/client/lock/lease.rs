@@ -59,19 +59,19 @@ impl Lease {
         })
     }
 
-    /// Waits for the lock. Returns the node's warning, if it has one.
+    /// Waits for the lock, for `wait` since the command has `begun`. Returns the node's warning, if it has one.
     pub(super) async fn take(
         &mut self,
         key: &str,
         wait: Option<Duration>,
+        begun: Instant,
     ) -> Result<Option<String>, Error> {
         self.key = parse_key(key)?;
-        let hold = self.hold(Claim::Wait(wait));
+        // Whole seconds are enough for a further attempt, and keep the wait in messages readable.
+        let rest =
+            || wait.map(|it| it.saturating_sub(Duration::from_secs(begun.elapsed().as_secs())));
+        let hold = self.hold(Claim::Wait(rest()));
         let answer = if self.is_remote() {
-            let begun = Instant::now();
-            // Whole seconds are enough for a further member, and keep the wait in messages readable.
-            let rest =
-                || wait.map(|it| it.saturating_sub(Duration::from_secs(begun.elapsed().as_secs())));
             let words = || Hold { claim: Claim::Wait(rest()), ..hold.clone() }.to_words();
             // Even a single try passes over members that refuse at once.
             let until = wait.and_then(|wait| begun.checked_add(wait.max(SHORTEST_ATTEMPT)));

@@ -2,7 +2,8 @@
 
 use std::io::{BufRead as _, BufReader, Write as _};
 
-use rs2p_testkit::Http;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use rs2p_testkit::{Http, until};
 use serde_json::json;
 
 use super::{Client, SERVING, failure, socket};
@@ -55,4 +56,23 @@ fn a_call_beyond_a_limit_is_refused_at_once() {
     assert_eq!(client.ask("get a")["reply"], "get");
     client.cancel(1);
     assert_eq!(client.ask("watch a")["reply"], "watch");
+}
+
+#[test]
+fn a_connection_beyond_the_limit_is_refused_at_once() {
+    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+    setrlimit(Resource::RLIMIT_NOFILE, hard.min(10_240).max(soft), hard).unwrap();
+    let node = Node::start_sync(&["--memory"]);
+    // A machine with little memory or few descriptors has a lower limit.
+    let greeted = (0..5_000).map(|_| Client::local(&node));
+    let mut clients = Vec::from_iter(greeted.take_while(|it| it.hello["reply"] == "hello"));
+    assert!((200..=4_096).contains(&clients.len()), "{}", clients.len());
+    let refusal = Client::local(&node).hello;
+    assert!(refusal["kind"] == "full" && refusal.to_string().contains("close some"), "{refusal}");
+    let refusal = node.command(&["get", "--json", "a"]).output().unwrap();
+    assert!(String::from_utf8_lossy(&refusal.stdout).contains(r#""kind":"full""#), "{refusal:?}");
+    assert!(node.command(&["health"]).output().unwrap().status.success());
+    assert_eq!(clients[0].ask("set a 1")["reply"], "set");
+    clients.pop();
+    until("room", || Client::local(&node).hello["reply"] == "hello");
 }

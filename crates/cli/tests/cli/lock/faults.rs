@@ -36,6 +36,19 @@ fn signals_reach_the_command_which_keeps_the_lock() {
 }
 
 #[test]
+fn a_ring_without_a_majority_does_not_prolong_the_wait() {
+    let mut ring =
+        Node::chord_ring_with(2, &["--memory", "--partition", "consistency", "--timeout", "1h"]);
+    assert_eq!(Holder::start(&ring[0], &[], "true").status(), Some(0));
+    ring.pop().unwrap().kill();
+    for wait in ["0s", "2s"] {
+        let (status, lines, errors) = Holder::start(&ring[0], &["--wait", wait], "echo ran").end();
+        assert!(status != Some(0) && lines.is_empty() && errors.contains("majority"), "{errors}");
+    }
+    assert_eq!(ring[0].ask("lock_acquire job 1h")["kind"], "timeout");
+}
+
+#[test]
 fn sigterm_is_followed_by_sigkill_and_only_then_by_the_release() {
     let node = Node::start_sync(&[]);
     let holder = Holder::start(&node, &["--kill-after", "300ms", "--lease", "1h"], STUBBORN);

@@ -45,14 +45,21 @@ fn path(node: &Node) -> PathBuf {
 
 /// Takes the place of a node, and returns `rs2p lock` with its connection once it has sent `hold`.
 fn imitate(node: &Node) -> (Holder, Socket) {
+    let listener = listen(node);
+    (Holder::start(node, &[], "echo ran"), accept(&listener))
+}
+
+fn listen(node: &Node) -> UnixListener {
     std::fs::remove_file(path(node)).unwrap();
-    let listener = UnixListener::bind(path(node)).unwrap();
-    let holder = Holder::start(node, &[], "echo ran");
+    UnixListener::bind(path(node)).unwrap()
+}
+
+fn accept(listener: &UnixListener) -> Socket {
     let mut socket = Socket::new(listener.accept().unwrap().0);
     while socket.next()[0] != "hold" {
         socket.send(json!({ "reply": "records", "layer": "sync" }));
     }
-    (holder, socket)
+    socket
 }
 
 /// A node that leaves its socket to the test.
@@ -108,13 +115,22 @@ fn a_node_of_an_earlier_release_has_to_be_restarted() {
 }
 
 #[test]
-fn a_grant_that_arrives_after_its_deadline_starts_no_command() {
-    let node = stopped_node();
-    let (holder, mut socket) = imitate(&node);
-    socket.send(json!({ "reply": "hold", "token": "1", "left_ms": 27_000, "until_ms": 1_000 }));
-    assert_eq!(socket.next(), json!(["unlock"]));
-    let (status, lines, _) = holder.end();
-    assert_eq!((status, lines.len()), (Some(7), 0));
+fn a_grant_that_arrives_after_its_deadline_starts_no_command_and_is_requested_again() {
+    let late = json!({ "reply": "hold", "token": "1", "left_ms": 27_000, "until_ms": 1_000 });
+    let timely =
+        json!({ "reply": "hold", "token": "2", "left_ms": 27_000, "until_ms": 1_u64 << 50 });
+    for (grants, status, runs) in [([&late; 3], 7, 0), ([&late, &late, &timely], 0, 1)] {
+        let node = stopped_node();
+        let listener = listen(&node);
+        let holder = Holder::start(&node, &[], "echo ran");
+        for grant in grants {
+            let mut socket = accept(&listener);
+            socket.send(grant);
+            assert_eq!(socket.next(), json!(["unlock"]));
+        }
+        let (actual, lines, _) = holder.end();
+        assert_eq!((actual, lines.len()), (Some(status), runs));
+    }
 }
 
 #[test]
