@@ -76,6 +76,11 @@ fn local_commands(machine: &Machine, client: Version) {
         feed(&mut machine.command(client, &["attach"]), "set size json:[3]\nget size\nquit\n");
     assert!(attached.status.success() && attached.stdout.ends_with(b"\n[3]\n"), "{attached:?}");
 
+    // It reads the whole status.
+    let report = machine.command(client, &["doctor"]).output().unwrap();
+    let report = String::from_utf8(report.stdout).unwrap();
+    assert!(report.contains("runs, and is connected to nobody"), "{report}");
+
     text(&["export", "data.jsonl"]);
     // Each version reads the file.
     for importer in [client, machine.version] {
