@@ -2,6 +2,8 @@
 
 mod groups;
 pub(crate) mod pages;
+#[cfg(all(test, unix, feature = "http", not(feature = "nat")))]
+mod reference;
 pub(crate) mod settings;
 
 use std::path::PathBuf;

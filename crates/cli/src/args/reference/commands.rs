@@ -1,0 +1,96 @@
+//! The page on the subcommands of the program, and on the commands of its nodes.
+
+use std::collections::BTreeSet;
+
+use clap::{Arg, Args as _, Command, Subcommand as _};
+
+use super::{is_node, meaning, prose, syntax, table, variable, visible};
+use crate::client::prompt::Prompted;
+use crate::client::target::Target;
+use crate::client::verbs::Verb;
+use crate::model::spec::Right;
+use crate::node::{LAYERS, by_url, commands_of, forms_of};
+
+pub(super) fn page(program: &Command) -> String {
+    let mut common = Target::augment_args(Command::new("common"));
+    common.build();
+    let rows = visible(&common).map(|arg| [syntax(arg), variable(arg), meaning(arg)]);
+    let mut page = format!("{INTRODUCTION}{}", commands_of_nodes());
+    page += COMMON;
+    page += &table(["option", "variable", "meaning"], rows);
+    page += SUBCOMMANDS;
+    for command in program.get_subcommands() {
+        let name = command.get_name();
+        let is_derived = Prompted::has_subcommand(name) && !Verb::has_subcommand(name);
+        if !is_derived && !is_node(command) {
+            page += &section("rs2p", command, &common);
+        }
+    }
+    page
+}
+
+fn commands_of_nodes() -> String {
+    // In the order of the tables, in which a text can refer to the row before.
+    let mut seen = BTreeSet::new();
+    let names = LAYERS.into_iter().flat_map(commands_of).map(|spec| spec.name);
+    let rows = names.filter(|name| seen.insert(*name)).flat_map(forms_of).map(|(spec, layers)| {
+        let usages = Vec::from_iter(spec.usages().iter().map(|it| format!("`{it}`")));
+        let right = match by_url(spec.name).and_then(|it| it.right) {
+            Some(Right::Read) => "read",
+            Some(Right::Write) => "write",
+            Some(Right::Backup) => "backup",
+            None => "",
+        };
+        let remark = if spec.is_subcommand { "" } else { " (no subcommand)" };
+        [usages.join(", "), layers.join(", "), right.to_owned(), prose(spec.help) + remark]
+    });
+    table(["command", "nodes", "by URL", "meaning"], rows)
+}
+
+/// The help of a subcommand, and of those below it.
+fn section(parent: &str, command: &Command, common: &Command) -> String {
+    if command.is_hide_set() || command.get_name() == "help" {
+        return String::new();
+    }
+    let name = format!("{parent} {}", command.get_name());
+    let about = command.get_long_about().or(command.get_about()).map(ToString::to_string);
+    let usage = command.clone().render_usage().to_string();
+    let examples = command.get_after_help().map(|it| format!("\n\n{it}")).unwrap_or_default();
+    let mut text = format!("\n### {name}\n\n{}\n", prose(&about.unwrap_or_default()));
+    text += &format!("\n```text\n{usage}{examples}\n```\n");
+
+    let has = |command: &Command, arg: &Arg| command.get_arguments().any(|it| it == arg);
+    let is_client = visible(common).all(|arg| has(command, arg));
+    let own = visible(command).filter(|arg| !is_client || !has(common, arg));
+    let rows = own.map(|arg| match variable(arg) {
+        variable if variable.is_empty() => [syntax(arg), meaning(arg)],
+        variable => [syntax(arg), format!("{} [variable: {variable}]", meaning(arg))],
+    });
+    text += &table(["argument", "meaning"], rows);
+    text.extend(command.get_subcommands().map(|it| section(&name, it, common)));
+    text
+}
+
+const INTRODUCTION: &str = "\
+# Commands
+
+[The command line](../operations/cli.md) explains how to use these commands, and [Options of nodes](options.md) how to start a node.
+
+## Commands of a node
+
+A node takes these at its prompt, on standard input, and on its [control socket](../operations/json.md). `rs2p COMMAND` sends one to a
+running node. A seed has the commands of `chord`. The column *by URL* has the right that a [token](../operations/http.md#commands-by-url) needs;
+without an entry, the command works only on the node's machine. The subcommands `lock`, `watch`, `keep` and `backup` work by URL, too.
+";
+
+const COMMON: &str = "
+## Common options
+
+Every subcommand that uses a running node has these.
+";
+
+const SUBCOMMANDS: &str = "
+## Subcommands
+
+These have arguments of their own, or need no node.
+";

@@ -1,0 +1,63 @@
+//! The page on the options of nodes.
+
+use clap::Command;
+
+use super::{is_node, meaning, syntax, table, variable, visible};
+
+pub(super) fn page(program: &Command) -> String {
+    let nodes = Vec::from_iter(program.get_subcommands().filter(|it| is_node(it)));
+    let mut options: Vec<Shared<'_>> = Vec::new();
+    for node in &nodes {
+        for arg in visible(node) {
+            let heading = arg.get_help_heading().unwrap_or("General");
+            let cells = [syntax(arg), variable(arg), meaning(arg)];
+            match options.iter_mut().find(|it| it.heading == heading && it.cells == cells) {
+                Some(known) => known.nodes.push(node.get_name()),
+                None => options.push(Shared { heading, cells, nodes: vec![node.get_name()] }),
+            }
+        }
+    }
+    options.sort_by(|one, other| one.name().cmp(other.name()));
+
+    let mut headings = Vec::new();
+    for arg in nodes.iter().flat_map(|node| visible(node)) {
+        let heading = arg.get_help_heading().unwrap_or("General");
+        if !headings.contains(&heading) {
+            headings.push(heading);
+        }
+    }
+    let mut page = INTRODUCTION.to_owned();
+    for heading in headings {
+        let rows = options.iter().filter(|it| it.heading == heading).map(|option| {
+            let [syntax, variable, meaning] = option.cells.clone();
+            let is_common = option.nodes.len() == nodes.len();
+            let kinds = if is_common { "all".to_owned() } else { option.nodes.join(", ") };
+            [syntax, variable, kinds, meaning]
+        });
+        page += &format!("\n## {heading}\n");
+        page += &table(["option", "variable", "nodes", "meaning"], rows);
+    }
+    page
+}
+
+/// An option, and the kinds of node on which it has this meaning.
+struct Shared<'a> {
+    heading: &'a str,
+    /// Its syntax, variable and meaning.
+    cells: [String; 3],
+    nodes: Vec<&'a str>,
+}
+
+impl Shared<'_> {
+    fn name(&self) -> &str {
+        self.cells[0].rsplit("--").next().unwrap_or_default()
+    }
+}
+
+const INTRODUCTION: &str = "\
+# Options of nodes
+
+These are the options of `rs2p sync`, `chord`, `kad`, `mesh` and `seed`. Each is also a variable, and a key of the
+[configuration file](../operations/cli.md#configuration-file). [The command line](../operations/cli.md#options) has the
+syntax of sizes and durations, and the options of a build with the feature `nat`.
+";
