@@ -304,7 +304,10 @@ impl Client {
                 return;
             }
             (Kind::Write(key) | Kind::Pop(key), answer) => {
-                let result = write_result(cx, &operation, call.op, answer);
+                let result = match answer {
+                    Err(reason) if !call.was_sent => unsent(cx, &operation, call.op, reason),
+                    answer => write_result(cx, &operation, call.op, answer),
+                };
                 self.finish_earlier(cx, key, &result);
                 ChordEvent::Written { request, result }
             }
@@ -371,12 +374,7 @@ impl Client {
                 self.run(cx, calls, next, op);
                 return;
             }
-            // Programs for 0.1.1 expect `NotAcknowledged` from its operations.
-            let result = if op.revision() > Revision::First && matches!(op, Op::Write { .. }) {
-                Err(WriteError::NotSent)
-            } else {
-                write_result(cx, &next, op, Err(reason))
-            };
+            let result = unsent(cx, &next, op, reason);
             self.finish(cx, Some(ChordEvent::Written { request: next.request, result }));
         }
         self.queues.remove(key);
@@ -433,6 +431,21 @@ impl Client {
         self.running.insert(calls.start(cx, Caller::Client, op, left), operation);
         request
     }
+}
+
+/// The result of a write that has never left this node.
+fn unsent(
+    cx: &Cx<'_>,
+    operation: &Operation,
+    op: Op,
+    reason: Unavailable,
+) -> Result<Acknowledgement, WriteError> {
+    // Programs for 0.1.1 expect `NotAcknowledged` from its operations.
+    if op.revision() == Revision::First {
+        return write_result(cx, operation, op, Err(reason));
+    }
+    cx.mesh.check_id()?;
+    Err(WriteError::NotSent { reason })
 }
 
 fn write_result(

@@ -98,11 +98,12 @@ pub enum WriteError {
     /// The sum of an increment does not fit an `i64`.
     #[error("the sum does not fit a signed integer of 64 bits: set or delete the key first")]
     Overflow,
-    /// An increment has spent its time behind this node's earlier writes of the key. It has not counted.
-    #[error(
-        "the call has timed out behind earlier writes of its key, without an effect: add larger amounts in fewer calls"
-    )]
-    NotSent,
+    /// The time of an increment or a new expiry has ended before the request could leave this node. It has no effect.
+    #[error("the write was not sent, and has no effect, because {reason}")]
+    NotSent {
+        /// Why it could not leave.
+        reason: Unavailable,
+    },
     /// The owner of the key, or a member on the way to it, does not know the operation.
     #[error("{}", Unavailable::Unsupported)]
     Unsupported,

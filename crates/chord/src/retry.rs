@@ -25,7 +25,8 @@ impl Retryable for ReadError {
 impl Retryable for WriteError {
     fn retry(&self) -> Retry {
         match self {
-            Self::Busy(_) | Self::NotSent => Retry::Safe,
+            Self::NotSent { reason: Unavailable::OtherRing } => Retry::Never,
+            Self::Busy(_) | Self::NotSent { .. } => Retry::Safe,
             Self::NotAcknowledged { .. } | Self::Refused(Refusal::Unsaved) => Retry::IfIdempotent,
             Self::Refused(_)
             | Self::Conflict

@@ -97,6 +97,8 @@ pub(crate) struct Completed {
     pub(crate) deadline: Time,
     /// Time that it has spent on slow links or before the creation of the ring, which does not count towards a timeout.
     pub(crate) extension: Duration,
+    /// Whether an attempt of the operation has found a first hop.
+    pub(crate) was_sent: bool,
     pub(crate) result: Result<Reply, Unavailable>,
 }
 
@@ -371,9 +373,11 @@ impl Calls {
 
     fn complete(&mut self, number: u64, result: Result<Reply, Unavailable>) {
         self.retries.set(number, None);
-        if let Some(Call { caller, op, deadline, extension, .. }) = self.calls.remove(&number) {
-            self.completed.push_back(Completed { caller, number, op, deadline, extension, result });
-        }
+        let Some(call) = self.calls.remove(&number) else { return };
+        let was_sent = call.attempts > call.unrouted;
+        let Call { caller, op, deadline, extension, .. } = call;
+        let call = Completed { caller, number, op, deadline, extension, was_sent, result };
+        self.completed.push_back(call);
     }
 }
 

@@ -168,6 +168,18 @@ fn a_refusal_is_definite_only_if_no_other_attempt_has_left_the_node() {
 }
 
 #[test]
+fn an_increment_that_has_never_left_its_node_is_safe_to_repeat() {
+    let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
+    let increments = [1, 2].map(|amount| begin(&mut bench, amount, WriteOptions::new()));
+    bench.run_for(2 * ChordConfig::default().timeout);
+    for increment in increments {
+        let error = bench.write_of(increment).unwrap().unwrap_err();
+        let expected = WriteError::NotSent { reason: Unavailable::NoRoute };
+        assert_eq!((error.retry(), error), (Retry::Safe, expected));
+    }
+}
+
+#[test]
 fn a_write_that_every_release_knows_is_repeated_after_a_refusal() {
     let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
     let member = bench.join_as(id(101), Kind::Rs2p);
