@@ -263,10 +263,15 @@ impl Node {
         }
     }
 
-    /// Whether a node may learn now that its place is in this member's range.
+    /// Whether a node may learn now that its place is in this member's range. One that keeps restarting would
+    /// interrupt each takeover of its range, so it waits until this member has served that.
     fn admits(&mut self, now: Time, id: NodeId) -> bool {
-        let has_lease = self.replica.lease().is_some();
-        !has_lease && self.replica.may_need(id) || self.locator.admit(now, has_lease)
+        let is_ready = if self.locator.has_just_admitted(now, id) {
+            self.replica.has_served(id)
+        } else {
+            self.replica.lease().is_some()
+        };
+        !is_ready && self.replica.may_need(id) || self.locator.admit(now, id, is_ready)
     }
 
     fn serve(&mut self, cx: &mut Cx<'_>, route: Route, op: Op) {

@@ -159,8 +159,12 @@ impl Replica {
         self.claimant.recovery.result()
     }
 
-    /// Gives up the lease, although no other node has claimed it.
+    /// Gives up the lease, although no other node has claimed it. Its heir then need not wait until it has expired.
     pub(crate) fn resign(&mut self) {
+        if let Some(owner) = &self.owner {
+            let message = ReplicaMessage::Resign { epoch: owner.epoch() };
+            self.outbox.extend(owner.group.ids().skip(1).map(|id| (id, message.clone())));
+        }
         self.hand_over(Range::WHOLE);
     }
 
@@ -286,7 +290,8 @@ impl Replica {
             }
             match self.outbox.pop_front() {
                 Some((to, message)) if to == cx.id => self.on_message(cx, peers, to, message),
-                Some((to, ReplicaMessage::Retract { .. })) if !peers.knows_branches(to) => {}
+                Some((to, ReplicaMessage::Retract { .. } | ReplicaMessage::Resign { .. }))
+                    if !peers.knows_branches(to) => {}
                 Some((to, message)) => cx.send(to, REPLICA, &message),
                 None if !mem::take(&mut self.claimant.is_due) => break,
                 None => match assigned {

@@ -79,6 +79,7 @@ pub(crate) const PROBE_EVERY: u64 = 3;
 /// A disk has worked again, and the peers are told so.
 pub(crate) const HEALED: u32 = 8;
 /// A range is not served although it has a quorum, and its member withdraws. If slow disks delay a write so long, it is not ready.
+/// A predecessor stops waiting for the claim of a new member.
 pub(crate) const STUCK: u32 = 10;
 /// The answer to an indirect probe holds.
 pub(crate) const INDIRECT_PROBE_LIFETIME: u64 = 12;

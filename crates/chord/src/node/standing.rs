@@ -268,6 +268,7 @@ impl Standing {
             || self.start == Start::TestingDisk
             || replica.disk() == DiskState::Failed
             || !self.present.is_empty()
+            || replica.lacks_lease()
             || self.stuck.max(self.blocked) >= LATE;
         if self.failing >= LATE && self.healing == 0 && is_bad {
             Some(Cause::Failing)

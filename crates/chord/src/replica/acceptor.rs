@@ -84,7 +84,7 @@ impl Acceptor {
             forgotten: self.promises.forgotten,
             is_partial: self.copies.is_partial(range),
             has_left: self.has_left,
-            quiet: self.leases.quiet(range),
+            quiet: self.leases.quiet(cx.now, range),
         }
     }
 
@@ -242,7 +242,7 @@ impl Acceptor {
         };
         self.on_commit(cx, store, range, epoch);
         if cx.config.partition == Partition::Availability && range.from != cx.id {
-            self.leases.on_round(range);
+            self.leases.on_round(cx.now, range);
         }
         // A node without room still needs the deletions that follow a refused record.
         let mut is_stored = true;

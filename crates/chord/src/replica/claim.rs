@@ -13,7 +13,6 @@ use rand::{Rng as _, RngExt as _};
 use rs2p_base::{NodeId, VecMap};
 
 use super::acceptor::Acceptor;
-use super::disk::Disk;
 use super::leases::ticks_left;
 use super::message::{Outbox, ReplicaMessage};
 use super::numbers::Epoch;
@@ -26,7 +25,7 @@ use crate::ring::{Peers, Reach};
 use crate::space::{Contact, FORCED_EPOCHS, Range, ceiling};
 use crate::storage::Store;
 use crate::timeouts::{
-    GRACE, IDLE_TRANSFER, LATE, LONGEST_OUTAGE, LONGEST_STEP, STALLED, SUSPECT, UNREACHABLE,
+    GRACE, IDLE_TRANSFER, LATE, LONGEST_OUTAGE, LONGEST_STEP, STALLED, STUCK, SUSPECT, UNREACHABLE,
 };
 
 #[derive(Debug)]
@@ -36,9 +35,11 @@ pub(super) struct Claim {
     pub(super) assigned: Range,
     pub(super) terms: Terms,
     wait: Wait,
-    /// Ticks until the lease of an owner that has not answered has expired, or a postponement ends.
+    /// Ticks until the lease of an owner that has not answered has expired.
     expiry: u32,
-    /// For each voter that has promised, the ticks until the last round that it has stored is as old as a lease.
+    /// Ticks for which a new successor may still be claiming the end of this node's lease.
+    patience: u32,
+    /// For each voter that has reported or promised, the ticks until the last round that it has stored is as old as a lease.
     renewals: VecMap<NodeId, u32>,
     /// Completed passes of `Prefetch` and `CatchUp`, and the ticks of this one.
     passes: u32,
@@ -58,6 +59,8 @@ pub(super) struct Claim {
 pub(super) struct Terms {
     /// The replicas that were chosen because they are members.
     pub(super) members: Vec<NodeId>,
+    /// The owners for whose leases it has to wait. If one returns, a new claim with its promise is quicker.
+    pub(super) silent_owners: Vec<NodeId>,
     /// Whether a part of the range has no owner meanwhile.
     pub(super) is_urgent: bool,
     /// Whether it is this node's whole part of a [recovery](super::recovery).
@@ -128,6 +131,7 @@ impl Claim {
             terms: Terms::default(),
             wait: Wait::default(),
             expiry: 0,
+            patience: STUCK,
             renewals: VecMap::new(),
             passes: 0,
             pass_age: 0,
@@ -192,12 +196,9 @@ impl Claim {
         }
     }
 
-    /// Claiming ends this node's whole lease. While a new successor works on its part of that, the
-    /// claim waits, or no node would serve this part.
-    pub(super) fn postpone(&mut self, is_fetching: bool) {
-        if !self.has_claimed() {
-            self.expiry = if is_fetching { SUSPECT } else { 0 };
-        }
+    /// This node's successor is moving records.
+    pub(super) fn postpone(&mut self) {
+        self.patience = STUCK;
     }
 
     pub(super) fn on_tick(&mut self, out: &mut Outbox, peers: &Peers, store: &Store) {
@@ -214,7 +215,7 @@ impl Claim {
         if self.wait.age.is_multiple_of(IDLE_TRANSFER / 3) && !self.has_claimed() {
             self.remind(out, store);
         }
-        for ticks in self.renewals.values_mut().chain([&mut self.expiry]) {
+        for ticks in self.renewals.values_mut().chain([&mut self.expiry, &mut self.patience]) {
             *ticks = ticks.saturating_sub(1);
         }
         if self.wait.ticks >= LATE {
@@ -239,7 +240,8 @@ impl Claim {
         }
     }
 
-    /// Sends what is due, and takes all steps that need no further reply.
+    /// Sends what is due, and takes all steps that need no further reply. `served`: the range of this node's lease,
+    /// if that works.
     pub(super) fn advance(
         &mut self,
         cx: &mut Cx<'_>,
@@ -247,10 +249,11 @@ impl Claim {
         peers: &mut Peers,
         store: &mut Store,
         acceptor: &mut Acceptor,
+        served: Option<Range>,
     ) -> Outcome {
         loop {
-            if self.step() == Step::Prepare {
-                self.note_promises(cx, peers);
+            if matches!(self.step(), Step::PreVote | Step::Prepare) {
+                self.note_renewals(cx, peers);
             }
             let awaited = match self.step() {
                 Step::Prefetch | Step::Fetch => self.fetch(cx, out, acceptor),
@@ -260,7 +263,7 @@ impl Claim {
                 if self.waits_for_reports(peers, &awaited) {
                     return Outcome::Waiting;
                 }
-            } else if self.wait.ticks >= STALLED || self.wait.age >= self.max_age() {
+            } else if !awaited.is_empty() && self.has_timed_out() {
                 return Outcome::Failed(Failure::TimedOut(awaited));
             } else if !awaited.is_empty() && !self.go_on_without(cx, peers, &awaited) {
                 for id in &awaited {
@@ -277,7 +280,12 @@ impl Claim {
             {
                 return Outcome::Failed(Failure::ReplicaLeft);
             }
-            if let Some(outcome) = self.end_step(cx, store, &acceptor.disk) {
+            if self.step() == Step::CatchUp
+                && served.is_some_and(|range| self.keeps_serving(cx, peers, acceptor, range))
+            {
+                return Outcome::Waiting;
+            }
+            if let Some(outcome) = self.end_step(cx, store, acceptor) {
                 return outcome;
             }
         }
@@ -300,12 +308,40 @@ impl Claim {
     }
 
     /// A voter renews no earlier lease after its promise, so the wait for that lease runs beside the wait for other voters.
-    fn note_promises(&mut self, cx: &Cx<'_>, peers: &Peers) {
+    /// Its report in the pre-vote only predicts that wait.
+    fn note_renewals(&mut self, cx: &Cx<'_>, peers: &Peers) {
         for (id, report) in self.proposer.reports().0 {
-            if self.proposer.is_done(id) && !self.renewals.contains_key(&id) {
-                // Releases up to 0.1.1 overlook their last run, and owners before the range.
-                let quiet = if id == cx.id || peers.knows_branches(id) { report.quiet } else { 0 };
-                self.renewals.insert(id, ticks_left(quiet));
+            // Releases up to 0.1.1 overlook their last run, and owners before the range.
+            let is_exact = id == cx.id || peers.knows_branches(id);
+            if is_exact && self.proposer.is_done(id) && !self.renewals.contains_key(&id) {
+                self.renewals.insert(id, ticks_left(report.quiet));
+            }
+        }
+    }
+
+    /// The next step ends this node's whole lease, so the claim first waits for whatever would prolong the outage:
+    /// until a new successor has taken its part, and until the lease of a silent owner has expired.
+    fn keeps_serving(
+        &self,
+        cx: &Cx<'_>,
+        peers: &Peers,
+        acceptor: &Acceptor,
+        served: Range,
+    ) -> bool {
+        // A merge must not wait: the successor may serve its part already.
+        served.exceeds(self.range()) && self.patience > 0 && !peers.has_strangers()
+            || self.lease_ticks(cx, acceptor, |left| left) > self.lease_ticks(cx, acceptor, |_| 0)
+    }
+
+    /// The wait for the leases of owners that have not answered, if each voter's part of it is changed in this way.
+    fn lease_ticks(&self, cx: &Cx<'_>, acceptor: &Acceptor, change: impl Fn(u32) -> u32) -> u32 {
+        match cx.config.partition {
+            // An owner answers nothing without a round, whatever its lease says.
+            Partition::Consistency => 0,
+            Partition::Availability => {
+                let left = |id| self.renewals.get(&id).map_or(ticks_left(0), |it| change(*it));
+                let has_resigned = |group: &_| acceptor.leases.has_resigned(group);
+                self.proposer.reports().lease_ticks(self.range(), left, has_resigned)
             }
         }
     }
@@ -360,16 +396,17 @@ impl Claim {
     }
 
     /// `None` if there is more to send.
-    fn end_step(&mut self, cx: &mut Cx<'_>, store: &mut Store, disk: &Disk) -> Option<Outcome> {
+    fn end_step(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        acceptor: &Acceptor,
+    ) -> Option<Outcome> {
         let (range, partition) = (self.range(), cx.config.partition);
         match self.step() {
             Step::PreVote if self.add_replicas() => return None,
             Step::PreVote => return Some(Outcome::Reported),
             Step::Prefetch => self.proposer.catch_up(store.head_of(range)),
-            Step::CatchUp if self.expiry > 0 => {
-                self.wait.ticks = 0;
-                return Some(Outcome::Waiting);
-            }
             // What has changed during a long pass would move while the range is out of service.
             Step::CatchUp
                 if self.pass_age >= SUSPECT
@@ -380,19 +417,15 @@ impl Claim {
                 self.pass_age = 0;
                 self.proposer.prefetch_again();
             }
-            Step::CatchUp => self.proposer.prepare(self.next_epoch(cx, store)),
+            Step::CatchUp => {
+                self.renewals = VecMap::new();
+                self.proposer.prepare(self.next_epoch(cx, store));
+            }
             Step::Prepare => {
                 if !self.proposer.fetch() {
                     return Some(Outcome::Failed(Failure::NoQuorum));
                 }
-                self.expiry = match partition {
-                    // An owner answers nothing without a round, whatever its lease says.
-                    Partition::Consistency => 0,
-                    Partition::Availability => {
-                        let left = |id| self.renewals.get(&id).copied().unwrap_or(ticks_left(0));
-                        self.proposer.reports().lease_ticks(range, left)
-                    }
-                };
+                self.expiry = self.lease_ticks(cx, acceptor, |left| left);
             }
             Step::Fetch => {
                 let closed =
@@ -403,7 +436,8 @@ impl Claim {
                     }
                 });
                 if partition == Partition::Availability {
-                    let has_stores = disk.exists() || self.proposer.reports().await_stores(range);
+                    let has_stores =
+                        acceptor.disk.exists() || self.proposer.reports().await_stores(range);
                     let awaits_stores = has_stores && !self.terms.ends_recovery;
                     self.proposer.continue_history(store.highest_token(), awaits_stores);
                 }
@@ -492,8 +526,9 @@ impl Claim {
         unfinished
     }
 
-    fn max_age(&self) -> u32 {
-        if self.has_claimed() { LONGEST_OUTAGE } else { LONGEST_STEP }
+    fn has_timed_out(&self) -> bool {
+        let max_age = if self.has_claimed() { LONGEST_OUTAGE } else { LONGEST_STEP };
+        self.wait.ticks >= STALLED || self.wait.age >= max_age
     }
 
     /// Also asks the groups that the reports name. Returns whether that adds a voter.

@@ -10,7 +10,7 @@
 //!   that rejects its epoch. It therefore acknowledges no further write, and cannot renew its
 //!   lease. If it loses only the end of its range, it drops the waiting answers for those points,
 //!   and all that show a range: listings, counts and changes.
-//! - **A previous owner returns no outdated value.** It has sent a promise, or its lease has
+//! - **A previous owner returns no outdated value.** It has sent a promise or resigned, or its lease has
 //!   expired before the claimant serves: a replica of the quorum has stored the round that last
 //!   renewed the lease. Claimant and replicas count ticks of their timers, so this relies on the
 //!   rates of the clocks, not on their times. The clock of a suspended machine can stand still, so
@@ -100,11 +100,8 @@ impl Claimant {
 
     /// This node has granted a claim.
     pub(super) fn on_granted(&mut self, out: &mut Outbox, me: NodeId, range: Range) {
-        if let Some(claim) = &mut self.claim {
-            claim.postpone(false);
-            if range.from != me && claim.range().overlaps(range) {
-                self.abandon(out, &Failure::Displaced);
-            }
+        if range.from != me && self.claim.as_ref().is_some_and(|it| it.range().overlaps(range)) {
+            self.abandon(out, &Failure::Displaced);
         }
         self.is_due = true;
     }
@@ -145,7 +142,11 @@ impl Claimant {
         owner: Option<&Owner>,
     ) {
         // A range that has lost its owner must not wait for a copy of another one.
-        let is_current = |it: &Claim| !it.range().exceeds(range) && !range.exceeds(it.assigned);
+        let is_current = |it: &Claim| {
+            !it.range().exceeds(range)
+                && !range.exceeds(it.assigned)
+                && !it.terms.silent_owners.iter().any(|id| peers.answers(*id))
+        };
         if let Some(claim) = &self.claim
             && (self.planner.should_yield(peers) || !claim.has_claimed() && !is_current(claim))
         {
@@ -175,7 +176,8 @@ impl Claimant {
         owner: Option<&Owner>,
     ) -> Option<Box<Claim>> {
         let mut claim = self.claim.take()?;
-        match claim.advance(cx, out, peers, store, acceptor) {
+        let served = owner.filter(|it| !it.is_stalled()).map(|it| it.lease.range);
+        match claim.advance(cx, out, peers, store, acceptor, served) {
             Outcome::Waiting => self.claim = Some(claim),
             Outcome::Reported => {
                 acceptor.learn(cx, &claim.proposer.reports());

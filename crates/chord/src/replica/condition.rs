@@ -5,7 +5,7 @@
 //! | cause | it withdraws | it returns |
 //! | --- | --- | --- |
 //! | a write to its disk fails, or it holds twice its limits | after 0.5 s | when that has been over for 7 s |
-//! | its disk is slow: a reply has waited for 1.5 s | when its range is out of service, it lacks a replica that a witness reaches, or after 5 s | likewise |
+//! | its disk is slow: a reply has waited for 1.5 s | when it has to claim a range, its rounds stall, it lacks a replica that a witness reaches, or after 5 s | likewise |
 //! | it lacks a majority, but a witness reaches the missing replicas | after 0.5 s without a new lease | 1.5 s after it reaches them, or no witness does; after 2.5 s if it has given up a range with a majority, and nobody claims that |
 //! | no round or claim completes despite a quorum, or two timers in a row are 750 ms late | after 2.5 s, or at once; not while one of its replicas is failing | when its trials have passed for 5 s |
 //! | a peer finds its line far slower than another | at once | when its trials with ballast have passed for 5 s |
@@ -110,16 +110,25 @@ impl Replica {
     }
 
     /// A peer is moving records. If it is a new successor, this node goes on serving its part meanwhile.
-    pub(super) fn on_working(&mut self, peers: &Peers, peer: NodeId) {
-        let Some(owner) = self.owner.as_ref().filter(|it| it.lease.range.contains(peer)) else {
-            return;
-        };
-        if self.assigned.is_some_and(|range| range.to == peer) {
-            let serves = !peers.has_strangers() && !owner.is_stalled();
-            if let Some(claim) = &mut self.claimant.claim {
-                claim.postpone(serves);
-            }
+    pub(super) fn on_working(&mut self, peer: NodeId) {
+        if self.assigned.is_some_and(|range| range.to == peer)
+            && let Some(claim) = &mut self.claimant.claim
+        {
+            claim.postpone();
         }
+    }
+
+    /// Whether this node's lease has a point, and has served the clients that were waiting for it.
+    pub(crate) fn has_served(&self, point: NodeId) -> bool {
+        self.lease().is_some_and(|it| it.range.contains(point))
+            && !self.claimant.planner.is_resting()
+    }
+
+    /// Whether this node still has to claim a part of the assigned range.
+    pub(crate) fn lacks_lease(&self) -> bool {
+        let lacks_end =
+            |range: Range, owned: Range| range.exceeds(owned) && self.detour(owned.to).is_none();
+        self.assigned.is_some_and(|range| self.lease().is_none_or(|it| lacks_end(range, it.range)))
     }
 
     pub(crate) fn is_stalled(&self) -> bool {

@@ -72,6 +72,10 @@ impl Replica {
             ReplicaMessage::Retract { end, epoch } => {
                 acceptor.on_retract(cx, store, up_to(end), epoch)
             }
+            ReplicaMessage::Resign { epoch } => {
+                acceptor.leases.on_resigned(from, epoch);
+                claimant.is_due = true;
+            }
             ReplicaMessage::Replicate { number, end, epoch, batch } => {
                 let is_renewal = batch.records.is_empty();
                 for (_, record) in &batch.records {
@@ -131,17 +135,17 @@ impl Replica {
                 );
                 out.push_back((from, changes));
                 if from == range.from {
-                    self.on_working(peers, from);
+                    self.on_working(from);
                 }
             }
             ReplicaMessage::FetchRecords { number, slots } => {
                 acceptor.send_records(cx, out, store, (from, number), &slots);
-                self.on_working(peers, from);
+                self.on_working(from);
             }
             ReplicaMessage::Working => {
                 // A request for records proves no progress, because it is repeated until they arrive.
                 self.departure.has_progressed |= peers.is_live_member(from);
-                self.on_working(peers, from);
+                self.on_working(from);
             }
             ReplicaMessage::Recover { number, members, forced, emptied } => {
                 if is_member && (from == cx.id || !peers.is_gone(from)) {

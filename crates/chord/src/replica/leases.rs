@@ -1,42 +1,76 @@
 //! The leases that this node has renewed as a replica. With availability, an owner reads without a round until its
 //! lease expires, so a takeover has to wait for that.
 
-use rs2p_base::VecMap;
+use rs2p_base::{NodeId, Time, VecMap};
 
+use super::numbers::Epoch;
+use super::promises::Group;
 use crate::space::Range;
-use crate::timeouts::LEASE_EXPIRED;
+use crate::timeouts::{LEASE_EXPIRED, TICK};
 
-/// The ticks since the last round for each range, until its lease has expired. `None` stands for any range.
+/// Each entry counts ticks, and lasts until a lease would have expired.
 #[derive(Debug, Default)]
-pub(super) struct Leases(VecMap<Option<Range>, u32>);
+pub(super) struct Leases {
+    /// The last round for each range. `None` stands for any range.
+    rounds: VecMap<Option<Range>, Age>,
+    /// The leases that their owners have given up.
+    resigned: VecMap<(NodeId, Epoch), u32>,
+}
+
+#[derive(Debug)]
+struct Age {
+    ticks: u32,
+    since: Option<Time>,
+}
+
+impl Age {
+    /// The first tick can come at once, so it counts only if the clock agrees. A clock that jumps thus gains at most
+    /// one tick, and a lease is shorter than the wait for it by as much.
+    fn whole_ticks(&self, now: Time) -> u32 {
+        let is_exact = self.since.is_some_and(|it| now.since(it) >= TICK * self.ticks);
+        self.ticks.saturating_sub(u32::from(!is_exact))
+    }
+}
 
 impl Leases {
     /// The last run of this node may have renewed any lease.
     pub(super) fn on_restart(&mut self) {
-        self.0.insert(None, 0);
+        self.rounds.insert(None, Age { ticks: 0, since: None });
     }
 
-    pub(super) fn on_round(&mut self, range: Range) {
-        let has_room = self.0.len() < MAX_RANGES;
-        self.0.insert(has_room.then_some(range), 0);
+    pub(super) fn on_round(&mut self, now: Time, range: Range) {
+        let has_room = self.rounds.len() < MAX_RANGES;
+        self.rounds.insert(has_room.then_some(range), Age { ticks: 0, since: Some(now) });
+    }
+
+    pub(super) fn on_resigned(&mut self, owner: NodeId, epoch: Epoch) {
+        if self.resigned.len() < MAX_RANGES {
+            self.resigned.insert((owner, epoch), 0);
+        }
+    }
+
+    pub(super) fn has_resigned(&self, group: &Group) -> bool {
+        group.ids().next().is_some_and(|owner| self.resigned.contains_key(&(owner, group.epoch)))
     }
 
     pub(super) fn needs_ticks(&self) -> bool {
-        !self.0.is_empty()
+        !self.rounds.is_empty() || !self.resigned.is_empty()
     }
 
     pub(super) fn on_tick(&mut self) {
-        for ticks in self.0.values_mut() {
+        let rounds = self.rounds.values_mut().map(|age| &mut age.ticks);
+        for ticks in rounds.chain(self.resigned.values_mut()) {
             *ticks += 1;
         }
-        self.0.retain(|_, ticks| *ticks <= LEASE_EXPIRED);
+        self.rounds.retain(|_, age| age.ticks <= LEASE_EXPIRED);
+        self.resigned.retain(|_, ticks| *ticks <= LEASE_EXPIRED);
     }
 
     /// For how many whole ticks this node has renewed no other owner's lease for a part of a claimed range.
-    pub(super) fn quiet(&self, claimed: Range) -> u64 {
+    pub(super) fn quiet(&self, now: Time, claimed: Range) -> u64 {
         let competes = |range: Range| range.from != claimed.from && range.overlaps(claimed);
-        let renewed = self.0.iter().filter(|(range, _)| range.is_none_or(competes));
-        renewed.map(|(_, ticks)| ticks.saturating_sub(1)).min().unwrap_or(LEASE_EXPIRED).into()
+        let renewed = self.rounds.iter().filter(|(range, _)| range.is_none_or(competes));
+        renewed.map(|(_, age)| age.whole_ticks(now)).min().unwrap_or(LEASE_EXPIRED).into()
     }
 }
 
@@ -52,9 +86,9 @@ const MAX_RANGES: usize = 128;
 
 #[cfg(test)]
 mod tests {
-    use rs2p_base::NodeId;
-
     use super::*;
+
+    const START: Time = Time::from_secs(100);
 
     fn range(from: u64, to: u64) -> Range {
         let id = |number| NodeId::from_words([number, 0, 0, 0, 0, 0]);
@@ -64,14 +98,23 @@ mod tests {
     #[test]
     fn the_end_of_a_lease_expires_while_its_owner_renews_the_rest() {
         let mut leases = Leases::default();
-        leases.on_round(range(10, 30));
+        leases.on_round(START, range(10, 30));
         for ticks in 0..=LEASE_EXPIRED {
-            assert_eq!(leases.quiet(range(20, 30)), u64::from(ticks.saturating_sub(1)));
+            assert_eq!(leases.quiet(START, range(20, 30)), u64::from(ticks.saturating_sub(1)));
             leases.on_tick();
-            leases.on_round(range(10, 20));
+            leases.on_round(START, range(10, 20));
         }
-        let quiet = [range(20, 30), range(10, 30), range(5, 15)].map(|it| leases.quiet(it));
+        let quiet = [range(20, 30), range(10, 30), range(5, 15)].map(|it| leases.quiet(START, it));
         assert_eq!(quiet.map(ticks_left), [0, 0, LEASE_EXPIRED + 1]);
+    }
+
+    #[test]
+    fn the_clock_decides_only_whether_the_first_tick_was_a_whole_one() {
+        let mut leases = Leases::default();
+        leases.on_round(START, range(10, 30));
+        (0..3).for_each(|_| leases.on_tick());
+        let quiet = [2, 3, 1_000].map(|it| leases.quiet(START + TICK * it, range(5, 30)));
+        assert_eq!(quiet, [2, 3, 3]);
     }
 
     #[test]
@@ -79,13 +122,13 @@ mod tests {
         let (mut restarted, mut flooded) = (Leases::default(), Leases::default());
         restarted.on_restart();
         for end in 11..1_000 {
-            flooded.on_round(range(10, end));
+            flooded.on_round(START, range(10, end));
         }
-        assert_eq!(flooded.0.len(), MAX_RANGES + 1);
+        assert_eq!(flooded.rounds.len(), MAX_RANGES + 1);
         for mut leases in [restarted, flooded] {
-            assert_eq!(leases.quiet(range(2_000, 3_000)), 0);
+            assert_eq!(leases.quiet(START, range(2_000, 3_000)), 0);
             (0..=LEASE_EXPIRED).for_each(|_| leases.on_tick());
-            assert_eq!(ticks_left(leases.quiet(range(2_000, 3_000))), 0);
+            assert_eq!(ticks_left(leases.quiet(START, range(2_000, 3_000))), 0);
         }
     }
 }

@@ -63,6 +63,10 @@ pub(crate) enum ReplicaMessage {
         end: NodeId,
         epoch: Epoch,
     },
+    /// The sender has given up its lease of this epoch. Only for peers that know branches.
+    Resign {
+        epoch: Epoch,
+    },
     /// Renews the lease, and carries writes.
     Replicate {
         number: RoundNumber,
@@ -185,6 +189,7 @@ wire_enum!(ReplicaMessage {
     21 => Polled { number, epoch },
     22 => Working {},
     24 => Retract { end, epoch },
+    25 => Resign { epoch },
 });
 wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet });
 wire_struct!(Batch { records, purged; after });

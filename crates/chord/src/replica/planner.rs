@@ -20,8 +20,8 @@ use crate::marks::Mark;
 use crate::ring::{Peers, Reach};
 use crate::space::{Contact, Range, distance};
 use crate::timeouts::{
-    AVOID_LATE, FORCE, FORCE_ALONE, FORCE_UNKNOWN, LATE, LONGEST_OUTAGE, LONGEST_PAUSE, STALLED,
-    UNREACHABLE,
+    AVOID_LATE, FORCE, FORCE_ALONE, FORCE_UNKNOWN, GRACE, LATE, LONGEST_OUTAGE, LONGEST_PAUSE,
+    STALLED, UNREACHABLE,
 };
 
 #[derive(Debug, Default)]
@@ -35,7 +35,8 @@ pub(super) struct Planner {
     /// Attempts since the lease last was as it should be, and the ticks until the next one.
     attempts: u32,
     pause: u32,
-    /// Ticks until a working lease has served for as long as its claim has kept it out of service.
+    /// Ticks until a working lease has served for as long as its claim has kept it out of service, and until the
+    /// clients that have waited for a takeover have tried again.
     rest: u32,
     /// Those of the attempts that were forced, and the replicas for whose return the last one yields.
     forced: u32,
@@ -68,6 +69,10 @@ impl Planner {
     /// Whether a part of the range lacks a quorum.
     pub(super) fn is_blocked(&self) -> bool {
         self.blocked.is_some()
+    }
+
+    pub(super) fn is_resting(&self) -> bool {
+        self.rest > 0
     }
 
     pub(super) fn blocking(&self) -> &[Vec<NodeId>] {
@@ -108,7 +113,8 @@ impl Planner {
         }
         // The next claim would wait for them as well.
         self.avoid(cx, &claim.late, AVOID_LATE);
-        self.rest = if claim.outage >= LATE { claim.outage.min(LONGEST_PAUSE) } else { 0 };
+        let outage = if claim.outage >= LATE { claim.outage.min(LONGEST_PAUSE) } else { 0 };
+        self.rest = if claim.terms.is_urgent { outage.max(GRACE) } else { outage };
         self.committed.clear();
     }
 
@@ -302,8 +308,12 @@ impl Planner {
         let replicas =
             replicas.iter().filter_map(|id| claim.proposer.replica(*id).or_else(|| absent(*id)));
         let replicas = replicas.collect();
+        let owners = parts.iter().flat_map(|part| &part.groups).filter_map(|it| it.ids().next());
+        let is_available = cx.config.partition == Partition::Availability;
+        let silent_owners =
+            owners.filter(|id| is_available && !all.contains(*id) && !peers.answers(*id)).collect();
         claim.proposer.plan(range, replicas, &voters, quorum);
-        claim.proceed(Terms { members, is_urgent, ends_recovery });
+        claim.proceed(Terms { members, silent_owners, is_urgent, ends_recovery });
         true
     }
 

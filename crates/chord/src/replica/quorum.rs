@@ -89,16 +89,21 @@ impl<'a> Reports<'a> {
     }
 
     /// The ticks until no owner that has not promised can have a lease in a claimed range. `left` has the ticks until
-    /// the last round that a voter has stored is as old as a lease.
+    /// the last round that a voter has stored is as old as a lease. The lease of a group that `has_resigned` is over.
     ///
     /// A lease rests on a round that a majority has stored, so it lasts as long as the oldest of a majority of rounds.
     /// A missing replica may have stored one just now. If the missing ones are a majority, no wait outlasts them.
     /// Without any replica, the claim waits for a whole lease, in which one can still return with the records.
-    pub(super) fn lease_ticks(&self, claimed: Range, left: impl Fn(NodeId) -> u32) -> u32 {
+    pub(super) fn lease_ticks(
+        &self,
+        claimed: Range,
+        left: impl Fn(NodeId) -> u32,
+        has_resigned: impl Fn(&Group) -> bool,
+    ) -> u32 {
         let of_group = |group: &&Group| {
             let (owner, others) = group.replicas.split_first()?;
             // An owner that has restarted with its disk has lost its lease with its last run.
-            if self.of(owner, Trust::Disks).is_some() {
+            if self.of(owner, Trust::Disks).is_some() || has_resigned(group) {
                 return None;
             }
             let voters = others.iter().filter(|it| self.contains(it.0.id));
@@ -418,7 +423,9 @@ mod tests {
             quiet: 0,
         }));
         let left = |voter| voters.iter().find(|it| id(it.0) == voter).unwrap().2;
-        Reports(voters.iter().map(|it| id(it.0)).zip(&reports).collect()).lease_ticks(range, left)
+        let reports = Reports(voters.iter().map(|it| id(it.0)).zip(&reports).collect());
+        assert_eq!(reports.lease_ticks(range, left, |_| true), 0, "the owner has resigned");
+        reports.lease_ticks(range, left, |_| false)
     }
 
     #[test]

@@ -6,7 +6,7 @@ use rs2p_chord::{ChordConfig, Lease, Table};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use rs2p_wire::Value;
 
-use crate::chord::majorities::{consistency, ring};
+use crate::chord::majorities::{consistency, ring, start_with};
 use crate::chord::network::{Net, SECOND, both_modes};
 use crate::chord::outages::time_until;
 
@@ -29,6 +29,10 @@ fn slow_ring(nodes: usize, seed: u64, config: &ChordConfig) -> (Net, Vec<NodeInd
     }
     net.run_for(10 * SECOND);
     (net, ring)
+}
+
+fn restart(net: &mut Net, node: NodeIndex, config: &ChordConfig) {
+    start_with(net, node, config, net.disks[&node].saved.clone(), false);
 }
 
 fn time_to_write(net: &mut Net, node: NodeIndex) -> Duration {
@@ -93,6 +97,95 @@ fn a_takeover_outlasts_the_lease_of_the_owner_even_if_clocks_jump() {
         net.set(ring[1], "key 0", 7).unwrap();
         let time = net.sim.elapsed() - begin;
         assert!(time > Lease::DURATION, "seed {seed}: {time:?}");
+    }
+}
+
+#[test]
+fn an_heir_serves_its_own_range_while_the_lease_of_the_failed_owner_expires() {
+    for (seed, nodes) in (0..).zip([3, 4, 5]) {
+        let (mut net, ring) = ring(nodes, seed, local(), &ChordConfig::default());
+        let own = net.chord(ring[1]).lease().unwrap().range;
+        let mut keys = (0..1_000_000).map(|it| it.to_string());
+        let key = keys.find(|it| own.contains(Table::HOME.position(it.as_bytes()).point()));
+        let key = key.unwrap();
+        net.set(ring[0], "key 0", 6).unwrap();
+        net.sim.crash(ring[0], Crash::Process);
+        let end = net.sim.elapsed() + 3 * SECOND;
+        while net.sim.elapsed() < end {
+            let begin = net.sim.elapsed();
+            net.set(ring[1], &key, 7).unwrap();
+            let time = net.sim.elapsed() - begin;
+            // Of three members, the failed one is also a replica of the heir, for which a round waits 0.5 s.
+            assert!(time < if nodes == 3 { SECOND * 3 / 5 } else { SECOND / 4 }, "{time:?}");
+            net.run_for(SECOND / 20);
+        }
+        assert_ne!(net.chord(ring[1]).lease().unwrap().range, own, "it has not taken over");
+    }
+}
+
+#[test]
+fn an_heir_waits_for_no_lease_that_its_owner_has_given_up() {
+    let (mut net, ring) = ring(4, 1, local(), &ChordConfig::default());
+    net.disks.get_mut(&ring[0]).unwrap().is_full = true;
+    let home = Table::HOME.position(b"key 0").point();
+    let serves =
+        |net: &Net, node| net.chord(node).lease().is_some_and(|it| it.range.contains(home));
+    while serves(&net, ring[0]) {
+        assert!(net.sim.elapsed() < 120 * SECOND);
+        net.call(ring[0], |chord, cx| chord.set(cx, "key 0", &7.into()).unwrap());
+        net.run_for(SECOND / 20);
+    }
+    let time = time_until(&mut net, |net| serves(net, ring[1]));
+    assert!(time < Lease::DURATION / 2, "{time:?}");
+}
+
+#[test]
+fn an_owner_that_crashes_whenever_it_has_a_lease_delays_writes_only_briefly() {
+    for config in both_modes() {
+        let (mut net, ring) = ring(4, 1, local(), &config);
+        for value in 1..6 {
+            let is_stored = |net: &Net| {
+                let record = net.chord(ring[1]).record(Table::HOME, "key 0").unwrap();
+                record.value.as_ref().unwrap().to_value() == value.into()
+            };
+            let (begin, mut set) = (net.sim.elapsed(), None);
+            while !is_stored(&net) {
+                assert!(net.sim.elapsed() - begin < 3 * SECOND, "write {value}");
+                net.sim.crash(ring[0], Crash::Process);
+                restart(&mut net, ring[0], &config);
+                set =
+                    set.or_else(|| net.call(ring[2], |it, cx| it.set(cx, "key 0", &value.into())));
+                time_until(&mut net, |net| net.chord(ring[0]).lease().is_some());
+            }
+            net.written(ring[2], set.unwrap().unwrap()).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_predecessor_serves_the_range_of_a_new_member_that_waits_for_a_dial() {
+    let (mut net, ring) = ring(3, 1, local(), &consistency());
+    net.sim.crash(ring[0], Crash::Process);
+    net.run_for(5 * SECOND);
+    let _cut = net.sim.partition_between(&ring[..1], &ring[2..]);
+    restart(&mut net, ring[0], &consistency());
+    while net.chord(ring[0]).lease().is_none() {
+        let time = time_to_write(&mut net, ring[1]);
+        assert!(time < SECOND && net.sim.elapsed() < 120 * SECOND, "{time:?}");
+        net.run_for(SECOND / 10);
+    }
+}
+
+#[test]
+fn an_heir_with_a_slow_disk_leaves_both_ranges_to_the_next_one() {
+    for config in both_modes() {
+        let (mut net, ring) = ring(6, 1, local(), &ChordConfig { replicas: 5, ..config });
+        net.disks.get_mut(&ring[1]).unwrap().write_delay = 4 * SECOND;
+        net.set(ring[0], "key 0", 6).unwrap();
+        net.run_for(2 * SECOND);
+        net.sim.crash(ring[0], Crash::Process);
+        let time = time_to_write(&mut net, ring[3]);
+        assert!(time < SECOND * 5 / 2, "{time:?}");
     }
 }
 
