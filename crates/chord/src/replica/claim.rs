@@ -364,7 +364,8 @@ impl Claim {
             return false;
         }
         let (reports, range) = (self.proposer.reports(), self.range());
-        let is_served = reports.parts(range).iter().all(|part| reports.has_owners(part));
+        let is_served =
+            reports.parts(range).iter().all(|it| reports.is_served(it, |id| peers.is_gone(id)));
         let has_quorum = reports.obtainable(range, Trust::Runs) == Some(range);
         if is_served && awaited.iter().any(|id| is_healthy(peers, *id)) {
             return true;

@@ -239,9 +239,10 @@ impl Planner {
             wanted.to = occupant.id;
         }
         let parts = all.parts(wanted);
-        let owners =
-            parts.iter().filter_map(|part| Some((part.range, part.groups.first()?.ids().next()?)));
-        self.owners = owners.filter(|(_, id)| *id != cx.id && all.contains(*id)).collect();
+        let is_gone = |id| peers.is_gone(id);
+        let served = parts.iter().filter(|part| all.is_served(part, is_gone));
+        let owners = served.filter_map(|it| Some((it.range, it.groups.first()?.ids().next()?)));
+        self.owners = owners.filter(|(_, id)| *id != cx.id).collect();
 
         let may_force = is_recovering || cx.config.partition == Partition::Availability;
         // A claim ends the whole lease, so a range with a sound quorum would wait for the sick voters of another.
@@ -268,7 +269,11 @@ impl Planner {
             return false;
         }
 
-        let mut voters = Reports(all.0.clone());
+        // An owner that has withdrawn would list its whole range, which nobody serves meanwhile.
+        let vacated = parts.iter().filter(|it| all.has_owners(it) && !all.is_served(it, is_gone));
+        let owners = vacated.flat_map(|part| &part.groups).filter_map(|it| it.ids().next());
+        let withdrawn = Vec::from_iter(owners.filter(|id| is_gone(*id)));
+        let mut voters = all.without(|id| withdrawn.contains(&id));
         voters.0.retain(|(id, report)| {
             let is_replica =
                 parts.iter().flat_map(|part| &part.groups).any(|group| group.contains(*id));
@@ -298,7 +303,8 @@ impl Planner {
             }
         }
         let is_served = |part| {
-            all.has_owners(part) && (owner.is_some() || self.owner_of(part.range.from).is_some())
+            all.is_served(part, is_gone)
+                && (owner.is_some() || self.owner_of(part.range.from).is_some())
         };
         let is_urgent = !parts.iter().all(is_served);
         let absent = |id| {

@@ -88,6 +88,12 @@ impl<'a> Reports<'a> {
         })
     }
 
+    /// Whether these owners also serve it. One that `is_gone` from the ring does so only while it hands over on purpose.
+    pub(super) fn is_served(&self, part: &Part<'_>, is_gone: impl Fn(NodeId) -> bool) -> bool {
+        let serves = |id| !is_gone(id) || self.get(id).is_some_and(|it| it.has_left);
+        self.has_owners(part) && part.all(|group| group.ids().take(1).all(serves))
+    }
+
     /// The ticks until no owner that has not promised can have a lease in a claimed range. `left` has the ticks until
     /// the last round that a voter has stored is as old as a lease. The lease of a group that `has_resigned` is over.
     ///

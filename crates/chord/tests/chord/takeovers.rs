@@ -57,6 +57,16 @@ fn a_takeover_neither_lists_nor_copies_the_range_before_it_serves() {
 }
 
 #[test]
+fn the_heir_of_a_member_that_has_withdrawn_serves_before_it_copies_the_range() {
+    let (mut net, ring) = slow_ring(6, 1, &ChordConfig { replicas: 5, ..consistency() });
+    // The owner still votes for its heir.
+    let _cut = net.sim.partition_between(&ring[..1], &ring[2..5]);
+    time_until(&mut net, |net| net.chord(ring[0]).ring().is_none());
+    let time = time_to_write(&mut net, ring[1]);
+    assert!(time < 2 * SECOND, "{time:?}");
+}
+
+#[test]
 fn any_member_has_a_reply_within_two_seconds_of_a_freeze_or_a_crash() {
     let cases = [(3, 1), (3, 2), (5, 1), (5, 3), (5, 4), (8, 5)];
     for config in both_modes() {
