@@ -110,7 +110,7 @@ impl Classify for ChordError {
             }
             Self::Write(Write::Absent) => ErrorKind::NotFound,
             Self::Write(Write::Conflict) => ErrorKind::Conflict,
-            Self::Write(Write::NotAcknowledged { .. })
+            Self::Write(Write::NotAcknowledged { .. } | Write::NotSent { .. })
             | Self::Read(ReadError::Unavailable { .. }) => ErrorKind::Timeout,
             Self::Write(
                 Write::Key(_) | Write::Value { .. } | Write::Refused(Refusal::TooLarge),

@@ -386,7 +386,9 @@ impl ChordNode {
     pub(super) fn refused(&self, error: ChordError) -> Error {
         match error {
             ChordError::Read(ReadError::Unavailable { reason, .. })
-            | ChordError::Write(WriteError::NotAcknowledged { reason, .. })
+            | ChordError::Write(
+                WriteError::NotAcknowledged { reason, .. } | WriteError::NotSent { reason },
+            )
             | ChordError::Lock(LockError::Unavailable { reason, .. })
                 if reason == Unavailable::NoRoute =>
             {
@@ -397,9 +399,9 @@ impl ChordNode {
                 }
             }
             ChordError::Read(ReadError::Unavailable { reason, .. })
-            | ChordError::Write(WriteError::NotAcknowledged { reason, .. })
-                if reason == Unavailable::StoresAway =>
-            {
+            | ChordError::Write(
+                WriteError::NotAcknowledged { reason, .. } | WriteError::NotSent { reason },
+            ) if reason == Unavailable::StoresAway => {
                 Error::new(ErrorKind::Incomplete, format!("keys may be missing: {reason}"))
             }
             _ => error.into(),
