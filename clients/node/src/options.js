@@ -34,9 +34,10 @@ function only(options, names) {
 const keyOptions = (options, all) =>
   typeof options === "number" && Array.isArray(all[2]) ? {} : only(options, CALL);
 
-/** Refuses what only a conversion would turn into a time, as `true`. @param {unknown} time */
+/** Refuses what is no duration. `true` passes for 1 ms, with a warning. @param {unknown} time */
 function checkDuration(time) {
-  if (typeof time !== "boolean" && !(time instanceof Date) && !Number.isNaN(Number(time))) return;
+  if (time === true) process.emitWarning("`true` as a duration means 1 ms: give milliseconds");
+  if (!(time instanceof Date) && !Number.isNaN(Number(time))) return;
   throw new Rs2pError("usage", `a duration is a number of milliseconds, not ${time}`);
 }
 

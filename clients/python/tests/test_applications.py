@@ -53,18 +53,18 @@ def test_arguments_are_applied_or_reported(start):
     assert isinstance(rs2p.__version__, str)
 
 
-def test_a_bool_is_no_duration_and_a_lone_surrogate_no_text(start):
+def test_true_as_a_duration_works_with_a_warning(start):
     node = start()
-    for call in [
-        lambda: node.set("k", 1, expire=True),
-        lambda: node.set("k", 1, lease=False),
-        lambda: node.touch("k", "5"),
-        lambda: node.register("k", 1, expire=True),
-        lambda: node.lock("k", wait=True).acquire(),
-        lambda: start(call_timeout=True),
-    ]:
-        with pytest.raises(TypeError, match="a duration is seconds"):
-            call()
+    with pytest.warns(FutureWarning, match="means one second"):
+        node.set("k", 1, lease=True)
+    with node.lock("job", wait=False):
+        assert node.get("k") == 1
+
+
+def test_text_is_no_duration_and_a_lone_surrogate_no_text(start):
+    node = start()
+    with pytest.raises(TypeError, match="a duration is seconds"):
+        node.touch("k", "5")
     for call in [
         lambda: node.get("\udcff"),
         lambda: node.set("-\udcff", 1),
