@@ -33,8 +33,9 @@ fn write_damage_salvage_import(layer: &str) {
     old.run(&["set", "k1", "later"]);
     fs::write(old.path("records"), r#"{"key":"k3","value":3,"expires":9000000000}"#).unwrap();
     old.run(&["import", "records"]);
-    old.run(&["del", "k2"]);
     old.run(&["lock_acquire", "job", "1m"]);
+    // A grant does not wait for the disk, and a kill during a write would leave the end of the log unmarked.
+    old.run(&["del", "k2"]);
     let (expected, export) = (old.export().unwrap(), old.run(&["export"]));
     old.kill();
     let sorted = |text: &str| std::collections::BTreeSet::from_iter(text.lines().map(String::from));
