@@ -115,6 +115,16 @@ fn a_node_of_an_earlier_release_has_to_be_restarted() {
 }
 
 #[test]
+fn a_late_grant_is_a_conflict_if_the_node_takes_no_further_request() {
+    let node = stopped_node();
+    let (holder, mut socket) = imitate(&node);
+    socket.send(json!({ "reply": "hold", "token": "1", "left_ms": 27_000, "until_ms": 1_000 }));
+    assert_eq!(socket.next(), json!(["unlock"]));
+    let (status, lines, _) = holder.end();
+    assert_eq!((status, lines.len()), (Some(7), 0));
+}
+
+#[test]
 fn a_grant_that_arrives_after_its_deadline_starts_no_command_and_is_requested_again() {
     let late = json!({ "reply": "hold", "token": "1", "left_ms": 27_000, "until_ms": 1_000 });
     let timely =
