@@ -13,7 +13,8 @@
 //! - **A previous owner returns no outdated value.** It has sent a promise or resigned, or its lease has
 //!   expired before the claimant serves: a replica of the quorum has stored the round that last
 //!   renewed the lease. Claimant and replicas count ticks of their timers, so this relies on the
-//!   rates of the clocks, not on their times. The clock of a suspended machine can stand still, so
+//!   rates of the clocks. A clock that jumps can take one tick off the wait, which is its margin
+//!   for drift: see [`leases`](super::leases). The clock of a suspended machine can stand still, so
 //!   `consistency` confirms each read instead.
 //! - **No group is overlooked.** A group serves only after quorums of the groups before it have
 //!   saved its proposal. A claimant that asks an outdated group therefore learns of the next one.
