@@ -212,8 +212,7 @@ impl Node {
             }
             (NextHop::Peer(peer), _) => self.forward(cx, peer, request),
             (NextHop::Local, Op::Find { point, wants_neighbours: true })
-                if self.member.range().is_some_and(|range| range.contains(*point))
-                    && !self.admits(cx.now, *point) =>
+                if !self.admits(cx.now, *point) =>
             {
                 self.answer(cx, request.route, Answer::NotReady);
             }
@@ -266,11 +265,16 @@ impl Node {
     /// Whether a node may learn now that its place is in this member's range. One that keeps restarting would
     /// interrupt each takeover of its range, so it waits until this member has served that.
     fn admits(&mut self, now: Time, id: NodeId) -> bool {
-        let is_ready = if self.locator.has_just_admitted(now, id) {
-            self.replica.has_served(id)
-        } else {
-            self.replica.lease().is_some()
-        };
+        let is_back = self.locator.has_just_admitted(now, id);
+        if !self.member.range().is_some_and(|range| range.contains(id)) {
+            // The successor looks itself up, but it may have restarted before this node has noticed.
+            if !is_back {
+                self.locator.on_admitted(now, id);
+            }
+            return !is_back;
+        }
+        let is_ready =
+            if is_back { self.replica.has_served(id) } else { self.replica.lease().is_some() };
         !is_ready && self.replica.may_need(id) || self.locator.admit(now, id, is_ready)
     }
 

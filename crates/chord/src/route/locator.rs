@@ -75,9 +75,14 @@ impl Locator {
         }
         *count = count.saturating_add(1);
         if *count <= MAX_ADMITTED {
-            self.last = Some((id, now));
+            self.on_admitted(now, id);
+            return true;
         }
-        *count <= MAX_ADMITTED
+        false
+    }
+
+    pub(crate) fn on_admitted(&mut self, now: Time, id: NodeId) {
+        self.last = Some((id, now));
     }
 
     pub(crate) fn has_just_admitted(&self, now: Time, id: NodeId) -> bool {

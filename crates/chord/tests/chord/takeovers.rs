@@ -173,6 +173,23 @@ fn an_owner_that_crashes_whenever_it_has_a_lease_delays_writes_only_briefly() {
 }
 
 #[test]
+fn a_second_restart_waits_for_the_heir_also_if_that_has_not_noticed_the_first() {
+    let (mut net, ring) = ring(3, 1, local(), &consistency());
+    let home = Table::HOME.position(b"key 0").point();
+    // The owner finds its place through another member.
+    let cut = net.sim.partition_between(&ring[..1], &ring[1..2]);
+    net.sim.crash(ring[0], Crash::Host);
+    restart(&mut net, ring[0], &consistency());
+    net.run_for(SECOND / 5);
+    net.sim.heal(cut);
+    time_until(&mut net, |net| net.chord(ring[0]).lease().is_some());
+    net.sim.crash(ring[0], Crash::Host);
+    restart(&mut net, ring[0], &consistency());
+    time_until(&mut net, |net| net.chord(ring[0]).ring().is_some());
+    assert!(net.chord(ring[1]).lease().is_some_and(|it| it.range.contains(home)));
+}
+
+#[test]
 fn a_predecessor_serves_the_range_of_a_new_member_that_waits_for_a_dial() {
     let (mut net, ring) = ring(3, 1, local(), &consistency());
     net.sim.crash(ring[0], Crash::Process);
