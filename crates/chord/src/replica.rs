@@ -4,7 +4,7 @@
 //!
 //! | role | responsibility | parts |
 //! | --- | --- | --- |
-//! | `claimant` | obtains a lease | `planner`, `footing`, `claim`, `proposer`, `quorum`, `doubts`, `history`, `recovery` |
+//! | `claimant` | obtains a lease | `planner`, `footing`, `claim`, `proposer`, `quorum`, `renewals`, `doubts`, `history`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
 //! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `orphans`, `departure` |
 //!
@@ -35,6 +35,7 @@ mod proposer;
 mod quorum;
 mod recovery;
 mod removal;
+mod renewals;
 mod saving;
 mod transfer;
 

@@ -1,7 +1,7 @@
 //! One attempt to obtain a lease: for a join, a takeover, or a change of replicas.
 //!
 //! The [`Proposer`] has the rules. This file has the timing: when to repeat a request, whom to wait for, and when to
-//! give up. With availability, it also waits until the lease of a silent owner has expired.
+//! give up. With availability, it also waits for the lease of a silent owner: see [`Renewals`].
 //!
 //! One rule decides whom a step waits for. While the range is in service, it waits for every voter that is healthy.
 //! Otherwise it ends when a quorum has replied and one grace period has passed, whatever delays the others. No step
@@ -10,14 +10,14 @@
 use std::collections::BTreeSet;
 
 use rand::{Rng as _, RngExt as _};
-use rs2p_base::{NodeId, VecMap};
+use rs2p_base::NodeId;
 
 use super::acceptor::Acceptor;
-use super::leases::ticks_left;
 use super::message::{Outbox, ReplicaMessage};
 use super::numbers::Epoch;
 use super::proposer::{Proposer, Quorum, Step};
 use super::quorum::Trust;
+use super::renewals::Renewals;
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::marks::Mark;
@@ -39,8 +39,7 @@ pub(super) struct Claim {
     expiry: u32,
     /// Ticks for which a new successor may still be claiming the end of this node's lease.
     patience: u32,
-    /// For each voter that has reported or promised, the ticks until the last round that it has stored is as old as a lease.
-    renewals: VecMap<NodeId, u32>,
+    renewals: Renewals,
     /// Completed passes of `Prefetch` and `CatchUp`, and the ticks of this one.
     passes: u32,
     pass_age: u32,
@@ -132,7 +131,7 @@ impl Claim {
             wait: Wait::default(),
             expiry: 0,
             patience: STUCK,
-            renewals: VecMap::new(),
+            renewals: Renewals::default(),
             passes: 0,
             pass_age: 0,
             outage: 0,
@@ -215,9 +214,9 @@ impl Claim {
         if self.wait.age.is_multiple_of(IDLE_TRANSFER / 3) && !self.has_claimed() {
             self.remind(out, store);
         }
-        for ticks in self.renewals.values_mut().chain([&mut self.expiry, &mut self.patience]) {
-            *ticks = ticks.saturating_sub(1);
-        }
+        self.renewals.on_tick();
+        self.expiry = self.expiry.saturating_sub(1);
+        self.patience = self.patience.saturating_sub(1);
         if self.wait.ticks >= LATE {
             self.wait.asked.clear();
         }
@@ -253,7 +252,7 @@ impl Claim {
     ) -> Outcome {
         loop {
             if matches!(self.step(), Step::PreVote | Step::Prepare) {
-                self.note_renewals(cx, peers);
+                self.renewals.note(cx, peers, &self.proposer);
             }
             let awaited = match self.step() {
                 Step::Prefetch | Step::Fetch => self.fetch(cx, out, acceptor),
@@ -307,18 +306,6 @@ impl Claim {
         }
     }
 
-    /// A voter renews no earlier lease after its promise, so the wait for that lease runs beside the wait for other voters.
-    /// Its report in the pre-vote only predicts that wait.
-    fn note_renewals(&mut self, cx: &Cx<'_>, peers: &Peers) {
-        for (id, report) in self.proposer.reports().0 {
-            // Releases up to 0.1.1 overlook their last run, and owners before the range.
-            let is_exact = id == cx.id || peers.knows_branches(id);
-            if is_exact && self.proposer.is_done(id) && !self.renewals.contains_key(&id) {
-                self.renewals.insert(id, ticks_left(report.quiet));
-            }
-        }
-    }
-
     /// The next step ends this node's whole lease, so the claim first waits for whatever would prolong the outage:
     /// until a new successor has taken its part, and until the lease of a silent owner has expired.
     fn keeps_serving(
@@ -330,20 +317,7 @@ impl Claim {
     ) -> bool {
         // A merge must not wait: the successor may serve its part already.
         served.exceeds(self.range()) && self.patience > 0 && !peers.has_strangers()
-            || self.lease_ticks(cx, acceptor, |left| left) > self.lease_ticks(cx, acceptor, |_| 0)
-    }
-
-    /// The wait for the leases of owners that have not answered, if each voter's part of it is changed in this way.
-    fn lease_ticks(&self, cx: &Cx<'_>, acceptor: &Acceptor, change: impl Fn(u32) -> u32) -> u32 {
-        match cx.config.partition {
-            // An owner answers nothing without a round, whatever its lease says.
-            Partition::Consistency => 0,
-            Partition::Availability => {
-                let left = |id| self.renewals.get(&id).map_or(ticks_left(0), |it| change(*it));
-                let has_resigned = |group: &_| acceptor.leases.has_resigned(group);
-                self.proposer.reports().lease_ticks(self.range(), left, has_resigned)
-            }
-        }
+            || self.renewals.are_recent(cx, &self.proposer, &acceptor.leases)
     }
 
     /// Whether the other voters are a quorum for the beginning of the range, but not for all of it.
@@ -419,14 +393,14 @@ impl Claim {
                 self.proposer.prefetch_again();
             }
             Step::CatchUp => {
-                self.renewals = VecMap::new();
+                self.renewals = Renewals::default();
                 self.proposer.prepare(self.next_epoch(cx, store));
             }
             Step::Prepare => {
                 if !self.proposer.fetch() {
                     return Some(Outcome::Failed(Failure::NoQuorum));
                 }
-                self.expiry = self.lease_ticks(cx, acceptor, |left| left);
+                self.expiry = self.renewals.expiry(cx, &self.proposer, &acceptor.leases);
             }
             Step::Fetch => {
                 let closed =
