@@ -222,8 +222,8 @@ impl<C: Ord> Operations<C> {
         let listed: Vec<Key> = names.iter().filter_map(|name| Key::of(name)).collect();
         let first = open.key.home();
         let is_lacking = |key: &Key| {
-            self.truth.judge(*key, begun, None).is_err()
-                && !listed.contains(key)
+            !listed.contains(key)
+                && self.truth.judge(*key, begun, None).is_err()
                 && (first <= key.home() && end.is_none_or(|end| key.home() < end))
         };
         let lacking = self.truth.keys().find(is_lacking).map(|key| ("lacks", key));

@@ -212,7 +212,7 @@ impl Truth {
 
     /// Whether a listing that began then may contain a key.
     pub(super) fn may_list(&self, key: Key, begun: Duration) -> bool {
-        let mut writes = self.of_key.get(&key).into_iter().flatten();
+        let mut writes = self.of_key.get(&key).into_iter().flatten().rev();
         matches!(key, Key::Map(_)) && self.of_key.contains_key(&key)
             || writes.any(|id| self.judge(key, begun, Some(&numbered(*id, 0))).is_ok())
     }
@@ -255,12 +255,12 @@ impl Truth {
         // The last one to begin of those that must be known: what had ended before it is replaced.
         let known = all.iter().rev().filter(|id| self.writes[**id as usize].known <= begun);
         let known = known.map(|id| self.writes[*id as usize]);
-        let latest = known.clone().max_by_key(|write| write.begun);
-        let Some(latest) = latest else { return Ok(()) };
+        let Some(last) = known.clone().next() else { return Ok(()) };
+        let latest = known.clone().take_while(|it| it.begun == last.begun).last().unwrap_or(last);
         let successor = |write: Write| {
             let side = write.lineage.map(|it| it.epoch..it.epoch + FORCED_EPOCHS)?;
             let follows = |it: &Write| it.lineage.is_some_and(|it| side.contains(&it.epoch));
-            known.clone().filter(follows).find(|later| write.known < later.begun)
+            known.clone().take_while(|later| write.known < later.begun).find(follows)
         };
         // A side that has never had a value beats it with a deletion only until the tombstone is purged.
         let is_outlived = |write: Write| {
@@ -280,7 +280,7 @@ impl Truth {
         };
         let stands = |id: &WriteId| replacement(id).is_none();
         let Some(value) = value else {
-            return if all.iter().filter(|id| self.removes(**id)).any(stands) {
+            return if all.iter().rev().filter(|id| self.removes(**id)).any(stands) {
                 Ok(())
             } else {
                 Err(format!("nothing, though {} stands", describe(latest)))
