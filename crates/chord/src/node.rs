@@ -144,6 +144,10 @@ impl Node {
                     return None;
                 };
                 request.route.visit(from, cx.id)?;
+                // Only members get such requests, so the peer has missed that this node has left.
+                if request.to.is_none() && self.standing.has_withdrawn() {
+                    cx.send(from, RING, &RingMessage::Pong { is_member: false });
+                }
                 // The other side may have executed it long ago, and replaced its value since.
                 if matches!(request.op, Op::Write { .. })
                     && cx.config.partition == Partition::Availability

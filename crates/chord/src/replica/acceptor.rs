@@ -71,9 +71,9 @@ impl Acceptor {
         let peer = peers.member_after(range.from).filter(|id| range.contains(*id));
         let free = peer.and_then(|id| range.before(id)).unwrap_or(range);
         let is_within = is_member && cx.id != range.from && free.contains(cx.id);
-        // The claimant considers it dead, and may be right.
+        // The claimant considers it dead or withdrawn, and may be right.
         if let Some(id) = peer {
-            peers.expect_reply(cx, id);
+            peers.ping(cx, id);
         }
         let occupant = if is_within { cx.contact() } else { peer.and_then(|id| peers.contact(id)) };
         Report {

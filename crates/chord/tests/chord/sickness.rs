@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use rs2p_chord::{ChordConfig, LockState, NotServing, Partition};
 use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
+use rs2p_wire::SubFlag;
 
+use crate::chord::bench::{Bench, REPLICA, RING, binary, id, list};
 use crate::chord::disks::ring;
 use crate::chord::network::{Net, SECOND, both_modes};
 use crate::chord::outages::time_until;
@@ -31,6 +33,38 @@ fn a_member_with_a_full_disk_leaves_its_range_to_the_others_until_it_has_room() 
         assert!(net.is_one_ring() && net.sim.all(|chord| chord.serves().is_ok()));
         net.read_all(&members, 30, 100);
     }
+}
+
+#[test]
+fn a_member_that_has_withdrawn_corrects_a_peer_that_sends_it_requests() {
+    let (mut net, members) = ring(5, 1, &ChordConfig::default());
+    let sick = members[0];
+    net.disks.get_mut(&sick).unwrap().is_full = true;
+    net.write_all(members[2], 30, 0);
+    net.run_for(3 * SECOND);
+    assert_eq!(net.chord(sick).lease(), None);
+    // An old greeting arrives again.
+    net.call(sick, |_, cx| {
+        let now = cx.now();
+        cx.mesh().set_greeting(vec![SubFlag::Handshake.into(), "0".into()]);
+        cx.mesh().greet_all(now);
+    });
+    net.run_for(SECOND);
+    let relayed = |net: &Net| net.chord(sick).status().counts.routed;
+    let before = relayed(&net);
+    net.write_all(members[2], 30, 100);
+    let corrected = relayed(&net);
+    net.read_all(&members[2..3], 30, 100);
+    assert!(before < corrected, "no request has reached it");
+    assert_eq!(relayed(&net), corrected);
+}
+
+#[test]
+fn a_voter_asks_a_member_within_a_claimed_range_whether_it_still_is_one() {
+    let (mut bench, [claimant, occupant]) = Bench::in_ring(ChordConfig::default(), [150, 200]);
+    let (pre_vote, ping) = (list![0, 1, binary(id(100))], list![0]);
+    bench.send(claimant, REPLICA, pre_vote);
+    assert!(bench.take(occupant, RING).contains(&ping));
 }
 
 #[test]
