@@ -66,7 +66,7 @@ use crate::event::ChordEvent;
 use crate::marks::Mark;
 use crate::ring::{Member, Peers};
 use crate::route::{Answer, Calls, Completed, Route};
-use crate::space::{Contact, Lease, Permission, Range, Record, Slot};
+use crate::space::{Contact, Lease, Permission, Range, Record, RingId, Slot};
 use crate::storage::{Held, Store};
 use crate::timeouts::TICK;
 
@@ -140,8 +140,8 @@ impl Replica {
     }
 
     /// Takes the first lease of a new ring.
-    pub(crate) fn create(&mut self, cx: &mut Cx<'_>) {
-        if let Some((range, group)) = self.acceptor.create(cx, &self.store) {
+    pub(crate) fn create(&mut self, cx: &mut Cx<'_>, ring: RingId) {
+        if let Some((range, group)) = self.acceptor.create(cx, &self.store, ring) {
             self.begin_lease(cx, range, group, [], self.store.head());
         }
     }

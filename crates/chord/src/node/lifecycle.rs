@@ -322,11 +322,11 @@ impl Lifecycle {
             is_entitled && !self.has_lost_data && is_alone() && !is_misplaced()
         };
         if creates {
-            self.admission.create(cx, peers);
+            let ring = self.admission.create(cx, peers);
             self.is_migrating = false;
             member.create(cx);
             if !has_history {
-                replica.create(cx);
+                replica.create(cx, ring);
             }
         } else if !member.is_joining() && !self.awaits_disk {
             member.join();

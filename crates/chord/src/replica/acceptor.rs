@@ -8,6 +8,7 @@ use rs2p_base::{NodeId, Time, VecMap};
 use super::copies::Copies;
 use super::disk::Disk;
 use super::doubts::Doubts;
+use super::history::History;
 use super::leases::Leases;
 use super::message::{Ack, Batch, Outbox, ReplicaMessage, Report};
 use super::numbers::{Epoch, RoundNumber};
@@ -17,7 +18,7 @@ use super::transfer::{Transfers, fetch_records};
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::Peers;
-use crate::space::{Range, Slot, ceiling};
+use crate::space::{Range, RingId, Slot, ceiling};
 use crate::storage::{DISK, GROUPS, RestoreError, Store, find_state};
 use crate::timeouts::PROPOSAL_TIMEOUT;
 
@@ -46,12 +47,20 @@ pub(super) struct AcceptRequest {
 
 impl Acceptor {
     /// Grants this node the first lease of a new ring.
-    pub(super) fn create(&mut self, cx: &Cx<'_>, store: &Store) -> Option<(Range, Group)> {
+    pub(super) fn create(
+        &mut self,
+        cx: &Cx<'_>,
+        store: &Store,
+        ring: RingId,
+    ) -> Option<(Range, Group)> {
         let (range, epoch) =
             (Range { from: cx.id, to: cx.id }, Epoch::new(store.highest_epoch()).next());
         let replicas = vec![(cx.contact()?, self.disk.incarnation(cx))];
-        let doubts = (cx.config.partition == Partition::Consistency).then(Doubts::default);
-        let group = Group { doubts, ..Group::new(epoch, replicas) };
+        let mut group = Group::new(epoch, replicas);
+        match cx.config.partition {
+            Partition::Consistency => group.doubts = Some(Doubts::default()),
+            Partition::Availability => group.history = History::created(range, ring),
+        }
         self.grant(cx, range, epoch);
         self.promises.propose(range, &group);
         self.copies.begin(range, epoch, Some(store.head()));

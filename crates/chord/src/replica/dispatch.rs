@@ -5,7 +5,7 @@ use rs2p_base::NodeId;
 use super::acceptor::AcceptRequest;
 use super::message::{Ack, ReplicaMessage};
 use super::numbers::{Epoch, RoundNumber};
-use super::transfer::{self, HorizonSupport, MAX_LISTED, Page, Spares};
+use super::transfer::{self, MAX_LISTED, Page, Spares};
 use super::{Recovered, Replica};
 use crate::config::Partition;
 use crate::context::Cx;
@@ -125,13 +125,9 @@ impl Replica {
                 } else {
                     Spares::Omitted
                 };
-                let support = if peers.knows_horizons(from) {
-                    HorizonSupport::Present
-                } else {
-                    HorizonSupport::Absent
-                };
+                let revision = peers.revision(from);
                 let changes = transfer::list_changes(
-                    store, number, range, since, spares, support, MAX_LISTED,
+                    store, number, range, since, spares, revision, MAX_LISTED,
                 );
                 out.push_back((from, changes));
                 if from == range.from {

@@ -1,14 +1,14 @@
-//! What the forced claims of an available ring have left behind. Each group passes it on to the next.
+//! What the creation and the forced claims of an available ring have left behind. Each group passes it on to the next.
 
 use rs2p_base::NodeId;
 
 use super::numbers::Epoch;
 use crate::config::ChordConfig;
-use crate::space::{Range, wire_struct};
+use crate::space::{Range, RingId, wire_struct};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct History {
-    /// Clockwise. All other points have never had a forced claim.
+    /// Clockwise. Other points have no known past, as in a ring that an earlier release has created.
     branches: Vec<(Range, Branch)>,
     /// The highest fencing token before this group. The record of its lock may be purged.
     pub(crate) token: u64,
@@ -23,9 +23,16 @@ pub(crate) struct Branch {
     pub(crate) is_unknown: bool,
     /// The majority that a forced claim has skipped, as far as it has not voted since. It may have any older value.
     pub(super) skipped: Vec<NodeId>,
+    /// A part of the id with which its ring was created, or 0. Rings that began separately have the same epochs.
+    pub(super) origin: u64,
 }
 
 impl Branch {
+    /// What the stamps of its writes call it. The epoch of a forced claim is far above any origin.
+    pub(crate) fn name(&self) -> u64 {
+        if self.epoch == Epoch::NONE { self.origin } else { self.epoch.get() }
+    }
+
     /// Whether stores may return with records that it lacks. Until then, it needs all its tombstones.
     pub(crate) fn awaits_stores(&self) -> bool {
         self.is_unknown || !self.skipped.is_empty()
@@ -33,6 +40,7 @@ impl Branch {
 
     pub(super) fn unite(&mut self, other: &Self) {
         self.epoch = self.epoch.max(other.epoch);
+        self.origin = self.origin.max(other.origin);
         self.is_unknown |= other.is_unknown;
         self.skip(&other.skipped);
     }
@@ -46,9 +54,16 @@ impl Branch {
 }
 
 impl History {
+    /// That of a new ring.
+    pub(super) fn created(range: Range, ring: RingId) -> Self {
+        let mut history = Self::default();
+        history.push(range, Branch { origin: ring.0 >> 32, ..Branch::default() });
+        history
+    }
+
     pub(crate) fn at(&self, point: NodeId) -> &Branch {
         static TRUNK: Branch =
-            Branch { epoch: Epoch::NONE, is_unknown: false, skipped: Vec::new() };
+            Branch { epoch: Epoch::NONE, is_unknown: false, skipped: Vec::new(), origin: 0 };
         let found = self.branches.iter().find(|(range, _)| range.contains(point));
         found.map_or(&TRUNK, |(_, branch)| branch)
     }
@@ -90,6 +105,6 @@ impl History {
 }
 
 wire_struct!(History { branches, token });
-wire_struct!(Branch { epoch, is_unknown, skipped });
+wire_struct!(Branch { epoch, is_unknown, skipped; origin });
 
 const MAX_BRANCHES: usize = 16;

@@ -1,12 +1,13 @@
 //! The messages between an owner and the replicas of its range.
 
 use rs2p_base::NodeId;
+use rs2p_wire::{Element, MessageWriter};
 
 use super::copies::Checkpoint;
 use super::numbers::{Epoch, RoundNumber};
 use super::promises::{Group, Incarnation, Promise};
 use crate::space::{
-    Contact, HorizonList, Range, Rank, Record, Slot, Version, wire_enum, wire_struct,
+    Contact, HorizonList, Range, Rank, Record, Slot, Stamp, Version, Wire, wire_enum, wire_struct,
 };
 
 /// The sub-flag of a [`ReplicaMessage`].
@@ -14,6 +15,15 @@ pub(crate) const REPLICA: u64 = 0x2f;
 
 /// Messages that are about to be sent. A node is a replica of its own range, and so also a receiver.
 pub(super) type Outbox = std::collections::VecDeque<(NodeId, ReplicaMessage)>;
+
+/// What a list of changes says about a record: enough to tell whether it wins against another one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Listed {
+    pub(super) slot: Slot,
+    pub(super) rank: Rank,
+    /// Left out if the record has none, and for releases up to 0.1.1.
+    pub(super) stamp: Option<Stamp>,
+}
 
 /// Replies repeat the `number` of their request. A range that is given by its `end` begins at the id
 /// of its owner, so a node cannot claim a range elsewhere.
@@ -99,7 +109,7 @@ pub(crate) enum ReplicaMessage {
     /// The changes up to `until`. With `is_last`, there are no later ones. Only revised peers get `horizons`.
     Changes {
         number: u64,
-        changes: Vec<(Slot, Rank)>,
+        changes: Vec<Listed>,
         until: u64,
         is_last: bool,
         horizons: Option<HorizonList>,
@@ -198,3 +208,23 @@ wire_enum!(Ack {
     1 => Superseded {},
     2 => Unknown {},
 });
+
+impl Wire for Listed {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.array(2 + self.stamp.iter().len(), |writer| {
+            self.slot.write(writer);
+            self.rank.write(writer);
+            self.stamp.iter().for_each(|stamp| stamp.write(writer));
+        });
+    }
+
+    fn weight(&self) -> usize {
+        self.slot.weight() + self.rank.weight() + self.stamp.weight()
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        let mut fields = element.as_array()?;
+        let (slot, rank) = (Wire::read(fields.next()?)?, Wire::read(fields.next()?)?);
+        Some(Self { slot, rank, stamp: fields.next().map_or(Some(None), Wire::read)? })
+    }
+}

@@ -58,7 +58,7 @@ impl Permit<'_> {
 
     /// The stamp of a write at this hybrid time; `None` with consistency.
     pub(crate) fn stamp(&self, cx: &Cx<'_>, time: u64) -> Option<Stamp> {
-        let branch = Some(self.branch());
+        let branch = Some(self.owner.group.history.at(self.point).name());
         (cx.config.partition == Partition::Availability).then_some(Stamp { time, branch })
     }
 

@@ -223,7 +223,7 @@ impl<'a> Reports<'a> {
             branch.epoch = epoch;
         }
         if !awaits_stores {
-            return Branch { epoch: branch.epoch, ..Branch::default() };
+            return Branch { is_unknown: false, skipped: Vec::new(), ..branch };
         }
         for group in &part.groups {
             let missing = Vec::from_iter(group.ids().filter(|id| !self.contains(*id)));

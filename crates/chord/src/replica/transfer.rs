@@ -19,9 +19,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use rs2p_base::NodeId;
 
 use super::copies::{Checkpoint, Copies};
-use super::message::{Outbox, ReplicaMessage};
+use super::message::{Listed, Outbox, ReplicaMessage};
 use crate::config::Partition;
 use crate::context::Cx;
+use crate::ring::Revision;
 use crate::space::{HorizonList, Horizons, Range, Rank, Record, Slot};
 use crate::storage::Store;
 use crate::timeouts::IDLE_TRANSFER;
@@ -56,7 +57,7 @@ struct Transfer {
 
 /// The content of [`ReplicaMessage::Changes`].
 pub(super) struct Page {
-    pub(super) changes: Vec<(Slot, Rank)>,
+    pub(super) changes: Vec<Listed>,
     pub(super) until: u64,
     pub(super) is_last: bool,
     pub(super) horizons: Option<HorizonList>,
@@ -144,8 +145,9 @@ impl Transfers {
         transfer.missing.clear();
         transfer.horizons = page.horizons;
         let range = transfer.range;
-        for (slot, rank) in page.changes.into_iter().filter(|it| range.contains(it.0.point())) {
-            if store.get(slot).is_some_and(|held| held.surely_beats(rank)) {
+        let listed = page.changes.into_iter().filter(|it| range.contains(it.slot.point()));
+        for Listed { slot, rank, stamp } in listed {
+            if store.get(slot).is_some_and(|held| held.beats(rank, stamp)) {
                 transfer.note_listed(slot, rank);
             } else if !transfer.is_outdated(store, slot, rank) {
                 transfer.missing.push((slot, rank));
@@ -312,21 +314,14 @@ pub(super) enum Spares {
     Omitted,
 }
 
-/// Whether the receiver of a list of changes understands horizons.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum HorizonSupport {
-    Present,
-    Absent,
-}
-
-/// Answers `ListChanges`.
+/// Answers `ListChanges`, for a receiver of this revision.
 pub(super) fn list_changes(
     store: &Store,
     number: u64,
     range: Range,
     since: u64,
     spares: Spares,
-    support: HorizonSupport,
+    revision: Revision,
     limit: usize,
 ) -> ReplicaMessage {
     let (mut changes, mut until, mut is_last) = (Vec::new(), store.head(), true);
@@ -337,13 +332,11 @@ pub(super) fn list_changes(
             break;
         }
         if range.contains(held.slot().point()) && (spares == Spares::Listed || !held.is_spare()) {
-            changes.push((held.slot(), held.rank()));
+            let stamp = held.stamp().filter(|_| revision >= Revision::Branches);
+            changes.push(Listed { slot: held.slot(), rank: held.rank(), stamp });
         }
     }
-    let horizons = match support {
-        HorizonSupport::Present => Some(store.horizons().list(range)),
-        HorizonSupport::Absent => None,
-    };
+    let horizons = (revision >= Revision::Horizons).then(|| store.horizons().list(range));
     let horizons = horizons.filter(|list| list.iter().any(|(_, it)| *it != Default::default()));
     ReplicaMessage::Changes { number, changes, until, is_last, horizons }
 }

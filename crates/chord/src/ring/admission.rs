@@ -53,11 +53,12 @@ impl Admission {
         })
     }
 
-    /// This node starts a ring, or the one of its store again.
-    pub(crate) fn create(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
-        self.own.ring.id.get_or_insert_with(|| RingId(cx.rng.next_u64().max(1)));
+    /// This node starts a ring, or the one of its store again. Returns its id.
+    pub(crate) fn create(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) -> RingId {
+        let id = *self.own.ring.id.get_or_insert_with(|| RingId(cx.rng.next_u64().max(1)));
         self.own.role = Role::Holder;
         self.review(cx, peers);
+        id
     }
 
     /// A holder stays one: its store belongs to the ring.

@@ -1,7 +1,7 @@
 //! When a write of an available ring took place, and on which side of a partition.
 //!
-//! Claims with a quorum continue a *branch*, within which versions order all writes whatever the clocks say. A forced
-//! claim begins a new branch. The versions of two branches say nothing about each other, so the time decides there.
+//! Claims with a quorum continue a *branch*, within which versions order all writes whatever the clocks say. The
+//! creation of a ring, and a forced claim, begin a new branch. The versions of two branches say nothing about each other, so the time decides there.
 
 use std::cmp::Ordering;
 
@@ -13,7 +13,7 @@ use super::wire::wire_struct;
 pub(crate) struct Stamp {
     /// A [`hybrid_time`], above that of the write that it has replaced. For a lock, it is the token.
     pub(crate) time: u64,
-    /// The epoch of the forced claim that began its branch, or 0. `None` once its version was raised above another branch.
+    /// The name of its branch. `None` once its version was raised above another branch.
     pub(crate) branch: Option<u64>,
 }
 

@@ -7,9 +7,7 @@ use rs2p_base::Time;
 use rs2p_wire::{RawValue, Value};
 use smallvec::SmallVec;
 
-use crate::space::{
-    Expiry, FORCED_EPOCHS, Rank, Record, Signed, Slot, Stamp, UNLIMITED, Version, Writers, ZERO,
-};
+use crate::space::{Expiry, Rank, Record, Signed, Slot, Stamp, UNLIMITED, Version, Writers, ZERO};
 
 /// A stored record without a large value, which may be on the disk: see [`Store::load`](super::Store::load).
 #[derive(Clone, Copy, Debug)]
@@ -142,15 +140,9 @@ impl<'a> Held<'a> {
         if self.has(STAMP) && !self.is_signed() { self.rest().stamp } else { None }
     }
 
-    /// Whether this record wins against one of which only the rank is known. A lower rank of another branch can be a
-    /// later write, and branches begin above [`FORCED_EPOCHS`].
-    pub(crate) fn surely_beats(self, other: Rank) -> bool {
-        let rank = self.rank();
-        match self.stamp() {
-            Some(Stamp { branch: None, .. }) => false,
-            Some(_) if rank.version.epoch > FORCED_EPOCHS => rank == other,
-            _ => rank >= other,
-        }
+    /// Whether this record stays if another one is merged into its slot.
+    pub(crate) fn beats(self, rank: Rank, stamp: Option<Stamp>) -> bool {
+        Stamp::compare(self.stamp(), stamp).then(self.rank().cmp(&rank)).is_ge()
     }
 
     pub(crate) fn is_native(self) -> bool {

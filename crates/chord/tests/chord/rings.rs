@@ -164,6 +164,43 @@ fn only_available_rings_merge() {
 }
 
 #[test]
+fn the_later_write_wins_between_rings_that_began_separately() {
+    for (seed, sizes) in (0..).zip([[1, 1], [3, 1], [2, 2], [3, 5]]) {
+        let (mut net, config) = (Net::new(seed), ChordConfig::default());
+        let sides = sizes.map(|size| {
+            let first = start(&mut net, &config, &[]);
+            for _ in 1..size {
+                start(&mut net, &config, &[first.0]);
+            }
+            first
+        });
+        net.run_for(20 * SECOND);
+        for number in 0..24 {
+            let (key, side) = (format!("key {number}"), number % 2);
+            for _ in 0..3 {
+                net.set(sides[side], &key, "earlier").unwrap();
+            }
+            net.run_for(SECOND / 100);
+            net.set(sides[1 - side], &key, "later").unwrap();
+        }
+        net.call(sides[0], |_, cx| {
+            let now = cx.now();
+            cx.mesh().connect(now, sides[1].address());
+        });
+        net.run_for(90 * SECOND);
+        assert!(net.is_one_ring());
+        for node in net.ring() {
+            let homes = net.chord(node).records().filter(|(slot, _)| slot.is_home());
+            for (_, record) in homes {
+                let value = record.value.as_ref().unwrap().as_bytes();
+                assert!(value.ends_with(b"later"), "{sizes:?}, {node}: {:?}", record.key);
+            }
+        }
+        assert_eq!(net.keys(sides[0]).len(), 24);
+    }
+}
+
+#[test]
 fn a_store_is_refused_with_other_settings() {
     let mut net = Net::settled(1, 1, &consistency());
     let disk = net.snapshot(NodeIndex(0)).records().unwrap();

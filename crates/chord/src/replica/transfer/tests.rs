@@ -146,7 +146,7 @@ impl<'a, 'b> World<'a, 'b> {
                         *range,
                         *since,
                         Spares::Listed,
-                        HorizonSupport::Present,
+                        Revision::Branches,
                         1,
                     ),
                     ReplicaMessage::FetchRecords { number, slots } => {
@@ -294,7 +294,8 @@ impl Hash for World<'_, '_> {
         }
         match &self.reply {
             Some(ReplicaMessage::Changes { changes, until, is_last, horizons, .. }) => {
-                (versions(changes), until, is_last, listed(horizons)).hash(state);
+                let changes = Vec::from_iter(changes.iter().map(|it| (it.slot, it.rank)));
+                (versions(&changes), until, is_last, listed(horizons)).hash(state);
             }
             Some(ReplicaMessage::Records { records, .. }) => {
                 records.first().map(|it| it.1.version).hash(state)

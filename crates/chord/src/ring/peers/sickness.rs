@@ -16,14 +16,19 @@ impl Peers {
         self.peers.get(&id).is_some_and(|peer| peer.revision < revision)
     }
 
+    /// What a peer has announced. Other nodes count as the first release.
+    pub(crate) fn revision(&self, id: NodeId) -> Revision {
+        self.peers.get(&id).map_or(Revision::First, |peer| peer.revision)
+    }
+
     /// Whether a peer knows the messages and rules that rs2p 0.1.0 lacks.
     pub(crate) fn knows_horizons(&self, id: NodeId) -> bool {
-        self.peers.get(&id).is_some_and(|peer| peer.revision >= Revision::Horizons)
+        self.revision(id) >= Revision::Horizons
     }
 
     /// The same for rs2p 0.1.1.
     pub(crate) fn knows_branches(&self, id: NodeId) -> bool {
-        self.peers.get(&id).is_some_and(|peer| peer.revision >= Revision::Branches)
+        self.revision(id) >= Revision::Branches
     }
 
     /// Whether a peer is a member that answers, and can store records.
