@@ -134,7 +134,7 @@ impl ChordNode {
         self.has_unjoin_failed.store(true, Ordering::Relaxed);
         let cause = match self.socket.status()?.records {
             0 => "the ring still needs this node for a majority".to_owned(),
-            _ => format!("{lost} records were not handed over in time"),
+            _ => format!("{lost} records were not handed over"),
         };
         Ok(output.incomplete(&format!(
             "{cause}: keep this node and its store. Run `join` so that it serves again, start the \
