@@ -184,6 +184,14 @@ impl Proposer {
         self.voters.get_mut(&id).is_some_and(|voter| std::mem::take(&mut voter.is_done))
     }
 
+    /// Waits for the first report of a voter again.
+    pub(super) fn forget_report(&mut self, id: NodeId) {
+        debug_assert_eq!(self.step, Step::PreVote, "later steps rely on the reports");
+        if let Some(voter) = self.voters.get_mut(&id) {
+            (voter.report, voter.is_done) = (None, false);
+        }
+    }
+
     /// Returns `false` if the report rejects the claim, or its sender has restarted.
     pub(super) fn on_report(
         &mut self,
@@ -218,10 +226,11 @@ impl Proposer {
     /// Returns whether this step has waited for the reply.
     pub(super) fn on_accepted(&mut self, from: NodeId, number: u64, is_done: bool) -> bool {
         let Some(voter) = self.voters.get_mut(&from) else { return false };
+        // `Accept` tells each replica whether it receives the records.
+        if is_done && voter.behind == Some(number) && self.step != Step::Accept {
+            voter.behind = None;
+        }
         if !matches!(self.step, Step::CatchUp | Step::Accept) {
-            if is_done && voter.behind == Some(number) {
-                voter.behind = None;
-            }
             return false;
         }
         let is_awaited = number == self.number && !voter.is_done;

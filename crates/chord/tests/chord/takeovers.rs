@@ -217,6 +217,19 @@ fn an_heir_with_a_slow_disk_leaves_both_ranges_to_the_next_one() {
 }
 
 #[test]
+fn a_replica_that_catches_up_while_the_heir_waits_for_a_lease_is_not_left_behind() {
+    let (mut net, ring) = ring(4, 1, local(), &ChordConfig::default());
+    net.disks.get_mut(&ring[3]).unwrap().write_delay = SECOND / 5;
+    net.set(ring[0], "key 0", 6).unwrap();
+    net.sim.crash(ring[0], Crash::Process);
+    let home = Table::HOME.position(b"key 0").point();
+    time_until(&mut net, |net| {
+        net.chord(ring[1]).lease().is_some_and(|it| it.range.contains(home))
+    });
+    assert_eq!(net.chord(ring[1]).status().replicas.len(), 3);
+}
+
+#[test]
 fn a_forced_takeover_waits_for_no_lease_that_has_expired() {
     let (mut net, ring) = ring(5, 1, local(), &ChordConfig::default());
     net.set(ring[0], "key 0", 6).unwrap();
