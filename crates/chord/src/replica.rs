@@ -134,9 +134,11 @@ impl Replica {
         !self.acceptor.promises.is_empty()
     }
 
-    /// The peer that reaches the owner of a point in this node's range, if this node does not.
+    /// The peer that reaches the owner of a point in this node's range, if this node does not. That member may never
+    /// claim the point, so this node serves it until its lease ends.
     pub(crate) fn detour(&self, point: NodeId) -> Option<NodeId> {
-        self.claimant.planner.detour(point)
+        let serves = |it: &Owner| it.lease.range.contains(point) && !it.is_stalled();
+        self.claimant.planner.detour(point).filter(|_| !self.owner.as_ref().is_some_and(serves))
     }
 
     /// Takes the first lease of a new ring.
@@ -235,6 +237,9 @@ impl Replica {
 
     pub(crate) fn on_disconnected(&mut self, peer: NodeId) {
         self.acceptor.on_disconnected(peer);
+        if let Some(claim) = &mut self.claimant.claim {
+            claim.on_disconnected(peer);
+        }
     }
 
     pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {

@@ -49,6 +49,8 @@ pub(super) struct Claim {
     pub(super) late: Vec<NodeId>,
     /// Replicas that have withdrawn, but count as live, because there is no quorum without them.
     pub(super) recalled: Vec<NodeId>,
+    /// Voters whose links have closed since their reports. They may have restarted, and number their changes anew.
+    disconnected: Vec<NodeId>,
     /// Whether records have moved. The reader resets it.
     pub(super) has_progressed: bool,
 }
@@ -100,8 +102,8 @@ pub(super) enum Outcome {
 pub(super) enum Failure {
     /// These voters have not completed a step in time.
     TimedOut(Vec<NodeId>),
-    /// A voter that it needs is unreachable, or has withdrawn.
-    VoterLost,
+    /// It needs some of these voters, which are unreachable, or have withdrawn.
+    VoterLost(Vec<NodeId>),
     /// A future replica has left the ring.
     ReplicaLeft,
     /// The promises name a group of which the voters are no quorum.
@@ -137,6 +139,7 @@ impl Claim {
             outage: 0,
             late: Vec::new(),
             recalled: Vec::new(),
+            disconnected: Vec::new(),
             has_progressed: false,
         };
         claim.on_step();
@@ -192,6 +195,15 @@ impl Claim {
         if self.proposer.on_accepted(from, number, is_done) {
             self.wait.ticks = 0;
             self.has_progressed |= !is_done;
+        }
+    }
+
+    pub(super) fn on_disconnected(&mut self, peer: NodeId) {
+        if self.step() == Step::PreVote {
+            self.proposer.forget_report(peer);
+            self.wait.asked.remove(&peer);
+        } else if self.proposer.reports().contains(peer) && !self.disconnected.contains(&peer) {
+            self.disconnected.push(peer);
         }
     }
 
@@ -268,8 +280,10 @@ impl Claim {
                 for id in &awaited {
                     peers.expect_reply(cx, *id);
                 }
-                if awaited.iter().any(|id| *id != cx.id && self.reach(peers, *id) != Reach::Live) {
-                    return Outcome::Failed(Failure::VoterLost);
+                let is_lost = |id: &NodeId| *id != cx.id && self.reach(peers, *id) != Reach::Live;
+                let lost = Vec::from_iter(awaited.into_iter().filter(is_lost));
+                if !lost.is_empty() {
+                    return Outcome::Failed(Failure::VoterLost(lost));
                 }
                 return Outcome::Waiting;
             }
@@ -278,6 +292,13 @@ impl Claim {
                 && self.terms.members.iter().any(|id| *id != cx.id && peers.is_gone(*id))
             {
                 return Outcome::Failed(Failure::ReplicaLeft);
+            }
+            // The next step would end this node's lease in vain.
+            if self.step() == Step::CatchUp
+                && !self.disconnected.is_empty()
+                && !self.proposer.is_quorum_without(&self.disconnected, self.proposer.quorum())
+            {
+                return Outcome::Failed(Failure::VoterLost(self.disconnected.clone()));
             }
             if self.step() == Step::CatchUp
                 && served.is_some_and(|range| self.keeps_serving(cx, peers, acceptor, range))
@@ -297,7 +318,8 @@ impl Claim {
     fn reach(&self, peers: &Peers, id: NodeId) -> Reach {
         // The claimant's own range is out of service too, and waits no longer for a sick voter than for a dead one.
         let is_overdue = self.has_claimed() && self.wait.ticks >= SUSPECT;
-        if is_overdue && peers.is_failing(id) && self.needs_only_for_its_end(id) {
+        let blocks_own_range = || peers.is_failing(id) && self.needs_only_for_its_end(id);
+        if self.disconnected.contains(&id) || is_overdue && blocks_own_range() {
             Reach::Dead
         } else if !is_overdue && self.recalled.contains(&id) && peers.answers(id) {
             Reach::Live

@@ -195,6 +195,11 @@ impl Claimant {
                 if let Failure::TimedOut(voters) = &cause {
                     self.planner.avoid(cx, voters, AVOID_STALLED);
                 }
+                if let Failure::VoterLost(voters) = &cause
+                    && owner.is_none()
+                {
+                    self.planner.on_lost(cx, voters);
+                }
                 // A claim that has waited needs no pause as well.
                 if claim.outage > 0 {
                     self.is_due = true;

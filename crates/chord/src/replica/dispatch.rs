@@ -51,6 +51,13 @@ impl Replica {
             ReplicaMessage::Promise { number, report } => {
                 claimant.on_report(cx, out, from, number, report, true)
             }
+            // This node has granted a later claim since its promise, or has restarted. The claimant need not wait for it.
+            ReplicaMessage::Accept { number, end, proposal: Some(group), .. }
+                if acceptor.promises.granted(up_to(end), group.epoch) != Some(up_to(end)) =>
+            {
+                let report = acceptor.report(cx, peers, store, is_member, up_to(end));
+                out.push_back((from, ReplicaMessage::Report { number, report }));
+            }
             ReplicaMessage::Accept { number, end, head, proposal } => {
                 acceptor
                     .on_accept(out, AcceptRequest { number, range: up_to(end), head, proposal });

@@ -32,6 +32,8 @@ pub(super) struct Planner {
     blocked: Option<u32>,
     /// The groups of which no majority has reported. The node's own promises can be older.
     blocking: Vec<Vec<NodeId>>,
+    /// The voters that a claim has lost while the range was out of service, and until when they count as sick.
+    lost: (Vec<NodeId>, Time),
     /// Attempts since the lease last was as it should be, and the ticks until the next one.
     attempts: u32,
     pause: u32,
@@ -126,6 +128,12 @@ impl Planner {
 
     pub(super) fn on_withdrawn(&mut self) {
         *self = Self { footing: self.footing.after_withdrawal(), ..Self::default() };
+    }
+
+    /// A claim has failed without these voters, and the range is out of service. The part that does not depend on them
+    /// serves for some seconds before another claim counts on them.
+    pub(super) fn on_lost(&mut self, cx: &Cx<'_>, voters: &[NodeId]) {
+        self.lost = (voters.to_vec(), cx.now + AVOID_LATE);
     }
 
     /// An attempt has ended without a lease.
@@ -246,9 +254,12 @@ impl Planner {
 
         let may_force = is_recovering || cx.config.partition == Partition::Availability;
         // A claim ends the whole lease, so a range with a sound quorum would wait for the sick voters of another.
-        let sound = all.without(|id| peers.is_failing(id));
-        if self.blocked < Some(STALLED)
-            && let Some(own) = sound.obtainable(wanted, Trust::Runs)
+        let (lost, until) = &self.lost;
+        let sound = all.without(|id| {
+            peers.is_failing(id) && self.blocked < Some(STALLED)
+                || lost.contains(&id) && cx.now < *until
+        });
+        if let Some(own) = sound.obtainable(wanted, Trust::Runs)
             && all.obtainable(wanted, Trust::Runs).is_some_and(|range| range.exceeds(own))
         {
             all = sound;

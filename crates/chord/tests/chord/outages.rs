@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, NotServing};
+use rs2p_chord::{ChordConfig, NotServing, Range, Table};
 use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
 
+use crate::chord::bench::{Bench, REPLICA, binary, contact, id, list};
 use crate::chord::disks;
 use crate::chord::majorities::consistency;
 use crate::chord::network::{Net, SECOND};
@@ -54,6 +55,72 @@ fn an_heir_serves_its_own_range_while_the_inherited_one_needs_a_slow_disk() {
     assert!(time < 4 * SECOND, "{time:?}");
     net.disks.get_mut(&ring[1]).unwrap().write_delay = Duration::ZERO;
     time_until(&mut net, |net| net.chord(ring[0]).serves().is_ok());
+}
+
+#[test]
+fn an_heir_serves_between_its_attempts_with_a_voter_that_reports_but_promises_too_late() {
+    for tenths in [12, 16, 20, 28] {
+        let (mut net, ring, _) = ring(5, 3);
+        net.disks.get_mut(&ring[1]).unwrap().write_delay = SECOND * tenths / 10;
+        net.sim.crash(ring[4], Crash::Process);
+        let mut served = 0;
+        for _ in 0..400 {
+            net.run_for(SECOND / 10);
+            served += u32::from(net.chord(ring[0]).lease().is_some());
+        }
+        assert!(served > 200, "a disk of {tenths}/10 s: {served} of 400");
+    }
+}
+
+#[test]
+fn a_claim_does_not_wait_for_a_voter_that_has_restarted_since_its_report() {
+    for step in 0..12 {
+        let (mut net, ring, config) = ring(3, 3);
+        // The next run of a replica has far fewer changes.
+        for value in 0..100 {
+            net.set(ring[0], "key", value).unwrap();
+        }
+        net.sim.crash(ring[0], Crash::Process);
+        net.run_for(SECOND * step / 20);
+        net.sim.crash(ring[2], Crash::Host);
+        net.restart(ring[2], &config, &net.disks[&ring[2]].saved.clone());
+        net.call(ring[2], |chord, _| chord.acknowledge_saved()).unwrap();
+        let begin = net.sim.elapsed();
+        net.set(ring[1], "key", 100).unwrap();
+        let time = net.sim.elapsed() - begin;
+        assert!(time < 5 * SECOND, "step {step}: {time:?}");
+    }
+}
+
+#[test]
+fn a_voter_rejects_a_proposal_whose_epoch_it_has_not_granted() {
+    let (mut bench, [claimant]) = Bench::in_ring(consistency(), [150]);
+    let group = list![99, list![list![contact(150), 1]]];
+    bench.send(claimant, REPLICA, list![4, 7, binary(id(100)), 0, group]);
+    let replies = bench.take(claimant, REPLICA);
+    assert!(replies.iter().any(|it| it[0] == 1.into() && it[1] == 7.into()), "{replies:?}");
+}
+
+#[test]
+fn an_owner_serves_the_part_of_a_member_that_only_others_reach_until_that_claims_it() {
+    let (mut bench, voters) = Bench::in_ring(ChordConfig::default(), [150, 200]);
+    let part = Range { from: id(120), to: id(150) };
+    let mut keys = (0..10_000).map(|number| format!("key {number}"));
+    let key = keys.find(|it| part.contains(Table::HOME.position(it.as_bytes()).point())).unwrap();
+    // A replica that leaves causes a claim.
+    bench.stores(voters[1], false);
+    for voter in voters {
+        for pre_vote in bench.take(voter, REPLICA).into_iter().filter(|it| it[0] == 0.into()) {
+            let report = list![1, 0, contact(120), list![]];
+            bench.send(voter, REPLICA, list![1, pre_vote[1].clone(), report]);
+        }
+    }
+    let write = bench.set(&key, 1);
+    for _ in 0..10 {
+        while voters.iter().any(|voter| bench.agree(*voter)) {}
+        bench.run_for(SECOND / 20);
+    }
+    assert_eq!(bench.write_of(write), Some(Ok(None)));
 }
 
 #[test]
