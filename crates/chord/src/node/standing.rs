@@ -208,7 +208,11 @@ impl Standing {
             // With availability, a group shrinks when replicas fail.
             self.replicas = largest.unwrap_or(0).max(3).min(cx.config.replicas());
         }
-        let has_others = |cause| sound.min(self.replicas - 1) >= needed(cause, self.replicas);
+        // A node that is only cut off stays a replica of its heir, and knows few of the members.
+        let has_others = |cause| {
+            let replicas = sound + usize::from(cause == Cause::CutOff);
+            replicas.min(self.replicas - 1) >= needed(cause, self.replicas)
+        };
         if let Some((cause, well)) = self.withdrawn {
             let well = if is_well { well + 1 } else { 0 };
             let is_in_vain = self.ceded.is_some_and(|(epoch, at)| {
@@ -233,7 +237,7 @@ impl Standing {
             };
             // A node without a lease serves nothing, and the claims of others would wait for it.
             let is_useless = *cause == Cause::Failing && replica.lease().is_none();
-            let stalls = *cause == Cause::Failing && replica.is_stalled();
+            let stalls = *cause == Cause::Failing && (replica.is_stalled() || self.is_overfull);
             let helps = !is_blocked || stalls || groups.blocked.iter().any(suffices);
             has_others(*cause) && (is_useless || helps && groups.reached.iter().all(suffices))
         };

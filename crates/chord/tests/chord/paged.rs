@@ -309,6 +309,19 @@ fn the_limit_follows_the_room_on_the_disk_unless_it_is_set() {
 }
 
 #[test]
+fn a_member_without_room_withdraws_although_nobody_can_take_the_range_that_it_has_inherited() {
+    let (mut net, _) = ring(5, &consistent());
+    let ring = net.ring_from("key");
+    net.set(ring[2], "key", value(0, SIZE)).unwrap();
+    net.call(ring[0], |chord, _| chord.set_disk_room(0)).unwrap();
+    net.sim.crash(ring[4], Crash::Process);
+    let _cut = net.sim.partition_between(&ring[..1], &ring[1..2]);
+    net.run_for(SECOND / 10);
+    net.set(ring[2], "key", value(1, 2 * SIZE)).unwrap();
+    assert!(net.chord(ring[0]).ring().is_none());
+}
+
+#[test]
 fn a_storage_moves_between_nodes_with_values_on_disk_and_in_memory() {
     let (mut net, members) = ring(1, &ChordConfig::default());
     fill(&mut net, members[0]);

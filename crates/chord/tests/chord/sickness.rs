@@ -89,6 +89,19 @@ fn a_member_that_only_a_bridge_connects_with_its_replicas_withdraws() {
 }
 
 #[test]
+fn a_member_that_is_cut_off_counts_itself_among_the_replicas_of_its_heir() {
+    let mut net = Net::settled(4, 2, &ChordConfig { replicas: 4, ..both_modes()[1].clone() });
+    let ring = net.ring_from("key");
+    // Only the heir reaches a majority, which includes the owner.
+    let _cut = net.sim.partition_between(&ring[..1], &ring[2..3]);
+    net.sim.crash(ring[3], Crash::Process);
+    for value in 0..5 {
+        net.set(ring[1], "key", value).unwrap();
+        net.run_for(3 * SECOND);
+    }
+}
+
+#[test]
 fn an_heir_serves_a_new_lease_before_it_makes_way_too() {
     let mut net = Net::settled(7, 2, &ChordConfig { replicas: 4, ..both_modes()[1].clone() });
     let ring = net.ring();
