@@ -297,13 +297,13 @@ impl Calls {
     fn on_rejected(&mut self, cx: &mut Cx<'_>, number: u64, failure: Unavailable) {
         let call = self.calls.get_mut(&number);
         let Some(call) = call.filter(|call| matches!(call.state, State::Sent(_))) else { return };
-        // No user waits for the others.
-        let doublings = if matches!(call.caller, Caller::Client | Caller::Legacy | Caller::Watch) {
-            0
-        } else {
-            4
+        let (fewest, most) = match call.caller {
+            Caller::Client => (0, 5),
+            Caller::Legacy | Caller::Watch => (0, 6),
+            // No user waits for these.
+            Caller::Locator | Caller::Fingers | Caller::Replica | Caller::Mirrors => (4, 8),
         };
-        let pause = FIRST_PAUSE * (1 << (call.rejections + doublings).min(6 + doublings / 2));
+        let pause = FIRST_PAUSE * (1 << call.rejections.saturating_add(fewest).min(most));
         if failure == Unavailable::NoRoute && call.step == Step::Inquiry {
             (call.step, call.is_uncertain) = (Step::Operation, true);
         }
