@@ -13,6 +13,7 @@ use crate::context::{Cx, Timer};
 use crate::replica::Replica;
 use crate::ring::Peers;
 use crate::space::FORCED_EPOCHS;
+use crate::storage::Store;
 
 #[derive(Debug, Default)]
 pub(crate) struct Tombstones {
@@ -51,10 +52,7 @@ impl Tombstones {
         while let Some((_, head)) = self.marks.pop_front_if(|(at, _)| self.heartbeats - *at > age) {
             self.expired = self.expired.max(head);
         }
-        // A purge can need a new epoch, whose cost grows with the live records.
-        let live = store.len() - store.tombstones();
-        let many = live.max((cx.config.max_records / 4).min(FEW)).min(MANY);
-        if store.tombstones() > many && peers.members().all(|id| peers.knows_horizons(id)) {
+        if has_many(cx, store) && peers.members().all(|id| peers.knows_horizons(id)) {
             self.expired = self.expired.max(settled);
         }
         self.purge(cx, peers, replica);
@@ -109,6 +107,9 @@ impl Tombstones {
         }
         // The rounds of the last ones have to reach the replicas first.
         let needs_epoch = needs_epoch && found.is_empty();
+        // A claim keeps the range out of service for several times as long as a write takes.
+        let needs_epoch =
+            needs_epoch && (replica.writes_promptly() || has_many(cx, replica.store()));
         replica.purge(found, needs_epoch);
         replica.repeat_purges(peers, missed);
     }
@@ -120,6 +121,12 @@ impl Tombstones {
             cx.wake(Timer::Purge, PAUSE);
         }
     }
+}
+
+/// A purge can need a new epoch, whose cost grows with the live records.
+fn has_many(cx: &Cx<'_>, store: &Store) -> bool {
+    let live = store.len() - store.tombstones();
+    store.tombstones() > live.max((cx.config.max_records / 4).min(FEW)).min(MANY)
 }
 
 const MARKS: u64 = 16;

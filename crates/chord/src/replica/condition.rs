@@ -147,6 +147,11 @@ impl Replica {
         })
     }
 
+    /// See [`Owner::writes_promptly`].
+    pub(crate) fn writes_promptly(&self) -> bool {
+        self.owner.as_ref().is_some_and(Owner::writes_promptly)
+    }
+
     /// See [`Owner::is_overdue`].
     pub(crate) fn is_overdue(&self) -> bool {
         self.owner.as_ref().is_some_and(Owner::is_overdue)

@@ -148,6 +148,11 @@ impl Owner {
         self.pace >= Pace::Waiting(LATE)
     }
 
+    /// Whether the last write was not late.
+    pub(super) fn writes_promptly(&self) -> bool {
+        self.last_write < LATE
+    }
+
     /// Whether the last write has taken so long that a few in a row would time out.
     pub(super) fn writes_slowly(&self) -> bool {
         self.last_write >= STUCK

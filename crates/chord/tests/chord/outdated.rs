@@ -1,6 +1,8 @@
 //! Deleted keys stay deleted when their tombstones are gone.
 
-use rs2p_chord::{ChordConfig, Partition};
+use std::time::Duration;
+
+use rs2p_chord::{ChordConfig, Partition, Table};
 use rs2p_simnet::{Crash, NodeIndex};
 
 use crate::chord::disks::ring;
@@ -69,6 +71,31 @@ fn with_availability_it_is_withheld_until_an_operator_decides() {
         assert_eq!(net.chord(node).withheld().count(), 0);
         assert_eq!(net.keys(node).len(), if offers { 30 } else { 1 });
         assert_eq!(net.get(node, "key 0"), Ok(Some("new".into())));
+    }
+}
+
+#[test]
+fn a_purge_takes_no_range_out_of_service_while_its_writes_are_slow() {
+    let config = ChordConfig { tombstone_age: 10 * SECOND, ..both_modes()[1].clone() };
+    let (mut net, members) = ring(3, 1, &config);
+    let owner = net.ring_from("key")[0];
+    let delay = |net: &mut Net, delay| net.disks.values_mut().for_each(|it| it.write_delay = delay);
+    let has_tombstone = |net: &Net| net.chord(owner).record(Table::HOME, "key").is_some();
+    let range = net.chord(owner).lease().unwrap().range;
+    let mut keys = (0..1_000).map(|number| format!("key {number}"));
+    let other =
+        keys.find(|it| range.contains(Table::HOME.position(it.as_bytes()).point())).unwrap();
+    net.set(members[0], "key", 0).unwrap();
+    net.change(members[0], |chord, cx| chord.del(cx, "key")).unwrap();
+    for (write_delay, stays) in [(SECOND * 3 / 5, true), (Duration::ZERO, false)] {
+        delay(&mut net, write_delay);
+        let epoch = net.chord(owner).lease().unwrap().epoch;
+        for value in 0..20 {
+            net.set(owner, &other, value).unwrap();
+            net.run_for(2 * SECOND);
+        }
+        assert_eq!(net.chord(owner).lease().unwrap().epoch == epoch, stays);
+        assert_eq!(has_tombstone(&net), stays);
     }
 }
 
