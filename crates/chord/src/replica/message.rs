@@ -16,7 +16,7 @@ pub(crate) const REPLICA: u64 = 0x2f;
 /// Messages that are about to be sent. A node is a replica of its own range, and so also a receiver.
 pub(super) type Outbox = std::collections::VecDeque<(NodeId, ReplicaMessage)>;
 
-/// What a list of changes says about a record: enough to tell whether it wins against another one.
+/// What a list of changes says about a record: enough to tell whether the receiver may need it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Listed {
     pub(super) slot: Slot,

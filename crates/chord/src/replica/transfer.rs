@@ -147,7 +147,7 @@ impl Transfers {
         let range = transfer.range;
         let listed = page.changes.into_iter().filter(|it| range.contains(it.slot.point()));
         for Listed { slot, rank, stamp } in listed {
-            if store.get(slot).is_some_and(|held| held.beats(rank, stamp)) {
+            if store.get(slot).is_some_and(|held| held.surely_beats(rank, stamp)) {
                 transfer.note_listed(slot, rank);
             } else if !transfer.is_outdated(store, slot, rank) {
                 transfer.missing.push((slot, rank));

@@ -38,6 +38,8 @@ pub(crate) struct Execution {
     epoch: u64,
     /// Whether its answer has the value that the record had afterwards.
     pub(crate) returns_value: bool,
+    /// If its condition has failed: the number of its writer's last write that was applied, or 0.
+    applied_before: u64,
 }
 
 impl Execution {
@@ -48,7 +50,11 @@ impl Execution {
         returns_value: bool,
     ) -> Self {
         let (WriteId { writer, number, .. }, Version { epoch, counter }) = (id, version);
-        Self { writer, number, counter, is_applied, epoch, returns_value }
+        Self { writer, number, counter, is_applied, epoch, returns_value, applied_before: 0 }
+    }
+
+    fn last_applied(&self) -> u64 {
+        if self.is_applied { self.number } else { self.applied_before }
     }
 
     /// The version that it gave the record.
@@ -101,8 +107,23 @@ impl Writers {
         self.0.iter().find(|last| last.counter == counter).copied()
     }
 
-    pub(crate) fn insert(&mut self, last: Execution) {
+    /// Whether these have each applied write of the others, or a later one of its writer, and the others lack one of
+    /// these. Their record is then the later one, whatever the clocks of its owners have said.
+    pub(crate) fn follow(&self, others: &Self) -> bool {
+        let includes = |all: &Self, write: &Execution| {
+            let known = all.0.get(all.index_of(write.writer)).map_or(0, Execution::last_applied);
+            known >= write.last_applied()
+        };
+        // What an owner writes for a lock has no number.
+        others.0.iter().all(|it| it.number > 0 && includes(self, it))
+            && !self.0.iter().all(|it| includes(others, it))
+    }
+
+    pub(crate) fn insert(&mut self, mut last: Execution) {
         let index = self.index_of(last.writer);
+        if !last.is_applied {
+            last.applied_before = self.0.get(index).map_or(0, Execution::last_applied);
+        }
         if index < self.0.len().min(Self::PERMANENT) {
             self.0[index] = last;
             return;
@@ -131,17 +152,17 @@ impl Writers {
         self.0.iter().any(|last| last.counter == counter && last.is_applied)
     }
 
-    pub(crate) fn to_numbers(&self) -> impl Iterator<Item = [u64; 5]> {
+    pub(crate) fn to_numbers(&self) -> impl Iterator<Item = [u64; 6]> {
         self.0.iter().map(|it| {
             let flags = u64::from(it.is_applied) | u64::from(it.returns_value) << 1;
-            [it.writer, it.number, it.counter, it.epoch, flags]
+            [it.writer, it.number, it.counter, it.epoch, flags, it.applied_before]
         })
     }
 
-    pub(crate) fn from_numbers(numbers: impl Iterator<Item = [u64; 5]>) -> Self {
-        let execution = |[writer, number, counter, epoch, flags]: [u64; 5]| {
+    pub(crate) fn from_numbers(numbers: impl Iterator<Item = [u64; 6]>) -> Self {
+        let execution = |[writer, number, counter, epoch, flags, applied_before]: [u64; 6]| {
             let (is_applied, returns_value) = (flags & 1 != 0, flags & 2 != 0);
-            Execution { writer, number, counter, is_applied, epoch, returns_value }
+            Execution { writer, number, counter, is_applied, epoch, returns_value, applied_before }
         };
         Self(numbers.map(execution).collect())
     }
@@ -167,13 +188,66 @@ impl Wire for Writers {
 }
 
 wire_struct!(WriteId { writer, number, after });
-wire_struct!(Execution { writer, number, counter, is_applied; epoch, returns_value });
+
+/// The last field is left out if it is 0. Earlier releases lack the two before it as well.
+impl Wire for Execution {
+    fn write(&self, writer: &mut MessageWriter) {
+        let applied_before = Some(self.applied_before).filter(|it| *it > 0);
+        writer.array(6 + applied_before.iter().len(), |writer| {
+            [self.writer, self.number, self.counter].iter().for_each(|it| it.write(writer));
+            self.is_applied.write(writer);
+            self.epoch.write(writer);
+            self.returns_value.write(writer);
+            applied_before.iter().for_each(|it| it.write(writer));
+        });
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        let mut fields = element.as_array()?;
+        Some(Self {
+            writer: Wire::read(fields.next()?)?,
+            number: Wire::read(fields.next()?)?,
+            counter: Wire::read(fields.next()?)?,
+            is_applied: Wire::read(fields.next()?)?,
+            epoch: fields.next().map_or(Some(0), Wire::read)?,
+            returns_value: fields.next().map_or(Some(false), Wire::read)?,
+            applied_before: fields.next().map_or(Some(0), Wire::read)?,
+        })
+    }
+}
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    /// Each write is its writer, its number, and whether it is applied.
+    fn after(writes: &[(u64, u64, bool)]) -> Writers {
+        let mut writers = Writers::default();
+        for &(writer, number, is_applied) in writes {
+            let id = WriteId { writer, number, after: None };
+            writers.insert(Execution::new(id, Version::default(), is_applied, false));
+        }
+        writers
+    }
+
+    #[test]
+    fn a_record_follows_another_only_by_applied_writes_that_include_all_of_it() {
+        let old = after(&[(1, 5, true), (2, 3, true)]);
+        for (writes, follows) in [
+            (&[(1, 5, true), (2, 4, true)][..], true),
+            (&[(1, 5, true), (1, 6, false), (1, 7, false), (2, 3, true), (3, 1, true)], true),
+            (&[(1, 5, true), (2, 3, true)], false),
+            (&[(1, 5, true), (2, 3, true), (3, 1, false)], false),
+            (&[(1, 4, true), (1, 6, false), (2, 4, true)], false),
+            (&[(2, 4, true)], false),
+        ] {
+            assert_eq!(after(writes).follow(&old), follows, "{writes:?}");
+        }
+        let lock = after(&[(1, 0, true)]);
+        assert!(!after(&[(1, 0, true), (2, 1, true)]).follow(&lock));
+    }
 
     proptest! {
         #[test]

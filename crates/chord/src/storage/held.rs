@@ -140,9 +140,9 @@ impl<'a> Held<'a> {
         if self.has(STAMP) && !self.is_signed() { self.rest().stamp } else { None }
     }
 
-    /// Whether this record stays if another one is merged into its slot.
-    pub(crate) fn beats(self, rank: Rank, stamp: Option<Stamp>) -> bool {
-        Stamp::compare(self.stamp(), stamp).then(self.rank().cmp(&rank)).is_ge()
+    /// Whether this record wins against one of which no more is known. Between branches, that depends on its writers.
+    pub(crate) fn surely_beats(self, rank: Rank, stamp: Option<Stamp>) -> bool {
+        Stamp::compare(self.stamp(), stamp).is_eq() && self.rank() >= rank
     }
 
     pub(crate) fn is_native(self) -> bool {
@@ -274,7 +274,7 @@ mod tests {
         fn a_packed_record_is_the_same_record(
             (key, value) in (of("(rs2p:signed/)?.{0,99}"), of(any::<u64>())),
             [change, row, epoch, counter, tie, expiry] in any::<[u64; 6]>(),
-            (replaced, writers, table) in any::<(Option<(u64, u64)>, Vec<[u64; 5]>, usize)>(),
+            (replaced, writers, table) in any::<(Option<(u64, u64)>, Vec<[u64; 6]>, usize)>(),
         ) {
             let slot = Slot::of(Table::ALL[table % 5], b"key");
             let value = value.map(|it| RawValue::new(&vec![Value::from(it)].into(), &UNLIMITED).unwrap());

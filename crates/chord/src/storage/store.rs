@@ -1,5 +1,6 @@
 //! The records of a node, by slot, by key, and in the order of their changes.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -250,7 +251,16 @@ impl Store {
         let row = held.map(Held::row);
         if let Some(held) = held {
             let by_rank = record.rank().cmp(&held.rank());
-            let by_stamp = Stamp::compare(record.stamp, held.stamp());
+            // A repeated write can take effect in two branches, and get a wrong time in one of them.
+            let by_stamp = match Stamp::compare(record.stamp, held.stamp()) {
+                Ordering::Less if record.writers.follow(&held.indexed().writers) => {
+                    Ordering::Greater
+                }
+                Ordering::Greater if held.indexed().writers.follow(&record.writers) => {
+                    Ordering::Less
+                }
+                by_time => by_time,
+            };
             if by_stamp.then(by_rank).is_le() {
                 return Ok(false);
             }

@@ -79,6 +79,34 @@ fn a_write_that_only_a_forced_claim_completes_beats_an_earlier_one_of_the_other_
 }
 
 #[test]
+fn an_attempt_that_a_wrong_clock_has_dated_undoes_no_later_write() {
+    let config = ChordConfig { replicas: 2, ..ChordConfig::default() };
+    let (mut net, _) = ring(2, 1, &config);
+    let ring = net.ring_from("key");
+    net.set(ring[1], "key", "first").unwrap();
+    net.sim.set_clock(ring[0], net.sim.clock_of(ring[0]) + 3_000 * SECOND);
+    net.run_for(10 * SECOND);
+    net.get(ring[1], "key").unwrap();
+    // The owner executes the write, and the other member does so again after a forced claim.
+    let cut = net.sim.partition_one_way(&ring[..1], &ring[1..]);
+    net.set(ring[1], "key", "repeated").unwrap();
+    let held = net.chord(ring[0]).record(Table::HOME, "key").unwrap().value.clone();
+    assert_eq!(held.unwrap().to_value(), "repeated".into());
+    let isolation = net.sim.partition(&ring[..1]);
+    net.set(ring[1], "key", "last").unwrap();
+    let swap =
+        net.change(ring[1], |chord, cx| chord.compare_and_set(cx, "key", None, Some(&0.into())));
+    assert_eq!(swap, Err(WriteError::Conflict));
+    net.sim.heal(cut);
+    net.sim.heal(isolation);
+    net.run_for(60 * SECOND);
+    for node in ring {
+        let held = net.chord(node).record(Table::HOME, "key").unwrap().value.clone();
+        assert_eq!(held.unwrap().to_value(), "last".into(), "{node}");
+    }
+}
+
+#[test]
 fn a_value_from_a_wrong_clock_beats_no_write_after_its_deletion() {
     let config = ChordConfig { replicas: 2, ..forgetful() };
     let (mut net, _) = ring(2, 1, &config);
