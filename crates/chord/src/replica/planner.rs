@@ -260,7 +260,7 @@ impl Planner {
                 || lost.contains(&id) && cx.now < *until
         });
         if let Some(own) = sound.obtainable(wanted, Trust::Runs)
-            && all.obtainable(wanted, Trust::Runs).is_some_and(|range| range.exceeds(own))
+            && all.obtainable(wanted, Trust::Disks).is_some_and(|range| range.exceeds(own))
         {
             all = sound;
         }

@@ -59,16 +59,20 @@ fn an_heir_serves_its_own_range_while_the_inherited_one_needs_a_slow_disk() {
 
 #[test]
 fn an_heir_serves_between_its_attempts_with_a_voter_that_reports_but_promises_too_late() {
-    for tenths in [12, 16, 20, 28] {
-        let (mut net, ring, _) = ring(5, 3);
+    for (tenths, restarts) in [12, 16, 20, 28].into_iter().flat_map(|it| [(it, false), (it, true)])
+    {
+        let (mut net, ring, config) = ring(5, 3);
         net.disks.get_mut(&ring[1]).unwrap().write_delay = SECOND * tenths / 10;
         net.sim.crash(ring[4], Crash::Process);
+        if restarts {
+            restart(&mut net, ring[1], &config);
+        }
         let mut served = 0;
         for _ in 0..400 {
             net.run_for(SECOND / 10);
             served += u32::from(net.chord(ring[0]).lease().is_some());
         }
-        assert!(served > 200, "a disk of {tenths}/10 s: {served} of 400");
+        assert!(served > 200, "a disk of {tenths}/10 s, {restarts}: {served} of 400");
     }
 }
 
