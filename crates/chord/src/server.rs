@@ -31,7 +31,7 @@ enum Outcome {
     /// When the replicas have the slot that it shows, or all slots.
     Replicated(Option<Slot>, Answer),
     /// When the round of an earlier attempt is complete, which has produced this record.
-    Repeated(Slot, Record, Answer),
+    Repeated(Slot, Box<Record>, Answer),
 }
 
 /// Executes an operation. Its answer follows in [`Replica::poll_answer`].
@@ -54,7 +54,7 @@ pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route
             Outcome::Now(answer) => replica.reply(route, answer),
             Outcome::Replicated(slot, answer) => permit.answer(cx, slot, route, answer),
             Outcome::Repeated(slot, record, answer) => {
-                permit.answer_again(cx, slot, record, route, answer)
+                permit.answer_again(cx, slot, *record, route, answer)
             }
         }
         if is_unreported {
@@ -147,7 +147,7 @@ fn run(
             let mut answer = execute::write(cx, permit, is_versioned, &mut record, id, &change);
             let is_written = matches!(answer, Answer::Written { .. });
             if is_written && rank_before == Some(record.rank()) {
-                return Some(Outcome::Repeated(slot, record, answer));
+                return Some(Outcome::Repeated(slot, Box::new(record), answer));
             }
             if is_written && let Err(reason) = write(cx, permit, slot, record) {
                 answer = Answer::Refused { reason };
