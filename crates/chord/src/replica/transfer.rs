@@ -25,7 +25,7 @@ use crate::context::Cx;
 use crate::ring::Revision;
 use crate::space::{HorizonList, Horizons, Range, Rank, Record, Slot};
 use crate::storage::Store;
-use crate::timeouts::IDLE_TRANSFER;
+use crate::timeouts::{IDLE_TRANSFER, LATE};
 
 /// By the sender, and the node that claims the range: the sender or this one.
 #[derive(Debug, Default)]
@@ -246,12 +246,12 @@ impl Transfers {
                 transfer.has_progressed = true;
             } else if let Some((number, ticks)) = transfer.request {
                 transfer.request = Some((number, ticks + 1));
-                // A page can take long, and each repetition is answered in full.
-                // But the range may be out of service until the last few records arrive.
+                // A page can take long, and each repetition is answered in full. But the range may be out of
+                // service until the last few records arrive. Pauses must not grow, since a transfer outlives a claim.
                 let is_urgent = transfer.is_last
                     && transfer.missing.len() <= FEW
                     && transfer.idle < IDLE_TRANSFER;
-                if is_urgent && ticks >= 2 || ticks >= 4 && ticks.is_power_of_two() {
+                if is_urgent && ticks >= LATE || ticks > 0 && ticks.is_multiple_of(2 * LATE) {
                     out.push_back((*from, transfer.request(number)));
                 }
             }

@@ -366,6 +366,19 @@ fn a_later_purge_overrules_one_that_has_not_known_of_a_write() {
     });
 }
 
+#[test]
+fn a_request_is_repeated_each_second_however_many_were_lost() {
+    with_cx(|cx| {
+        let (mut transfers, mut out) = (Transfers::default(), Outbox::new());
+        transfers.pull(&cx, &mut out, &Copies::default(), SENDER, RANGE, 1);
+        transfers.on_tick(&mut out, Some(RANGE.from), |_| false);
+        for _ in 0..60 {
+            assert_eq!(mem::take(&mut out).len(), 1);
+            (0..4).for_each(|_| transfers.on_tick(&mut out, Some(RANGE.from), |_| false));
+        }
+    });
+}
+
 mod long {
     use super::Action::{Delete, GetBack, HandOff, Learn, LearnAll, Overwrite, Purge, Restart};
 
