@@ -96,13 +96,16 @@ pub(super) fn judge(
         let value = found.and_then(|found| found.value.as_ref()).map(RawValue::to_value);
         let was_current =
             || truth.judge(key, now.saturating_sub(UNDER_WAY), value.as_ref()).is_ok();
-        // All replicas of a key can be byzantine. Its mirrors then have to follow soon, but a consistent ring has none.
-        let is_kept = |copies| {
-            copies > 0 && was_current()
-                || copies >= config.replicas && config.partition == Partition::Consistency
+        // All replicas of a key can be byzantine. Its mirrors then have to follow soon, and can be on such nodes too.
+        let copies = |table| byzantine_copies(world, truth, key, table);
+        let lacks_mirrors = || {
+            config.partition == Partition::Availability
+                && Table::ALL.into_iter().any(|table| copies(table) == 0)
         };
+        let is_kept =
+            |home| home > 0 && was_current() || home >= config.replicas && !lacks_mirrors();
         if let Err(seen) = truth.judge(key, now, value.as_ref())
-            && !is_kept(byzantine_copies(world, truth, key))
+            && !is_kept(copies(Table::HOME))
         {
             verdict.lost.push((key, seen));
         }
@@ -123,12 +126,11 @@ pub(super) fn judge(
     verdict
 }
 
-/// How many byzantine nodes have the last write.
-fn byzantine_copies(world: &World<Node>, truth: &Truth, key: Key) -> usize {
+/// How many byzantine nodes have the last write at a position of a key.
+fn byzantine_copies(world: &World<Node>, truth: &Truth, key: Key, table: Table) -> usize {
     let now = world.sim.elapsed();
     let nodes = world.sim.nodes().filter(|node| world.is_byzantine(*node));
-    let records =
-        nodes.filter_map(|node| world.machine(node)?.chord()?.record(Table::HOME, key.name()));
+    let records = nodes.filter_map(|node| world.machine(node)?.chord()?.record(table, key.name()));
     let values = records.map(|record| record.value.as_ref().map(RawValue::to_value));
     values.filter(|value| truth.judge(key, now, value.as_ref()).is_ok()).count()
 }
