@@ -1,0 +1,140 @@
+export { Call };
+import { Rs2pError, isPassing } from "./error.js";
+import type { Answer } from "./codec.js";
+import type { Link } from "./link.js";
+import type { Members } from "./members.js";
+import type { CallOptions } from "./options.js";
+export type Request = {
+    words: string[] | ((link: Link) => string[]);
+    /**
+     * A binary value that stands for one word.
+     */
+    raw?: {
+        at: number;
+        bytes: Buffer;
+    };
+    /**
+     * It must not run twice.
+     */
+    writes?: boolean;
+    /**
+     * What it reads or writes, if it runs in the order
+     * of calls. With `earlier`, it follows all such calls, and delays none.
+     */
+    keys?: string[] | "all" | "earlier";
+    /**
+     * Its order among others of this kind does not matter.
+     */
+    commutes?: boolean;
+    /**
+     * A node without call ids lacks the command.
+     */
+    isNew?: boolean;
+    /**
+     * It can run while the client closes.
+     */
+    releases?: boolean;
+    /**
+     * It needs a connection without call ids.
+     */
+    plain?: "shared" | "own";
+    /**
+     * A lower limit than `timeout` for finding a member by URL.
+     */
+    patience?: number;
+    stream?: Stream;
+};
+export type Stream = {
+    onLine: (answer: Answer) => void;
+    /**
+     * Without an error, the node has confirmed `cancel`.
+     */
+    onEnd: (error?: Rs2pError) => void;
+    departure: () => Departure;
+    /**
+     * The node holds a lock or a key for it.
+     */
+    holds?: boolean;
+};
+export type Departure = "stay" | "cancel" | "abandon";
+export type Limit = {
+    kind: "timeout" | "unresponsive";
+    time: number;
+};
+/** @import { Answer } from "./codec.js" */
+/** @import { Link } from "./link.js" */
+/** @import { Members } from "./members.js" */
+/** @import { CallOptions } from "./options.js" */
+/**
+ * @typedef {object} Request
+ * @property {string[] | ((link: Link) => string[])} words
+ * @property {{ at: number, bytes: Buffer }} [raw] A binary value that stands for one word.
+ * @property {boolean} [writes] It must not run twice.
+ * @property {string[] | "all" | "earlier"} [keys] What it reads or writes, if it runs in the order
+ *   of calls. With `earlier`, it follows all such calls, and delays none.
+ * @property {boolean} [commutes] Its order among others of this kind does not matter.
+ * @property {boolean} [isNew] A node without call ids lacks the command.
+ * @property {boolean} [releases] It can run while the client closes.
+ * @property {"shared" | "own"} [plain] It needs a connection without call ids.
+ * @property {number} [patience] A lower limit than `timeout` for finding a member by URL.
+ * @property {Stream} [stream]
+ */
+/**
+ * What a call does with the lines from its reply on.
+ * @typedef {object} Stream
+ * @property {(answer: Answer) => void} onLine
+ * @property {(error?: Rs2pError) => void} onEnd Without an error, the node has confirmed `cancel`.
+ * @property {() => Departure} departure
+ * @property {boolean} [holds] The node holds a lock or a key for it.
+ */
+/**
+ * What happens to a call when the client prefers another member: it stays, or it is lost with or
+ * without telling the node.
+ * @typedef {"stay" | "cancel" | "abandon"} Departure
+ */
+/** @typedef {{ kind: "timeout" | "unresponsive", time: number }} Limit */
+/** One call, from the caller to its last line. By URL, it moves to another member if that is safe. */
+declare class Call {
+    #private;
+    request: Request;
+    /** Rejects errors and partial replies. @type {Promise<Answer>} */
+    reply: Promise<Answer>;
+    /** Where it runs. @type {Link | undefined} */
+    link: Link | undefined;
+    /** Its id on that link. */
+    id: number;
+    /** When it was last sent, by `performance.now`. */
+    sentAt: number;
+    attempts: number;
+    hasReplied: boolean;
+    isOver: boolean;
+    /** The time limit that this call has reached. @type {Limit | undefined} */
+    limit: Limit | undefined;
+    /**
+     * @param {Members} members @param {Request} request @param {CallOptions} options
+     * @param {(call: Call, error?: unknown) => void} onOver
+     */
+    constructor(members: Members, request: Request, { signal, timeout }: CallOptions, onOver: (call: Call, error?: unknown) => void);
+    /**
+     * Begins, after the calls that it had to wait for.
+     * @param {Limit} [limit] A time limit that one of those has reached. It would begin to count only
+     *   now, so each call in a queue would add a whole limit.
+     */
+    begin(limit?: Limit): void;
+    /** @param {Link} link */
+    send(link: Link): void;
+    /** No member can take it yet. */
+    wait(): void;
+    /** No member has accepted a connection. @param {Rs2pError} error */
+    refuse(error: Rs2pError): void;
+    /** A line of the node. @param {Answer} answer */
+    receive(answer: Answer): void;
+    /** Its connection has ended. @param {Rs2pError} error @param {boolean} wasSent */
+    lose(error: Rs2pError, wasSent: boolean): void;
+    /** @returns {Departure} */
+    departure(): Departure;
+    /** Asks the node to end a stream that has replied. */
+    cancel(): void;
+    /** Ends the call without waiting for the node. @param {Rs2pError} error */
+    giveUp(error: Rs2pError): void;
+}

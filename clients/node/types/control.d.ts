@@ -1,0 +1,44 @@
+export { Control };
+import { Call } from "./call.js";
+import { Members } from "./members.js";
+import type { Request } from "./call.js";
+import type { Endpoint } from "./endpoint.js";
+import type { MemberOptions } from "./members.js";
+import type { CallOptions } from "./options.js";
+/** @import { Request } from "./call.js" */
+/** @import { Endpoint } from "./endpoint.js" */
+/** @import { MemberOptions } from "./members.js" */
+/** @import { CallOptions } from "./options.js" */
+/** All calls of one client, from their start to the client's end. */
+declare class Control {
+    #private;
+    members: Members;
+    /** Whether no node will take the place of one that ends. */
+    isFinal: boolean;
+    /**
+     * Whether a ring's lock can continue after its connection. Without a store, a local node that
+     * restarts alone would grant it again.
+     */
+    keepsLocks: boolean;
+    /** Each releases a lock or a key before the client closes. @type {Set<() => Promise<void>>} */
+    holders: Set<() => Promise<void>>;
+    isClosed: boolean;
+    /** Whether a call has failed because a node was gone. */
+    hasReportedLoss: boolean;
+    /**
+     * @param {string | Endpoint[]} target The path of a control socket, or endpoints.
+     * @param {number} timeout
+     * @param {MemberOptions & { ordered?: boolean, isFinal?: boolean, keepsLocks?: boolean }} options
+     */
+    constructor(target: string | Endpoint[], timeout: number, options?: MemberOptions & {
+        ordered?: boolean;
+        isFinal?: boolean;
+        keepsLocks?: boolean;
+    });
+    /** Throws if the call cannot begin. @param {Request} request @param {CallOptions} options */
+    start(request: Request, options?: CallOptions): Call;
+    /** @param {Request} request @param {CallOptions} [options] */
+    ask(request: Request, options?: CallOptions): Promise<import("./codec.js").Answer>;
+    /** Rejects unanswered calls, releases locks and keys, and disconnects. */
+    close(): Promise<void>;
+}

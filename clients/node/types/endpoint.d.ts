@@ -1,0 +1,69 @@
+export { LocalEndpoint };
+export { RemoteEndpoint };
+import net = require("node:net");
+import { Rs2pError } from "./error.js";
+export type Endpoint = {
+    name: string;
+    isRemote: boolean;
+    /**
+     * Returns a function that ends
+     * the attempt. Data arrives as events of the socket, or in a buffer that `read` only borrows.
+     */
+    dial: (use: (socket: net.Socket) => void, fail: (error: Rs2pError) => void, read: (buffer: Buffer, length: number) => void) => () => void;
+};
+export type Access = {
+    /**
+     * By default the first token of `tokenFile`, or else `RS2P_TOKEN`.
+     */
+    token?: string;
+    /**
+     * Read for each connection; by default `RS2P_TOKEN_FILE`.
+     */
+    tokenFile?: string;
+    /**
+     * The only trusted authorities, as a path or as bytes of PEM;
+     * by default the path in `RS2P_CA`, or else those that Node.js trusts.
+     */
+    ca?: string | Uint8Array;
+    /**
+     * Permits `http://` to another machine, as `RS2P_ALLOW_HTTP` does.
+     */
+    allowHttp?: boolean;
+};
+/** @import { IncomingMessage } from "node:http" */
+/** @import { PeerCertificate } from "node:tls" */
+/**
+ * @typedef {object} Endpoint
+ * @property {string} name
+ * @property {boolean} isRemote
+ * @property {(use: (socket: net.Socket) => void, fail: (error: Rs2pError) => void,
+ *   read: (buffer: Buffer, length: number) => void) => () => void} dial Returns a function that ends
+ *   the attempt. Data arrives as events of the socket, or in a buffer that `read` only borrows.
+ */
+/**
+ * @typedef {object} Access
+ * @property {string} [token] By default the first token of `tokenFile`, or else `RS2P_TOKEN`.
+ * @property {string} [tokenFile] Read for each connection; by default `RS2P_TOKEN_FILE`.
+ * @property {string | Uint8Array} [ca] The only trusted authorities, as a path or as bytes of PEM;
+ *   by default the path in `RS2P_CA`, or else those that Node.js trusts.
+ * @property {boolean} [allowHttp] Permits `http://` to another machine, as `RS2P_ALLOW_HTTP` does.
+ */
+/** @implements {Endpoint} */
+declare class LocalEndpoint implements Endpoint {
+    name: string;
+    isRemote: boolean;
+    /** @param {string} socket */
+    constructor(socket: string);
+    /** @type {Endpoint["dial"]} */
+    dial(use: (socket: net.Socket) => void, _: (error: Rs2pError) => void, read: (buffer: Buffer, length: number) => void): () => void;
+}
+/** @implements {Endpoint} */
+declare class RemoteEndpoint implements Endpoint {
+    #private;
+    name: string;
+    isRemote: boolean;
+    /** Errors do not repeat a wrong URL, which may contain a token. @param {string} url @param {Access} access */
+    constructor(url: string, access: Access);
+    /** @type {Endpoint["dial"]} */
+    dial(use: (socket: net.Socket) => void, fail: (error: Rs2pError) => void): () => void;
+}

@@ -1,0 +1,95 @@
+export { sync };
+export { chord };
+export { mesh };
+export { attach };
+export { Dictionary };
+export { Mesh };
+export { Lock };
+export { Registration };
+export { Watch };
+export { Ext };
+export { Rs2pError };
+import { Ext, timeWord } from "./codec.js";
+import { Dictionary } from "./dictionary.js";
+import { Rs2pError } from "./error.js";
+import { Lock } from "./lock.js";
+import { Mesh } from "./mesh.js";
+import { Registration } from "./registration.js";
+import { Watch } from "./watch.js";
+export type Access = import("./endpoint.js").Access;
+export type CallOptions = import("./options.js").CallOptions;
+export type Key = import("./codec.js").Key;
+export type Change = import("./dictionary.js").Change;
+export type Message = import("./mesh.js").Message;
+export type ClientOptions = {
+    /**
+     * The path of `rs2p`; by default `RS2P_BIN`, that of the package, or that on `PATH`.
+     */
+    program?: string;
+    /**
+     * Milliseconds after which a node without a sign of life counts as
+     * `unresponsive`; 15,000 by default. It does not limit a slow command of a working node.
+     * By URL, it also limits how long a call looks for a member.
+     */
+    timeout?: number;
+    /**
+     * Whether reads, writes and sends run in the order of their calls;
+     * consecutive reads overlap. By default they do, except by URL. Calls for one key always do.
+     */
+    ordered?: boolean;
+    /**
+     * Receives the warnings of the node, instead of
+     * `process.emitWarning`.
+     */
+    onWarning?: (text: string) => void;
+};
+export type Options = ClientOptions & {
+    connect?: string | string[];
+    listen?: string | number;
+    name?: string;
+    subnet?: string;
+    key?: string;
+    args?: string[];
+    restart?: boolean;
+    [option: string]: string | string[] | number | boolean | ((text: string) => void) | undefined;
+};
+/** @import { Answer } from "./codec.js" */
+/** @typedef {import("./endpoint.js").Access} Access */
+/** @typedef {import("./options.js").CallOptions} CallOptions */
+/** @typedef {import("./codec.js").Key} Key */
+/** @typedef {import("./dictionary.js").Change} Change */
+/** @typedef {import("./mesh.js").Message} Message */
+/**
+ * @typedef {object} ClientOptions
+ * @property {string} [program] The path of `rs2p`; by default `RS2P_BIN`, that of the package, or that on `PATH`.
+ * @property {number} [timeout] Milliseconds after which a node without a sign of life counts as
+ *   `unresponsive`; 15,000 by default. It does not limit a slow command of a working node.
+ *   By URL, it also limits how long a call looks for a member.
+ * @property {boolean} [ordered] Whether reads, writes and sends run in the order of their calls;
+ *   consecutive reads overlap. By default they do, except by URL. Calls for one key always do.
+ * @property {(text: string) => void} [onWarning] Receives the warnings of the node, instead of
+ *   `process.emitWarning`.
+ */
+/**
+ * Other names are options of the program in camel case, and `args` are passed as they are.
+ * A node keeps nothing on disk unless it has `name`, `store`, `config` or `memory: false`.
+ * With `restart`, the client starts its node again after a crash.
+ * @typedef {ClientOptions & { connect?: string | string[], listen?: string | number, name?: string,
+ *   subnet?: string, key?: string, args?: string[], restart?: boolean,
+ *   [option: string]: string | string[] | number | boolean | ((text: string) => void) | undefined }} Options
+ */
+/** Starts a node of a dictionary, in which each node stores all keys. @param {Options} [options] */
+declare const sync: (options?: Options) => Promise<Dictionary>;
+/** Starts a node of a ring, in which a few nodes store each key. @param {Options} [options] */
+declare const chord: (options?: Options) => Promise<Dictionary>;
+/** Starts a node for messages only. @param {Options} [options] */
+declare const mesh: (options?: Options) => Promise<Mesh>;
+/**
+ * Connects to a running node of this machine, or to the members of a network by their URLs. A mesh
+ * node rejects the methods for keys.
+ * @param {string | string[]} [target] A name, which is needed if several nodes run; or URLs, also
+ *   in one string with commas. By default `RS2P_NODE`. One URL as a string, without the options of
+ *   `Access`, leads to the control socket if this user runs the node on this machine.
+ * @param {ClientOptions & Access} [options]
+ */
+declare function attach(target?: string | string[], options?: ClientOptions & Access): Promise<Dictionary>;

@@ -1,0 +1,50 @@
+export { Link };
+import { Rs2pError, closed } from "./error.js";
+import type { Call } from "./call.js";
+import type { Answer } from "./codec.js";
+import type { Endpoint } from "./endpoint.js";
+export type LinkListener = {
+    /**
+     * The link has ended, or its health has changed.
+     */
+    onChange: (link: Link) => void;
+    onWarning: (text: string) => void;
+};
+/** @import { Call } from "./call.js" */
+/** @import { Answer } from "./codec.js" */
+/** @import { Endpoint } from "./endpoint.js" */
+/**
+ * @typedef {object} LinkListener
+ * @property {(link: Link) => void} onChange The link has ended, or its health has changed.
+ * @property {(text: string) => void} onWarning
+ */
+/** The calls to one node, on one connection. It ends if the node shows no sign of life. */
+declare class Link {
+    #private;
+    endpoint: Endpoint;
+    /** The reply to `hello`, or only the `id` of a node without calls. @type {Answer} */
+    node: Answer;
+    /** Whether the node takes calls with ids. Released nodes up to 0.1.1 do not. */
+    hasCalls: boolean;
+    /** Added to a time of the node's clock, it gives one of this machine that is not later. */
+    clockOffset: number;
+    /** The id of the node's ring, if that is consistent. @type {string | undefined} */
+    ring: string | undefined;
+    /** @param {Endpoint} endpoint @param {number} timeout @param {LinkListener} listener */
+    constructor(endpoint: Endpoint, timeout: number, listener: LinkListener);
+    /** Why it has ended. */
+    get error(): Rs2pError | undefined;
+    get isHealthy(): boolean;
+    get isRing(): boolean;
+    /** Completes the handshake. */
+    open(): Promise<void>;
+    /** Throws, and sends nothing, if the node would not take it. @param {Call} call */
+    start(call: Call): void;
+    /** Ends a call on the node, which releases what it holds. @param {Call} call */
+    cancel(call: Call): void;
+    /** Resolves when the node has released everything that was cancelled. */
+    released(): Promise<void[]>;
+    /** Hands back the calls that another member can take, and ends when the others have. */
+    retire(): void;
+    end(error?: Rs2pError): void;
+}
