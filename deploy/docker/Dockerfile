@@ -3,7 +3,7 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
-RUN cargo install --locked --path crates/cli --root /out
+RUN cargo install --locked --path crates/cli --features nat --root /out
 
 FROM debian:bookworm-slim
 RUN groupadd --system --gid 900 rs2p && useradd --system --uid 900 --gid 900 rs2p

@@ -60,7 +60,7 @@ enum Check {
     Macos,
     /// The README's program and `rs2p` build and run from packages and from a git URL.
     Packages,
-    /// The Python examples run from an installed wheel.
+    /// The archive, the wheels and the npm packages install and run, and so do the clients from a git URL.
     Wheel,
     /// Running py2p, js2p and Bytestag nodes.
     Interop,
@@ -256,7 +256,7 @@ impl Check {
                 return outside::with_interpreters(workspace, |it| interop::test(it, None));
             }
             Self::Clients => return outside::with_interpreters(workspace, clients::check),
-            Self::Wheel => return outside::with_interpreters(workspace, clients::check_wheel),
+            Self::Wheel => return outside::with_interpreters(workspace, clients::check_packages),
             Self::Scenarios => vec![step("cargo xtask simnet --full")],
             Self::Seeds => return simulations::new_seeds(workspace),
             Self::Homes => return outside::homes(workspace),

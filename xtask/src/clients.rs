@@ -1,31 +1,15 @@
-//! The clients for Python and Node.js: the wheel, and their checks.
+//! The clients for Python and Node.js: their tools and checks.
 
+use std::env;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::{env, fs};
 
-use crate::interop;
 use crate::step::Step;
 use crate::test::cargo_test;
+use crate::{dist, interop};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
-
-/// Builds a wheel that contains the program, with these options of maturin, and returns its path.
-pub(crate) fn wheel(root: &Path, options: &str, target: &str) -> Result<PathBuf> {
-    install_tools(root)?;
-    let out = root.join("target/wheel");
-    if out.exists() {
-        fs::remove_dir_all(&out)?;
-    }
-    let line = format!(
-        "../../{TOOLS}/bin/maturin build --locked {options} --out ../../target/wheel --target-dir"
-    );
-    Step::new("wheel", &line)
-        .arg(root.join(target).to_string_lossy())
-        .run(&root.join("clients/python"))?;
-    Ok(fs::read_dir(out)?.next().ok_or("maturin has written no wheel")??.path())
-}
 
 /// Lints, types and tests of both. The tests use the program that `cargo xtask test` has built.
 pub(crate) fn check(root: &Path) -> Result<()> {
@@ -47,23 +31,28 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Runs the Python examples against an installed wheel.
-pub(crate) fn check_wheel(root: &Path) -> Result<()> {
-    let wheel = wheel(root, "--profile dev", "target/outside")?;
-    let step = Step::new("wheel", "clients/python/check-wheel").arg(wheel.to_string_lossy());
+/// Builds all packages with an unoptimized program, and installs each of them outside the checkout.
+pub(crate) fn check_packages(root: &Path) -> Result<()> {
+    let files = dist::package(root, "dev")?;
+    let paths = files.iter().map(|it| root.join(dist::OUT).join(it).to_string_lossy().into_owned());
+    let step = paths.fold(Step::new("packages", "clients/check-packages"), Step::arg);
     Ok(step.env("RS2P_VENV", root.join(TOOLS).to_string_lossy()).run(root)?)
 }
 
-fn install_tools(root: &Path) -> Result<()> {
+/// Returns the interpreter of the virtualenv that has them.
+pub(crate) fn install_tools(root: &Path) -> Result<PathBuf> {
     // Two steps of `cargo xtask ci` need them, and can run at the same time.
     static INSTALLING: Mutex<()> = Mutex::new(());
     let _guard = INSTALLING.lock();
-    if !root.join(TOOLS).join("bin/pip").exists() {
-        Step::new("virtualenv", &format!("python3 -m venv {TOOLS}")).run(root)?;
+    let (system, own) =
+        if cfg!(windows) { ("python", "Scripts/python.exe") } else { ("python3", "bin/python") };
+    let python = root.join(TOOLS).join(own);
+    if !python.exists() {
+        Step::new("virtualenv", &format!("{system} -m venv {TOOLS}")).run(root)?;
     }
     let pins = "--disable-pip-version-check --requirement clients/python/requirements-dev.txt";
-    Step::new("tools", &format!("{TOOLS}/bin/pip install --quiet {pins}")).run(root)?;
-    Ok(())
+    Step::of("tools", &python, &format!("-m pip install --quiet {pins}")).run(root)?;
+    Ok(python)
 }
 
 const TOOLS: &str = "target/tools/python";

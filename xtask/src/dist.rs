@@ -1,18 +1,24 @@
-//! `cargo xtask dist`: an archive with a static `rs2p` for Linux.
+//! `cargo xtask dist`: one program for this platform, in an archive, a wheel and an npm package.
 
-use std::env::consts::{ARCH, OS};
+use std::env::consts::{ARCH, EXE_SUFFIX, OS};
 use std::error::Error;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use serde_json::{Value, json};
+
+use crate::clients;
 use crate::step::Step;
 use crate::workspace::Workspace;
 
-/// Package a static rs2p for Linux, with completions, manual pages and checksums, in target/archive.
+/// Package rs2p for this platform in target/archive: an archive, a wheel and an npm package.
 ///
-/// The program links musl if its Rust target and `musl-gcc` are installed, and glibc otherwise. It also
-/// builds a wheel for Python with the program and iroh, which needs python3 with venv.
+/// All three contain the same program, with iroh. The archive adds completions and manual pages. Another
+/// wheel and npm package have only the client, for any platform. This needs npm, and Python with venv.
+///
+/// On Linux, the program is static. It links musl if that Rust target and `musl-gcc` are installed, and
+/// glibc otherwise.
 #[derive(clap::Args)]
 #[command(
     after_help = "Example:\n  cargo xtask dist\n  cd target/archive && sha256sum -c SHA256SUMS"
@@ -24,36 +30,82 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(Args { profile }: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
-    if OS != "linux" {
-        return Err(format!("this command packages for Linux, and cannot run on {OS}").into());
-    }
-    let root = &workspace.root;
-    let musl = musl_target(root);
-    let (build, program) = build(profile, musl.as_deref());
-    build.run(root)?;
-    let program = root.join(program);
-    check_static(&program)?;
-
-    let dist = root.join("target/archive");
-    let libc = if musl.is_some() { "musl" } else { "gnu" };
-    let name = format!("rs2p-{}-{ARCH}-linux-{libc}", env!("CARGO_PKG_VERSION"));
-    let folder = dist.join(&name);
-    if folder.exists() {
-        fs::remove_dir_all(&folder)?;
-    }
-    fill(&folder, &program, root)?;
-
-    let archive = format!("{name}.tar.gz");
-    let tar = format!("tar --owner=0 --group=0 --numeric-owner --sort=name -czf {archive} {name}");
-    Step::new("archive", &tar).run(&dist)?;
-    let built =
-        crate::clients::wheel(root, &format!("--profile {profile} --features nat"), "target")?;
-    let wheel = built.file_name().unwrap_or_default();
-    fs::copy(&built, dist.join(wheel))?;
-    let sums = output(Command::new("sha256sum").arg(&archive).arg(wheel).current_dir(&dist))?;
-    fs::write(dist.join("SHA256SUMS"), sums)?;
-    println!("\nWrote {archive}, {} and SHA256SUMS to target/archive.", wheel.display());
+    let files = package(&workspace.root, profile)?;
+    println!("\nWrote to {OUT}:\n  {}\n  SHA256SUMS", files.join("\n  "));
     Ok(())
+}
+
+/// Returns the names of the packages in [`OUT`].
+pub(crate) fn package(root: &Path, profile: &str) -> Result<Vec<String>, Box<dyn Error>> {
+    let (out, scratch) = (root.join(OUT), root.join(SCRATCH));
+    if scratch.exists() {
+        fs::remove_dir_all(&scratch)?;
+    }
+    let made = scratch.join("made");
+    fs::create_dir_all(&made)?;
+    let python = clients::install_tools(root)?;
+
+    let musl = musl_target(root);
+    let program = build(root, &python, profile, musl.as_deref())?;
+    let system = match (OS, musl) {
+        ("linux", Some(_)) => "linux-musl",
+        ("linux", None) => "linux-gnu",
+        (other, _) => other,
+    };
+    if OS == "linux" {
+        check_static(&program)?;
+    }
+    let line = format!("-m pip wheel --quiet --no-deps --wheel-dir {SCRATCH}/made .");
+    Step::of("wheel of the client", &python, &line).run(root)?;
+
+    let name = format!("rs2p-{VERSION}-{ARCH}-{system}");
+    fill(&scratch.join(&name), &program, root)?;
+    // Only GNU tar has these options.
+    let options =
+        if OS == "linux" { "--owner=0 --group=0 --numeric-owner --sort=name" } else { "" };
+    Step::new("archive", &format!("tar {options} -czf made/{name}.tar.gz {name}")).run(&scratch)?;
+    pack_for_npm(root, &scratch, &program)?;
+
+    fs::create_dir_all(&out)?;
+    let mut files = Vec::new();
+    for entry in fs::read_dir(&made)? {
+        let name = entry?.file_name();
+        fs::rename(made.join(&name), out.join(&name))?;
+        files.push(name.to_string_lossy().into_owned());
+    }
+    files.sort();
+    let sum = if OS == "macos" { &["shasum", "-a", "256"][..] } else { &["sha256sum"] };
+    let sums = output(Command::new(sum[0]).args(&sum[1..]).args(&files).current_dir(&out))?;
+    fs::write(out.join("SHA256SUMS"), sums)?;
+    Ok(files)
+}
+
+/// Packs the client for Node.js into `made`, without and with the program.
+fn pack_for_npm(root: &Path, scratch: &Path, program: &Path) -> Result<(), Box<dyn Error>> {
+    let npm = if cfg!(windows) { "npm.cmd" } else { "npm" };
+    let pack = format!("{npm} pack --ignore-scripts --loglevel error");
+    let client = format!("rs2p-{VERSION}.tgz");
+    Step::new("npm package of the client", &format!("{pack} --pack-destination"))
+        .arg(scratch.join("made").to_string_lossy())
+        .run(&root.join("clients/node"))?;
+    Step::new("unpack", &format!("tar -xzf made/{client}")).run(scratch)?;
+
+    let (folder, file) = (scratch.join("package"), format!("bin/rs2p{EXE_SUFFIX}"));
+    fs::create_dir(folder.join("bin"))?;
+    fs::copy(program, folder.join(&file))?;
+    let names = output(Command::new("node").args(["-p", "process.platform + ' ' + process.arch"]))?;
+    let (os, cpu) = names.trim().split_once(' ').ok_or("node has not named its platform")?;
+    let mut manifest: Value = serde_json::from_slice(&fs::read(folder.join("package.json"))?)?;
+    manifest["files"].as_array_mut().ok_or("package.json lists no files")?.push(json!("bin"));
+    manifest["bin"] = json!({ "rs2p": file });
+    manifest["os"] = json!([os]);
+    manifest["cpu"] = json!([cpu]);
+    fs::write(folder.join("package.json"), serde_json::to_vec_pretty(&manifest)?)?;
+    Step::new("npm package", &pack).run(&folder)?;
+    Ok(fs::rename(
+        folder.join(client),
+        scratch.join(format!("made/rs2p-{VERSION}-{os}-{cpu}.tgz")),
+    )?)
 }
 
 /// The musl target of this machine, if its standard library and its C compiler are installed.
@@ -65,23 +117,31 @@ fn musl_target(root: &Path) -> Option<String> {
     (Path::new(library.trim()).is_dir() && has_compiler).then_some(target)
 }
 
-/// The step that builds the program, and the path of the program.
-fn build(profile: &str, target: Option<&str>) -> (Step, String) {
-    let (option, folder) = match target {
-        Some(target) => (format!("--target {target}"), format!("target/{target}")),
-        None => (String::new(), "target".to_owned()),
-    };
-    // `cargo rustc` passes the flag to the program alone. Procedural macros cannot be static.
-    let line = format!(
-        "cargo rustc --locked -p rs2p-cli --bin rs2p --profile {profile} --target-dir target \
-         {option} -- -C target-feature=+crt-static"
+/// Builds the wheel into `made`, and returns the path of a copy of its program.
+fn build(
+    root: &Path,
+    python: &Path,
+    profile: &str,
+    musl: Option<&str>,
+) -> Result<PathBuf, Box<dyn Error>> {
+    // The programs in `target` itself are those of the tests.
+    let mut line = format!(
+        "build --locked --profile {profile} --target-dir ../../target/outside --out ../../{SCRATCH}/made"
     );
-    let profile = match profile {
-        "dev" | "test" => "debug",
-        "bench" => "release",
-        other => other,
-    };
-    (Step::new("static program", &line), format!("{folder}/{profile}/rs2p"))
+    if let Some(musl) = musl {
+        line += &format!(" --target {musl} --compatibility musllinux_1_2");
+    }
+    if OS == "linux" {
+        // A static program needs no C library of the system.
+        line += " --auditwheel skip --compatibility manylinux2014";
+        // Cargo passes this to the program alone. Procedural macros cannot be static.
+        line += " -- -C target-feature=+crt-static";
+    }
+    Step::of("wheel", &python.with_file_name("maturin"), &line)
+        .run(&root.join("clients/python"))?;
+    let line = "-m pip install --quiet --no-index --find-links made --target wheel rs2p";
+    Step::of("unpack", python, line).run(&root.join(SCRATCH))?;
+    Ok(root.join(format!("{SCRATCH}/wheel/bin/rs2p{EXE_SUFFIX}")))
 }
 
 /// Fails if the program needs a dynamic loader.
@@ -103,7 +163,7 @@ fn fill(folder: &Path, program: &Path, root: &Path) -> Result<(), Box<dyn Error>
         fs::create_dir_all(path.parent().unwrap_or(folder))?;
         Ok(path)
     };
-    fs::copy(program, create("bin/rs2p")?)?;
+    fs::copy(program, create(&format!("bin/rs2p{EXE_SUFFIX}"))?)?;
     for (shell, file) in COMPLETIONS {
         fs::write(create(file)?, output(Command::new(program).args(["completions", shell]))?)?;
     }
@@ -125,6 +185,12 @@ fn output(command: &mut Command) -> Result<String, Box<dyn Error>> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
+/// The folder of the packages.
+pub(crate) const OUT: &str = "target/archive";
+
+const SCRATCH: &str = "target/packaging";
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
 /// Each shell, and the file in which it looks for completions.
 const COMPLETIONS: [(&str, &str); 3] = [
     ("bash", "share/bash-completion/completions/rs2p"),
@@ -139,11 +205,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_program_is_taken_from_the_folder_of_its_target_and_profile() {
-        assert_eq!(build("dev", None).1, "target/debug/rs2p");
-        let (step, program) = build("dist", Some("x86_64-unknown-linux-musl"));
-        assert_eq!(program, "target/x86_64-unknown-linux-musl/dist/rs2p");
-        assert!(step.line().contains("--target x86_64-unknown-linux-musl --"), "{}", step.line());
+    fn the_manifest_for_git_describes_the_client_for_node() {
+        let [root, client]: [Value; 2] =
+            [include_str!("../../package.json"), include_str!("../../clients/node/package.json")]
+                .map(|it| serde_json::from_str(&it.replace("clients/node/", "")).unwrap());
+        for field in ["name", "version", "license", "engines", "main", "types", "exports"] {
+            assert_eq!(root[field], client[field], "{field}");
+        }
+        assert_eq!(root["version"], VERSION);
+    }
+
+    #[test]
+    fn the_clients_have_copies_of_the_licences() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        for file in ["LICENSE-APACHE", "LICENSE-MIT"] {
+            let read = |folder| fs::read_to_string(root.join(folder).join(file)).unwrap();
+            assert_eq!([read("clients/node"), read("clients/python")], [read("."), read(".")]);
+        }
     }
 
     #[test]

@@ -47,6 +47,12 @@ impl Step {
         if IS_BACKGROUND.get() { step.in_background() } else { step }
     }
 
+    /// As [`new`](Self::new), for a program whose path can have white space.
+    pub(crate) fn of(name: impl Into<String>, program: &Path, arguments: &str) -> Self {
+        let step = Self::new(name, "").arg(program.to_string_lossy());
+        arguments.split_whitespace().fold(step, Self::arg)
+    }
+
     /// Adds one word, white space and all.
     pub(crate) fn arg(mut self, word: impl Into<String>) -> Self {
         self.words.push(word.into());

@@ -24,7 +24,7 @@ const { Watch } = require("./watch.js");
 
 /**
  * @typedef {object} ClientOptions
- * @property {string} [program] The path of `rs2p`; by default `RS2P_BIN`, or else found on `PATH`.
+ * @property {string} [program] The path of `rs2p`; by default `RS2P_BIN`, that of the package, or that on `PATH`.
  * @property {number} [timeout] Milliseconds after which a node without a sign of life counts as
  *   `unresponsive`; 15,000 by default. It does not limit a slow command of a working node.
  *   By URL, it also limits how long a call looks for a member.

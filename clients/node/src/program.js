@@ -1,6 +1,8 @@
 "use strict";
 
 const { spawn } = require("node:child_process");
+const { existsSync } = require("node:fs");
+const { join } = require("node:path");
 const { Rs2pError } = require("./error.js");
 
 /** @import { Answer } from "./codec.js" */
@@ -21,7 +23,7 @@ class Program {
   /** @param {string | undefined} program @param {string[]} args @param {number} timeout */
   constructor(program, args, timeout) {
     const { RS2P_BIN, ...env } = process.env;
-    const file = program || RS2P_BIN || "rs2p";
+    const file = program || RS2P_BIN || (existsSync(PACKAGED) ? PACKAGED : "rs2p");
     // Detached, so that a handler of Ctrl-C can still use the node.
     const child = (this.#child = spawn(file, args, { env, detached: true, windowsHide: true }));
     this.#timeout = timeout;
@@ -124,8 +126,12 @@ const LOG_PREFIX = /^\S+Z +WARN /;
 /** By exit status. @type {Record<number, string>} */
 const KINDS = { 2: "usage", 3: "unreachable", 8: "other_network" };
 
+/** Only the packages for one platform have it. */
+const PACKAGED = join(__dirname, "..", "bin", process.platform === "win32" ? "rs2p.exe" : "rs2p");
+
 const INSTALL =
-  "Install rs2p with `cargo install --locked --path crates/cli` in its repository, or from its " +
-  "Python wheel. Put it on PATH, or give its path in RS2P_BIN or the option `program`";
+  "Install the package for this platform, which has the program, or build that with " +
+  "`cargo install --locked --path crates/cli -F nat` in its repository. Put it on PATH, or give " +
+  "its path in RS2P_BIN or the option `program`";
 
 exports.Program = Program;

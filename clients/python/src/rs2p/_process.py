@@ -148,7 +148,10 @@ def find_program(program: Program) -> str:
         raise Unsupported("the Python client needs Unix sockets")
     found = program or os.environ.get("RS2P_BIN") or _installed() or shutil.which("rs2p")
     if not found:
-        raise Unreachable("the program rs2p was not found: install the wheel, or set RS2P_BIN")
+        raise Unreachable(
+            "the program rs2p was not found: install the wheel for this platform, which has it, "
+            "put it on PATH, or set RS2P_BIN"
+        )
     return os.fspath(found)
 
 
