@@ -148,11 +148,8 @@ impl Node {
                 if request.to.is_none() && self.standing.has_withdrawn() {
                     cx.send(from, RING, &RingMessage::Pong { is_member: false });
                 }
-                // The other side may have executed it long ago, and replaced its value since.
-                if matches!(request.op, Op::Write { .. })
-                    && cx.config.partition == Partition::Availability
-                    && self.peers.is_belated(cx.now, from)
-                {
+                // Another attempt may have been executed long ago, and its record replaced or purged since.
+                if matches!(request.op, Op::Write { .. }) && self.peers.is_belated(cx.now, from) {
                     cx.counts.marks.hit(Mark::Belated);
                     self.answer(cx, request.route, Answer::NotReady);
                 } else {

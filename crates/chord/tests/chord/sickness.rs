@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, LockState, NotServing, Partition};
+use rs2p_chord::{ChordConfig, LockState, NotServing, Partition, Table};
 use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
 use rs2p_wire::SubFlag;
 
@@ -337,6 +337,26 @@ fn a_write_that_has_waited_in_a_link_during_a_cut_replaces_no_later_one() {
     net.run_for(30 * SECOND);
     assert_eq!(net.marks("belated"), 1);
     assert_eq!(net.get(ring[0], "key"), Ok(Some("later".into())));
+}
+
+#[test]
+fn a_write_that_has_waited_in_a_link_does_not_revive_a_key_whose_deletion_is_forgotten() {
+    let config = ChordConfig { tombstone_age: SECOND, ..both_modes()[1].clone() };
+    let mut net = Net::settled(5, 1, &config);
+    let ring = net.ring_from("key");
+    let (owner, writer) = (ring[0], ring[1]);
+    let [from, to] = [writer, owner].map(|it| NodeSet::from_iter([it]));
+    let cut = net.sim.add_rule(Rule { from, to, effect: Effect::Block });
+    net.set(writer, "key", 1).unwrap();
+    net.change(owner, |chord, cx| chord.del(cx, "key")).unwrap();
+    time_until(&mut net, |net| net.chord(owner).records().next().is_none());
+    // Only the nodes that have purged the tombstone remember its writers.
+    let next = net.join_as(&config, Some(Table::HOME.position(b"key").point()));
+    time_until(&mut net, |net| net.chord(next).lease().is_some());
+    net.sim.remove_rule(cut);
+    net.run_for(30 * SECOND);
+    assert_eq!(net.get(owner, "key"), Ok(None));
+    assert_eq!(net.marks("belated"), 1);
 }
 
 #[test]
