@@ -11,7 +11,7 @@ use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::replica::{DiskState, Replica};
 use crate::ring::{Ballast, Peers, RING, Reach, RingMessage};
-use crate::space::Contact;
+use crate::space::{Contact, Range};
 use crate::status::NotServing;
 use crate::timeouts::{
     FIRST_HOLD, GRACE, HEALED, INDIRECT_PROBE_LIFETIME, LATE, LONGEST_HOLD, LONGEST_OUTAGE,
@@ -209,9 +209,17 @@ impl Standing {
             self.replicas = largest.unwrap_or(0).max(3).min(cx.config.replicas());
         }
         // A node that is only cut off stays a replica of its heir, and knows few of the members.
+        let has_made_way = |id: &NodeId| {
+            let votes = !is_sound(id) && peers.answers(*id) && !peers.is_failing(*id);
+            votes && replica.known_groups(Range::WHOLE).iter().any(|group| group.contains(id))
+        };
         let has_others = |cause| {
-            let replicas = sound + usize::from(cause == Cause::CutOff);
-            replicas.min(self.replicas - 1) >= needed(cause, self.replicas)
+            let withdrawn = match cause {
+                Cause::CutOff => 1,
+                Cause::Failing if sound > 0 => peers.ids().filter(has_made_way).count(),
+                Cause::Failing | Cause::Slow(_) => 0,
+            };
+            (sound + withdrawn).min(self.replicas - 1) >= needed(cause, self.replicas)
         };
         if let Some((cause, well)) = self.withdrawn {
             let well = if is_well { well + 1 } else { 0 };

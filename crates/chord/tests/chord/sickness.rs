@@ -360,6 +360,31 @@ fn a_write_that_has_waited_in_a_link_does_not_revive_a_key_whose_deletion_is_for
 }
 
 #[test]
+fn a_member_with_a_full_disk_stays_away_while_other_voters_have_only_made_way() {
+    let mut made_way = 0;
+    for place in 1..5 {
+        let (mut net, members) =
+            ring(5, 1, &ChordConfig { replicas: 5, ..both_modes()[1].clone() });
+        let (sick, distant) = (members[0], members[place]);
+        let near = Vec::from_iter(members[1..].iter().copied().filter(|it| *it != distant));
+        net.disks.get_mut(&sick).unwrap().is_full = true;
+        net.write_all(near[0], 30, 0);
+        net.run_for(3 * SECOND);
+        let _cuts = [
+            net.sim.partition_between(&[distant], &near[1..]),
+            net.sim.partition_between(&near[1..2], &near[2..]),
+        ];
+        for _ in 0..60 {
+            net.run_for(SECOND / 2);
+            assert_eq!(net.chord(sick).ring(), None, "{place}");
+        }
+        made_way += usize::from(near[1..].iter().all(|it| net.chord(*it).ring().is_none()));
+        net.write_all(near[0], 30, 100);
+    }
+    assert!(made_way > 0);
+}
+
+#[test]
 fn a_member_is_not_ready_while_its_merge_turns_clients_away() {
     let mut net = Net::settled(3, 1, &ChordConfig::default());
     let ring = net.ring_from("key");
