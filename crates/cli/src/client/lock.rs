@@ -71,6 +71,9 @@ pub(super) async fn run(target: &Target, options: &Options) -> Result<(), Error>
         return Err(Error::usage("no command is given"));
     };
     let mut lease = take(target, options, &mut requests).await?;
+    // `Command` alone finds only files named *.exe, and many tools are batch files.
+    #[cfg(windows)]
+    let program = &which::which(program).map_or_else(|_| program.clone(), OsString::from);
     let mut command = Command::new(program);
     command.args(arguments).env(TOKEN, lease.token().to_string());
     let mut job = match Job::start(&mut command, &requests) {

@@ -14,8 +14,18 @@ use crate::model::spec::CommandSpec;
 ///
 /// White space separates words. Single quotes keep all up to the next one. Double quotes keep all
 /// but a backslash before `"`, `\`, `$` or a backtick. Elsewhere a backslash keeps the character
-/// behind it. Nothing is a comment: people send `#1`.
+/// behind it; on Windows, where paths have them, only a quote or white space. Nothing is a comment:
+/// people send `#1`.
 pub(crate) fn split(line: &str) -> Result<Vec<String>, WordError> {
+    split_with(line, |it| !cfg!(windows) || needs_escape(it))
+}
+
+fn needs_escape(character: Option<char>) -> bool {
+    character.is_some_and(|it| it.is_whitespace() || matches!(it, '\'' | '"'))
+}
+
+/// `escapes`: whether a backslash outside quotes keeps this character, instead of being one itself.
+fn split_with(line: &str, escapes: fn(Option<char>) -> bool) -> Result<Vec<String>, WordError> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
     let mut characters = line.chars().zip(1..).peekable();
@@ -51,7 +61,7 @@ pub(crate) fn split(line: &str) -> Result<Vec<String>, WordError> {
                     }
                 }
             }
-            '\\' => match characters.next() {
+            '\\' if escapes(characters.peek().map(|it| it.0)) => match characters.next() {
                 Some((kept, _)) => word.get_or_insert_default().push(kept),
                 None => return Err(WordError::Dangling { column }),
             },
@@ -270,7 +280,13 @@ mod tests {
     fn what_is_left_open_is_named_with_its_column() {
         assert!(split("send don't").unwrap_err().to_string().contains("' in column 9"));
         assert!(split("a \"b").unwrap_err().to_string().contains("\" in column 3"));
-        assert!(split("a\\").unwrap_err().to_string().contains("column 2"));
+        assert!(split_with("a\\", |_| true).unwrap_err().to_string().contains("column 2"));
+    }
+
+    #[test]
+    fn the_paths_of_windows_keep_their_backslashes() {
+        let words = split_with(r"C:\a\b \\host\share my\ file don\'t C:\", needs_escape).unwrap();
+        assert_eq!(words, [r"C:\a\b", r"\\host\share", "my file", "don't", r"C:\"]);
     }
 
     #[test]
