@@ -362,7 +362,8 @@ fn a_socket_is_not_opened() {
     assert_eq!(directory.notes(&scan), [("share/s".to_owned(), SkipReason::NotAFile)]);
 }
 
-#[cfg(unix)]
+// The file systems of macOS refuse such names.
+#[cfg(target_os = "linux")]
 #[test]
 fn names_that_are_no_text_are_shared_and_kept() {
     use std::ffi::OsStr;
