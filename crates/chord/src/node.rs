@@ -207,6 +207,11 @@ impl Node {
             (_, Op::Check { .. }) if self.legacy.is_present() => {
                 self.answer(cx, request.route, Answer::Checked { has_value: true });
             }
+            (NextHop::Local | NextHop::Peer(_), Op::Find { point, wants_neighbours: true })
+                if self.peers.is_restless(cx.now, *point) && !self.replica.may_need(*point) =>
+            {
+                self.answer(cx, request.route, Answer::NotReady);
+            }
             // Releases up to 0.1.1 would drop it without an answer.
             (NextHop::Peer(peer), op) if self.peers.lacks(peer, op.revision()) => {
                 self.answer(cx, request.route, Answer::Unsupported);
@@ -263,20 +268,13 @@ impl Node {
         }
     }
 
-    /// Whether a node may learn now that its place is in this member's range. One that keeps restarting would
-    /// interrupt each takeover of its range, so it waits until this member has served that.
+    /// Whether a node may learn now that its place is in this member's range.
     fn admits(&mut self, now: Time, id: NodeId) -> bool {
-        let is_back = self.locator.has_just_admitted(now, id);
-        if !self.member.range().is_some_and(|range| range.contains(id)) {
-            // The successor looks itself up, but it may have restarted before this node has noticed.
-            if !is_back {
-                self.locator.on_admitted(now, id);
-            }
-            return !is_back;
-        }
-        let is_ready =
-            if is_back { self.replica.has_served(id) } else { self.replica.lease().is_some() };
-        !is_ready && self.replica.may_need(id) || self.locator.admit(now, id, is_ready)
+        let is_ready = self.replica.lease().is_some();
+        // The successor looks itself up.
+        !self.member.range().is_some_and(|range| range.contains(id))
+            || !is_ready && self.replica.may_need(id)
+            || self.locator.admit(now, is_ready)
     }
 
     fn serve(&mut self, cx: &mut Cx<'_>, route: Route, op: Op) {

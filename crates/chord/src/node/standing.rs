@@ -9,7 +9,7 @@ use rs2p_base::{NodeId, Time, VecMap};
 
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
-use crate::replica::{DiskState, Replica};
+use crate::replica::{DiskState, Epoch, Replica};
 use crate::ring::{Ballast, Peers, RING, Reach, RingMessage};
 use crate::space::{Contact, Range};
 use crate::status::NotServing;
@@ -30,7 +30,8 @@ pub(super) struct Standing {
     /// For how long the peers have known that the node cannot store, and for how long it has been able to again.
     failing: u32,
     healing: u32,
-    is_overfull: bool,
+    /// For how long it has held twice its limits.
+    overfull: u32,
     start: Start,
     /// For how long its line still counts as bad, unless trials pass.
     slow: u32,
@@ -43,7 +44,7 @@ pub(super) struct Standing {
     /// While it has withdrawn: why, and for how long it has had no reason to.
     withdrawn: Option<(Cause, u32)>,
     /// The epoch of a range with a majority that it has given up for the sake of an inherited one, and when.
-    ceded: Option<(u64, Time)>,
+    ceded: Option<(Option<Epoch>, Time)>,
     /// The size of its groups. A small ring has fewer replicas than it is configured for.
     replicas: usize,
     /// How long that has to last, and when the node has last returned.
@@ -84,7 +85,7 @@ impl Standing {
     pub(super) fn problem(&self, peers: &Peers, replica: &Replica) -> Option<NotServing> {
         match self.withdrawn {
             _ if replica.disk() == DiskState::Failed => Some(NotServing::Unsaved),
-            Some((Cause::Failing, _)) if self.is_overfull => Some(NotServing::Overfull),
+            Some((Cause::Failing, _)) if self.overfull > 0 => Some(NotServing::Overfull),
             Some((Cause::Failing, _)) if self.failing > 0 => Some(NotServing::Unsaved),
             Some((Cause::Slow(Ballast::Large), _)) => Some(NotServing::SlowLine),
             Some((Cause::CutOff, _)) => {
@@ -98,12 +99,12 @@ impl Standing {
     }
 
     pub(super) fn is_slow(&self, replica: &Replica) -> bool {
-        self.failing > 0 && replica.disk() >= DiskState::Slow
+        self.failing > 0 && replica.disk() >= DiskState::Late
     }
 
-    /// Whether a failure of the node's storage is so new that it may still withdraw for that.
+    /// Whether the node has held twice its limits so briefly that it may still withdraw for that.
     pub(super) fn may_withdraw(&self, peers: &Peers) -> bool {
-        self.failing < STUCK && peers.members().any(|id| peers.is_sound(id))
+        self.overfull < STUCK && peers.members().any(|id| peers.is_sound(id))
     }
 
     /// Whether a node that has restarted does not know yet that its disk works. Gives the disk something to write.
@@ -224,7 +225,7 @@ impl Standing {
         if let Some((cause, well)) = self.withdrawn {
             let well = if is_well { well + 1 } else { 0 };
             let is_in_vain = self.ceded.is_some_and(|(epoch, at)| {
-                cx.now.since(at) >= TICK * STUCK && replica.granted_epoch(cx.id).get() == epoch
+                cx.now.since(at) >= TICK * STUCK && replica.committed_epoch(cx.id) == epoch
             });
             let stays_away = has_others(cause) && well < self.hold && !is_in_vain;
             self.withdrawn = stays_away.then_some((cause, well));
@@ -245,7 +246,7 @@ impl Standing {
             };
             // A node without a lease serves nothing, and the claims of others would wait for it.
             let is_useless = *cause == Cause::Failing && replica.lease().is_none();
-            let stalls = *cause == Cause::Failing && (replica.is_stalled() || self.is_overfull);
+            let stalls = *cause == Cause::Failing && (replica.is_stalled() || self.overfull > 0);
             let helps = !is_blocked || stalls || groups.blocked.iter().any(suffices);
             has_others(*cause) && (is_useless || helps && groups.reached.iter().all(suffices))
         };
@@ -258,7 +259,7 @@ impl Standing {
         self.hold = if has_relapsed { (2 * self.hold).clamp(first, LONGEST_HOLD) } else { first };
         self.withdrawn = Some((cause, 0));
         let could_serve = cause == Cause::CutOff && !groups.reached.is_empty();
-        self.ceded = could_serve.then(|| (replica.granted_epoch(cx.id).get(), cx.now));
+        self.ceded = could_serve.then(|| (replica.committed_epoch(cx.id), cx.now));
         self.stuck = 0;
         self.blocked = 0;
         self.check_storage(cx, peers, replica);
@@ -276,7 +277,7 @@ impl Standing {
 
     fn cause(&self, now: Time, peers: &Peers, replica: &Replica, groups: &Groups) -> Option<Cause> {
         // The peers hear of a failure first, so that not all members withdraw at once.
-        let is_bad = self.is_overfull
+        let is_bad = self.overfull > 0
             || self.start == Start::TestingDisk
             || replica.disk() == DiskState::Failed
             || !self.present.is_empty()
@@ -306,10 +307,13 @@ impl Standing {
             cx,
             is_due && (self.failing > 0 || self.has_withdrawn() || has_unsaved(replica)),
         );
-        self.is_overfull = replica.store().is_overfull(cx);
+        let is_overfull = replica.store().is_overfull(cx);
+        self.overfull = if is_overfull { self.overfull.saturating_add(1) } else { 0 };
+        // A probe waits for one write, but a reply often for two.
+        let bad_disk = if self.failing > 0 { DiskState::Late } else { DiskState::Slow };
         // No claim should wait for a node that was too slow for its own range.
-        let is_bad = self.is_overfull
-            || replica.disk() >= DiskState::Slow
+        let is_bad = is_overfull
+            || replica.disk() >= bad_disk
             || matches!(self.withdrawn, Some((Cause::Slow(_), well)) if well + HEALED < self.hold);
         self.healing = if is_bad { 0 } else { self.healing.saturating_add(1) };
         let is_failing = is_bad || self.failing > 0 && self.healing < HEALED;

@@ -4,9 +4,9 @@
 //!
 //! | cause | it withdraws | it returns |
 //! | --- | --- | --- |
-//! | a write to its disk fails, or it holds twice its limits | after 0.5 s | when that has been over for 7 s |
+//! | a write to its disk fails, or it holds twice its limits | after 0.5 s | when its disk has been prompt, and it has had room, for 7 s |
 //! | its disk is slow: a reply has waited for 1.5 s | when it has to claim a range, its rounds stall, it lacks a replica that a witness reaches, or after 5 s | likewise |
-//! | it lacks a majority, but a witness reaches the missing replicas | after 0.5 s without a new lease | 1.5 s after it reaches them, or no witness does; after 2.5 s if it has given up a range with a majority, and nobody claims that |
+//! | it lacks a majority, but a witness reaches the missing replicas | after 0.5 s without a new lease | 1.5 s after it reaches them, or no witness does; after 2.5 s if it has given up a range with a majority, and nobody obtains that |
 //! | no round or claim completes despite a quorum, or two timers in a row are 750 ms late | after 2.5 s, or at once; not while one of its replicas is failing | when its trials have passed for 5 s |
 //! | a peer finds its line far slower than another | at once | when its trials with ballast have passed for 5 s |
 //!
@@ -21,7 +21,7 @@ use rs2p_base::NodeId;
 
 use super::history::Branch;
 use super::owner::Owner;
-use super::{DiskState, History, Replica};
+use super::{DiskState, Epoch, History, Replica};
 use crate::config::{ChordConfig, ChordOptions};
 use crate::context::Cx;
 use crate::ring::Peers;
@@ -119,10 +119,9 @@ impl Replica {
         }
     }
 
-    /// Whether this node's lease has a point, and has served the clients that were waiting for it.
-    pub(crate) fn has_served(&self, point: NodeId) -> bool {
-        self.lease().is_some_and(|it| it.range.contains(point))
-            && !self.claimant.planner.is_resting()
+    /// The epoch of the last lease for a point of which this node knows.
+    pub(crate) fn committed_epoch(&self, point: NodeId) -> Option<Epoch> {
+        self.acceptor.promises.at(point).committed.as_ref().map(|group| group.epoch)
     }
 
     /// Whether this node still has to claim a part of the assigned range.

@@ -13,7 +13,7 @@ use crate::context::Cx;
 use crate::event::ChordEvent;
 use crate::space::wire_struct;
 use crate::storage::Store;
-use crate::timeouts::{HUNG_DISK, SUSPECT};
+use crate::timeouts::{GRACE, HUNG_DISK, SUSPECT};
 
 #[derive(Debug, Default)]
 pub(super) struct Disk {
@@ -53,6 +53,8 @@ enum LastWrite {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum DiskState {
     Sound,
+    /// It would be slow for a reply that waits for two writes.
+    Late,
     Slow,
     /// It reports errors, or hangs.
     Failed,
@@ -146,6 +148,8 @@ impl Disk {
             DiskState::Failed
         } else if lag >= SUSPECT.into() {
             DiskState::Slow
+        } else if lag >= GRACE.into() {
+            DiskState::Late
         } else {
             DiskState::Sound
         }

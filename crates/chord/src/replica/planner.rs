@@ -73,10 +73,6 @@ impl Planner {
         self.blocked.is_some()
     }
 
-    pub(super) fn is_resting(&self) -> bool {
-        self.rest > 0
-    }
-
     pub(super) fn blocking(&self) -> &[Vec<NodeId>] {
         &self.blocking
     }
@@ -268,9 +264,16 @@ impl Planner {
             Attempt { wanted, waited: claim.waited(), has_lease: owner.is_some(), may_force };
         let Some((range, quorum)) = self.reach(cx, peers, &all, attempt) else { return false };
 
-        let reported = all.0.iter().map(|(id, _)| *id);
-        let members = self.choose(cx, reported.filter(|id| *id != cx.id && !peers.is_gone(*id)));
         let parts = all.parts(range);
+        // A replica that is only cut off from other nodes is as good as the member that would replace it.
+        let has_made_way = |id| {
+            let is_intact = parts.iter().any(|part| all.is_intact_replica(part, id));
+            !may_force && is_intact && !peers.is_failing(id) && peers.answers(id)
+        };
+        let reported = all.0.iter().filter(|(id, report)| {
+            *id != cx.id && (!peers.is_gone(*id) || !report.has_left && has_made_way(*id))
+        });
+        let mut members = self.choose(cx, reported.map(|(id, _)| *id));
         let replicas = if may_force { members.clone() } else { keep(cx, &all, &parts, &members) };
         let has_reported = |id| all.contains(id);
         let ends_recovery = is_recovering && range == wanted;
@@ -330,6 +333,7 @@ impl Planner {
         let silent_owners =
             owners.filter(|id| is_available && !all.contains(*id) && !peers.answers(*id)).collect();
         claim.proposer.plan(range, replicas, &voters, quorum);
+        members.retain(|id| !is_gone(*id));
         claim.proceed(Terms { members, silent_owners, is_urgent, ends_recovery });
         true
     }

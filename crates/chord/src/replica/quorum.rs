@@ -129,6 +129,12 @@ impl<'a> Reports<'a> {
         self.parts(claimed).iter().filter_map(of_part).max().unwrap_or(0)
     }
 
+    /// Whether a node is a replica of a part other than its owner, and has reported in the run in which it became one.
+    pub(super) fn is_intact_replica(&self, part: &Part<'_>, id: NodeId) -> bool {
+        let mut replicas = part.groups.iter().flat_map(|group| group.replicas.iter().skip(1));
+        replicas.any(|it| it.0.id == id && self.of(it, Trust::Runs).is_some())
+    }
+
     /// Whether a replica has reported that should have the records of a part.
     pub(super) fn has_survivors(&self, part: &Part<'_>) -> bool {
         part.all(|group| {

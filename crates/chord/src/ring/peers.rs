@@ -6,6 +6,7 @@
 
 mod lines;
 mod rings;
+mod runs;
 mod sickness;
 
 use std::mem;
@@ -15,6 +16,7 @@ use rs2p_base::{Capability, Endpoint, Handshake, LinkId, NodeId, RequestId, Time
 
 pub(crate) use self::lines::Ballast;
 use self::lines::Trials;
+use self::runs::Runs;
 use super::flow::Flow;
 use super::message::{Hello, RING, RingMessage};
 use crate::context::{Cx, Timer};
@@ -49,6 +51,7 @@ pub(crate) struct Peers {
     checked: Time,
     has_changed: bool,
     trials: Trials,
+    runs: Runs,
     /// The number of peers at which the mesh rejects further ones.
     pub(crate) capacity: usize,
 }
@@ -293,6 +296,7 @@ impl Peers {
     pub(crate) fn release_unused(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now;
         self.unreachable.retain(|_, at| now.since(*at) < UNUSED_AFTER);
+        self.runs.forget_old(now, |id| self.peers.contains_key(&id));
         let is_unused = |peer: &Peer| {
             let used = peer.heard.max(peer.needed.unwrap_or_default());
             // A suspect may be beyond a partition, and its link finds the other ring later.
@@ -350,6 +354,9 @@ impl Peers {
         };
         self.peers.insert(id, peer);
         self.unreachable.remove(&id);
+        if let Some(instance) = handshake.instance {
+            self.runs.on_connected(cx.now, id, instance);
+        }
         self.expect_reply(cx, id);
     }
 

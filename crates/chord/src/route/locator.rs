@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use rs2p_base::{NodeId, Time};
+use rs2p_base::Time;
 
 use super::calls::{Caller, Calls, Completed};
 use super::message::{Answer, Op, Reply};
@@ -17,8 +17,6 @@ pub(crate) struct Locator {
     had_members: bool,
     /// Since when this member has counted the nodes that it admits, and how many they are.
     admitted: (Time, u32),
-    /// The last of them, and when.
-    last: Option<(NodeId, Time)>,
     /// Since when it has turned nodes away because it is not ready for them.
     closed: Option<Time>,
 }
@@ -63,7 +61,7 @@ impl Locator {
     ///
     /// A ring grows faster than its leases move. Without this limit, thousands of nodes that start
     /// together would all claim their ranges from the first one.
-    pub(crate) fn admit(&mut self, now: Time, id: NodeId, is_ready: bool) -> bool {
+    pub(crate) fn admit(&mut self, now: Time, is_ready: bool) -> bool {
         self.closed = (!is_ready).then(|| self.closed.unwrap_or(now));
         // The lease may depend on the node that wants to join.
         if self.closed.is_some_and(|since| now.since(since) < LONGEST_CLOSED) {
@@ -74,19 +72,7 @@ impl Locator {
             (*since, *count) = (now, 0);
         }
         *count = count.saturating_add(1);
-        if *count <= MAX_ADMITTED {
-            self.on_admitted(now, id);
-            return true;
-        }
-        false
-    }
-
-    pub(crate) fn on_admitted(&mut self, now: Time, id: NodeId) {
-        self.last = Some((id, now));
-    }
-
-    pub(crate) fn has_just_admitted(&self, now: Time, id: NodeId) -> bool {
-        self.last.is_some_and(|(last, at)| last == id && now.since(at) < LONGEST_CLOSED)
+        *count <= MAX_ADMITTED
     }
 
     pub(crate) fn on_completed(

@@ -58,6 +58,11 @@ impl Peers {
         revived.is_some_and(|at| now.since(at) < RECENT)
     }
 
+    /// Whether a node keeps restarting, and has to run for some time before it joins.
+    pub(crate) fn is_restless(&self, now: Time, id: NodeId) -> bool {
+        self.runs.is_restless(now, id)
+    }
+
     pub(crate) fn is_failing(&self, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.is_failing)
     }
