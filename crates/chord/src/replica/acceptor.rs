@@ -251,7 +251,7 @@ impl Acceptor {
         };
         self.on_commit(cx, store, range, epoch);
         if cx.config.partition == Partition::Availability && range.from != cx.id {
-            self.leases.on_round(cx.now, range);
+            self.leases.on_round(cx.now, range, epoch);
         }
         // A node without room still needs the deletions that follow a refused record.
         let mut is_stored = true;

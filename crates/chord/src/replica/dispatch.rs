@@ -83,6 +83,11 @@ impl Replica {
                 acceptor.leases.on_resigned(from, epoch);
                 claimant.is_due = true;
             }
+            // An owner that does not hear this node would keep its heir waiting for its lease. It polls for the round.
+            ReplicaMessage::Replicate { end, epoch, .. }
+                if cx.config.partition == Partition::Availability
+                    && peers.is_suspect(from)
+                    && acceptor.promises.granted(up_to(end), epoch).is_some() => {}
             ReplicaMessage::Replicate { number, end, epoch, batch } => {
                 let is_renewal = batch.records.is_empty();
                 for (_, record) in &batch.records {

@@ -21,6 +21,7 @@ pub(super) struct Leases {
 struct Age {
     ticks: u32,
     since: Option<Time>,
+    epoch: Epoch,
 }
 
 impl Age {
@@ -35,15 +36,18 @@ impl Age {
 impl Leases {
     /// The last run of this node may have renewed any lease.
     pub(super) fn on_restart(&mut self) {
-        self.rounds.insert(None, Age { ticks: 0, since: None });
+        self.rounds.insert(None, Age { ticks: 0, since: None, epoch: Epoch::NONE });
     }
 
-    pub(super) fn on_round(&mut self, now: Time, range: Range) {
+    pub(super) fn on_round(&mut self, now: Time, range: Range, epoch: Epoch) {
         let has_room = self.rounds.len() < MAX_RANGES;
-        self.rounds.insert(has_room.then_some(range), Age { ticks: 0, since: Some(now) });
+        self.rounds.insert(has_room.then_some(range), Age { ticks: 0, since: Some(now), epoch });
     }
 
+    /// The heir may have no link to the owner, and then learns of this from the reports of its voters.
     pub(super) fn on_resigned(&mut self, owner: NodeId, epoch: Epoch) {
+        self.rounds
+            .retain(|range, age| range.is_none_or(|it| it.from != owner) || age.epoch > epoch);
         if self.resigned.len() < MAX_RANGES {
             self.resigned.insert((owner, epoch), 0);
         }
@@ -98,20 +102,31 @@ mod tests {
     #[test]
     fn the_end_of_a_lease_expires_while_its_owner_renews_the_rest() {
         let mut leases = Leases::default();
-        leases.on_round(START, range(10, 30));
+        leases.on_round(START, range(10, 30), Epoch::FIRST);
         for ticks in 0..=LEASE_EXPIRED {
             assert_eq!(leases.quiet(START, range(20, 30)), u64::from(ticks.saturating_sub(1)));
             leases.on_tick();
-            leases.on_round(START, range(10, 20));
+            leases.on_round(START, range(10, 20), Epoch::FIRST);
         }
         let quiet = [range(20, 30), range(10, 30), range(5, 15)].map(|it| leases.quiet(START, it));
         assert_eq!(quiet.map(ticks_left), [0, 0, LEASE_EXPIRED + 1]);
     }
 
     #[test]
+    fn a_replica_reports_a_lease_as_expired_once_its_owner_has_given_it_up() {
+        let (mut leases, owned) = (Leases::default(), range(10, 30));
+        leases.on_round(START, owned, Epoch::new(7));
+        let left = [(owned.to, 7), (owned.from, 6), (owned.from, 7)].map(|(owner, epoch)| {
+            leases.on_resigned(owner, Epoch::new(epoch));
+            ticks_left(leases.quiet(START, range(5, 30)))
+        });
+        assert_eq!(left, [LEASE_EXPIRED + 1, LEASE_EXPIRED + 1, 0]);
+    }
+
+    #[test]
     fn the_clock_decides_only_whether_the_first_tick_was_a_whole_one() {
         let mut leases = Leases::default();
-        leases.on_round(START, range(10, 30));
+        leases.on_round(START, range(10, 30), Epoch::FIRST);
         (0..3).for_each(|_| leases.on_tick());
         let quiet = [2, 3, 1_000].map(|it| leases.quiet(START + TICK * it, range(5, 30)));
         assert_eq!(quiet, [2, 3, 3]);
@@ -122,7 +137,7 @@ mod tests {
         let (mut restarted, mut flooded) = (Leases::default(), Leases::default());
         restarted.on_restart();
         for end in 11..1_000 {
-            flooded.on_round(START, range(10, end));
+            flooded.on_round(START, range(10, end), Epoch::FIRST);
         }
         assert_eq!(flooded.rounds.len(), MAX_RANGES + 1);
         for mut leases in [restarted, flooded] {

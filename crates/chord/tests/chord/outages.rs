@@ -8,7 +8,7 @@ use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
 use crate::chord::bench::{Bench, REPLICA, binary, contact, id, list};
 use crate::chord::disks;
 use crate::chord::majorities::consistency;
-use crate::chord::network::{Net, SECOND};
+use crate::chord::network::{Net, SECOND, both_modes};
 
 /// A consistent ring with disks. The owner of "key" comes first, then its replicas, and its successor last.
 fn ring(nodes: usize, replicas: usize) -> (Net, Vec<NodeIndex>, ChordConfig) {
@@ -228,4 +228,108 @@ fn a_restarted_owner_does_not_wait_for_the_lease_of_its_last_run() {
     time_until(&mut net, |net| net.chord(ring[0]).ring().is_some());
     let time = time_until(&mut net, |net| net.chord(ring[0]).lease().is_some());
     assert!(time < SECOND * 3 / 2, "{time:?}");
+}
+
+#[test]
+fn a_replica_that_has_only_made_way_stays_in_the_groups_that_reach_it() {
+    let (mut net, ring, _) = ring(5, 3);
+    // The second replica of the owner is cut off from its own replicas.
+    let _cut = net.sim.partition_between(&ring[2..3], &ring[3..]);
+    time_until(&mut net, |net| net.chord(ring[2]).ring().is_none());
+    net.run_for(10 * SECOND);
+    net.sim.crash(ring[1], Crash::Process);
+    net.sim.crash(ring[3], Crash::Process);
+    assert_eq!(net.set(ring[0], "key", 1), Ok(()));
+}
+
+#[test]
+fn a_disk_that_has_failed_counts_again_only_when_two_writes_in_a_row_would_be_in_time() {
+    let (mut net, ring, _) = ring(3, 3);
+    net.disks.get_mut(&ring[0]).unwrap().is_full = true;
+    net.set(ring[1], "key", 1).unwrap();
+    time_until(&mut net, |net| net.chord(ring[0]).ring().is_none());
+    let disk = net.disks.get_mut(&ring[0]).unwrap();
+    (disk.is_full, disk.write_delay) = (false, SECOND * 9 / 10);
+    for _ in 0..60 {
+        net.run_for(SECOND / 2);
+        assert_eq!(net.chord(ring[0]).serves(), Err(NotServing::Unsaved));
+    }
+    net.disks.get_mut(&ring[0]).unwrap().write_delay = SECOND * 2 / 5;
+    time_until(&mut net, |net| net.chord(ring[0]).serves().is_ok());
+}
+
+#[test]
+fn an_owner_with_a_slow_disk_refuses_no_write_when_it_reaches_twice_its_limit() {
+    let (mut net, ring, config) = ring(3, 3);
+    restart(&mut net, ring[0], &ChordConfig { max_records: 30, ..config });
+    net.run_for(10 * SECOND);
+    let range = net.chord(ring[0]).lease().unwrap().range;
+    let is_owned = |key: &String| range.contains(Table::HOME.position(key.as_bytes()).point());
+    net.disks.get_mut(&ring[0]).unwrap().write_delay = 2 * SECOND;
+    for _ in 0..50 {
+        net.set(ring[1], "key", 1).unwrap();
+        net.run_for(SECOND / 10);
+    }
+    assert!(net.chord(ring[0]).lease().is_some());
+    let keys = (0..10_000).map(|it| format!("key {it}")).filter(is_owned).take(70);
+    let set = |key| net.call(ring[1], |chord, cx| chord.set(cx, key, &1.into())).unwrap().unwrap();
+    for request in Vec::from_iter(keys.map(set)) {
+        assert_eq!(net.written(ring[1], request), Ok(None));
+    }
+    assert_eq!(net.chord(ring[0]).serves(), Err(NotServing::Overfull));
+}
+
+#[test]
+fn an_owner_that_hears_nobody_does_not_prolong_the_wait_for_its_lease() {
+    let (mut net, _) = disks::ring(3, 1, &ChordConfig::default());
+    let ring = net.ring_from("key");
+    let (from, to) = (NodeSet::all(), NodeSet::from_iter([ring[0]]));
+    net.sim.add_rule(Rule { from, to, effect: Effect::Block });
+    let home = Table::HOME.position(b"key").point();
+    let has_key = |net: &Net| net.chord(ring[1]).lease().is_some_and(|it| it.range.contains(home));
+    let mut without_lease = 0;
+    for step in 0..200 {
+        // Each write begins a round, until four are in flight.
+        if step % 24 == 0 {
+            net.call(ring[0], |chord, cx| chord.del(cx, format!("key {step}")).unwrap());
+            net.call(ring[0], |chord, cx| chord.get(cx, "key").unwrap());
+        }
+        net.run_for(SECOND / 20);
+        without_lease += u32::from(net.chord(ring[1]).lease().is_none());
+    }
+    assert!(has_key(&net));
+    assert!(without_lease < 10, "{without_lease} times 50 ms");
+}
+
+#[test]
+fn a_member_that_has_made_way_returns_although_it_has_granted_a_claim_that_fails() {
+    for tenths in [26, 30, 34] {
+        let (mut net, ring, _) = ring(9, 3);
+        // The owner inherits a range whose majority only other members reach.
+        let _cut = net.sim.partition_between(&ring[..2], &ring[8..]);
+        net.sim.crash(ring[7], Crash::Process);
+        net.run_for(SECOND * tenths / 10);
+        // Its heir needs a voter whose disk hangs.
+        net.sim.crash(ring[2], Crash::Process);
+        net.disks.get_mut(&ring[3]).unwrap().write_delay = 60 * SECOND;
+        let time = longest_write(&mut net, ring[5]);
+        assert!(time < 5 * SECOND, "after {tenths}/10 s: {time:?}");
+    }
+}
+
+#[test]
+fn a_member_that_keeps_restarting_leaves_its_range_to_its_heir_until_a_run_lasts() {
+    for config in both_modes() {
+        let (mut net, _) = disks::ring(3, 1, &config);
+        let ring = net.ring_from("key");
+        let joined = [(); 5].map(|()| {
+            restart(&mut net, ring[0], &config);
+            net.run_for(4 * SECOND);
+            net.chord(ring[0]).ring().is_some()
+        });
+        assert_eq!(joined, [true, false, false, false, false]);
+        assert_eq!(net.set(ring[0], "key", 1), Ok(()));
+        let time = time_until(&mut net, |net| net.chord(ring[0]).serves().is_ok());
+        assert!(time < 4 * SECOND, "{time:?}");
+    }
 }
