@@ -110,8 +110,7 @@ impl Node {
         if is_from_peer && self.peers.on_link_used(from, received.link()) {
             self.on_slow(cx);
         }
-        let is_direct =
-            is_from_peer && self.peers.on_heard(cx.now, from, received.message().time());
+        let is_direct = is_from_peer && self.peers.on_heard(cx, from, received.message().time());
         match received.sub_flag()? {
             SubFlag::Other(RING) if is_direct => match Wire::read(packet)? {
                 RingMessage::Present { members } if self.peers.is_live_member(from) => {
@@ -148,8 +147,7 @@ impl Node {
                 if request.to.is_none() && self.standing.has_withdrawn() {
                     cx.send(from, RING, &RingMessage::Pong { is_member: false });
                 }
-                // Another attempt may have been executed long ago, and its record replaced or purged since.
-                if matches!(request.op, Op::Write { .. }) && self.peers.is_belated(cx.now, from) {
+                if matches!(request.op, Op::Write { .. }) && self.peers.is_belated(cx, from) {
                     cx.counts.marks.hit(Mark::Belated);
                     self.answer(cx, request.route, Answer::NotReady);
                 } else {

@@ -134,6 +134,9 @@ impl Member {
             }
             RingMessage::Unheard { by } => peers.on_unheard(cx, by),
             RingMessage::Trial { number, ballast } => Peers::on_trial(cx, from, number, ballast),
+            RingMessage::Tried { number, ballast } if ballast.is_empty() => {
+                peers.on_end_of_backlog(from, number)
+            }
             RingMessage::Tried { number, .. } => peers.on_tried(cx, from, number),
             RingMessage::Slow { id } => {
                 if peers.is_sound(from) {

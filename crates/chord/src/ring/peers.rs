@@ -4,6 +4,7 @@
 //! messages do not show that it hears this node. The detector counts its own ticks instead of reading the clock, so a
 //! node that was paused suspects no peer for that.
 
+mod backlogs;
 mod lines;
 mod rings;
 mod runs;
@@ -406,15 +407,16 @@ impl Peers {
     }
 
     /// A message with this timestamp has arrived. Returns whether it is from one of these peers.
-    pub(crate) fn on_heard(&mut self, now: Time, id: NodeId, sent: u64) -> bool {
+    pub(crate) fn on_heard(&mut self, cx: &mut Cx<'_>, id: NodeId, sent: u64) -> bool {
+        let now = cx.now;
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         let lag = now.as_secs().wrapping_sub(sent).cast_signed();
         let delay = peer.lag.replace(lag).map_or(0, |before| lag.saturating_sub(before));
         // A large message takes its time on any thin line.
         let is_old = delay >= LONG_SILENCE.as_secs().cast_signed() && !peer.flow.needs_ticks();
-        if now.since(mem::replace(&mut peer.heard, now)) >= LONG_SILENCE
-            && (peer.is_suspect() || is_old)
-        {
+        let is_revived = now.since(mem::replace(&mut peer.heard, now)) >= LONG_SILENCE
+            && (peer.is_suspect() || is_old);
+        if is_revived {
             peer.revived = Some(now);
         }
         peer.flow.on_message();
@@ -424,6 +426,9 @@ impl Peers {
         if peer.greeting != Greeting::Awaited && peer.hello.is_some() && may_hear {
             self.has_changed |= peer.is_suspect();
             peer.owes = None;
+        }
+        if is_revived {
+            self.find_end_of_backlog(cx, id, now);
         }
         true
     }

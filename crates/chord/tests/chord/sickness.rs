@@ -341,12 +341,24 @@ fn a_write_that_has_waited_in_a_link_during_a_cut_replaces_no_later_one() {
 
 #[test]
 fn a_write_that_has_waited_in_a_link_does_not_revive_a_key_whose_deletion_is_forgotten() {
+    repeat_a_forgotten_write_behind(0);
+}
+
+#[test]
+fn neither_does_one_that_arrives_seconds_after_the_first_message_of_that_link() {
+    repeat_a_forgotten_write_behind(400);
+}
+
+fn repeat_a_forgotten_write_behind(reads: usize) {
     let config = ChordConfig { tombstone_age: SECOND, ..both_modes()[1].clone() };
     let mut net = Net::settled(5, 1, &config);
     let ring = net.ring_from("key");
     let (owner, writer) = (ring[0], ring[1]);
     let [from, to] = [writer, owner].map(|it| NodeSet::from_iter([it]));
     let cut = net.sim.add_rule(Rule { from, to, effect: Effect::Block });
+    for _ in 0..reads {
+        net.call(writer, |chord, cx| chord.get(cx, "key").unwrap());
+    }
     net.set(writer, "key", 1).unwrap();
     net.change(owner, |chord, cx| chord.del(cx, "key")).unwrap();
     time_until(&mut net, |net| net.chord(owner).records().next().is_none());
@@ -354,6 +366,7 @@ fn a_write_that_has_waited_in_a_link_does_not_revive_a_key_whose_deletion_is_for
     let next = net.join_as(&config, Some(Table::HOME.position(b"key").point()));
     time_until(&mut net, |net| net.chord(next).lease().is_some());
     net.sim.remove_rule(cut);
+    net.sim.slow_down(owner, SECOND / 100);
     net.run_for(30 * SECOND);
     assert_eq!(net.get(owner, "key"), Ok(None));
     assert_eq!(net.marks("belated"), 1);

@@ -52,12 +52,6 @@ impl Peers {
         self.peers.get(&id).is_some_and(|peer| now.since(peer.heard) < RECENT)
     }
 
-    /// Whether the messages of a peer may have waited in its link during a cut or a pause.
-    pub(crate) fn is_belated(&self, now: Time, id: NodeId) -> bool {
-        let revived = self.peers.get(&id).and_then(|peer| peer.revived);
-        revived.is_some_and(|at| now.since(at) < RECENT)
-    }
-
     /// Whether a node keeps restarting, and has to run for some time before it joins.
     pub(crate) fn is_restless(&self, now: Time, id: NodeId) -> bool {
         self.runs.is_restless(now, id)

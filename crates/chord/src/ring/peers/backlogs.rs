@@ -1,0 +1,35 @@
+//! Notices messages that have waited in their link during a cut or a pause.
+//!
+//! A write among them may have been repeated on another route long ago, and its record replaced or purged since.
+
+use bytes::Bytes;
+use rs2p_base::{NodeId, Time};
+
+use super::Peers;
+use crate::context::Cx;
+use crate::ring::message::{RING, RingMessage};
+use crate::timeouts::RECENT;
+
+impl Peers {
+    /// Whether the present message of a peer may be such a one. If so, the peer is asked to mark the last of them.
+    pub(crate) fn is_belated(&self, cx: &mut Cx<'_>, id: NodeId) -> bool {
+        let Some(revived) = self.peers.get(&id).and_then(|peer| peer.revived) else { return false };
+        self.find_end_of_backlog(cx, id, revived);
+        // Earlier releases cannot mark it.
+        self.knows_branches(id) || cx.now.since(revived) < RECENT
+    }
+
+    /// The answer follows all that the peer has sent so far.
+    pub(super) fn find_end_of_backlog(&self, cx: &mut Cx<'_>, id: NodeId, revived: Time) {
+        if self.knows_branches(id) && cx.has_room(id) {
+            let trial = RingMessage::Trial { number: revived.as_millis(), ballast: Bytes::new() };
+            cx.send(id, RING, &trial);
+        }
+    }
+
+    pub(in crate::ring) fn on_end_of_backlog(&mut self, id: NodeId, number: u64) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.revived.take_if(|at| at.as_millis() == number);
+        }
+    }
+}
