@@ -133,7 +133,9 @@ impl Standing {
         }
     }
 
-    pub(super) fn on_present(&mut self, peers: &Peers, members: Vec<Contact>) {
+    /// Returns whether the node has waited for this answer to withdraw.
+    pub(super) fn on_present(&mut self, peers: &Peers, members: Vec<Contact>) -> bool {
+        let has_waited = self.blocked > 0 && self.present.is_empty();
         for contact in members.into_iter().filter(|it| peers.reach(it.id) != Reach::Live) {
             let has_room =
                 self.present.len() < MAX_PRESENT || self.present.contains_key(&contact.id);
@@ -141,6 +143,7 @@ impl Standing {
                 self.present.insert(contact.id, (contact, self.ticks));
             }
         }
+        has_waited && !self.present.is_empty()
     }
 
     pub(super) fn flush(&mut self, cx: &mut Cx<'_>, replica: &Replica) {

@@ -1,5 +1,6 @@
 //! A member that is half broken does no more harm than a dead one.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rs2p_chord::{ChordConfig, LockState, NotServing, Partition, Table};
@@ -102,24 +103,28 @@ fn a_member_that_is_cut_off_counts_itself_among_the_replicas_of_its_heir() {
 }
 
 #[test]
-fn an_heir_serves_a_new_lease_before_it_makes_way_too() {
+fn an_heir_serves_a_new_lease_for_the_waiting_clients_and_then_makes_way_at_once() {
     let mut net = Net::settled(7, 2, &ChordConfig { replicas: 4, ..both_modes()[1].clone() });
     let ring = net.ring();
     // Two groups are split evenly, so all members between them and the bridge withdraw in turn.
     let sides = [[0, 1, 3], [2, 5, 6]].map(|side| side.map(|it| ring[it]));
     let _cut = net.sim.partition_between(&sides[0], &sides[1]);
     let mut leases = [(0, net.sim.elapsed()); 7];
+    let mut withdrawn = BTreeMap::new();
     for _ in 0..1_500 {
         net.run_for(SECOND / 100);
         for (node, (epoch, since)) in ring.iter().zip(&mut leases) {
             if let Some(lease) = net.chord(*node).lease().filter(|it| it.epoch != *epoch) {
                 (*epoch, *since) = (lease.epoch, net.sim.elapsed());
             } else if net.chord(*node).ring().is_none() {
-                assert!(net.sim.elapsed() - *since >= SECOND / 2, "node {node}");
+                withdrawn.entry(*node).or_insert(net.sim.elapsed() - *since);
             }
         }
     }
     assert!(net.marks("withdrawn") >= 5);
+    // Clients try again after 160 ms.
+    let shortest = withdrawn.into_values().min().unwrap();
+    assert!((SECOND / 4..SECOND / 2).contains(&shortest), "{shortest:?}");
 }
 
 #[test]
