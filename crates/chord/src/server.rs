@@ -109,16 +109,13 @@ fn run(
             let record = permit.store().load(slot).ok()?;
             (Some(slot), Answer::Record { record })
         }
-        Op::List { from } => {
-            (None, permit.qualify(ZERO, listing::list(store, from, lease.range.to, &[], false)))
-        }
+        Op::List { from } => (None, listing::list(permit, from, &[], false)),
         Op::Scan { from, prefix, order: Some(order), .. } => {
             (None, permit.qualify(ZERO, listing::sorted(cx, permit, from, &prefix, &order)))
         }
-        Op::Scan { from, prefix, counts, .. } => (
-            None,
-            permit.qualify(ZERO, listing::list(store, from, lease.range.to, &prefix, counts)),
-        ),
+        Op::Scan { from, prefix, counts, .. } => {
+            (None, listing::list(permit, from, &prefix, counts))
+        }
         Op::Write { slot, key, change, earlier: Some(earlier), .. }
             if !execute::may_precede(slot, key.as_deref(), &earlier, &change) =>
         {

@@ -9,17 +9,12 @@ use crate::context::Cx;
 use crate::replica::Permit;
 use crate::route::{Answer, Item, Op, Order};
 use crate::space::{Expiry, Range, Signed, ZERO};
-use crate::storage::Store;
 
-/// Lists the keys with a prefix, or `counts` them, from a point up to the end of the owner's range or of the ring.
-pub(super) fn list(
-    store: &Store,
-    from: NodeId,
-    end: NodeId,
-    prefix: &[u8],
-    counts: bool,
-) -> Answer {
-    let mut next = Some(end).filter(|end| *end > from);
+/// Lists the keys with a prefix, or `counts` them, from a point up to the end of the owner's range or of the ring, or up
+/// to a part with unknown keys.
+pub(super) fn list(permit: &Permit<'_>, from: NodeId, prefix: &[u8], counts: bool) -> Answer {
+    let store = permit.store();
+    let mut next = Some(permit.end_of_known()).filter(|end| *end > from);
     let (mut keys, mut bytes, mut count): (Vec<Bytes>, _, _) = (Vec::new(), 0, 0);
     for (scanned, (slot, record)) in
         store.candidates(Range { from, to: next.unwrap_or(ZERO) }, prefix).enumerate()
@@ -41,7 +36,8 @@ pub(super) fn list(
             }
         }
     }
-    if counts { Answer::Counted { count, next } } else { Answer::Listed { keys, next } }
+    let page = if counts { Answer::Counted { count, next } } else { Answer::Listed { keys, next } };
+    permit.qualify(next.unwrap_or(ZERO), page)
 }
 
 /// Lists the keys of the same part of the ring in their own order, with the values that need no wait.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rs2p_base::NodeId;
 use rs2p_chord::{
     Chord, ChordConfig, ChordEvent, ChordOptions, LockState, MemoryStorage, ReadError,
     RecoverError, Table, Unavailable, WriteError,
@@ -218,21 +219,37 @@ fn is_unknown<T>(result: &Result<T, ReadError>) -> bool {
 fn can_list(net: &mut Net, node: NodeIndex) -> bool {
     let mut from = None;
     loop {
-        net.call(node, |chord, cx| chord.list(cx, from)).unwrap().unwrap();
-        let until = net.sim.elapsed() + 10 * SECOND;
-        let page =
-            std::iter::from_fn(|| net.next_event(until)).find_map(|(_, event)| match event {
-                ChordEvent::Listed { result, .. } => Some(result),
-                _ => None,
-            });
-        let page = page.unwrap();
-        if is_unknown(&page) {
+        let next = list(net, node, from);
+        if is_unknown(&next) {
             return false;
         }
-        from = page.unwrap().1;
+        from = next.unwrap();
         if from.is_none() {
             return true;
         }
+    }
+}
+
+/// Returns where the next page begins.
+fn list(net: &mut Net, node: NodeIndex, from: Option<NodeId>) -> Result<Option<NodeId>, ReadError> {
+    net.call(node, |chord, cx| chord.list(cx, from)).unwrap().unwrap();
+    let until = net.sim.elapsed() + 10 * SECOND;
+    let page = std::iter::from_fn(|| net.next_event(until)).find_map(|(_, event)| match event {
+        ChordEvent::Listed { result, .. } => Some(result),
+        _ => None,
+    });
+    page.unwrap().map(|(_, next)| next)
+}
+
+#[test]
+fn a_page_of_a_listing_ends_where_the_unknown_keys_begin() {
+    for seed in 0..3 {
+        let (mut net, _, left) = without_stores(seed);
+        let owned = net.chord(left[0]).lease().unwrap().range;
+        // The first page can end at zero.
+        let next = list(&mut net, left[1], Some(owned.from)).unwrap();
+        let next = next.or_else(|| list(&mut net, left[1], None).unwrap());
+        assert!(owned.contains(next.unwrap()) && is_unknown(&list(&mut net, left[1], next)));
     }
 }
 
