@@ -510,16 +510,21 @@ impl Claim {
             self.wait.ticks = 0;
             self.has_progressed = true;
         }
-        let (reports, range) = (self.proposer.reports().0.into_iter(), self.range());
-        let unfinished = reports
-            .filter(|(id, it)| !acceptor.pull(cx, out, *id, range, it.head))
-            .map(|(id, _)| id);
-        if self.step() == Step::Prefetch {
-            // One at a time, because they have the same records.
-            return unfinished.take(1).collect();
+        let (mut unfinished, mut has_copy) = (Vec::new(), false);
+        for (id, report) in self.proposer.reports().0 {
+            if acceptor.pull(cx, out, id, self.range(), report.head) {
+                has_copy |= id != cx.id && report.head > 0;
+                continue;
+            }
+            unfinished.push(id);
+            // They have the same records, so one at a time. But clients must not wait for each to confirm that.
+            if self.step() == Step::Prefetch && !(has_copy && self.terms.is_urgent) {
+                break;
+            }
         }
-        let unfinished = Vec::from_iter(unfinished);
-        self.proposer.on_fetched(&unfinished);
+        if self.step() == Step::Fetch {
+            self.proposer.on_fetched(&unfinished);
+        }
         unfinished
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rs2p_chord::{ChordConfig, NotServing, Range, Table};
-use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
+use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 
 use crate::chord::bench::{Bench, REPLICA, binary, contact, id, list};
 use crate::chord::disks;
@@ -332,4 +332,22 @@ fn a_member_that_keeps_restarting_leaves_its_range_to_its_heir_until_a_run_lasts
         let time = time_until(&mut net, |net| net.chord(ring[0]).serves().is_ok());
         assert!(time < 4 * SECOND, "{time:?}");
     }
+}
+
+#[test]
+fn a_takeover_needs_no_more_round_trips_with_more_voters() {
+    let times = [4, 7].map(|replicas| {
+        let latency = Latency::uniform(SECOND / 20, SECOND / 20);
+        let mut net = Net::within(1, Network { latency, ..Network::default() });
+        for _ in 0..7 {
+            net.join(&ChordConfig { replicas, ..consistency() });
+            net.run_for(10 * SECOND);
+        }
+        let ring = net.ring_from("key");
+        net.write_all(ring[1], 50, 0);
+        let end = net.chord(ring[0]).lease().unwrap().range.to;
+        net.sim.crash(ring[0], Crash::Process);
+        time_until(&mut net, |net| net.chord(ring[1]).lease().is_some_and(|it| it.range.to == end))
+    });
+    assert!(times[1] < times[0] + SECOND / 10, "{times:?}");
 }
