@@ -30,6 +30,8 @@ pub(super) struct Planner {
     avoided: VecMap<NodeId, Time>,
     /// For how many ticks a part of the range has lacked a quorum.
     blocked: Option<u32>,
+    /// For how many ticks its claims have failed, since this node last began one with a lease.
+    unleased: u32,
     /// The groups of which no majority has reported. The node's own promises can be older.
     blocking: Vec<Vec<NodeId>>,
     /// The voters that a claim has lost while the range was out of service, and until when they count as sick.
@@ -101,6 +103,7 @@ impl Planner {
         self.rest = self.rest.saturating_sub(1);
         self.footing.on_tick();
         self.blocked = self.blocked.map(|ticks| ticks.saturating_add(1));
+        self.unleased = self.unleased.saturating_add(1);
     }
 
     pub(super) fn on_obtained(&mut self, cx: &Cx<'_>, claim: &Claim) {
@@ -187,6 +190,9 @@ impl Planner {
         }
         self.attempts = self.attempts.saturating_add(1);
         self.missing.clear();
+        if owner.is_some() {
+            self.unleased = 0;
+        }
         let width = if self.blocked.is_some() { WIDE_PROBE } else { 0 };
         let mut further: Vec<_> = peers.members_before(cx.id).take(width).collect();
         if self.blocked.is_some() && cx.config.replicas() == 1 {
@@ -388,9 +394,11 @@ impl Planner {
         } else {
             FORCE
         };
+        // Earlier claims have waited for the same replicas.
+        let outage = if has_lease { ticks } else { ticks.max(self.unleased) };
         if may_force && ticks >= force_after {
             obtainable(Trust::Disks).filter(is_whole).or(Some((wanted, Quorum::Forced)))
-        } else if ticks >= if is_slow { LONGEST_OUTAGE } else { UNREACHABLE } {
+        } else if outage >= if is_slow { LONGEST_OUTAGE } else { UNREACHABLE } {
             obtainable(Trust::Disks)
         } else {
             certain

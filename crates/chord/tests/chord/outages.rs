@@ -351,3 +351,17 @@ fn a_takeover_needs_no_more_round_trips_with_more_voters() {
     });
     assert!(times[1] < times[0] + SECOND / 10, "{times:?}");
 }
+
+#[test]
+fn a_restarted_owner_that_has_waited_for_a_dial_counts_its_own_disk_at_once() {
+    let config = ChordConfig::default();
+    let (mut net, _) = disks::ring(5, 1, &config);
+    let ring = net.ring_from("key");
+    net.set(ring[0], "key", 1).unwrap();
+    let _cut = net.sim.partition_between(&ring[..1], &ring[2..3]);
+    restart(&mut net, ring[0], &config);
+    time_until(&mut net, |net| net.chord(ring[0]).ring().is_some());
+    let time = time_until(&mut net, |net| net.chord(ring[0]).lease().is_some());
+    assert!(time < 3 * SECOND, "{time:?}");
+    assert_eq!(net.chord(ring[0]).status().counts.forced, 0);
+}
