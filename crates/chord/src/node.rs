@@ -512,7 +512,7 @@ impl Node {
             tracing::warn!(problem, "leaving this node's range to the other members");
             cx.counts.marks.hit(Mark::Withdrawn);
             self.member.leave(cx);
-            self.replica.resign();
+            self.replica.resign(cx.id);
         }
         self.lifecycle.has_withdrawn = self.standing.has_withdrawn();
     }

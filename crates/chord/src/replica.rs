@@ -163,10 +163,13 @@ impl Replica {
     }
 
     /// Gives up the lease, although no other node has claimed it. Its heir then need not wait until it has expired.
-    pub(crate) fn resign(&mut self) {
-        if let Some(owner) = &self.owner {
-            let message = ReplicaMessage::Resign { epoch: owner.epoch() };
-            self.outbox.extend(owner.group.ids().skip(1).map(|id| (id, message.clone())));
+    /// It would also wait for one that a claim of this node has just ended.
+    pub(crate) fn resign(&mut self, me: NodeId) {
+        let last = self.acceptor.promises.at(me).committed.as_ref();
+        let last = last.filter(|group| group.ids().next() == Some(me));
+        if let Some(group) = self.owner.as_ref().map(|owner| &owner.group).or(last) {
+            let message = ReplicaMessage::Resign { epoch: group.epoch };
+            self.outbox.extend(group.ids().skip(1).map(|id| (id, message.clone())));
         }
         self.hand_over(Range::WHOLE);
     }
@@ -390,7 +393,7 @@ impl Replica {
         // A ring that this node has only just met does not know its lease, and will not claim it.
         // But a group that includes other nodes needs its vote, even if it is only proposed.
         if !self.shares_its_range(cx.id) && peers.has_strangers() && cx.config.replicas() > 1 {
-            self.resign();
+            self.resign(cx.id);
             self.acceptor.release(cx.id);
         }
     }

@@ -282,7 +282,7 @@ impl Lifecycle {
                 records => records,
             };
             tracing::info!(not_handed_over = lost, "left the ring");
-            replica.resign();
+            replica.resign(cx.id);
             cx.events.extend(
                 left.requests.into_iter().map(|it| ChordEvent::Left { request: Some(it), lost }),
             );

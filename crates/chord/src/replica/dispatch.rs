@@ -205,7 +205,7 @@ impl Replica {
                 || owner.lease.range != before
                 || owner.behind().any(|id| id == from);
         } else {
-            self.resign();
+            self.resign(cx.id);
             self.claimant.is_due = true;
         }
     }

@@ -150,6 +150,28 @@ fn an_heir_waits_for_no_lease_that_its_owner_has_given_up() {
 }
 
 #[test]
+fn nor_for_one_that_a_claim_of_its_owner_has_ended() {
+    let config = ChordConfig { replicas: 5, ..ChordConfig::default() };
+    let (mut net, ring) = ring(5, 1, local(), &config);
+    let disk = net.disks.get_mut(&ring[0]).unwrap();
+    (disk.is_full, disk.write_delay) = (true, SECOND * 7 / 10);
+    net.sim.crash(ring[2], Crash::Process);
+    let home = Table::HOME.position(b"key 0").point();
+    let serves =
+        |net: &Net, node| net.chord(node).lease().is_some_and(|it| it.range.contains(home));
+    while serves(&net, ring[0]) {
+        assert!(net.sim.elapsed() < 120 * SECOND);
+        net.call(ring[0], |chord, cx| chord.get(cx, "key 0").unwrap());
+        net.call(ring[0], |chord, cx| chord.set(cx, "key 0", &7.into()).unwrap());
+        net.run_for(SECOND / 20);
+    }
+    assert!(net.chord(ring[0]).ring().is_some(), "it has withdrawn before its claim");
+    time_until(&mut net, |net| net.chord(ring[0]).ring().is_none());
+    let time = time_until(&mut net, |net| serves(net, ring[1]));
+    assert!(time < Lease::DURATION / 4, "{time:?}");
+}
+
+#[test]
 fn an_owner_that_crashes_whenever_it_has_a_lease_delays_writes_only_briefly() {
     for config in both_modes() {
         let (mut net, ring) = ring(4, 1, local(), &config);
