@@ -29,6 +29,16 @@ impl Presence {
                 locked => held.push((directory, locked.ok().flatten())),
             }
         }
+        if cfg!(windows)
+            && let Some((directory, _)) = held.first()
+        {
+            let usual = File::open(usual_pipe(name));
+            choose_pipe(
+                directory,
+                name,
+                !usual.is_err_and(|it| it.kind() == io::ErrorKind::NotFound),
+            )?;
+        }
         Ok(Some(Self { name: name.to_owned(), directories: held }))
     }
 
@@ -93,13 +103,32 @@ pub(crate) fn socket_in(directory: &Path, name: &str) -> PathBuf {
     directory.join(format!("{name}.sock"))
 }
 
-/// The named pipes of Windows are in no directory, so any but the usual one becomes a part of the name.
+/// The named pipes of Windows are in no directory. So that becomes a part of the name, unless it is the usual one and
+/// no other user's node has the pipe.
 pub(super) fn pipe(directory: &Path, name: &str) -> String {
-    if directory.ends_with(RUN) {
-        return format!(r"\\.\pipe\{PROGRAM}-{name}");
+    if directory.ends_with(RUN) && !mark_in(directory, name).exists() {
+        return usual_pipe(name);
     }
     let hash = Sha256::digest(directory.as_os_str().as_encoded_bytes());
-    format!(r"\\.\pipe\{PROGRAM}-{name}-{}", hex::encode(&hash[..8]))
+    format!("{}-{}", usual_pipe(name), hex::encode(&hash[..8]))
+}
+
+fn usual_pipe(name: &str) -> String {
+    format!(r"\\.\pipe\{PROGRAM}-{name}")
+}
+
+/// Tells the clients of a starting node whether another node has the usual pipe.
+pub(super) fn choose_pipe(directory: &Path, name: &str, is_taken: bool) -> io::Result<()> {
+    let mark = mark_in(directory, name);
+    match (is_taken, mark.exists()) {
+        (true, false) => fs::write(mark, ""),
+        (false, true) => fs::remove_file(mark),
+        _ => Ok(()),
+    }
+}
+
+fn mark_in(directory: &Path, name: &str) -> PathBuf {
+    directory.join(format!("{name}.other-pipe"))
 }
 
 fn lock_in(directory: &Path, name: &str) -> PathBuf {

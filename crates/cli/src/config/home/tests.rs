@@ -180,3 +180,15 @@ fn each_declared_runtime_directory_has_pipes_of_its_own() {
     assert_eq!(usual, r"\\.\pipe\rs2p-sync");
     assert!(one != usual && one != two, "{one}");
 }
+
+#[test]
+fn a_node_leaves_the_usual_pipe_to_the_user_who_has_it() {
+    let data = tempfile::tempdir().unwrap();
+    let directory = data.path().join(RUN);
+    make_private(&directory).unwrap();
+    let is_usual = [false, true, true, false].map(|is_taken| {
+        presence::choose_pipe(&directory, "sync", is_taken).unwrap();
+        presence::pipe(&directory, "sync") == r"\\.\pipe\rs2p-sync"
+    });
+    assert_eq!(is_usual, [true, false, false, true]);
+}
