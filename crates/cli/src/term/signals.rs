@@ -54,11 +54,12 @@ impl Signals {
 }
 
 /// Whether `nohup` or a shell has started the program so that it outlives its terminal. A handler
-/// would undo that. Where the system does not say so, the signal keeps its ordinary effect.
+/// would undo that. Where the system does not say so, the output tells: `nohup` leaves none at a terminal.
 #[cfg(unix)]
 fn ignores_hang_up() -> bool {
     // SIGHUP is number 1, which is the lowest bit.
-    ignored_signals().is_none_or(|mask| mask & 1 != 0)
+    ignored_signals()
+        .map_or_else(|| !io::IsTerminal::is_terminal(&io::stdout()), |mask| mask & 1 != 0)
 }
 
 /// The signals that this process ignores, a bit for each; nothing where the system does not say.
