@@ -40,6 +40,14 @@ impl Kind {
         }
     }
 
+    /// Whether py2p's Python is older than 3.12, which has removed functions that its TLS needs.
+    pub(crate) fn has_python_for_tls() -> bool {
+        let mut python = Command::new(Self::Py.command().get_program());
+        let status =
+            python.args(["-c", "import sys; sys.exit(sys.version_info >= (3, 12))"]).status();
+        status.expect("Python runs").success()
+    }
+
     fn command(self) -> Command {
         let peers = env::var_os("RS2P_INTEROP_PEERS")
             .expect("RS2P_INTEROP_PEERS says where the originals are: run `cargo xtask interop`");
@@ -47,7 +55,7 @@ impl Kind {
         let (peers, scripts) = (root.join(PathBuf::from(peers)), root.join("tests/interop/peers"));
         match self {
             Self::Py => {
-                let mut command = Command::new(peers.join("py/bin/python"));
+                let mut command = Command::new(peers.join("py").join(PYTHON));
                 command.arg(scripts.join("py_peer.py"));
                 command
             }
@@ -58,7 +66,7 @@ impl Kind {
                 command
             }
             Self::Bytestag => {
-                let mut command = Command::new(peers.join("bytestag/bin/python"));
+                let mut command = Command::new(peers.join("bytestag").join(PYTHON));
                 command.arg(scripts.join("bytestag_peer.py"));
                 command
             }
@@ -355,3 +363,6 @@ fn brief(value: &Json) -> String {
     let text = value.to_string();
     text.chars().take(200).collect()
 }
+
+/// Within a virtual environment.
+const PYTHON: &str = if cfg!(windows) { "Scripts/python.exe" } else { "bin/python" };

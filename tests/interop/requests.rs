@@ -1,6 +1,6 @@
 //! Nodes that learn of each other through a third: peers lists, and replies to distant authors.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 
 use rs2p::base::Endpoint;
 use serde_json::json;
@@ -60,8 +60,20 @@ fn a_reply_finds_a_distant_py2p_author() {
     });
 }
 
+/// macOS has only 127.0.0.1, unless its user adds more.
+fn lacks_loopback_addresses() -> bool {
+    let lacks = ["127.0.0.2:0", "127.0.0.3:0"].into_iter().any(|it| TcpListener::bind(it).is_err());
+    if lacks {
+        rs2p_testkit::skip("tests of peer lists: they need the addresses 127.0.0.2 and 127.0.0.3");
+    }
+    lacks
+}
+
 /// A node of ours that comes to know the rest by the list of the one it dialled.
 async fn we_dial_whom_we_learn_of(kind: Kind) {
+    if lacks_loopback_addresses() {
+        return;
+    }
     // Apart in host and port, without which js2p links to one only.
     let known = Peer::start_with(kind, &["--host", "127.0.0.2"]).await;
     let other = Peer::start_with(kind, &["--host", "127.0.0.3"]).await;
@@ -94,6 +106,9 @@ fn we_dial_a_js2p_node_that_js2p_lists() {
 
 /// A peer that comes to know one of ours by the list of another.
 async fn it_dials_whom_we_list(kind: Kind) {
+    if lacks_loopback_addresses() {
+        return;
+    }
     // Apart in host and port, without which js2p dials one only.
     let at = |host: [u8; 4]| {
         let address = SocketAddr::from((host, 0));

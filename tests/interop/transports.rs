@@ -46,6 +46,9 @@ async fn messages_pass(kind: Kind, name: &str, dialling: Dialling) {
 #[test]
 #[ignore = "cargo xtask interop runs it"]
 fn py2p_over_tls() {
+    if !Kind::has_python_for_tls() {
+        return rs2p_testkit::skip("py2p over TLS: it needs python3.11, and a new target/interop");
+    }
     run(async {
         for dialling in Dialling::BOTH {
             messages_pass(Kind::Py, "SSL", dialling).await;

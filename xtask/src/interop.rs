@@ -63,7 +63,8 @@ pub(crate) fn install_peers(root: &Path) -> Result<(), Box<dyn Error>> {
 fn install_python(root: &Path, name: &str, what: &str, pins: &str) -> Result<(), Box<dyn Error>> {
     install(root, name, pins, |home| {
         let python = if PYTHON_3_11.is_here(root) { "python3.11" } else { "python3" };
-        let pip = format!("{home}/bin/python -m pip install --quiet --disable-pip-version-check");
+        let inside = if cfg!(windows) { "Scripts/python.exe" } else { "bin/python" };
+        let pip = format!("{home}/{inside} -m pip install --quiet --disable-pip-version-check");
         vec![
             Step::new("interop: virtualenv", &format!("{python} -m venv {home}")),
             Step::new(format!("interop: {what}"), &format!("{pip} -r {home}/{pins}")),

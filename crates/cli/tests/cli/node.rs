@@ -14,13 +14,16 @@ pub(crate) fn rs2p(directory: &TempDir, args: &[&str]) -> Command {
     rs2p_testkit::rs2p(PROGRAM, directory, args)
 }
 
-/// An address at which nobody listens, unless a node is told to. The system gives its port to no other test.
+/// An address at which nobody listens, unless a node is told to. Linux gives its port to no other test.
 pub(crate) fn reserved_address() -> std::net::SocketAddr {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.set_reuseaddr(true).unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let address = socket.local_addr().unwrap();
-    std::mem::forget(socket);
+    // Elsewhere, no node could bind it meanwhile.
+    if cfg!(target_os = "linux") {
+        std::mem::forget(socket);
+    }
     address
 }
 
