@@ -216,6 +216,19 @@ mod tests {
     }
 
     #[test]
+    fn the_manifest_for_git_describes_the_client_for_python() {
+        let manifests = [
+            include_str!("../../pyproject.toml"),
+            include_str!("../../clients/python/pyproject.toml"),
+        ];
+        for field in ["name", "description", "license", "requires-python", "dependencies"] {
+            let start = format!("{field} = ");
+            let [root, client] = manifests.map(|it| it.lines().find(|it| it.starts_with(&start)));
+            assert_eq!(root, client, "{field}");
+        }
+    }
+
+    #[test]
     fn the_clients_have_copies_of_the_licences() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         for file in ["LICENSE-APACHE", "LICENSE-MIT"] {
