@@ -24,9 +24,9 @@ impl HandOver {
         Self { link, told: None }
     }
 
-    /// Whether everything at a position has been sent.
+    /// Whether the key at a position has been sent.
     pub(crate) fn is_past(&self, position: u64) -> bool {
-        self.told.as_ref().is_some_and(|(told, _)| *told > position)
+        self.told.as_ref().is_some_and(|(told, _)| *told >= position)
     }
 }
 

@@ -193,7 +193,7 @@ fn a_key_deleted_before_a_slow_py2p_peer_was_told_of_it_is_never_mentioned() {
         }
     }
     assert!(deleted > 0 && deleted < 400, "{deleted}");
-    assert!(held.len() <= 1, "only the key that was under way may stay: {}", held.len());
+    assert!(held.is_empty(), "it keeps {held:?}");
 }
 
 #[test]
