@@ -44,6 +44,20 @@ jobs:
       - run: cargo xtask ci advisories
         if: env.FULL == 'true' && !cancelled()
 
+  platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v4
+      - run: .github/toolchain
+      - run: cargo xtask test
+
   fuzz:
     runs-on: ubuntu-latest
     steps:

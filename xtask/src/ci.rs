@@ -56,7 +56,7 @@ enum Check {
     Browser,
     /// The program and the libraries compile for Windows.
     Windows,
-    /// The program and the libraries compile for macOS.
+    /// The program, the libraries and their tests compile for macOS.
     Macos,
     /// The README's program and `rs2p` build and run from packages and from a git URL.
     Packages,
@@ -246,7 +246,7 @@ impl Check {
             Self::Features => return features::check(workspace),
             Self::Browser => return platforms::check(workspace, tools::BROWSER, "-p rs2p-web"),
             Self::Windows => return platforms::check(workspace, "x86_64-pc-windows-msvc", NATIVE),
-            Self::Macos => return platforms::check(workspace, "aarch64-apple-darwin", NATIVE),
+            Self::Macos => return platforms::check(workspace, "aarch64-apple-darwin", TESTS),
             Self::Packages => return packages::check(workspace),
             Self::Deploy => return outside::deploy(workspace),
             Self::Dashboard => return outside::dashboard(workspace),
@@ -283,6 +283,9 @@ const EVERYTHING: &str = "--locked --keep-going --workspace --all-features";
 
 /// The program depends on all protocols and transports but those of `rs2p-nat`.
 const NATIVE: &str = "-p rs2p-cli -p rs2p-simnet";
+
+/// What `cargo xtask test` builds.
+const TESTS: &str = "--tests --examples";
 
 #[cfg(test)]
 mod tests {

@@ -7,6 +7,7 @@ use std::thread;
 
 use nix::sys::signal::Signal::{SIGINT, SIGTERM};
 use rs2p_testkit::{Process, until};
+#[cfg(target_os = "linux")]
 use serde_json::json;
 use tempfile::TempDir;
 
