@@ -172,8 +172,9 @@ impl Writer<'_> {
             None => self.store.stamp(cx, key, &write).with_base(base_of(held.as_ref())),
         };
         // Before a crash, this node may have redated the same value, and then with an earlier start.
+        let may_be_redated = |it: &Record| it.chosen == 0 || self.store.is_ahead(it, clock);
         if let Some(known) =
-            known.filter(|it| it.chosen == 0 && it.stamp.base().is_none() && !is_of_lock)
+            known.filter(|it| may_be_redated(it) && it.stamp.base().is_none() && !is_of_lock)
         {
             stamp.term = stamp.term.max(known.stamp.term.saturating_add(1));
         }

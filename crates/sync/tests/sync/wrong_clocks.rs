@@ -98,16 +98,22 @@ fn a_write_from_the_file_is_repeated_if_only_the_own_clock_is_behind_it() {
 
 #[test]
 fn a_write_beats_its_predecessor_also_as_that_was_redated_before_a_crash() {
-    let mut node = start(1, BEGIN + 200, None);
+    let [mut node, _] = meet([start(1, BEGIN + 200, None), start(3, BEGIN + 200, None)]).nodes;
     node.set("key", 1);
     let file = node.save();
     let mut two = meet([start(1, BEGIN, Some(&file)), start(2, BEGIN, None)]);
 
-    let mut node = start(1, BEGIN + 30, Some(&file));
-    node.join_as(id(3), Kind::Rs2p);
-    node.set("key", 2);
-    let two = meet([node, start(2, BEGIN + 30, Some(&two.nodes[1].save()))]);
-    assert_eq!(two.nodes[1].value("key").as_deref(), Some("2"));
+    let theirs = two.nodes[1].save();
+    // With a peer, the node redates the value before it writes.
+    for has_peer in [true, false] {
+        let mut node = start(1, BEGIN + 30, Some(&file));
+        if has_peer {
+            node.join_as(id(3), Kind::Rs2p);
+        }
+        node.set("key", 2);
+        let two = meet([node, start(2, BEGIN + 30, Some(&theirs))]);
+        assert_eq!(two.nodes[1].value("key").as_deref(), Some("2"), "{has_peer}");
+    }
 }
 
 #[test]
