@@ -11,10 +11,11 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 // The failure detector
 
 /// A reply is late: the request is repeated, the peer is pinged, and a round of an available ring needs only a majority.
+/// A disk that takes twice as long is slow.
 pub(crate) const LATE: u32 = 2;
 /// Others act on a delay: a node tells the neighbours of a silent peer, and a step of a claim that has a quorum goes on.
 pub(crate) const GRACE: u32 = SUSPECT / 2;
-/// A peer that owes a reply is suspect, a disk is slow, and a prefetch is worth repeating.
+/// A peer that owes a reply is suspect, and a prefetch is worth repeating.
 pub(crate) const SUSPECT: u32 = 6;
 /// A dial, or a pre-vote that may need one, has failed. After as long without a quorum, restarted replicas count.
 pub(crate) const UNREACHABLE: u32 = 8;

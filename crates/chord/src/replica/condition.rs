@@ -5,7 +5,7 @@
 //! | cause | it withdraws | it returns |
 //! | --- | --- | --- |
 //! | a write to its disk fails, or it holds twice its limits | after 0.5 s | when its disk has been prompt, and it has had room, for 7 s |
-//! | its disk is slow: a reply has waited for 1.5 s | when it has to claim a range, its rounds stall, it lacks a replica that a witness reaches, or after 5 s | likewise |
+//! | its disk is slow: a reply has waited for 1 s | when it has to claim a range, its rounds stall, it lacks a replica that a witness reaches, or after 5 s | likewise |
 //! | it lacks a majority, but a witness reaches the missing replicas | with that answer, but 0.25 s after a new lease at the earliest | 1.5 s after it reaches them, or no witness does; after 2.5 s if it has given up a range with a majority, and nobody obtains that |
 //! | no round or claim completes despite a quorum, or two timers in a row are 750 ms late | after 2.5 s, or at once; not while one of its replicas is failing | when its trials have passed for 5 s |
 //! | a peer finds its line far slower than another | at once | when its trials with ballast have passed for 5 s |

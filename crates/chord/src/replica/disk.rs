@@ -13,7 +13,7 @@ use crate::context::Cx;
 use crate::event::ChordEvent;
 use crate::space::wire_struct;
 use crate::storage::Store;
-use crate::timeouts::{GRACE, HUNG_DISK, SUSPECT};
+use crate::timeouts::{HUNG_DISK, LATE};
 
 #[derive(Debug, Default)]
 pub(super) struct Disk {
@@ -55,6 +55,7 @@ pub(crate) enum DiskState {
     Sound,
     /// It would be slow for a reply that waits for two writes.
     Late,
+    /// A claim waits for it three times, and would take longer than the takeover of a dead member.
     Slow,
     /// It reports errors, or hangs.
     Failed,
@@ -146,9 +147,9 @@ impl Disk {
         let lag = waited.max(self.unsaved.front().map_or(0, |oldest| self.ticks - oldest.since));
         if lag >= HUNG_DISK.into() {
             DiskState::Failed
-        } else if lag >= SUSPECT.into() {
+        } else if lag >= (2 * LATE).into() {
             DiskState::Slow
-        } else if lag >= GRACE.into() {
+        } else if lag >= LATE.into() {
             DiskState::Late
         } else {
             DiskState::Sound

@@ -58,6 +58,16 @@ fn an_heir_serves_its_own_range_while_the_inherited_one_needs_a_slow_disk() {
 }
 
 #[test]
+fn an_heir_whose_replies_wait_a_second_for_its_disk_makes_way_instead_of_claiming() {
+    let (mut net, ring, _) = ring(5, 5);
+    net.disks.get_mut(&ring[1]).unwrap().write_delay = SECOND * 11 / 10;
+    longest_write(&mut net, ring[2]);
+    net.sim.crash(ring[0], Crash::Process);
+    let time = longest_write(&mut net, ring[2]);
+    assert!(time < 2 * SECOND, "{time:?}");
+}
+
+#[test]
 fn an_heir_serves_between_its_attempts_with_a_voter_that_reports_but_promises_too_late() {
     for (tenths, restarts) in [12, 16, 20, 28].into_iter().flat_map(|it| [(it, false), (it, true)])
     {

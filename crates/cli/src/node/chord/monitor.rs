@@ -65,7 +65,7 @@ impl Monitored for ChordNode {
             health.warn(Unavailable::StoresAway);
         }
         if status.is_slow && status.serves.is_ok() {
-            health.warn("this node's disk takes over 1.5 s for a write, so the others avoid it");
+            health.warn("this node's disk takes over 0.5 s for a write, so the others avoid it");
         }
         if status.is_full {
             health.warn("this node refuses new keys, because it or its replicas are full");
