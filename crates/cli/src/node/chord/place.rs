@@ -282,6 +282,9 @@ fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
         NotServing::Withdrawn { .. } => {
             "check its load and its connections; it returns within 30 s after the cause is over"
         }
+        NotServing::Syncing => {
+            "this takes seconds, or longer with many records; if it lasts, run `rs2p doctor` on each member"
+        }
         _ => "this usually ends within seconds",
     }
 }
