@@ -118,11 +118,12 @@ impl Clocks {
         Some(agreed)
     }
 
-    /// A member that has lost its witnesses does not follow a jump of its clock.
+    /// A member that has lost its witnesses deletes nothing by a jump of its clock. But a pause looks the same, so the
+    /// clock may be right.
     fn alone(&mut self, cx: &Cx<'_>) -> Agreed {
         self.advance(cx);
         let time = self.estimate(cx);
-        Agreed { earliest: time, latest: time }
+        Agreed { earliest: time, latest: time.max(cx.mesh.network_time(cx.now)) }
     }
 
     fn advance(&mut self, cx: &Cx<'_>) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rs2p_base::Time;
-use rs2p_chord::{ChordEvent, Refusal, Table, WriteError, WriteOptions};
+use rs2p_chord::{Chord, ChordEvent, Refusal, Table, WriteError, WriteOptions};
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
@@ -177,6 +177,27 @@ fn the_wrong_clock_of_a_failed_witness_sets_no_expiry() {
     set_for(&mut net, ring[0], "session", 5 * SECOND);
     net.run_for(25 * SECOND);
     assert_eq!(net.get(ring[0], "session"), Ok(None));
+}
+
+#[test]
+fn a_pause_of_a_lone_owner_shortens_no_time_to_live() {
+    for pause in [12, 60] {
+        let mut net = Net::settled(2, 4, &both_modes()[0]);
+        let ring = net.ring_from("session");
+        set_for(&mut net, ring[0], "session", SECOND);
+        net.call(ring[1], Chord::unjoin).unwrap();
+        net.run_for(5 * SECOND);
+        net.sim.pause(ring[0]);
+        net.run_for(pause * SECOND);
+        net.sim.resume(ring[0]);
+        net.run_for(SECOND);
+        set_for(&mut net, ring[0], "session", 30 * SECOND);
+        net.call(ring[1], Chord::join).unwrap().unwrap();
+        net.run_for(29 * SECOND);
+        assert_eq!(copies_with_value(&net, "session"), 2, "{pause}");
+        net.run_for(2 * SECOND);
+        assert_eq!(copies_with_value(&net, "session"), 0, "{pause}");
+    }
 }
 
 #[test]
