@@ -107,7 +107,6 @@ pub struct ChordLayer {
     marks: BTreeMap<(NodeIndex, u64), Marks>,
     clocks_are_doubted_until: Duration,
     two_clocks_until: Duration,
-    had_wrong_clock: bool,
     /// Phases that have begun.
     phases: u64,
     /// Whether nodes leave out periodic repair.
@@ -274,7 +273,6 @@ impl Trial for ChordLayer {
             marks: BTreeMap::new(),
             clocks_are_doubted_until: Duration::ZERO,
             two_clocks_until: Duration::ZERO,
-            had_wrong_clock: false,
             phases: 0,
             is_frozen: false,
             lenient_until: Duration::ZERO,
@@ -323,7 +321,7 @@ impl Trial for ChordLayer {
         if is_restored && self.leaver.is_some() && self.circle.len() <= 1 && self.may_force {
             self.disturb(self.operations.truth.now);
         }
-        if is_restored && self.has_forced && self.had_wrong_clock {
+        if is_restored && self.has_forced && self.operations.truth.had_wrong_clock {
             self.locks.forget_tokens();
         }
         for key in self.disks.start(node, (mesh_init.id, lives), &saved) {

@@ -117,6 +117,7 @@ impl ChordLayer {
         let (run, forced) = ((node, world.sim.lives(node)), chord.status().counts.forced);
         if self.forced.insert(run, forced).unwrap_or(0) < forced && self.may_force {
             self.has_forced = true;
+            self.operations.truth.forks.extend(chord.lease().map(|lease| lease.epoch));
             self.disturb(world.sim.elapsed());
         }
         self.progress.on_leased(world, &self.ids, chord, self.has_forced);

@@ -63,7 +63,7 @@ impl ChordLayer {
         };
         let wrong = world.sim.nodes().filter(is_wrong);
         let wrong: Vec<_> = wrong.filter_map(|node| world.machine(node)?.chord()).collect();
-        self.had_wrong_clock |= !wrong.is_empty();
+        self.operations.truth.had_wrong_clock |= !wrong.is_empty();
         if wrong.len() > 1 || wrong.iter().any(|chord| chord.status().storing_peers < 2) {
             self.clocks_are_doubted_until = world.sim.elapsed() + Duration::from_secs(10);
         }

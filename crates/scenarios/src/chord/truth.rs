@@ -1,6 +1,7 @@
 //! What was really written, and what a read may therefore give.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -33,6 +34,9 @@ pub(super) struct Truth {
     disturbed_until: Duration,
     /// The time up to which values can have expired.
     pub(super) now: Duration,
+    /// The epochs of forced leases. Each can begin another side of a partition.
+    pub(super) forks: Vec<u64>,
+    pub(super) had_wrong_clock: bool,
 }
 
 /// A write that a user has begun.
@@ -258,7 +262,7 @@ impl Truth {
         let Some(last) = known.clone().next() else { return Ok(()) };
         let latest = known.clone().take_while(|it| it.begun == last.begun).last().unwrap_or(last);
         let successor = |write: Write| {
-            let side = write.lineage.map(|it| it.epoch..it.epoch + FORCED_EPOCHS)?;
+            let side = self.side_from(write.lineage?.epoch);
             let follows = |it: &Write| it.lineage.is_some_and(|it| side.contains(&it.epoch));
             known.clone().take_while(|later| write.known < later.begun).find(follows)
         };
@@ -298,6 +302,13 @@ impl Truth {
                 Err(format!("{old} though {new} has replaced it"))
             }
         }
+    }
+
+    /// The epochs whose writes replace those of this one, whatever the clocks say. Two sides that force their claims
+    /// within a second have close epochs, and only right clocks order their writes.
+    fn side_from(&self, epoch: u64) -> Range<u64> {
+        let forks = self.forks.iter().copied().filter(|it| self.had_wrong_clock && *it > epoch);
+        epoch..forks.fold(epoch + FORCED_EPOCHS, u64::min)
     }
 
     fn judge_map(&self, key: Key, begun: Duration, value: Option<&Value>) -> Result<(), String> {
@@ -356,6 +367,28 @@ pub(super) fn numbers(key: Key, value: &Value) -> Option<Vec<WriteId>> {
 /// By how much an expiry can miss its time while one clock is wrong (`docs/protocol/chord.md`).
 const EARLY: Duration = Duration::from_secs(2);
 const LATE: Duration = Duration::from_secs(15);
-/// The two sides of a partition are at least so many epochs apart.
+/// A forced claim skips at least so many epochs.
 const FORCED_EPOCHS: u64 = 1_000;
 const NUMBER: &str = "number";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_wrong_clock_and_a_forced_claim_together_let_an_earlier_write_win() {
+        let (key, at) = (Key::Plain(0), Duration::from_secs);
+        for (had_wrong_clock, forks, may_win) in
+            [(true, vec![10, 500], true), (false, vec![10, 500], false), (true, vec![10], false)]
+        {
+            let mut truth = Truth { had_wrong_clock, forks, ..Truth::default() };
+            truth.disturb(at(0), at(60));
+            for (time, epoch) in [(1, 10), (2, 500)] {
+                let write = truth.begin(key, false, at(time));
+                truth.acknowledge(write, at(time));
+                truth.set_lineage(write, Version { epoch, counter: 1 });
+            }
+            assert_eq!(truth.judge(key, at(90), Some(&numbered(0, 0))).is_ok(), may_win);
+        }
+    }
+}
