@@ -271,16 +271,22 @@ impl Planner {
         let Some((range, quorum)) = self.reach(cx, peers, &all, attempt) else { return false };
 
         let parts = all.parts(range);
-        // A replica that is only cut off from other nodes is as good as the member that would replace it.
-        let has_made_way = |id| {
-            let is_intact = parts.iter().any(|part| all.is_intact_replica(part, id));
-            !may_force && is_intact && !peers.is_failing(id) && peers.answers(id)
+        // A replica that is only cut off from other nodes is as good as the member that would replace it. With
+        // availability, it only keeps the group from shrinking.
+        let has_made_way = |id: &NodeId| {
+            let is_intact = parts.iter().any(|part| all.is_intact_replica(part, *id));
+            let stays = all.get(*id).is_some_and(|report| !report.has_left) && !is_recovering;
+            is_intact && stays && !peers.is_failing(*id) && peers.answers(*id)
         };
-        let reported = all.0.iter().filter(|(id, report)| {
-            *id != cx.id && (!peers.is_gone(*id) || !report.has_left && has_made_way(*id))
-        });
-        let mut members = self.choose(cx, reported.map(|(id, _)| *id));
-        let replicas = if may_force { members.clone() } else { keep(cx, &all, &parts, &members) };
+        let reported = || all.0.iter().map(|(id, _)| *id).filter(|id| *id != cx.id);
+        let is_candidate = |id: &NodeId| !is_gone(*id) || !may_force && has_made_way(id);
+        let mut members = self.choose(cx, reported().filter(is_candidate));
+        let mut replicas = members.clone();
+        if may_force {
+            fill(cx, &mut replicas, reported().filter(|id| is_gone(*id)).filter(has_made_way));
+        } else {
+            replicas = keep(cx, &all, &parts, &members);
+        }
         let has_reported = |id| all.contains(id);
         let ends_recovery = is_recovering && range == wanted;
         if !ends_recovery

@@ -90,6 +90,19 @@ fn a_member_that_only_a_bridge_connects_with_its_replicas_withdraws() {
 }
 
 #[test]
+fn no_range_has_fewer_copies_because_members_that_are_only_cut_off_have_withdrawn() {
+    for config in both_modes() {
+        let mut net = Net::settled(5, 2, &ChordConfig { replicas: 4, ..config });
+        let ring = net.ring();
+        let _cut = net.sim.partition_between(&ring[..2], &ring[3..]);
+        net.write_all(ring[2], 50, 0);
+        net.run_for(10 * SECOND);
+        assert!(net.members().len() < 4);
+        assert_eq!(net.chord(ring[2]).status().replicas.len(), 4);
+    }
+}
+
+#[test]
 fn a_member_that_is_cut_off_counts_itself_among_the_replicas_of_its_heir() {
     let mut net = Net::settled(4, 2, &ChordConfig { replicas: 4, ..both_modes()[1].clone() });
     let ring = net.ring_from("key");
