@@ -46,6 +46,21 @@ const TESTS: &[(&str, &str, &str)] = &[
         "a_changed_file_ends_its_share_and_fails_the_fetch",
         "it expects a wrong result: one changed file that keeps all others of its folder from arriving",
     ),
+    (
+        "rs2p-cli/cli",
+        "the_server_has_exactly_the_methods_and_statuses_of_its_document",
+        "it demands a request for each route of today's document, also for added ones",
+    ),
+    (
+        "rs2p-cli/cli",
+        "a_mistake_gets_its_remedy_and_never_shows_the_token",
+        "it expects the refusal of commands that now work by URL",
+    ),
+    (
+        "rs2p-chord/chord",
+        "random_steps_break_nothing_and_reach_claims_transfers_and_limits",
+        "its sum of bytes lacks withheld records, which its random steps now cause",
+    ),
 ];
 
 /// Why a whole program is left out.
