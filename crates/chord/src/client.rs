@@ -33,7 +33,7 @@ pub(crate) struct Client {
     explanations: BTreeMap<RequestId, Vec<Path>>,
     /// The reads that end with an entry, and the expiries that their owners have reported.
     entries: BTreeMap<RequestId, Option<Time>>,
-    /// Whether the listings that begin now leave unknown keys out, instead of failing.
+    /// Whether the listings that begin now leave unknown keys out, and reads show unsaved writes, instead of failing.
     pub(crate) skips_unknown: bool,
     /// Whether an owner has reported unknown keys since this node's last recovery.
     pub(crate) has_met_unknown: bool,
@@ -231,13 +231,15 @@ impl Client {
         };
         let answer = call.result.and_then(|reply| {
             let Answer::Incomplete { known } = reply.answer else { return Ok(reply.answer) };
-            self.has_met_unknown = true;
+            let is_unsaved = known.is_some() && matches!(call.op, Op::Get { .. });
+            self.has_met_unknown |= !is_unsaved;
             match (known, &operation.kind) {
-                (Some(known), Kind::List | Kind::Sorted | Kind::Count)
+                (Some(known), Kind::Get | Kind::List | Kind::Sorted | Kind::Count)
                     if operation.skips_unknown =>
                 {
                     Ok(*known)
                 }
+                _ if is_unsaved => Err(Unavailable::Unsaved),
                 _ => Err(Unavailable::StoresAway),
             }
         });

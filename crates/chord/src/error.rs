@@ -140,6 +140,7 @@ pub struct TooManyOperations {
 /// | `OtherRing` | Compare your settings with `status().other_rings` |
 /// | `NoReply`, `NotReady` | Check that a majority of the replicas is running |
 /// | `StoresAway` | Start a missing member, or give them up with [`recover`](crate::Chord::recover) |
+/// | `Unsaved` | Make room on the disks of the members, or repair them |
 /// | `Forgotten` | Read the key: the write was executed, but the owner cannot repeat its result |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
@@ -193,6 +194,13 @@ pub enum Unavailable {
         "the owner of the key, or a member on the way to it, does not know this operation: upgrade all members"
     )]
     Unsupported,
+    /// In an available ring, the last write of the key is [only in memory](Refusal::Unsaved), so a restart could take
+    /// it back. The answer comes at once.
+    #[error(
+        "the last write of the key is only in memory, because most replicas cannot write to their disks: make room \
+         on them, or repair them"
+    )]
+    Unsaved,
 }
 
 /// Why an owner rejects a write.
@@ -216,7 +224,8 @@ pub enum Refusal {
          that begin with rs2p:lock/ are reserved for locks"
     )]
     Invalid,
-    /// Most replicas cannot write to their disks. The write has taken effect in their memory.
+    /// Most replicas cannot write to their disks. The write has taken effect in their memory. Reads of its key
+    /// [fail](Unavailable::Unsaved) until they have saved it.
     #[error("the write is only in memory, because most replicas cannot write to their disks")]
     Unsaved,
 }

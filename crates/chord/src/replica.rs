@@ -414,7 +414,13 @@ impl Replica {
         let later =
             store.changes_after(head).filter(|it| intake.has_legacy_peers || !it.is_spare());
         let owed = later.map(Held::slot).filter(|slot| range.contains(slot.point())).collect();
-        self.owner.insert(Owner::new(lease, group, behind, head, owed)).replicate_owed(&self.store);
+        // With consistency, a majority has saved all records with which a lease begins.
+        let saved = self.acceptor.disk.saved();
+        let saved = saved.filter(|_| cx.config.partition == Partition::Availability);
+        let unsaved = saved.into_iter().flat_map(|it| store.changes_after(it)).map(Held::slot);
+        let volatile = unsaved.filter(|it| it.is_home() && range.contains(it.point())).collect();
+        let owner = Owner::new(lease, group, behind, head, owed, volatile);
+        self.owner.insert(owner).replicate_owed(&self.store);
         self.claimant.is_due = true;
         self.inherits_from = None;
         if self.has_unknown_keys() {

@@ -30,8 +30,10 @@ enum Outcome {
     Now(Answer),
     /// When the replicas have the slot that it shows, or all slots.
     Replicated(Option<Slot>, Answer),
+    /// When a majority has saved the record that it shows.
+    Saved(Slot, Option<Record>, Answer),
     /// When the round of an earlier attempt is complete, which has produced this record.
-    Repeated(Slot, Box<Record>, Answer),
+    Repeated(Slot, Record, Answer),
 }
 
 /// Executes an operation. Its answer follows in [`Replica::poll_answer`].
@@ -53,8 +55,11 @@ pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route
         match outcome {
             Outcome::Now(answer) => replica.reply(route, answer),
             Outcome::Replicated(slot, answer) => permit.answer(cx, slot, route, answer),
+            Outcome::Saved(slot, record, answer) => {
+                permit.answer_read(cx, slot, record, route, answer)
+            }
             Outcome::Repeated(slot, record, answer) => {
-                permit.answer_again(cx, slot, *record, route, answer)
+                permit.answer_again(cx, slot, record, route, answer)
             }
         }
         if is_unreported {
@@ -100,9 +105,14 @@ fn run(
             confirm(cx, permit, slot).ok()?;
             (Some(slot), Answer::Checked { has_value: false })
         }
-        Op::Get { slot, key } => {
+        Op::Get { slot, ref key } => {
             confirm(cx, permit, slot).ok()?;
-            (Some(slot), execute::get(permit.store().load(slot).ok()?.as_ref(), key.as_deref()))
+            let record = permit.store().load(slot).ok()?;
+            let answer = execute::get(record.as_ref(), key.as_deref());
+            if op.needed_home().is_some() {
+                return Some(Outcome::Saved(slot, record, answer));
+            }
+            (Some(slot), answer)
         }
         Op::Fetch { slot } => {
             confirm(cx, permit, slot).ok()?;
@@ -144,7 +154,7 @@ fn run(
             let mut answer = execute::write(cx, permit, is_versioned, &mut record, id, &change);
             let is_written = matches!(answer, Answer::Written { .. });
             if is_written && rank_before == Some(record.rank()) {
-                return Some(Outcome::Repeated(slot, Box::new(record), answer));
+                return Some(Outcome::Repeated(slot, record, answer));
             }
             if is_written && let Err(reason) = write(cx, permit, slot, record) {
                 answer = Answer::Refused { reason };

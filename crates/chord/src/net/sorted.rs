@@ -97,7 +97,7 @@ impl ChordSocket {
     ) -> Result<Found, ChordError> {
         let (mut found, mut reads) = (Found::from_iter(keys), JoinSet::new());
         for (key, _) in found.iter().filter(|(_, entry)| entry.is_none()) {
-            let (socket, key) = (self.clone(), key.clone());
+            let (socket, key) = (self.known(), key.clone());
             let read = async move { Ok((socket.entry(&key).await?, key)) };
             reads.spawn_on(read, self.mesh().node().runtime());
         }

@@ -140,7 +140,7 @@ impl Items {
     }
 
     fn fetch(&mut self, key: Bytes) {
-        let socket = self.keys.socket.clone();
+        let socket = self.keys.socket.known();
         let read = async move { Ok(socket.get(&key).await?.map(|value| (key, value))) };
         self.fetching.spawn_on(read, self.keys.socket.mesh().node().runtime());
     }
@@ -231,7 +231,7 @@ pub(crate) async fn page(socket: &ChordSocket, after: Option<Bytes>) -> Result<P
                 Some(key) => {
                     page.next = Some(key.clone());
                     let (runtime, index) = (socket.mesh().node().runtime(), reads.len());
-                    let socket = socket.clone();
+                    let socket = socket.known();
                     reads.spawn_on(
                         async move { Ok((index, socket.entry(&key).await, key)) },
                         runtime,

@@ -47,7 +47,7 @@ impl Chord {
         self.node.replica.recovered()
     }
 
-    /// Applies to the listings that begin from now on: see [`ChordSocket::known`](crate::ChordSocket::known).
+    /// Applies to the reads and listings that begin from now on: see [`ChordSocket::known`](crate::ChordSocket::known).
     #[cfg(feature = "plain")]
     pub(crate) fn skip_unknown(&mut self, skips: bool) {
         self.node.client.skips_unknown = skips;

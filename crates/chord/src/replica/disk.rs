@@ -128,6 +128,11 @@ impl Disk {
         self.saved.is_none_or(|saved| saved >= change)
     }
 
+    /// The last change that is on the disk, if there is one.
+    pub(super) fn saved(&self) -> Option<u64> {
+        self.saved
+    }
+
     /// Whether so many pages of records wait for a peer that its further requests have to be repeated.
     pub(super) fn has_records_for(&self, peer: NodeId) -> bool {
         let is_page = |it: &&Unsaved| matches!(it.reply, Some((to, ReplicaMessage::Records { .. })) if to == peer);

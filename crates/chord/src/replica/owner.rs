@@ -5,6 +5,8 @@
 //!   for at most 10 ms. With `consistency`, a round goes at once to the majority that completed the
 //!   last one, and to the other replicas within 25 ms. These never receive an empty round that is
 //!   complete by then, except that of a heartbeat.
+//! - **Failing disks.** With `availability`, a round is complete also if no majority could save it.
+//!   A restart could take its writes back, so reads of their keys fail until a later round has saved them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
@@ -49,6 +51,8 @@ pub(super) struct Owner {
     pending: BTreeSet<(u64, Option<NodeId>)>,
     /// The round with the last write of each slot, until it is complete.
     dirty: BTreeMap<Slot, RoundNumber>,
+    /// With availability: the slots whose last write may be only in memory.
+    volatile: BTreeSet<Slot>,
     /// Replicas that are full, one bit each.
     full: u8,
 }
@@ -86,6 +90,8 @@ pub(super) struct Waiting {
     pub(super) point: NodeId,
     pub(super) route: Route,
     pub(super) answer: Answer,
+    /// The slot of a read, which must not show a write that a restart could take back.
+    pub(super) read: Option<Slot>,
 }
 
 impl Owner {
@@ -96,6 +102,7 @@ impl Owner {
         behind: impl IntoIterator<Item = NodeId>,
         first_change: u64,
         owed: Vec<Slot>,
+        volatile: BTreeSet<Slot>,
     ) -> Self {
         let mut backlog = Backlog::new(group.ids());
         for id in behind {
@@ -114,6 +121,7 @@ impl Owner {
             unsaved: 0,
             pending: BTreeSet::new(),
             dirty: BTreeMap::new(),
+            volatile,
             full: 0,
         }
     }
@@ -182,6 +190,15 @@ impl Owner {
     pub(super) fn replicate(&mut self, slot: Slot, record: Record) {
         self.open_round(record.size()).batch.records.push((slot, record));
         self.dirty.insert(slot, self.end().previous());
+    }
+
+    /// If the last write of a slot may be only in memory, lets the next round try to save it.
+    pub(super) fn save_again(&mut self, slot: Slot, record: Option<Record>) {
+        match record {
+            Some(record) if self.volatile.contains(&slot) => self.replicate(slot, record),
+            Some(_) => {}
+            None => _ = self.volatile.remove(&slot),
+        }
     }
 
     /// Adds the owed records to a round whose values are in memory, and requests the others.
@@ -357,6 +374,7 @@ impl Owner {
 
     pub(super) fn purge(&mut self, tombstones: Vec<(Slot, Version)>) {
         for tombstone in tombstones {
+            self.volatile.remove(&tombstone.0);
             let round = self.open_round(0);
             round.batch.purged.push(tombstone);
             round.is_urgent = true;
@@ -394,16 +412,17 @@ impl Owner {
                 self.backlog.prefer(round.saved);
             }
             self.lease.until = round.sent + Lease::DURATION;
-            self.dirty.retain(|_, number| *number >= self.backlog.incomplete());
             let saved = round.saved.count_ones();
             let failed = round.stored.count_ones() - saved;
+            self.settle_writes(saved >= majority);
             let has_shrunk = round.lease_end != Some(self.lease.range.to);
-            for Waiting { point, route, mut answer } in round.waiting {
+            for Waiting { point, route, mut answer, read } in round.waiting {
                 self.pending.remove(&request_of(&route));
                 if matches!(answer, Answer::Written { .. }) {
                     self.last_write = round.ticks;
                     self.unsaved = if saved < majority { 2 } else { 0 };
                 }
+                let is_volatile = read.is_some_and(|slot| self.volatile.contains(&slot));
                 match &mut answer {
                     _ if !self.lease.range.contains(point) => answer = Answer::NotReady,
                     // They show a range, and the round is not valid for all of it.
@@ -424,9 +443,27 @@ impl Owner {
                         answer = Answer::NotReady;
                     }
                     Answer::Written { replicas, .. } => *replicas = saved.into(),
+                    _ if is_volatile && failed >= majority => {
+                        answer = Answer::Incomplete { known: Some(Box::new(answer)) };
+                    }
+                    _ if is_volatile => answer = Answer::NotReady,
                     _ => {}
                 }
                 answers.push_back((route, answer));
+            }
+        }
+    }
+
+    /// A round is complete, and a majority has saved it or not.
+    fn settle_writes(&mut self, is_saved: bool) {
+        // A slot that has been written again since may have been in that round, too.
+        if !is_saved {
+            self.volatile.extend(self.dirty.keys());
+        }
+        let incomplete = self.backlog.incomplete();
+        for (slot, _) in self.dirty.extract_if(.., |_, number| *number < incomplete) {
+            if is_saved {
+                self.volatile.remove(&slot);
             }
         }
     }

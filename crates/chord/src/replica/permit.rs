@@ -146,8 +146,22 @@ impl Permit<'_> {
 
     /// Sends an answer once the lease permits, and the replicas have the slot that it shows, or all slots.
     pub(crate) fn answer(self, cx: &Cx<'_>, slot: Option<Slot>, route: Route, answer: Answer) {
-        let waiting = Waiting { point: self.point, route, answer };
+        let waiting = Waiting { point: self.point, route, answer, read: None };
         self.owner.answer(cx.now, self.answers, self.permission, slot, waiting);
+    }
+
+    /// As [`answer`](Self::answer), for a read of this record. It fails if no majority can save the record.
+    pub(crate) fn answer_read(
+        self,
+        cx: &Cx<'_>,
+        slot: Slot,
+        record: Option<Record>,
+        route: Route,
+        answer: Answer,
+    ) {
+        self.owner.save_again(slot, record);
+        let waiting = Waiting { point: self.point, route, answer, read: Some(slot) };
+        self.owner.answer(cx.now, self.answers, self.permission, Some(slot), waiting);
     }
 
     /// Answers a repeated attempt of a write that the record contains.
@@ -159,7 +173,7 @@ impl Permit<'_> {
         route: Route,
         answer: Answer,
     ) {
-        let waiting = Waiting { point: self.point, route, answer };
+        let waiting = Waiting { point: self.point, route, answer, read: None };
         let Some(waiting) = self.owner.join_round(slot, waiting) else { return };
         if cx.config.partition == Partition::Availability {
             // Its round was complete also if no replica could save it.

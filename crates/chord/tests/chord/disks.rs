@@ -1,6 +1,6 @@
 //! Nodes acknowledge what their disks have.
 
-use rs2p_chord::{Chord, ChordConfig, Refusal, Storage as _};
+use rs2p_chord::{Chord, ChordConfig, ReadError, Refusal, Storage as _, Unavailable};
 use rs2p_simnet::{Crash, NodeIndex};
 
 use crate::chord::network::{Net, SECOND, both_modes};
@@ -79,6 +79,61 @@ fn with_consistency_no_read_shows_a_write_that_most_disks_lack() {
     net.disks.values_mut().for_each(|disk| disk.is_full = false);
     net.set(members[2], "key", 3).unwrap();
     assert_eq!(net.get(members[0], "key"), Ok(Some(3.into())));
+}
+
+/// An available ring whose disks are all full, in which a new value of "key 0" and the deletion of "key 1" are
+/// only in memory.
+fn with_unsaved_writes(nodes: usize, seed: u64) -> (Net, Vec<NodeIndex>) {
+    let (mut net, members) = ring(nodes, seed, &ChordConfig::default());
+    net.write_all(members[0], 3, 0);
+    net.disks.values_mut().for_each(|disk| disk.is_full = true);
+    assert_eq!(net.set(members[0], "key 0", 7), Err(Refusal::Unsaved.into()));
+    let deleted = net.change(members[0], |chord, cx| chord.del(cx, "key 1"));
+    assert_eq!(deleted, Err(Refusal::Unsaved.into()));
+    (net, members)
+}
+
+fn is_unsaved<T>(read: &Result<T, ReadError>) -> bool {
+    matches!(read, Err(ReadError::Unavailable { reason: Unavailable::Unsaved, .. }))
+}
+
+#[test]
+fn with_availability_no_read_shows_a_write_that_a_power_cut_takes_back() {
+    for (seed, nodes) in [(1, 1), (2, 3), (3, 3)] {
+        let (mut net, members) = with_unsaved_writes(nodes, seed);
+        for _ in 0..20 {
+            let begin = net.sim.elapsed();
+            assert!(["key 0", "key 1"].iter().all(|key| is_unsaved(&net.get(members[0], key))));
+            assert_eq!(net.get(members[0], "key 2"), Ok(Some(2.into())));
+            assert!(net.sim.elapsed() - begin < 2 * SECOND);
+            net.run_for(SECOND);
+        }
+        members.iter().for_each(|node| net.sim.crash(*node, Crash::Host));
+        for node in &members {
+            net.disks.get_mut(node).unwrap().is_full = false;
+            net.restart(*node, &ChordConfig::default(), &net.disks[node].saved.clone());
+        }
+        net.read_all(&members, 3, 0);
+    }
+}
+
+#[test]
+fn a_write_that_was_only_in_memory_is_read_once_the_disks_have_room() {
+    for (seed, nodes) in [(1, 1), (2, 3)] {
+        let (mut net, members) = with_unsaved_writes(nodes, seed);
+        net.disks.values_mut().for_each(|disk| disk.is_full = false);
+        assert_eq!(net.get(members[0], "key 0"), Ok(Some(7.into())));
+        assert_eq!(net.get(members[0], "key 1"), Ok(None));
+    }
+}
+
+#[test]
+fn an_heir_does_not_show_the_unsaved_write_of_a_dead_owner() {
+    let (mut net, _) = with_unsaved_writes(3, 4);
+    let members = net.ring_from("key 0");
+    net.sim.crash(members[0], Crash::Host);
+    net.run_for(30 * SECOND);
+    assert!(is_unsaved(&net.get(members[1], "key 0")));
 }
 
 #[test]

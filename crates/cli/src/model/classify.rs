@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use rs2p_base::{Retry, Retryable};
 use rs2p_bytestag::{DhtError, FetchError, GetError, PutError};
-use rs2p_chord::{ChordError, LockError, ReadError, Refusal};
+use rs2p_chord::{ChordError, LockError, ReadError, Refusal, Unavailable};
 use rs2p_files::ManifestError;
 use rs2p_mesh::{MeshError, SendError};
 use rs2p_sync::SyncError;
@@ -110,6 +110,9 @@ impl Classify for ChordError {
             }
             Self::Write(Write::Absent) => ErrorKind::NotFound,
             Self::Write(Write::Conflict) => ErrorKind::Conflict,
+            Self::Read(ReadError::Unavailable { reason: Unavailable::Unsaved, .. }) => {
+                ErrorKind::NotSaved
+            }
             Self::Write(Write::NotAcknowledged { .. } | Write::NotSent { .. })
             | Self::Read(ReadError::Unavailable { .. }) => ErrorKind::Timeout,
             Self::Write(

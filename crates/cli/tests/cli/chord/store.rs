@@ -24,6 +24,28 @@ fn a_node_that_was_killed_comes_back_with_what_it_held() {
     node.quit();
 }
 
+#[cfg(unix)]
+#[test]
+fn a_write_that_a_full_disk_lacks_is_exported_but_not_read() {
+    let directory = TempDir::new().unwrap();
+    let file = directory.path().join("store").to_str().unwrap().to_owned();
+    let node = crate::node::rs2p(&directory, &["chord", "--json", "--store", &file]);
+    // A shell that lets no file grow beyond 2 MB stands between.
+    let mut shell = std::process::Command::new("sh");
+    shell.args(["-c", "trap '' XFSZ; ulimit -f 4000; exec \"$0\" \"$@\""]);
+    let writes = ["w", "x", "y", "z"].map(|it| format!("set large {}\n", it.repeat(900_000)));
+    let script =
+        format!("set small 1\n{}get large\nget small\nexport_page\nquit\n", writes.concat());
+    let done = rs2p_testkit::feed(&mut rs2p_testkit::through(shell, &node), script);
+    let lines = String::from_utf8(done.stdout).unwrap();
+    let lines = lines.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+    let answers: Vec<_> = lines.filter(|line| line["event"].is_null()).collect();
+    assert_eq!([&answers[4]["kind"], &answers[5]["kind"]], ["not_saved"; 2]);
+    assert!(answers[5]["error"].as_str().unwrap().contains("make room"));
+    assert_eq!(answers[6]["value"], "1");
+    assert_eq!(answers[7]["lines"].as_array().unwrap().len(), 2);
+}
+
 #[test]
 fn a_full_member_names_the_options_of_its_limits_and_reads_from_its_store() {
     let directory = TempDir::new().unwrap();
