@@ -22,12 +22,14 @@ use crate::event::{self, Acknowledgement, ChordEvent, Path, SortedKeys};
 use crate::lock_state::LockHolder;
 use crate::ring::Revision;
 use crate::route::{Answer, Caller, Calls, Change, Completed, Item, Op, Order, Reply};
-use crate::space::{Expiry, LOCK_PREFIX, Signed, Slot, Table, lock_key};
+use crate::space::{Expiry, LOCK_PREFIX, Range, Signed, Slot, Table, lock_key};
 
 #[derive(Debug, Default)]
 pub(crate) struct Client {
     /// By the number of their call.
     running: BTreeMap<u64, Operation>,
+    /// The points of the calls that have begun with less than half of their time, because they were queued.
+    late: BTreeMap<u64, NodeId>,
     /// The keys that are being written.
     queues: BTreeMap<Bytes, Queue>,
     explanations: BTreeMap<RequestId, Vec<Path>>,
@@ -69,6 +71,11 @@ impl Client {
     /// Operations in progress.
     pub(crate) fn len(&self) -> usize {
         self.count
+    }
+
+    /// Whether the writes of a key in this range queue up, so that they are about to time out.
+    pub(crate) fn is_backed_up(&self, range: Range) -> bool {
+        self.late.values().any(|point| range.contains(*point))
     }
 
     pub(crate) fn get(
@@ -193,6 +200,7 @@ impl Client {
         call: Completed,
         knows_earlier: bool,
     ) {
+        self.late.remove(&call.number);
         let Some(mut operation) = self.running.remove(&call.number) else {
             let event = self.copies.on_completed(cx, call);
             return self.finish(cx, event);
@@ -430,7 +438,10 @@ impl Client {
     fn run(&mut self, cx: &Cx<'_>, calls: &mut Calls, operation: Operation, op: Op) -> RequestId {
         let (request, left) =
             (operation.request, operation.timeout.saturating_sub(cx.now.since(operation.began)));
-        self.running.insert(calls.start(cx, Caller::Client, op, left), operation);
+        let late = (left < operation.timeout / 2).then(|| op.point());
+        let call = calls.start(cx, Caller::Client, op, left);
+        self.late.extend(late.map(|point| (call, point)));
+        self.running.insert(call, operation);
         request
     }
 }

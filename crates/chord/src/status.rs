@@ -109,7 +109,8 @@ pub enum NotServing {
         /// The replicas that do not answer.
         waits_for: Vec<NodeId>,
     },
-    /// The replicas answer, but have confirmed nothing for seconds, for example because their disks fail.
+    /// The replicas answer, but have confirmed nothing for seconds, for example because their disks fail. Or they are
+    /// so slow that this node's writes of one key queue up for half of their time.
     #[error(
         "the replicas of this node's range answer, but no majority of them confirms its writes"
     )]

@@ -132,9 +132,7 @@ impl Node {
             return Err(NotServing::NoMajority { waits_for: self.waits_for() });
         }
         match lease {
-            Some(_) if self.replica.is_overdue() || self.replica.waits_for_disks(&self.peers) => {
-                Err(NotServing::Stalled)
-            }
+            Some(lease) if self.is_too_slow(lease.range) => Err(NotServing::Stalled),
             Some(_) if self.mirrors.are_overdue() => Err(NotServing::Syncing),
             // A peer that has not greeted yet is most likely a client.
             Some(_)
@@ -148,6 +146,13 @@ impl Node {
             Some(lease) if self.replica.detour(lease.range.to).is_some() => Ok(()),
             _ => Err(NotServing::Syncing),
         }
+    }
+
+    /// Whether operations on this node's range are about to fail, because its rounds take too long.
+    fn is_too_slow(&self, range: Range) -> bool {
+        self.replica.is_overdue()
+            || self.replica.waits_for_disks(&self.peers)
+            || !self.replica.writes_promptly() && self.client.is_backed_up(range)
     }
 
     fn has_majority(&self, group: &[NodeId]) -> bool {

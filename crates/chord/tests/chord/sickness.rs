@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, LockState, NotServing, Partition, Table};
+use rs2p_chord::{ChordConfig, LockState, NotServing, Partition, Table, WriteOptions};
 use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
 use rs2p_wire::SubFlag;
 
@@ -459,4 +459,21 @@ fn an_owner_is_not_ready_while_its_rounds_take_seconds() {
     net.disks.values_mut().for_each(|disk| disk.write_delay = Duration::ZERO);
     net.run_for(SECOND * 30);
     assert_eq!(net.chord(owner).serves(), Ok(()));
+}
+
+#[test]
+fn an_owner_is_not_ready_while_its_writes_of_a_key_queue_up_behind_slow_rounds() {
+    let (mut net, _) = ring(3, 1, &ChordConfig::default());
+    let ring = net.ring_from("key");
+    let effect = Effect::Delay(SECOND);
+    net.sim.add_rule(Rule { from: NodeSet::from_iter([ring[0]]), to: NodeSet::all(), effect });
+    for _ in 0..12 {
+        net.call(ring[0], |chord, cx| chord.increment(cx, "key", 1, WriteOptions::new()).unwrap());
+    }
+    net.run_for(SECOND * 4);
+    assert_eq!(net.chord(ring[0]).serves(), Ok(()));
+    net.run_for(SECOND * 3);
+    assert_eq!(net.chord(ring[0]).serves(), Err(NotServing::Stalled));
+    net.run_for(SECOND * 5);
+    assert_eq!(net.chord(ring[0]).serves(), Ok(()));
 }
