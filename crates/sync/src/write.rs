@@ -172,7 +172,7 @@ impl Writer<'_> {
             None => self.store.stamp(cx, key, &write).with_base(base_of(held.as_ref())),
         };
         // Before a crash, this node may have redated the same value, and then with an earlier start.
-        let may_be_redated = |it: &Record| it.chosen == 0 || self.store.is_ahead(it, clock);
+        let may_be_redated = |it: &Record| self.store.may_be_redated(it, clock);
         if let Some(known) =
             known.filter(|it| may_be_redated(it) && it.stamp.base().is_none() && !is_of_lock)
         {

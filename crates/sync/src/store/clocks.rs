@@ -26,6 +26,12 @@ impl Store {
             || (record.chosen > clock.max(theirs) && record.chosen <= self.dates.restored)
     }
 
+    /// Whether a record can exist with another date. That concerns all but the writes of this run that are not ahead.
+    pub(crate) fn may_be_redated(&self, record: &Record, clock: u64) -> bool {
+        let first = self.dates.first_own.unwrap_or(clock);
+        record.chosen <= self.dates.restored.min(self.latest(first)) || self.is_ahead(record, clock)
+    }
+
     /// Whether more peers agree with this node's network time than are ahead of it.
     pub(crate) fn is_clock_confirmed(&self, cx: &mut Cx<'_>) -> bool {
         let (now, mesh) = (cx.now(), cx.mesh());

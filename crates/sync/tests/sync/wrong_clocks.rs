@@ -114,6 +114,12 @@ fn a_write_beats_its_predecessor_also_as_that_was_redated_before_a_crash() {
         let two = meet([node, start(2, BEGIN + 30, Some(&theirs))]);
         assert_eq!(two.nodes[1].value("key").as_deref(), Some("2"), "{has_peer}");
     }
+
+    // By a clock that is ahead again, nothing is wrong with the value.
+    let mut node = start(1, BEGIN + 210, Some(&file));
+    node.set("key", 2);
+    let two = meet([start(1, BEGIN + 30, Some(&node.save())), start(2, BEGIN + 30, Some(&theirs))]);
+    assert_eq!(two.nodes[1].value("key").as_deref(), Some("2"));
 }
 
 #[test]
