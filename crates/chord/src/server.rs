@@ -30,7 +30,7 @@ enum Outcome {
     Now(Answer),
     /// When the replicas have the slot that it shows, or all slots.
     Replicated(Option<Slot>, Answer),
-    /// When a majority has saved the record that it shows.
+    /// When the record that it shows is on a disk.
     Saved(Slot, Option<Record>, Answer),
     /// When the round of an earlier attempt is complete, which has produced this record.
     Repeated(Slot, Record, Answer),

@@ -6,12 +6,12 @@ use super::acceptor::AcceptRequest;
 use super::message::{Ack, ReplicaMessage};
 use super::numbers::{Epoch, RoundNumber};
 use super::transfer::{self, MAX_LISTED, Page, Spares};
-use super::{Recovered, Replica};
+use super::{DiskState, Recovered, Replica};
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::marks::Mark;
 use crate::ring::Peers;
-use crate::space::Range;
+use crate::space::{Range, Record, Slot};
 use crate::storage::Store;
 
 impl Replica {
@@ -89,7 +89,15 @@ impl Replica {
                     && peers.is_suspect(from)
                     && acceptor.promises.granted(up_to(end), epoch).is_some() => {}
             ReplicaMessage::Replicate { number, end, epoch, batch } => {
-                let is_renewal = batch.records.is_empty();
+                // A read sends a record again to learn whether it is saved. Other changes must not fail that.
+                let is_saved = |(slot, record): &(Slot, Record)| {
+                    cx.config.partition == Partition::Availability
+                        && acceptor.disk.state() == DiskState::Failed
+                        && store.get(*slot).is_some_and(|held| {
+                            held.rank() == record.rank() && acceptor.disk.has(held.change())
+                        })
+                };
+                let needs_no_disk = batch.records.iter().all(is_saved);
                 for (_, record) in &batch.records {
                     intake.results.note(record);
                 }
@@ -104,7 +112,7 @@ impl Replica {
                     return;
                 };
                 let reply = ReplicaMessage::Replicated { number, epoch, ack };
-                if is_renewal {
+                if needs_no_disk {
                     out.push_back((from, reply));
                 } else {
                     acceptor.disk.reply_when_saved(cx, out, store, from, reply);

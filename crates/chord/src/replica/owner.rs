@@ -5,8 +5,8 @@
 //!   for at most 10 ms. With `consistency`, a round goes at once to the majority that completed the
 //!   last one, and to the other replicas within 25 ms. These never receive an empty round that is
 //!   complete by then, except that of a heartbeat.
-//! - **Failing disks.** With `availability`, a round is complete also if no majority could save it.
-//!   A restart could take its writes back, so reads of their keys fail until a later round has saved them.
+//! - **Failing disks.** With `availability`, a round is complete also if no replica could save it.
+//!   A restart would take its writes back, so reads of their keys fail until a later round has saved them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
@@ -74,6 +74,8 @@ struct Round {
     waiting: Vec<Waiting>,
     /// Where the lease ended when the first of them was determined.
     lease_end: Option<NodeId>,
+    /// The slots among its records that were volatile.
+    volatile: Vec<Slot>,
     /// Otherwise it waits for the next write or heartbeat.
     is_urgent: bool,
     /// When it was first sent, and the ticks since then.
@@ -188,7 +190,10 @@ impl Owner {
 
     /// Adds a record to the next round.
     pub(super) fn replicate(&mut self, slot: Slot, record: Record) {
-        self.open_round(record.size()).batch.records.push((slot, record));
+        let volatile = self.volatile.get(&slot).copied();
+        let round = self.open_round(record.size());
+        round.batch.records.push((slot, record));
+        round.volatile.extend(volatile);
         self.dirty.insert(slot, self.end().previous());
     }
 
@@ -414,7 +419,13 @@ impl Owner {
             self.lease.until = round.sent + Lease::DURATION;
             let saved = round.saved.count_ones();
             let failed = round.stored.count_ones() - saved;
-            self.settle_writes(saved >= majority);
+            if saved == 0 {
+                // A slot that has been written again since may have been in this round, too.
+                self.volatile.extend(self.dirty.keys());
+            } else {
+                round.volatile.iter().for_each(|slot| _ = self.volatile.remove(slot));
+            }
+            self.dirty.retain(|_, number| *number >= self.backlog.incomplete());
             let has_shrunk = round.lease_end != Some(self.lease.range.to);
             for Waiting { point, route, mut answer, read } in round.waiting {
                 self.pending.remove(&request_of(&route));
@@ -443,27 +454,13 @@ impl Owner {
                         answer = Answer::NotReady;
                     }
                     Answer::Written { replicas, .. } => *replicas = saved.into(),
-                    _ if is_volatile && failed >= majority => {
+                    _ if is_volatile && saved == 0 => {
                         answer = Answer::Incomplete { known: Some(Box::new(answer)) };
                     }
                     _ if is_volatile => answer = Answer::NotReady,
                     _ => {}
                 }
                 answers.push_back((route, answer));
-            }
-        }
-    }
-
-    /// A round is complete, and a majority has saved it or not.
-    fn settle_writes(&mut self, is_saved: bool) {
-        // A slot that has been written again since may have been in that round, too.
-        if !is_saved {
-            self.volatile.extend(self.dirty.keys());
-        }
-        let incomplete = self.backlog.incomplete();
-        for (slot, _) in self.dirty.extract_if(.., |_, number| *number < incomplete) {
-            if is_saved {
-                self.volatile.remove(&slot);
             }
         }
     }

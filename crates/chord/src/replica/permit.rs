@@ -150,7 +150,7 @@ impl Permit<'_> {
         self.owner.answer(cx.now, self.answers, self.permission, slot, waiting);
     }
 
-    /// As [`answer`](Self::answer), for a read of this record. It fails if no majority can save the record.
+    /// As [`answer`](Self::answer), for a read of this record. It fails if no replica can save the record.
     pub(crate) fn answer_read(
         self,
         cx: &Cx<'_>,

@@ -267,7 +267,7 @@ pub(crate) enum Answer {
         next: Option<NodeId>,
     },
     /// The stores that may have the key, or some keys of a listing, are away. `known` is the listing without those.
-    /// For a read, `known` shows a write that no majority could save.
+    /// For a read, `known` shows a write that no replica could save.
     Incomplete {
         known: Option<Box<Self>>,
     },
