@@ -10,7 +10,7 @@ use thiserror::Error;
 #[non_exhaustive]
 pub enum ReadError {
     /// The owner has not answered in time.
-    #[error("the read did not succeed within {} s: {reason}", .after.as_secs_f64())]
+    #[error("the read did not succeed{}: {reason}", within(*.after, *.reason))]
     Unavailable {
         /// The timeout.
         after: Duration,
@@ -44,7 +44,7 @@ pub enum ReadError {
 #[non_exhaustive]
 pub enum WriteError {
     /// No acknowledgement has arrived in time. The write may have taken effect, or may do so later.
-    #[error("the write was not acknowledged within {} s, and may or may not take effect: {reason}", .after.as_secs_f64())]
+    #[error("the write was not acknowledged{}, and may or may not take effect: {reason}", within(*.after, *.reason))]
     NotAcknowledged {
         /// The timeout.
         after: Duration,
@@ -109,6 +109,14 @@ pub enum WriteError {
     Unsupported,
 }
 
+/// Names the timeout, unless the answer has come at once.
+fn within(timeout: Duration, reason: Unavailable) -> String {
+    match reason {
+        Unavailable::StoresAway | Unavailable::Unsaved => String::new(),
+        _ => format!(" within {} s", timeout.as_secs_f64()),
+    }
+}
+
 /// Other nodes cannot dial this one, so it cannot be a member of a ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("this node cannot be dialled, so it cannot join: listen, and advertise an address")]
@@ -161,7 +169,9 @@ pub enum Unavailable {
     #[error("the owner of the key does not reply")]
     NoReply,
     /// No node has a lease for the key, or the owner is overloaded.
-    #[error("the range of the key is not ready: check that a majority of its replicas is running")]
+    #[error(
+        "the range of the key is not ready: check that a majority of its replicas is running and can save"
+    )]
     NotReady,
     /// So many nodes have written the key since the first attempt that the owner cannot determine
     /// whether that attempt took effect.
@@ -197,7 +207,7 @@ pub enum Unavailable {
     /// In an available ring, the last write of the key is [only in memory](Refusal::Unsaved), so a restart could take
     /// it back. The answer comes at once.
     #[error(
-        "the last write of the key is only in memory, because most replicas cannot write to their disks: make room \
+        "the last write of the key may be only in memory, because its replicas cannot write to their disks: make room \
          on them, or repair them"
     )]
     Unsaved,
@@ -225,7 +235,7 @@ pub enum Refusal {
     )]
     Invalid,
     /// Most replicas cannot write to their disks. The write has taken effect in their memory. Reads of its key
-    /// [fail](Unavailable::Unsaved) until they have saved it.
+    /// [fail](Unavailable::Unsaved) until one of them has saved it.
     #[error("the write is only in memory, because most replicas cannot write to their disks")]
     Unsaved,
 }
@@ -239,6 +249,16 @@ pub enum RecoverError {
     NotMember,
     /// The ring has [`Partition::Availability`](crate::Partition::Availability), and this node knows of no range
     /// that waits for stores.
-    #[error("a ring with availability continues without its lost members by itself")]
+    #[error(
+        "a ring with availability continues without its lost members by itself; if they have only just failed, and \
+         keys become unknown, repeat the command in some seconds"
+    )]
     NotNeeded,
+    /// Replicas that this node lacks are running, but cannot write to their disks. They have writes that a recovery
+    /// would lose.
+    #[error(
+        "the missing members are running, but cannot write to their disks: make room on those, or repair them. To give \
+         such a member up with its writes, stop it first"
+    )]
+    DisksFail,
 }

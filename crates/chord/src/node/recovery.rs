@@ -18,7 +18,7 @@ impl Chord {
     /// members must never run again with their stores, or they can form a second ring.
     ///
     /// # Errors
-    /// The node is a client, or its ring needs no operator.
+    /// The node is a client, its ring needs no operator, or the missing replicas run with failing disks.
     pub fn recover(&mut self, cx: &mut Context<'_, Self>) -> Result<(), RecoverError> {
         if matches!(self.membership(), Membership::Leeching | Membership::Leaving) {
             return Err(RecoverError::NotMember);
@@ -34,6 +34,9 @@ impl Chord {
             }
             if node.member.ring().is_none() && !node.replica.has_history() {
                 return Err(RecoverError::NotMember);
+            }
+            if cx.config.partition == Partition::Consistency && node.replica.lacks_disks() {
+                return Err(RecoverError::DisksFail);
             }
             node.client.has_met_unknown = false;
             node.replica.recover(cx);

@@ -200,6 +200,10 @@ impl Claimant {
                 {
                     self.planner.on_lost(cx, voters);
                 }
+                if let Failure::VoterLost(voters) | Failure::TimedOut(voters) = &cause {
+                    self.planner.has_recalled_in_vain |=
+                        voters.iter().any(|id| claim.recalled.contains(id));
+                }
                 // A claim that has waited needs no pause as well.
                 if claim.outage > 0 {
                     self.is_due = true;

@@ -64,6 +64,11 @@ impl Replica {
             && self.assigned.is_some_and(|range| self.known_groups(range).concat().contains(&id))
     }
 
+    /// Whether the assigned range lacks a quorum, and replicas of it run with failing disks.
+    pub(crate) fn lacks_disks(&self) -> bool {
+        self.claimant.planner.waits_for_disks()
+    }
+
     /// Whether this node refuses writes that need more room.
     pub(crate) fn is_full(&self, config: &ChordConfig, options: &ChordOptions) -> bool {
         let is_full = self.store.fill(config, options) >= 1.0;

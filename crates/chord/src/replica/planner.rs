@@ -34,8 +34,12 @@ pub(super) struct Planner {
     unleased: u32,
     /// The groups of which no majority has reported. The node's own promises can be older.
     blocking: Vec<Vec<NodeId>>,
+    /// The replicas of the claimed range that answer, but have not reported, because they cannot save a vote.
+    mute: Vec<NodeId>,
     /// The voters that a claim has lost while the range was out of service, and until when they count as sick.
     lost: (Vec<NodeId>, Time),
+    /// Whether replicas that have withdrawn have failed to vote when they were recalled.
+    pub(super) has_recalled_in_vain: bool,
     /// Attempts since the lease last was as it should be, and the ticks until the next one.
     attempts: u32,
     pause: u32,
@@ -77,6 +81,11 @@ impl Planner {
 
     pub(super) fn blocking(&self) -> &[Vec<NodeId>] {
         &self.blocking
+    }
+
+    /// Whether the range lacks a quorum, and replicas of it run with failing disks.
+    pub(super) fn waits_for_disks(&self) -> bool {
+        !self.blocking.is_empty() && !self.mute.is_empty()
     }
 
     pub(super) fn needs_ticks(&self) -> bool {
@@ -215,8 +224,10 @@ impl Planner {
             nodes.extend_from_slice(self.footing.skipped());
         }
         let mut claim = Claim::new(cx, range, nodes);
-        // Each replica decides alone to withdraw, so a majority can do it at once.
-        if self.blocked >= Some(STALLED) {
+        // Each replica decides alone to withdraw, so a majority can do it at once. With availability, a forced claim
+        // would leave them unaware that they are replaced, so they vote even with failing disks, unless they fail at that.
+        let may_vote = cx.config.partition == Partition::Availability && !self.has_recalled_in_vain;
+        if may_vote || self.blocked >= Some(STALLED) {
             claim.recalled = self.blocking.concat();
         }
         Some(claim)
@@ -400,6 +411,13 @@ impl Planner {
         } else {
             FORCE
         };
+        let replicas = parts.iter().flat_map(|part| &part.groups).flat_map(|it| it.ids());
+        let running =
+            Vec::from_iter(replicas.filter(|id| !all.contains(*id) && peers.answers(*id)));
+        // An operator gives up only unreachable members. A running one still has its writes.
+        let may_force =
+            may_force && (cx.config.partition == Partition::Availability || running.is_empty());
+        self.mute = running.into_iter().filter(|id| peers.is_failing(*id)).collect();
         // Earlier claims have waited for the same replicas.
         let outage = if has_lease { ticks } else { ticks.max(self.unleased) };
         if may_force && ticks >= force_after {

@@ -1,6 +1,6 @@
 //! Nodes acknowledge what their disks have.
 
-use rs2p_chord::{Chord, ChordConfig, ReadError, Refusal, Storage as _, Unavailable};
+use rs2p_chord::{Chord, ChordConfig, ReadError, RecoverError, Refusal, Storage as _, Unavailable};
 use rs2p_simnet::{Crash, NodeIndex};
 
 use crate::chord::network::{Net, SECOND, both_modes};
@@ -134,6 +134,73 @@ fn an_heir_does_not_show_the_unsaved_write_of_a_dead_owner() {
     net.sim.crash(members[0], Crash::Host);
     net.run_for(30 * SECOND);
     assert!(is_unsaved(&net.get(members[1], "key 0")));
+}
+
+fn fill(net: &mut Net, nodes: &[NodeIndex]) {
+    for node in nodes {
+        net.disks.get_mut(node).unwrap().is_full = true;
+    }
+}
+
+#[test]
+fn saved_keys_stay_readable_in_whatever_order_the_disks_fill() {
+    for (seed, first) in [(1, 1), (2, 1), (3, 2), (4, 2)] {
+        let (mut net, members) = ring(3, seed, &ChordConfig::default());
+        fill(&mut net, &members[..first]);
+        _ = net.set(members[2], "other", 1);
+        net.run_for(10 * SECOND);
+        net.write_all(members[2], 20, 0);
+        fill(&mut net, &members);
+        assert!(net.set(members[2], "other", 2).is_err());
+        net.run_for(10 * SECOND);
+        net.read_all(&members, 20, 0);
+    }
+}
+
+#[test]
+fn members_with_full_disks_know_that_they_are_replaced() {
+    for seed in 1..4 {
+        let (mut net, members) = ring(3, seed, &ChordConfig::default());
+        fill(&mut net, &members[..2]);
+        assert!(net.set(members[2], "other", 1).is_err());
+        net.run_for(10 * SECOND);
+        net.write_all(members[2], 20, 0);
+        net.sim.crash(members[2], Crash::Process);
+        for is_full in [true, false] {
+            net.disks.values_mut().for_each(|disk| disk.is_full = is_full);
+            net.run_for(30 * SECOND);
+            for number in 0..20 {
+                assert_ne!(net.get(members[0], &format!("key {number}")), Ok(None), "seed {seed}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_recovery_gives_up_no_member_that_runs_with_a_full_disk() {
+    let config =
+        ChordConfig { partition: rs2p_chord::Partition::Consistency, ..ChordConfig::default() };
+    // At first, the outdated member has not noticed why the others do not vote.
+    for (seed, pause) in [(1, 0), (2, 10)] {
+        let (mut net, members) = ring(3, seed, &config);
+        net.write_all(members[0], 20, 0);
+        net.sim.crash(members[0], Crash::Host);
+        net.write_all(members[1], 20, 100);
+        fill(&mut net, &members[1..]);
+        assert!(net.set(members[1], "other", 1).is_err());
+        net.restart(members[0], &config, &net.disks[&members[0]].saved.clone());
+        net.run_for(SECOND / 20 + pause * SECOND);
+        let refusal = net.call(members[0], Chord::recover).unwrap().err();
+        assert_eq!(refusal, (pause > 0).then_some(RecoverError::DisksFail));
+        for number in 0..4 {
+            if let Ok(read) = net.get(members[0], &format!("key {number}")) {
+                assert_eq!(read, Some((100 + number).into()), "seed {seed}");
+            }
+        }
+        net.disks.values_mut().for_each(|disk| disk.is_full = false);
+        net.run_for(30 * SECOND);
+        net.read_all(&members, 20, 100);
+    }
 }
 
 #[test]

@@ -267,8 +267,8 @@ fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
         }
         NotServing::Electing { .. } => "if that node has stopped, start it, or restart this one",
         NotServing::NoMajority { .. } => {
-            "start those members, or restore the connections to them; if their stores are lost, restore \
-             their backups, or see `rs2p recover`"
+            "start those members, or restore the connections to them, or make room on their disks; if their \
+             stores are lost, restore their backups, or see `rs2p recover`"
         }
         NotServing::Stalled => "check the disks of the replicas, and the connections to them",
         NotServing::SlowLine => {

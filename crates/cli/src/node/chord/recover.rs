@@ -31,8 +31,8 @@ impl ChordNode {
         }
         let Ok(recovered) = timeout(LONGEST, self.socket.recover()).await else {
             let text = format!(
-                "not all members have recovered after {} s: check `status` on each, and repeat \
-                 the command if a range is still not ready",
+                "not all members have recovered after {} s, but some may have given up the unreachable \
+                 ones: check `status` on each, and repeat the command if a range is still not ready",
                 LONGEST.as_secs()
             );
             return Err(Error::new(ErrorKind::Timeout, text));
