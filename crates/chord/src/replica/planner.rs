@@ -225,9 +225,13 @@ impl Planner {
         }
         let mut claim = Claim::new(cx, range, nodes);
         // Each replica decides alone to withdraw, so a majority can do it at once. With availability, a forced claim
-        // would leave them unaware that they are replaced, so they vote even with failing disks, unless they fail at that.
+        // would leave that majority unaware that it is replaced, so it is asked first.
+        let has_withdrawn = |group: &Vec<NodeId>| {
+            let is_failing = |id: &&NodeId| peers.is_failing(**id) && peers.answers(**id);
+            group.iter().filter(is_failing).count() > group.len() / 2
+        };
         let may_vote = cx.config.partition == Partition::Availability && !self.has_recalled_in_vain;
-        if may_vote || self.blocked >= Some(STALLED) {
+        if may_vote && self.blocking.iter().any(has_withdrawn) || self.blocked >= Some(STALLED) {
             claim.recalled = self.blocking.concat();
         }
         Some(claim)
