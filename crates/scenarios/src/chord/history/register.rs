@@ -141,13 +141,16 @@ impl Search {
             let Some(state) = step.writes.filter(|_| step.condition.holds(prefix.state)) else {
                 continue;
             };
-            let enables = |it: Condition| !it.holds(prefix.state) && it.holds(state);
+            let is_needed = |state| {
+                let enables = |it: Condition| !it.holds(prefix.state) && it.holds(state);
+                required().any(|(_, it)| enables(it.condition))
+            };
             // A write without a result can be followed by the expiry of its value.
             let is_deleted =
                 |it: &Step| it.condition == Condition::Is(state) && it.writes == Some(None);
             let is_useful = step.ended < NEVER
-                || required().any(|(_, it)| enables(it.condition))
-                || pending.iter().any(|(_, it)| is_deleted(it));
+                || is_needed(state)
+                || is_needed(None) && pending.iter().any(|(_, it)| is_deleted(it));
             let name = state.filter(|value| is_later(&self.named_until, *value));
             let kind = (step.condition, state.is_some(), name);
             if is_useful && !kinds.contains(&kind) {

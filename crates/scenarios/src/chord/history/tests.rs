@@ -153,9 +153,9 @@ fn the_search_agrees_with_one_that_tries_all_orders() {
                 _ => (Condition::Any, Some(Some(value))),
             };
             states.extend(writes);
-            // A pop without a result names no value.
-            let is_pop = writes == Some(None) && matches!(condition, Condition::Is(_));
-            let is_unknown = writes.is_some() && !is_pop && rng.random_ratio(1, 3);
+            // The deletion of a certain value without a result is an expiry.
+            let is_idle = writes == Some(None) && condition == Condition::Is(None);
+            let is_unknown = writes.is_some() && !is_idle && rng.random_ratio(1, 3);
             let begun = Duration::from_secs(u64::from(value) + rng.random_range(0..4));
             let lasts = Duration::from_secs(rng.random_range(0..5));
             let ended = if is_unknown { NEVER } else { begun + lasts };
