@@ -117,7 +117,11 @@ fn run(
         Op::Fetch { slot } => {
             confirm(cx, permit, slot).ok()?;
             let record = permit.store().load(slot).ok()?;
-            (Some(slot), Answer::Record { record })
+            let answer = Answer::Record { record: record.clone() };
+            if slot.is_home() {
+                return Some(Outcome::Saved(slot, record, answer));
+            }
+            (Some(slot), answer)
         }
         Op::List { from } => (None, listing::list(permit, from, &[], false)),
         Op::Scan { from, prefix, order: Some(order), .. } => {

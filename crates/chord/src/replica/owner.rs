@@ -6,7 +6,7 @@
 //!   last one, and to the other replicas within 25 ms. These never receive an empty round that is
 //!   complete by then, except that of a heartbeat.
 //! - **Failing disks.** With `availability`, a round is complete also if no replica could save it.
-//!   A restart would take its writes back, so reads of their keys fail until a later round has saved them.
+//!   A restart would take its writes back, so reads and watches of their keys fail until a later round has saved them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
@@ -22,7 +22,7 @@ use crate::context::{Cx, Timer};
 use crate::error::Refusal;
 use crate::ring::Peers;
 use crate::route::{Answer, Route};
-use crate::space::{Lease, Permission, Record, Slot, Version};
+use crate::space::{Lease, Permission, Record, Slot, Table, Version};
 use crate::storage::Store;
 use crate::timeouts::{COLLECT, LATE, ROUND_TIMEOUT, STUCK};
 
@@ -203,6 +203,18 @@ impl Owner {
             Some(record) if self.volatile.contains(&slot) => self.replicate(slot, record),
             Some(_) => {}
             None => _ = self.volatile.remove(&slot),
+        }
+    }
+
+    /// The volatile slots that an answer to a watch shows.
+    pub(super) fn volatile_in(&self, answer: &Answer) -> Vec<Slot> {
+        match answer {
+            Answer::Changes { changes } if !self.volatile.is_empty() => {
+                let slots = changes.keys().map(|key| Slot::of(Table::HOME, key));
+                slots.filter(|slot| self.volatile.contains(slot)).take(MAX_ITEMS / 4).collect()
+            }
+            Answer::Incomplete { known: Some(known) } => self.volatile_in(known),
+            _ => Vec::new(),
         }
     }
 
@@ -433,7 +445,8 @@ impl Owner {
                     self.last_write = round.ticks;
                     self.unsaved = if saved < majority { 2 } else { 0 };
                 }
-                let is_volatile = read.is_some_and(|slot| self.volatile.contains(&slot));
+                let is_volatile = read.is_some_and(|slot| self.volatile.contains(&slot))
+                    || !self.volatile_in(&answer).is_empty();
                 match &mut answer {
                     _ if !self.lease.range.contains(point) => answer = Answer::NotReady,
                     // They show a range, and the round is not valid for all of it.
@@ -454,7 +467,9 @@ impl Owner {
                         answer = Answer::NotReady;
                     }
                     Answer::Written { replicas, .. } => *replicas = saved.into(),
-                    _ if is_volatile && saved == 0 => {
+                    Answer::Value { .. } | Answer::Expiring { .. } | Answer::Absent
+                        if is_volatile && saved == 0 =>
+                    {
                         answer = Answer::Incomplete { known: Some(Box::new(answer)) };
                     }
                     _ if is_volatile => answer = Answer::NotReady,

@@ -150,6 +150,17 @@ impl Permit<'_> {
         self.owner.answer(cx.now, self.answers, self.permission, slot, waiting);
     }
 
+    /// As [`answer`](Self::answer), for a watch. It waits while no replica can save one of the records.
+    pub(crate) fn answer_watch(mut self, cx: &Cx<'_>, route: Route, answer: Answer) {
+        for slot in self.owner.volatile_in(&answer) {
+            self.permission = Permission::AfterRenewal;
+            if let Ok(record) = self.store.load(slot) {
+                self.owner.save_again(slot, record);
+            }
+        }
+        self.answer(cx, None, route, answer);
+    }
+
     /// As [`answer`](Self::answer), for a read of this record. It fails if no replica can save the record.
     pub(crate) fn answer_read(
         self,

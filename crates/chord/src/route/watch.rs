@@ -73,6 +73,12 @@ impl Poll {
 }
 
 impl Changes {
+    /// The keys that it reports or lists.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        let listed = self.page.iter().flat_map(|page| &page.keys);
+        self.entries.iter().map(|it| &it.key).chain(listed.map(|it| &it.0))
+    }
+
     /// Bytes of memory.
     pub(crate) fn size(&self) -> usize {
         let listed = self.page.iter().flat_map(|page| &page.keys);

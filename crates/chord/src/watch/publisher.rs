@@ -64,7 +64,7 @@ impl Publisher {
             {
                 cx.counts.served += 1;
                 let answer = permit.qualify(poll.range.to, Answer::Changes { changes });
-                return permit.answer(cx, None, route, answer);
+                return permit.answer_watch(cx, route, answer);
             }
             return replica.reject(route, point);
         }

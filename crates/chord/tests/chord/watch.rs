@@ -381,3 +381,20 @@ fn sets_of_one_key_share_rounds_and_each_has_its_version_and_its_event() {
         assert_eq!(reader.lines(&mut net), Vec::from_iter((0..200).map(line)));
     }
 }
+
+#[test]
+fn a_watch_reports_a_write_only_when_a_disk_has_it() {
+    let (mut net, members) = crate::chord::disks::ring(3, 1, &ChordConfig::default());
+    net.set(members[0], "key", 1).unwrap();
+    let reader = Reader::new(&mut net, members[1], "");
+    assert_eq!(reader.lines(&mut net), ["has key 1", "caught up"]);
+    net.disks.values_mut().for_each(|disk| disk.is_full = true);
+    assert!(net.set(members[0], "key", 2).is_err());
+    net.run_for(20 * SECOND);
+    let lines = reader.lines(&mut net);
+    assert!(!lines.iter().any(|it| it.contains("key 2")), "{lines:?}");
+    net.disks.values_mut().for_each(|disk| disk.is_full = false);
+    net.run_for(20 * SECOND);
+    let lines = reader.lines(&mut net);
+    assert!(lines.iter().any(|it| it == "set key 2"), "{lines:?}");
+}
