@@ -5,7 +5,7 @@ use std::time::Duration;
 use rs2p_chord::{ChordConfig, NotServing, Range, Table};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 
-use crate::chord::bench::{Bench, REPLICA, binary, contact, id, list};
+use crate::chord::bench::{Bench, Kind, REPLICA, agreement, binary, contact, id, list};
 use crate::chord::disks;
 use crate::chord::majorities::consistency;
 use crate::chord::network::{Net, SECOND, both_modes};
@@ -135,6 +135,27 @@ fn an_owner_serves_the_part_of_a_member_that_only_others_reach_until_that_claims
         bench.run_for(SECOND / 20);
     }
     assert_eq!(bench.write_of(write), Some(Ok(None)));
+}
+
+#[test]
+fn a_claim_whose_future_replica_withdraws_begins_again_at_once() {
+    let config = ChordConfig { replicas: 4, ..ChordConfig::default() };
+    let (mut bench, [successor, leaver]) = Bench::in_ring(config, [150, 200]);
+    let newcomer = bench.join_as(id(220), Kind::Rs2p);
+    bench.stores(newcomer, true);
+    let step = |bench: &mut Bench| {
+        let requests = bench.take(successor, REPLICA);
+        for reply in requests.iter().filter_map(agreement) {
+            bench.send(successor, REPLICA, reply);
+        }
+        bench.agree(leaver);
+        bench.agree(newcomer);
+        Vec::from_iter(requests.iter().filter_map(|it| it[0].as_u64()))
+    };
+    assert_eq!(step(&mut bench), [0], "a pre-vote");
+    bench.stores(leaver, false);
+    assert_eq!(step(&mut bench), [2], "its prepare");
+    assert_eq!(step(&mut bench), [0], "the next pre-vote");
 }
 
 #[test]
