@@ -38,6 +38,13 @@ impl Chord {
         Some(sound.count().saturating_sub(needed))
     }
 
+    /// All replicas of this node's lease. Unlike `status`, it includes those that answer but are behind.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn group(&self) -> Vec<NodeId> {
+        self.node.replica.group()
+    }
+
     /// Asks the replicas of this node's range for a sign of life. Those that give none within 1.5 s are suspect.
     pub fn ping_replicas(&mut self, cx: &mut Context<'_, Self>) {
         self.enter(cx, |node, cx| {

@@ -133,8 +133,7 @@ impl Progress {
     }
 
     fn note_group(&mut self, world: &World<Node>, ids: &[NodeId], chord: &Chord, has_forced: bool) {
-        let status = chord.status();
-        let group = [status.replicas, status.waits_for].concat();
+        let group = chord.group();
         let core = world
             .sim
             .nodes()
