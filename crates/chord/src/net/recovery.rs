@@ -7,7 +7,8 @@ use crate::replica::Recovered;
 
 impl ChordSocket {
     /// A handle whose listings and counts leave out the keys whose stores are [away](crate::Unavailable::StoresAway),
-    /// and whose reads show [unsaved](crate::Unavailable::Unsaved) writes, instead of failing. Use it to save what is left of an available ring.
+    /// and whose reads show [unsaved](crate::Unavailable::Unsaved) writes, instead of failing.
+    /// Use it to save what is left of an available ring.
     #[must_use]
     pub fn known(&self) -> Self {
         Self { chord: self.chord.clone(), skips_unknown: true }
