@@ -316,10 +316,9 @@ impl Claim {
     }
 
     fn reach(&self, peers: &Peers, id: NodeId) -> Reach {
-        // The claimant's own range is out of service too, and waits no longer for a sick voter than for a dead one.
+        // The claimant's own range is out of service too, and waits no longer for a late voter than for a dead one.
         let is_overdue = self.has_claimed() && self.wait.ticks >= SUSPECT;
-        let blocks_own_range = || peers.is_failing(id) && self.needs_only_for_its_end(id);
-        if self.disconnected.contains(&id) || is_overdue && blocks_own_range() {
+        if self.disconnected.contains(&id) || is_overdue && self.needs_only_for_its_end(id) {
             Reach::Dead
         } else if !is_overdue && self.recalled.contains(&id) && peers.answers(id) {
             Reach::Live

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rs2p_base::CloseReason;
 use rs2p_chord::{ChordConfig, NotServing, Range, Table};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 
@@ -84,6 +85,32 @@ fn an_heir_serves_between_its_attempts_with_a_voter_that_reports_but_promises_to
         }
         assert!(served > 200, "a disk of {tenths}/10 s, {restarts}: {served} of 400");
     }
+}
+
+#[test]
+fn an_heir_serves_its_own_range_while_a_voter_of_the_inherited_one_answers_only_pings() {
+    let config = ChordConfig { replicas: 5, ..consistency() };
+    let (mut bench, [successor, voter, others @ ..]) = Bench::in_ring(config, [150, 200, 220, 230]);
+    let (end, epoch) = (binary(id(200)), 99);
+    bench.send(successor, REPLICA, list![2, 1, end.clone(), epoch]);
+    let incarnation = bench.take(successor, REPLICA)[0][2][0].clone();
+    let replicas =
+        list![list![contact(150), 1], list![contact(100), incarnation], list![contact(200), 1]];
+    bench.send(successor, REPLICA, list![4, 2, end.clone(), 0, list![epoch, replicas]]);
+    bench.send(successor, REPLICA, list![6, end, epoch]);
+    bench.close(successor, CloseReason::PeerClosed);
+    let mut without_lease = 0;
+    for _ in 0..40 {
+        let requests = bench.take(voter, REPLICA);
+        for reply in requests.iter().filter(|it| it[0] != 2.into()).filter_map(agreement) {
+            bench.send(voter, REPLICA, reply);
+        }
+        while others.iter().any(|peer| bench.agree(*peer)) {}
+        bench.fail_dials();
+        bench.run_for(SECOND / 10);
+        without_lease += u32::from(bench.chord().lease().is_none());
+    }
+    assert!((1..20).contains(&without_lease), "{without_lease} times 100 ms");
 }
 
 #[test]
