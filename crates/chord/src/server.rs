@@ -86,6 +86,9 @@ fn run(
     sender: Option<NodeId>,
     op: Op,
 ) -> Option<Outcome> {
+    if matches!(op, Op::Write { slot, .. } if !permit.may_write(cx, slot)) {
+        return None;
+    }
     let (store, lease) = (permit.store(), permit.lease());
     let is_replica = sender.is_some_and(|id| permit.has_replica(id));
     let (slot, answer) = match op {

@@ -10,6 +10,8 @@
 //!   that rejects its epoch. It therefore acknowledges no further write, and cannot renew its
 //!   lease. If it loses only the end of its range, it drops the waiting answers for those points,
 //!   and all that show a range: listings, counts and changes.
+//! - **A previous owner outranks no later write.** Its incomplete writes have its own epoch. It can
+//!   be handed a record of a later one, but writes nothing on top of that until it has a new lease.
 //! - **A previous owner returns no outdated value.** It has sent a promise or resigned, or its lease has
 //!   expired before the claimant serves: a replica of the quorum has stored the round that last
 //!   renewed the lease. Claimant and replicas count ticks of their timers, so this relies on the

@@ -12,7 +12,9 @@ use crate::error::Refusal;
 use crate::limits;
 use crate::results::Results;
 use crate::route::{Answer, Route};
-use crate::space::{Lease, Permission, Range, Record, Slot, Stamp, Version};
+use crate::space::{
+    FORCED_EPOCHS, Lease, Permission, Range, Record, Slot, Stamp, Version, ceiling,
+};
 use crate::storage::Store;
 
 #[derive(Debug)]
@@ -136,6 +138,24 @@ impl Permit<'_> {
     /// Sends the next round, although no answer waits for it.
     pub(crate) fn renew(&mut self) {
         self.owner.renew();
+    }
+
+    /// Whether this node may write the next version of a slot. If not, it claims its range again.
+    ///
+    /// A record of a later epoch can be a replica's outdated copy of what another owner has written since. A write on
+    /// top of it would outrank writes that were acknowledged. Only a forced claim leaves that choice to the stamps.
+    pub(crate) fn may_write(&mut self, cx: &Cx<'_>, slot: Slot) -> bool {
+        let epoch = self.store.get(slot).map_or(0, |held| held.version().epoch);
+        let lease = self.owner.lease.epoch;
+        let highest = match cx.config.partition {
+            Partition::Consistency => ceiling(cx.now),
+            Partition::Availability => lease + FORCED_EPOCHS,
+        };
+        let is_superseded = slot.is_home() && lease < epoch && epoch <= highest;
+        if is_superseded {
+            self.request_epoch_above(epoch);
+        }
+        !is_superseded
     }
 
     /// Makes this node claim its range again.

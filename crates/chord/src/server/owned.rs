@@ -21,9 +21,12 @@ pub(crate) struct Owned<'a> {
 }
 
 impl<'a> Owned<'a> {
-    /// `None` without a lease for the slot, or while too many writes wait for the replicas.
+    /// `None` without a lease that may write the slot, or while too many writes wait for the replicas.
     pub(crate) fn of(cx: &Cx<'_>, replica: &'a mut Replica, slot: Slot) -> Option<Self> {
-        let permit = replica.permit(cx, slot.point()).filter(|_| slot.is_home())?;
+        let mut permit = replica.permit(cx, slot.point())?;
+        if !slot.is_home() || !permit.may_write(cx, slot) {
+            return None;
+        }
         let key = permit.store().get(slot).and_then(Held::key).map(Bytes::copy_from_slice);
         Some(Self { permit, slot, key })
     }

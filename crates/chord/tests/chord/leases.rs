@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use rs2p_base::LinkId;
-use rs2p_chord::{ChordConfig, Lease, Partition, Table, Unavailable, WriteError};
+use rs2p_chord::{
+    ChordConfig, Lease, LockState, Partition, Table, Unavailable, Version, WriteError,
+};
 use rs2p_wire::Value;
 
 use crate::chord::bench::{
@@ -215,4 +217,47 @@ fn an_owner_serves_its_lease_while_a_new_successor_answers_only_pings() {
         assert!(!bench.requests(successor, 2).is_empty(), "the ring assigns the key to it");
         assert_eq!(bench.write_of(write), Some(Ok(None)));
     }
+}
+
+#[test]
+fn an_owner_writes_nothing_on_top_of_a_later_epoch_until_it_has_a_higher_one() {
+    for partition in [Partition::Availability, Partition::Consistency] {
+        let (mut bench, replicas) = owner(partition);
+        let client = bench.client(50);
+        // Another owner may have acknowledged the eighth increment.
+        let epoch = bench.chord().lease().unwrap().epoch + 1;
+        let version = |bench: &Bench| bench.chord().record(Table::HOME, "key").unwrap().version;
+        bench.ask(client, offer("key", record("key", epoch, 7, encoded(7))));
+        for writer in 1..3 {
+            bench.ask(client, write("key", writer, 1, list![6, 1, NIL, false]));
+        }
+        assert_eq!(version(&bench), Version { epoch, counter: 7 }, "{partition:?}");
+        while replicas.iter().any(|peer| bench.agree(*peer)) {}
+        bench.ask(client, write("key", 1, 1, list![6, 1, NIL, false]));
+        assert_eq!(version(&bench), Version { epoch: epoch + 1, counter: 8 }, "{partition:?}");
+    }
+}
+
+#[test]
+fn an_owner_grants_no_lock_on_top_of_a_later_epoch() {
+    let (mut bench, replicas) = owner(Partition::Consistency);
+    let lock = |bench: &mut Bench, name| {
+        bench.call(|chord, cx| chord.lock(cx, name, Duration::from_secs(60), None)).unwrap()
+    };
+    let token = |bench: &mut Bench, request| {
+        for _ in 0..10 {
+            while replicas.iter().any(|peer| bench.agree(*peer)) {}
+            bench.run_for(Duration::from_millis(100));
+        }
+        let LockState::Held { token, .. } = bench.chord().lock_state(request) else { panic!() };
+        token
+    };
+    let request = lock(&mut bench, "other");
+    let first = token(&mut bench, request);
+    let (client, key) = (bench.client(50), "rs2p:lock/job");
+    let epoch = bench.chord().lease().unwrap().epoch + 1;
+    bench.ask(client, offer(key, record(key, epoch, 7, NIL)));
+    let request = lock(&mut bench, "job");
+    // Each epoch has 2²¹ tokens.
+    assert_eq!(token(&mut bench, request) >> 21, (first >> 21) + 2);
 }
