@@ -143,7 +143,7 @@ impl Permit<'_> {
     /// Whether this node may write the next version of a slot. If not, it claims its range again.
     ///
     /// A record of a later epoch can be a replica's outdated copy of what another owner has written since. A write on
-    /// top of it would outrank writes that were acknowledged. Only a forced claim leaves that choice to the stamps.
+    /// top of it would outrank acknowledged writes. With availability, the stamps decide after a forced claim.
     pub(crate) fn may_write(&mut self, cx: &Cx<'_>, slot: Slot) -> bool {
         let epoch = self.store.get(slot).map_or(0, |held| held.version().epoch);
         let lease = self.owner.lease.epoch;
