@@ -54,7 +54,8 @@ pub(super) struct Planner {
     detour: Option<(Range, NodeId)>,
     /// The owners that the last pre-vote has found.
     owners: Vec<(Range, NodeId)>,
-    /// The committed epochs that earlier pre-votes have found. Old disks can make a quorum of a group before them.
+    /// The committed epochs that earlier pre-votes have found. A group before them can still have a quorum: of old
+    /// disks, or of the replicas that a forced claim has skipped.
     committed: Vec<(NodeId, Epoch)>,
 }
 
@@ -375,14 +376,15 @@ impl Planner {
     ) -> Option<(Range, Quorum)> {
         // An old disk can be from the time when this node was alone.
         let may_be_outdated = !has_lease && all.0.len() == 1 && cx.mesh.expects_peers();
-        self.committed.retain(|(point, epoch)| {
-            wanted.contains(*point) && all.committed(*point) < Some(*epoch)
-        });
-        let outdated = Vec::from_iter(self.committed.iter().map(|(point, _)| *point));
+        self.committed.retain(|(point, epoch)| !all.know_of(*point, *epoch));
+        let missed = self.committed.iter().map(|(point, _)| *point);
+        let outdated = Vec::from_iter(missed.filter(|point| wanted.contains(*point)));
         if !outdated.is_empty() && all.obtainable(wanted, Trust::Disks).is_some() {
             cx.counts.marks.hit(Mark::OldQuorum);
         }
-        let starts = all.parts(wanted).into_iter().map(|part| part.range.from);
+        // The next attempt can be for a larger range.
+        let ring = Range { to: wanted.from, ..wanted };
+        let starts = all.parts(ring).into_iter().map(|part| part.range.from);
         self.committed.extend(starts.filter_map(|it| Some((it, all.committed(it)?))));
         self.committed.truncate(Promises::MAX_SEGMENTS);
         let is_current =

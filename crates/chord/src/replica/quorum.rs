@@ -252,6 +252,12 @@ impl<'a> Reports<'a> {
         self.promises_at(point).filter_map(|(_, it)| Some(it.committed.as_ref()?.epoch)).max()
     }
 
+    /// Whether a report names the group of a point that was committed in this epoch, or a later committed one.
+    pub(super) fn know_of(&self, point: NodeId, epoch: Epoch) -> bool {
+        self.committed(point) >= Some(epoch)
+            || self.promises_at(point).any(|(_, it)| it.proposed.iter().any(|it| it.epoch == epoch))
+    }
+
     pub(super) fn contains(&self, id: NodeId) -> bool {
         self.get(id).is_some()
     }

@@ -9,7 +9,7 @@ use rs2p_chord::{
 use rs2p_wire::Value;
 
 use crate::chord::bench::{
-    Bench, NIL, REPLICA, binary, contact, encoded, home, id, list, offer, record, write,
+    Bench, NIL, REPLICA, RING, binary, contact, encoded, home, id, list, offer, record, write,
 };
 use crate::chord::network::both_modes;
 
@@ -260,4 +260,39 @@ fn an_owner_grants_no_lock_on_top_of_a_later_epoch() {
     let request = lock(&mut bench, "job");
     // Each epoch has 2²¹ tokens.
     assert_eq!(token(&mut bench, request) >> 21, (first >> 21) + 2);
+}
+
+#[test]
+fn a_lone_owner_that_has_heard_of_a_later_group_needs_force_to_go_on_without_it() {
+    let mut bench = Bench::new(ChordConfig::default());
+    let peer = bench.client(200);
+    bench.stores(peer, true);
+    bench.send(peer, RING, list![4]);
+    bench.send(peer, RING, list![3, list![contact(100), list![contact(100)]]]);
+    // The peer has forced a claim of its range, and fails in the middle of this node's claim of the rest.
+    let (epoch, range) = (5_000, list![binary(id(200)), binary(id(100))]);
+    let promise = list![epoch, list![epoch, list![list![contact(200), 1]]], list![]];
+    let report = list![1, 0, NIL, list![list![range, promise]]];
+    for _ in 0..20 {
+        if bench.chord().lease().is_none() {
+            break;
+        }
+        bench.run_for(Duration::from_millis(250));
+        for message in bench.take(peer, REPLICA) {
+            match message[0].as_u64() {
+                Some(0) => bench.send(peer, REPLICA, list![1, message[1].clone(), report.clone()]),
+                Some(4) => bench.send(peer, REPLICA, list![5, message[1].clone(), true]),
+                _ => {}
+            }
+        }
+    }
+    assert_eq!(bench.chord().lease(), None);
+    bench.leave(peer);
+    for _ in 0..10 {
+        bench.fail_dials();
+        bench.seconds(1);
+    }
+    // The peer can have the next epochs.
+    assert!(bench.chord().lease().unwrap().epoch > epoch + 1_000);
+    assert_eq!(bench.counts().forced, 1);
 }
