@@ -114,6 +114,13 @@ impl Record {
         }
     }
 
+    /// Precedes the replacement of a [misdated](Stamp::misdated) write, which must also lose once its time has come.
+    pub(crate) fn date_after(&mut self, time: u64) {
+        if let Some(stamp) = &mut self.stamp {
+            stamp.time = stamp.time.max(time.saturating_add(1));
+        }
+    }
+
     /// Raises the record above its other copies, but not above any later write, wherever that has taken place.
     pub(crate) fn amend(&mut self, steps: u64) {
         let steps = steps.min(MAX_AMENDMENTS - self.amendments());

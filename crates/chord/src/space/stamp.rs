@@ -4,6 +4,7 @@
 //! creation of a ring, and a forced claim, begin a new branch. The versions of two branches say nothing about each other, so the time decides there.
 
 use std::cmp::Ordering;
+use std::time::Duration;
 
 use rs2p_base::Time;
 
@@ -31,6 +32,14 @@ impl Stamp {
             _ => Ordering::Equal,
         }
     }
+
+    /// The time of a write that is dated in the future, if that of the other write is credible. A wrong clock has
+    /// dated it, or a write that it has replaced.
+    pub(crate) fn misdated(one: Option<Self>, other: Option<Self>, now: Time) -> Option<u64> {
+        let (one, other) = one.zip(other)?;
+        let is_ahead = |it: Self| it.is_after(now + SKEW);
+        (is_ahead(one) && !is_ahead(other) && other.time > 0).then_some(one.time)
+    }
 }
 
 /// Milliseconds, followed by a counter that keeps it above `last` (Kulkarni et al., "Logical physical clocks", 2014).
@@ -42,6 +51,8 @@ pub(crate) fn hybrid_time(now: Time, incarnation: u64, last: u64) -> u64 {
 
 wire_struct!(Stamp { time, branch });
 
+/// Clocks that differ by less agree.
+const SKEW: Duration = Duration::from_secs(1);
 /// Leaves 42 of 63 bits to the milliseconds.
 pub(crate) const PER_MILLISECOND: u64 = 1 << 21;
 /// In the year 2109. A clock that is further ahead must leave room to count on.

@@ -251,8 +251,19 @@ impl Store {
         let row = held.map(Held::row);
         if let Some(held) = held {
             let by_rank = record.rank().cmp(&held.rank());
+            let by_time = Stamp::compare(record.stamp, held.stamp());
+            let now = cx.mesh.network_time(cx.now);
+            let misdated = match (by_rank, by_time) {
+                (Ordering::Less, Ordering::Greater) => {
+                    Stamp::misdated(record.stamp, held.stamp(), now)
+                }
+                (Ordering::Greater, Ordering::Less) => {
+                    Stamp::misdated(held.stamp(), record.stamp, now)
+                }
+                _ => None,
+            };
             // A repeated write can take effect in two branches, and get a wrong time in one of them.
-            let by_stamp = match Stamp::compare(record.stamp, held.stamp()) {
+            let by_stamp = match if misdated.is_some() { by_rank } else { by_time } {
                 Ordering::Less if record.writers.follow(&held.indexed().writers) => {
                     Ordering::Greater
                 }
@@ -262,7 +273,13 @@ impl Store {
                 by_time => by_time,
             };
             if by_stamp.then(by_rank).is_le() {
+                if let Some(time) = misdated.filter(|_| by_rank.is_lt()) {
+                    self.date_after(slot, time);
+                }
                 return Ok(false);
+            }
+            if let Some(time) = misdated.filter(|_| by_rank.is_gt()) {
+                record.date_after(time);
             }
             let epoch = record.version.epoch;
             if by_rank.is_le() {
@@ -319,6 +336,17 @@ impl Store {
             large
         });
         self.insert_row(slot, row.unwrap_or(self.last_row + 1), &record, large);
+    }
+
+    /// As [`Record::date_after`], without reading the value.
+    fn date_after(&mut self, slot: Slot, time: u64) {
+        let Some(held) = self.get(slot) else { return };
+        let (mut record, row, large) = (held.indexed(), held.row(), held.large());
+        let key = record.key.as_deref().unwrap_or_default();
+        let large = large.map(|it| self.values.restore_user(key, it.id));
+        record.date_after(time);
+        self.insert_row(slot, row, &record, large);
+        self.note_unsaved(slot);
     }
 
     /// Moves a record to a slot that is empty, without reading its value.

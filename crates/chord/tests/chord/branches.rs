@@ -194,8 +194,8 @@ fn a_lone_member_keeps_the_tombstone_of_a_value_that_it_never_had() {
     assert!(net.sim.all(|chord| chord.status().records == 1));
 }
 
-/// Five members with stores and no mirrors, of which the three replicas of "key 0" have crashed.
-fn without_stores(seed: u64) -> (Net, Vec<NodeIndex>, Vec<NodeIndex>) {
+/// Five members with stores and no mirrors: the three replicas of "key 0", and the others.
+fn with_stores(seed: u64) -> (Net, Vec<NodeIndex>, Vec<NodeIndex>) {
     let mut net = Net::new(seed);
     let mut options = ChordOptions::default();
     options.mirrors = false;
@@ -208,8 +208,33 @@ fn without_stores(seed: u64) -> (Net, Vec<NodeIndex>, Vec<NodeIndex>) {
     let mut away = net.ring_from("key 0");
     let left = away.split_off(3);
     net.write_all(left[0], 40, 0);
+    (net, away, left)
+}
+
+/// The same, after these replicas have crashed.
+fn without_stores(seed: u64) -> (Net, Vec<NodeIndex>, Vec<NodeIndex>) {
+    let (mut net, away, left) = with_stores(seed);
     crash(&mut net, &away);
     (net, away, left)
+}
+
+#[test]
+fn a_write_beats_a_value_that_a_corrected_clock_has_left_in_the_future() {
+    for (returning, size) in [(0, 10), (1, 10), (0, 50_000), (1, 50_000)] {
+        let (mut net, away, left) = with_stores(7);
+        net.sim.set_clock(away[0], net.sim.now() + 300 * SECOND);
+        net.set(away[0], "key 0", "earlier").unwrap();
+        crash(&mut net, &away);
+        net.sim.set_clock(away[0], net.sim.now());
+        let later = Value::from("x".repeat(size));
+        net.set(left[0], "key 0", later.clone()).unwrap();
+        restart(&mut net, &away[returning..=returning], &forgetful());
+        assert_eq!(net.get(left[1], "key 0"), Ok(Some(later.clone())));
+        // The other stores return when the time of the earlier value has come.
+        net.run_for(300 * SECOND);
+        restart(&mut net, &[away[1 - returning], away[2]], &forgetful());
+        assert_eq!(net.get(left[1], "key 0"), Ok(Some(later)));
+    }
 }
 
 fn is_unknown<T>(result: &Result<T, ReadError>) -> bool {
