@@ -8,6 +8,7 @@ mod evidence;
 mod figures;
 mod focus;
 mod history;
+mod last_copies;
 mod messages;
 mod node;
 mod old;
@@ -51,6 +52,7 @@ use crate::harness::traffic::{ENDLESS, Traffic};
 use circle::Circle;
 use counters::Counters;
 use focus::Focus;
+use last_copies::LastCopies;
 use node::{Node, Told};
 use old::Old;
 use operations::{Operations, Owners};
@@ -103,6 +105,7 @@ pub struct ChordLayer {
     /// The node that has been told to leave the ring.
     leaver: Option<NodeIndex>,
     operator: Operator,
+    last_copies: LastCopies,
     /// The rare branches so far, by node and life.
     marks: BTreeMap<(NodeIndex, u64), Marks>,
     clocks_are_doubted_until: Duration,
@@ -270,6 +273,7 @@ impl Trial for ChordLayer {
             forced: BTreeMap::new(),
             leaver: None,
             operator: Operator::default(),
+            last_copies: LastCopies::default(),
             marks: BTreeMap::new(),
             clocks_are_doubted_until: Duration::ZERO,
             two_clocks_until: Duration::ZERO,
@@ -317,10 +321,6 @@ impl Trial for ChordLayer {
         options.cache_bytes = CACHE_BYTES;
         let is_restored = self.disks.is_restored(node, lives, &saved);
         options.restored = self.declares_restores && is_restored;
-        // The only member that runs has the only copies, if the other one has just left.
-        if is_restored && self.leaver.is_some() && self.circle.len() <= 1 && self.may_force {
-            self.disturb(self.operations.truth.now);
-        }
         if is_restored && self.has_forced && self.operations.truth.had_wrong_clock {
             self.locks.forget_tokens();
         }
@@ -360,6 +360,7 @@ impl Trial for ChordLayer {
         self.findings.clear();
         self.counters.ended = (0, 0);
         self.progress.begin_phase();
+        self.last_copies.begin_phase();
         self.has_forced = false;
         (self.ordered_since, self.old_reads) = (None, (0, 0));
         self.bytes_before = world.sim.counts().bytes;
@@ -470,6 +471,10 @@ impl Trial for ChordLayer {
         self.disks.persist(node, machine, now, disk);
     }
 
+    fn may_restore(&self, node: NodeIndex) -> bool {
+        !self.last_copies.are_on(node)
+    }
+
     fn check(&mut self, world: &World<Node>) -> Verdict {
         self.traffic
             .check_dense(world, |node| node.whispers)
@@ -483,6 +488,7 @@ impl Trial for ChordLayer {
         if self.is_swarm {
             self.compare_clocks(world);
             self.note_marks(world);
+            self.last_copies.look(world, self.leaver);
             self.progress.check(world, &self.disks, &self.locks)?;
         }
         let is_in_order = self.in_order(world) >= 1.0;

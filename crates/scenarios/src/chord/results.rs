@@ -120,6 +120,9 @@ impl ChordLayer {
             self.operations.truth.forks.extend(chord.lease().map(|lease| lease.epoch));
             self.disturb(world.sim.elapsed());
         }
+        if !self.has_forced {
+            self.last_copies.on_leased(world, node, chord.group().len(), self.leaver);
+        }
         self.progress.on_leased(world, &self.ids, chord, self.has_forced);
     }
 

@@ -128,12 +128,12 @@ impl<L: Trial> Scene<'_, L> {
         self.state.backups.insert(node, self.world.disks.get(node).copy());
     }
 
-    /// Puts the copy back, and restarts the node with it. `false` if it had written nothing since.
+    /// Puts the copy back, and restarts the node with it. `false` if it has lost nothing.
     pub(crate) fn restore(&mut self, node: NodeIndex) -> bool {
         let Some(backup) = self.state.backups.remove(&node) else { return false };
         let is_up = self.world.sim.is_up(node);
         self.world.crash(node, Crash::Process);
-        let is_older = self.world.disks.get(node).restore(&backup);
+        let is_older = self.layer.may_restore(node) && self.world.disks.get(node).restore(&backup);
         if is_up {
             self.restart(node, true);
         }

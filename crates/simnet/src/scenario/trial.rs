@@ -178,6 +178,12 @@ pub trait Trial: Sized {
     ) {
     }
 
+    /// Whether the fault `restore` may put an old copy on the disk of a node. Otherwise the node restarts with the
+    /// disk that it has. No protocol keeps data whose last copy is destroyed, so a layer can spare that copy.
+    fn may_restore(&self, _node: NodeIndex) -> bool {
+        true
+    }
+
     /// Returns the figures of the vocabulary by name. Called when a phase ends.
     fn measure(&mut self, _world: &World<Self::Machine>) -> BTreeMap<&'static str, f64> {
         BTreeMap::new()
