@@ -13,7 +13,7 @@ use crate::event::ChordEvent;
 use crate::legacy::Legacy;
 use crate::replica::Replica;
 use crate::ring::{Admission, Member, Peers, Redials, RingMessage, Role};
-use crate::space::{OtherSettings, RingId, RingSettings, wire_struct};
+use crate::space::{OtherSettings, Range, RingId, RingSettings, wire_struct};
 use crate::status::{Membership, NotServing};
 
 #[derive(Debug, Default)]
@@ -301,11 +301,14 @@ impl Lifecycle {
         if !self.wants_to_join {
             return;
         }
-        // A former member first tries to reach its ring, and to join it like any other node.
+        // A former member first tries to reach its ring, and to join it like any other node. One that has been its
+        // only replica in this run cannot have an old disk.
         let has_no_ring = !peers.is_empty()
             || !cx.mesh.expects_peers()
             || cx.config.creates == Some(true)
-            || replica.is_recovering();
+            || replica.is_recovering()
+            || cx.counts.leases > 0
+                && replica.known_groups(Range::WHOLE).iter().all(|it| *it == [cx.id]);
         // Options that differ from those of the peers are more likely a mistake than a new ring.
         let is_misplaced = || matches!(self.obstacle(peers), NotServing::OtherRing(_));
         let (has_history, is_consistent) = (replica.has_history(), self.is_consistent());

@@ -217,6 +217,8 @@ impl Standing {
             let votes = !is_sound(id) && peers.answers(*id) && !peers.is_failing(*id);
             votes && replica.known_groups(Range::WHOLE).iter().any(|group| group.contains(id))
         };
+        // A group of one needs no second member either.
+        let is_outsider = || !replica.known_groups(Range::WHOLE).concat().contains(&cx.id);
         let has_others = |cause| {
             let withdrawn = match cause {
                 Cause::CutOff => 1,
@@ -224,6 +226,7 @@ impl Standing {
                 Cause::Failing | Cause::Slow(_) => 0,
             };
             (sound + withdrawn).min(self.replicas - 1) >= needed(cause, self.replicas)
+                || cause == Cause::Failing && sound > 0 && is_outsider()
         };
         if let Some((cause, well)) = self.withdrawn {
             let well = if is_well { well + 1 } else { 0 };

@@ -11,9 +11,10 @@
 //! | a peer finds its line far slower than another | at once | when its trials with ballast have passed for 5 s |
 //!
 //! A member stays if the other replicas could not serve without it, and returns at once if too few
-//! members remain. Beside a failing disk, replicas that were only cut off count among those. If it
-//! withdraws again within a minute, its absence doubles, up to 20 s. After a restart, it joins
-//! or creates a ring when its disk has saved something.
+//! members remain. Beside a failing disk, replicas that were only cut off count among those, and one
+//! member is enough if the failing one is in no group. If it withdraws again within a minute, its
+//! absence doubles, up to 20 s. After a restart, it joins or creates a ring when its disk has saved
+//! something.
 
 use std::mem;
 

@@ -374,8 +374,11 @@ impl Planner {
         all: &Reports<'_>,
         Attempt { wanted, waited, has_lease, may_force }: Attempt,
     ) -> Option<(Range, Quorum)> {
-        // An old disk can be from the time when this node was alone.
-        let may_be_outdated = !has_lease && all.0.len() == 1 && cx.mesh.expects_peers();
+        // An old disk can be from the time when this node was alone. A lease in this run has shown that it is not
+        // old, but with availability the others may have forced a claim since.
+        let is_proven = cx.counts.leases > 0 && cx.config.partition == Partition::Consistency;
+        let may_be_outdated =
+            !has_lease && !is_proven && all.0.len() == 1 && cx.mesh.expects_peers();
         self.committed.retain(|(point, epoch)| !all.know_of(*point, *epoch));
         let missed = self.committed.iter().map(|(point, _)| *point);
         let outdated = Vec::from_iter(missed.filter(|point| wanted.contains(*point)));

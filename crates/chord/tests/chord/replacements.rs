@@ -9,6 +9,7 @@ use rs2p_chord::{Chord, ChordConfig, Range, Table};
 use rs2p_simnet::{Crash, Network, NodeIndex, stream};
 use rs2p_wire::Value;
 
+use crate::chord::disks;
 use crate::chord::majorities::start_with;
 use crate::chord::network::{Net, SECOND, both_modes};
 
@@ -159,6 +160,47 @@ fn replace_all_members(seed: u64) {
 #[test]
 fn replacing_every_member_in_turn_loses_nothing() {
     (0..2).for_each(replace_all_members);
+}
+
+#[test]
+fn the_last_member_serves_again_after_its_unjoin_has_failed() {
+    for config in both_modes() {
+        let (mut net, members) = disks::ring(3, 1, &config);
+        // It has seeds, unlike the first one.
+        let last = members.iter().copied().max().unwrap();
+        net.write_all(last, 20, 0);
+        for node in members.into_iter().filter(|it| *it != last) {
+            assert_eq!(net.unjoin(node), 0);
+            net.sim.crash(node, Crash::Process);
+        }
+        net.run_for(10 * SECOND);
+        assert!(net.unjoin(last) > 0);
+        net.call(last, Chord::join).unwrap().unwrap();
+        net.run_for(10 * SECOND);
+        net.read_all(&[last], 20, 0);
+    }
+}
+
+#[test]
+fn new_members_without_room_do_not_keep_the_only_replica_from_serving() {
+    for (config, joiners) in both_modes().into_iter().flat_map(|it| [(it.clone(), 1), (it, 3)]) {
+        let (mut net, members) = disks::ring(1, 1, &config);
+        let only = members[0];
+        net.write_all(only, 200, 0);
+        for _ in 0..joiners {
+            net.join(&ChordConfig { max_records: 2, ..config.clone() });
+        }
+        net.run_for(10 * SECOND);
+        assert!(net.unjoin(only) > 0);
+        net.call(only, Chord::join).unwrap().unwrap();
+        net.run_for(10 * SECOND);
+        net.read_all(&members, 200, 0);
+
+        net.sim.crash(only, Crash::Process);
+        net.restart(only, &config, &net.disks[&only].saved.clone());
+        net.run_for(10 * SECOND);
+        net.read_all(&members, 200, 0);
+    }
 }
 
 mod long {
