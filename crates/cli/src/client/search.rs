@@ -88,8 +88,8 @@ fn not_running(name: &str, running: &[String]) -> Error {
         names => format!(" (running: {})", names.join(", ")),
     };
     Error::unreachable(format!(
-        "no node named `{name}` is running here{others}. Start it with, for example: rs2p sync \
-         --name {name}"
+        "no node named `{name}` is running here{others}. Start it with its former command, or a new \
+         one with, for example: rs2p sync --name {name}"
     ))
 }
 

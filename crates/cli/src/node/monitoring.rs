@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use metrics::gauge;
 use rs2p_members::MemberInfo;
+use rs2p_store::StoreError;
 use tokio::time::timeout;
 
 use super::host::Host;
@@ -23,7 +24,12 @@ impl Host {
             health = monitor::mesh::health(mesh, health);
         }
         if let Some(problem) = &*self.layer.store_problems().borrow() {
-            let remedy = "make room on the disk, or repair it; the node keeps trying to save";
+            let remedy = match **problem {
+                StoreError::Lost { .. } => {
+                    "keep other programs away from the file, and restart the node"
+                }
+                _ => "make room on the disk, or repair it; the node keeps trying to save",
+            };
             // The store knows more about it than the layer.
             health.forget(State::DiskFailing);
             health.fail(State::DiskFailing, format!("data is not saved: {problem}"), remedy);

@@ -254,7 +254,8 @@ fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
     match problem {
         NotServing::OtherRing(other) => other.remedy(),
         NotServing::NoRing if status.ring.id.is_some() => {
-            "start the other members of its ring, or name one that runs with --connect"
+            "start the other members of its ring, or name one that runs with --connect; if all others have left, \
+             start this one without --connect"
         }
         NotServing::NoRing => {
             "name a member with --connect; only if this network has never had a ring, start its first node \
@@ -283,7 +284,8 @@ fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
             "check its load and its connections; it returns within 30 s after the cause is over"
         }
         NotServing::Syncing => {
-            "this takes seconds, or longer with many records; if it lasts, run `rs2p doctor` on each member"
+            "this takes seconds, or longer with many records; if it lasts, run `rs2p doctor` on each member; \
+             after a restore, start all members, or see `rs2p recover`"
         }
         _ => "this usually ends within seconds",
     }

@@ -72,7 +72,9 @@ pub(super) fn warnings(listing: &Members) -> Vec<String> {
         rings(listing),
         names(down).map(|it| format!("{DOWN}: {it}")),
         names(unheard(listing)).map(|it| {
-            format!("{it}, although they run: check the firewalls between them, and their disks")
+            format!(
+                "{it}, although they run: check the firewalls between them, their disks, and whether they are full"
+            )
         }),
         names(in_memory).map(|it| format!("without a disk, so their data is only in memory: {it}")),
         names(unknown).map(|it| {
