@@ -217,7 +217,7 @@ impl Standing {
             let votes = !is_sound(id) && peers.answers(*id) && !peers.is_failing(*id);
             votes && replica.known_groups(Range::WHOLE).iter().any(|group| group.contains(id))
         };
-        // A group of one needs no second member either.
+        // No majority counts on a node that is in no group, so a single sound member can take its range.
         let is_outsider = || !replica.known_groups(Range::WHOLE).concat().contains(&cx.id);
         let has_others = |cause| {
             let withdrawn = match cause {
