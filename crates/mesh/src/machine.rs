@@ -197,6 +197,7 @@ impl Mesh {
         }
         match event {
             LinkEvent::Established { link } => {
+                cx.links.confirm_clock_skew(link);
                 broadcast.on_established(cx, link);
                 self.ask_about_link(now, link);
             }

@@ -11,8 +11,8 @@
 //!
 //! In a small network, a node may have dialled nobody. So it also follows three quarters of all peers, two at
 //! least, whichever side has connected, if no peer agrees with its own clock. If its clock is correct, a single
-//! honest peer is therefore enough to prevent a wrong correction. A correction stays while one peer confirms it, and
-//! none the node's own clock: a peer that fails does not undo it. It ends at once when the clock steps forward by as much,
+//! honest peer is therefore enough to prevent a wrong correction. A correction stays while more peers confirm it
+//! than the node's own clock: a peer that fails, or whose clock goes as wrong, does not undo it. It ends at once when the clock steps forward by as much,
 //! because the node would otherwise announce a time that is as far ahead as it was behind.
 
 use std::time::Duration;
@@ -104,8 +104,8 @@ impl Clock {
         self.judged = Some(now);
         let all = votes(peers());
         let do_all_object = do_all_object(&all);
-        let is_upheld = all.values().any(|ahead| ahead.abs_diff(self.off) <= TOLERATED)
-            && all.values().all(|ahead| ahead.unsigned_abs() > TOLERATED);
+        let confirming = |off: i64| all.values().filter(|it| it.abs_diff(off) <= TOLERATED).count();
+        let is_upheld = confirming(self.off) > confirming(0);
         let peers = if do_all_object {
             all
         } else {
@@ -146,7 +146,7 @@ fn votes<'a>(links: impl Iterator<Item = &'a Link>) -> VecMap<Group, i64> {
     let mut votes: VecMap<Group, i64> = VecMap::new();
     for link in links {
         let group = Group::of(link.remote());
-        if let Some(ahead) = link.clock_skew()
+        if let Some(ahead) = link.confirmed_clock_skew()
             && votes.get(&group).is_none_or(|other| ahead.abs() < other.abs())
         {
             votes.insert(group, ahead);

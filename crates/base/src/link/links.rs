@@ -280,6 +280,12 @@ impl Links {
         self.drain(link);
     }
 
+    /// See [`Link::confirm_clock_skew`].
+    #[doc(hidden)]
+    pub fn confirm_clock_skew(&mut self, link: LinkId) {
+        self.links.get_mut(&link).into_iter().for_each(Link::confirm_clock_skew);
+    }
+
     /// Requests a peer's peers list.
     pub fn request_peers(&mut self, now: Time, link: LinkId) {
         let Some(via) = self.links.get_mut(&link) else { return };

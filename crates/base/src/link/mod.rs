@@ -18,6 +18,7 @@ use crate::endpoint::Endpoint;
 use crate::link::handshake::Handshake;
 use crate::link::local_node::LocalNode;
 use crate::link::out_frame::{Fanout, OutFrame};
+use crate::link::skew::ConfirmedSkew;
 use crate::link::window::Window;
 use crate::machine::CloseReason;
 use crate::node_id::NodeId;
@@ -25,6 +26,7 @@ use rs2p_machine::Time;
 use rs2p_machine::{LinkId, Origin};
 
 mod greeting;
+mod skew;
 mod timing;
 
 /// The state machine of a link to one peer. The layer above owns one for each link.
@@ -59,6 +61,8 @@ pub struct Link {
     is_pinged: bool,
     /// By how many seconds the peer's clock is ahead of this node's.
     clock_skew: Option<i32>,
+    /// The same without late messages, if the layer above has asked for it.
+    confirmed_skew: Option<ConfirmedSkew>,
     /// Whether the send queue is full.
     was_full: bool,
     /// Whether there is a window.
@@ -169,6 +173,7 @@ impl Link {
             compression: None,
             is_pinged: false,
             clock_skew: None,
+            confirmed_skew: None,
             was_full: false,
             has_window: false,
             lists_due: 0,
@@ -225,13 +230,6 @@ impl Link {
     #[must_use]
     pub fn last_heard(&self) -> Time {
         self.last_heard
-    }
-
-    /// By how many seconds the peer's clock is ahead of this node's, according to its last message
-    /// that was not a broadcast. The peer can forge it.
-    #[must_use]
-    pub fn clock_skew(&self) -> Option<i64> {
-        self.clock_skew.map(i64::from)
     }
 
     /// The peer's latest handshake; `None` until the first one has arrived.
@@ -371,6 +369,7 @@ impl Link {
         if self.is_rs2p() && !self.closing {
             self.is_pinged = true;
             self.cold.pinged = now;
+            self.confirmed_skew.iter_mut().for_each(ConfirmedSkew::on_pinged);
             self.send_sign(now, MainFlag::Ping);
         }
     }
@@ -419,13 +418,7 @@ impl Link {
         if self.closing {
             return None;
         }
-        // A broadcast may be another node's, and old.
-        if message.kind() != MainFlag::Broadcast {
-            let written = i64::try_from(message.time()).unwrap_or(i64::MAX);
-            let skew = written.saturating_sub_unsigned(now.as_secs());
-            self.clock_skew =
-                Some(i32::try_from(skew).unwrap_or(if skew < 0 { i32::MIN } else { i32::MAX }));
-        }
+        self.read_clock(now, &message);
         match message.kind() {
             MainFlag::Renegotiate => {
                 self.on_renegotiate(now, &message);
@@ -469,8 +462,8 @@ impl Link {
 
     /// Whether there is something to do or to tell besides a message that was handed back.
     pub(crate) fn has_more_to_do(&self) -> bool {
-        // It can only be about what waits for a py2p peer.
-        (self.has_window || self.closing) && !self.cold.output.is_empty()
+        // It can only be about what waits for a py2p peer, or the ping that checks a clock.
+        (self.has_window || self.closing || self.is_pinged) && !self.cold.output.is_empty()
     }
 
     /// Returns the next output.

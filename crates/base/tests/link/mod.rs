@@ -16,6 +16,7 @@ mod refusals;
 mod renegotiation;
 mod repeat_handshake;
 mod rs2p_peers;
+mod skew;
 
 use std::sync::Arc;
 use std::time::Duration;

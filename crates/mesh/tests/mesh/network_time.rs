@@ -183,6 +183,49 @@ fn a_correction_that_was_measured_with_late_messages_becomes_exact() {
 }
 
 #[test]
+fn whispers_that_have_waited_do_not_set_the_time_back() {
+    let mut net = among(0, 3);
+    let links = [2, 3, 4].map(|number| net.link(Who::Node(number), Who::Node(1)));
+    for (number, link) in (2..).zip(links) {
+        net.hold(link);
+        net.call(number, |mesh, now| mesh.whisper(now, ["late".into()])).unwrap();
+    }
+    net.run_for(25_000);
+    links.into_iter().for_each(|link| net.release(link));
+    net.run_for(2_000);
+    say(&mut net, 1, "x");
+    assert_eq!(net.texts(1), ["late"; 3]);
+    assert_eq!((clock_off(&net, 1), is_told(&net, 1)), (0, false));
+}
+
+#[test]
+fn whispers_show_a_jump_of_the_own_clock_within_seconds() {
+    let mut net = among(0, 3);
+    // Too little for the links to send pings because of their silence.
+    net.set_ahead(1, 25);
+    for number in 2..=4 {
+        net.call(number, |mesh, now| mesh.whisper(now, ["now".into()])).unwrap();
+    }
+    net.run_for(2_000);
+    say(&mut net, 1, "x");
+    assert!(clock_off(&net, 1).abs_diff(-25) <= 1, "{}", clock_off(&net, 1));
+}
+
+#[test]
+fn a_correction_stays_if_one_of_three_peers_gets_the_same_wrong_clock() {
+    let mut net = with_liars(0, 3, 600);
+    say(&mut net, 1, "x");
+    tell_time(&mut net, 10, 0);
+    net.run_for(2_000);
+    say(&mut net, 1, "y");
+    assert!(clock_off(&net, 1).abs_diff(600) <= 2, "{}", clock_off(&net, 1));
+    tell_time(&mut net, 11, 0);
+    net.run_for(2_000);
+    say(&mut net, 1, "z");
+    assert_eq!(clock_off(&net, 1), 0);
+}
+
+#[test]
 fn a_minority_that_lies_changes_nothing() {
     for ahead in [-YEAR, -HOUR, HOUR, YEAR] {
         for (honest, liars) in [(0, 1), (1, 2), (2, 3), (3, 3), (3, 1)] {
