@@ -58,7 +58,8 @@ impl ClockRepair {
         store.expire(cx);
     }
 
-    /// Forgets the writes whose values no peer has. Peers reject their records, so the replicas would keep differing.
+    /// Gives up the writes whose values no peer has. Peers reject their records, so the replicas would keep differing.
+    /// An own write becomes a deletion, which beats the values that it has replaced, but not a copy that turns up later.
     pub(crate) fn end_search(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
         let (now, clock) = (cx.now(), clock(cx));
         if self.searches_until.is_some() && !store.is_clock_confirmed(cx) {
@@ -68,7 +69,12 @@ impl ClockRepair {
             let is_marked =
                 |it: &Record| it.expired.is_some_and(|it| it.digest == Expired::TOO_EARLY);
             for key in store.table.keys_where(|it| is_marked(it) && is_early(it, clock)) {
-                store.table.remove(&key);
+                let own =
+                    store.table.remove(&key).filter(|it| it.stamp.owner.node_id() == store.id);
+                if let Some(mut deletion) = own.map(|it| it.to_deletion()) {
+                    store.sign(cx, &key, &mut deletion);
+                    store.table.insert(key.clone(), deletion);
+                }
                 store.journal.note(&key);
             }
         }

@@ -8,7 +8,7 @@
 //! node writes a key that was free, the term is also higher than that of the write it replaces.
 //!
 //! Of two writes in the same term, which only happen if neither author knew of the other one, these win, in
-//! this order: the owner that started earlier, the smaller owner, the later time, and the higher `seq`.
+//! this order: the owner that started earlier, the smaller owner, the later time, and the higher count in `seq`.
 //!
 //! A change of a lease keeps the term, so that it loses against the writes that have replaced the value. So does the
 //! placeholder of a lock.
@@ -34,6 +34,9 @@ pub(crate) const RELEASED: u32 = u32::MAX;
 
 /// Terms in a period. More takeovers than this within an hour would make terms run ahead of the clock.
 pub(crate) const TERMS: u64 = 1 << 20;
+
+/// A start before that of every redated value, so that the time decides among such leases. It leaves room for the changes that lower it.
+pub(crate) const BEFORE_REDATED: u64 = 1 << 20;
 
 /// The base of deltas to a key of which their first author knew nothing.
 pub(crate) const NO_BASE: u32 = 0;
@@ -71,6 +74,8 @@ impl Stamp {
             .then_with(|| other.start.cmp(&self.start))
             .then_with(|| other.owner.cmp(&self.owner))
             .then_with(|| self.time.cmp(&other.time))
+            // Other nodes can merge a delta into a write, which sets high bits. The owner's next write still wins.
+            .then_with(|| self.short_count().cmp(&other.short_count()))
             .then_with(|| self.seq.cmp(&other.seq))
             .then_with(|| self.lease.cmp(&other.lease))
             .then_with(|| self.ttl.cmp(&other.ttl))
@@ -101,7 +106,7 @@ impl Stamp {
 
     /// The same, for a value that results from deltas with this base.
     pub(crate) fn with_base(self, base: u32) -> Self {
-        let count = self.count().min(COUNTS - 1);
+        let count = self.short_count();
         Self { seq: DELTA | (self.seq & BORROWED) | (base * COUNTS) | count, ..self }
     }
 
@@ -113,6 +118,11 @@ impl Stamp {
     /// How many writes the owner has made before in the same second.
     pub(crate) fn count(&self) -> u32 {
         self.seq % self.counts()
+    }
+
+    /// The count, as far as the result of deltas has room for it.
+    fn short_count(&self) -> u32 {
+        self.count().min(COUNTS - 1)
     }
 
     fn counts(&self) -> u32 {
@@ -237,7 +247,10 @@ impl Write<'_> {
         }
         // In a higher term, it could beat a write that has replaced it elsewhere. The start moves back as far as the
         // time does, so a copy from a backup, which is redated later, loses against this one and the writes after it.
-        let start = held.start.saturating_sub(held.time.saturating_sub(self.time).max(1));
+        let start = match held.start {
+            BEFORE_REDATED => BEFORE_REDATED,
+            start => start.saturating_sub(held.time.saturating_sub(self.time).max(1)),
+        };
         self.stamp(held.term, start.min(self.time), self.time, seq)
     }
 

@@ -84,6 +84,8 @@ pub(crate) struct Dates {
     /// Among those of the file, and the first one of this node since then.
     pub(crate) restored: u64,
     first_own: Option<u64>,
+    /// When this node has redated records of the file.
+    pub(crate) redated: u64,
     /// This node may have replaced its own records up to here, and forgotten that.
     outdated: u64,
 }

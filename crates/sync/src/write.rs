@@ -20,7 +20,7 @@ use crate::owner::Owner;
 use crate::placeholder;
 use crate::record::{Record, content};
 use crate::source::Source;
-use crate::stamp::{LONGEST_LEASE, NO_BASE, RELEASED, Stamp, Write};
+use crate::stamp::{BEFORE_REDATED, LONGEST_LEASE, NO_BASE, RELEASED, Stamp, Write};
 use crate::store::{Repetition, Store};
 
 /// What a write does to a key.
@@ -218,11 +218,16 @@ impl Writer<'_> {
 
     /// The stamp of a write that keeps the value of `held`, and its rank among other values.
     pub(crate) fn same_rank(&self, cx: &mut Cx<'_>, held: &Record, write: &Write<'_>) -> Stamp {
-        if self.store.is_misdated(cx, held) {
+        let mut stamp = if self.store.is_misdated(cx, held) {
             self.redated(held, write, clock(cx))
         } else {
             write.renewal(&held.stamp)
+        };
+        // An earlier run that has redated the same value gave it an earlier start. The writes after it have higher terms.
+        if held.stamp.owner == *write.owner && self.store.was_ahead_in_file(held, clock(cx)) {
+            stamp.start = stamp.start.min(BEFORE_REDATED);
         }
+        stamp
     }
 
     fn redated(&self, held: &Record, write: &Write<'_>, clock: u64) -> Stamp {
@@ -328,6 +333,9 @@ impl Writer<'_> {
                     (self.store.me(cx), clock(cx), record.stamp);
                 let ttl = if record.value.is_some() { ttl } else { 0 };
                 let write = Write { owner: &me, time: clock, lease, ttl };
+                if self.store.was_ahead_in_file(&held, clock) {
+                    self.store.dates.redated = clock;
+                }
                 Record::new(record.value, self.redated(&held, &write, clock), Source::OWN)
             } else {
                 self.repeated(cx, &key, record, &held)

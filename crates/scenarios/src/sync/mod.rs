@@ -135,6 +135,15 @@ impl SyncLayer {
         let unreadable =
             || (UNWRITTEN, Broken::at(node, format!("its record of key {key} cannot be read")));
         let record = record.map(|it| Record::read(&it).ok_or_else(unreadable)).transpose()?;
+        let deletion = record.as_ref().filter(|it| it.value.is_nil());
+        if let Some(id) = deletion.and_then(|record| self.truth.given_up(key, record)) {
+            // The value may be lost, but what it has replaced must not return.
+            verdict::check_order(&self.truth, node, key, before, id)?;
+            self.truth.forget_key(node, key);
+            self.replicas.set(node, key, Held { last: Some(id), is_live: false });
+            self.leases.set(node, key, false);
+            return Ok(());
+        }
         let id = record.as_ref().and_then(|record| self.truth.identify(key, record));
         let Some(record) = record.filter(|it| id.is_some() || !it.is_expired) else {
             // It is deleted, and forgotten at once or given up. Or no node has shown the value that has expired.
@@ -461,6 +470,7 @@ impl Trial for SyncLayer {
             }
             // Nodes emit no event for deletions of what they did not hold.
             let deletion = record.as_deref().and_then(Record::read);
+            let deletion = deletion.filter(|record| !truth.is_destroyed(key, record));
             if let Some(deletion) = deletion.and_then(|record| truth.identify(key, &record)) {
                 truth.learn(deletion, node);
             }

@@ -32,6 +32,9 @@ impl Disks {
     fn held(truth: &mut Truth, saved: &Saved) -> BTreeMap<Key, Held> {
         let records = saved.records.iter().filter_map(|(name, record)| {
             let (key, record) = Truth::key(name).zip(Record::read(record))?;
+            if truth.is_destroyed(key, &record) {
+                return None;
+            }
             let is_live = !record.value.is_nil();
             Some((key, Held { last: truth.identify(key, &record), is_live }))
         });

@@ -222,17 +222,36 @@ impl Truth {
     pub(super) fn identify(&mut self, key: Key, record: &Record) -> Option<WriteId> {
         let mark = self.mark(key, record);
         if record.is_expired {
-            let (key, owner, start, time, seq, _) = mark;
-            let with_value = |digest| (key, owner, start, time, seq, digest);
-            let known = self.by_mark.range(with_value(0)..=with_value(u64::MAX));
-            let mut known = known.map(|(_, id)| *id).filter(|id| !self.write(*id).is_deletion);
-            let id = known.next().or_else(|| self.stamped(key, mark, record))?;
+            let id = self.value_with_stamp(mark, record)?;
             self.writes[id as usize].is_dropped = true;
             return Some(id);
         }
         let known = self.by_mark.get(&mark).copied();
         let known = known.or_else(|| self.stamped(key, mark, record));
         known.or_else(|| self.repeated(key, mark, record.term)).or_else(|| self.merged(key, record))
+    }
+
+    /// Whether a wrong clock has destroyed the value of this record, as the loss of a disk would.
+    pub(super) fn is_destroyed(&mut self, key: Key, record: &Record) -> bool {
+        let is_early = record.expiry.is_some_and(|at| at > self.now + Self::TOLERANCE);
+        (record.is_expired && is_early) || self.given_up(key, record).is_some()
+    }
+
+    /// The write that a deletion stands for, because a wrong clock of its author has dropped the value.
+    pub(super) fn given_up(&mut self, key: Key, record: &Record) -> Option<WriteId> {
+        let mark = self.mark(key, record);
+        let is_unknown =
+            record.value.is_nil() && !record.is_expired && !self.by_mark.contains_key(&mark);
+        self.value_with_stamp(mark, record).filter(|id| is_unknown && self.write(*id).is_dropped)
+    }
+
+    /// The write of a value that had the stamp of this record.
+    fn value_with_stamp(&self, mark: Mark, record: &Record) -> Option<WriteId> {
+        let (key, owner, start, time, seq, _) = mark;
+        let with_value = |digest| (key, owner, start, time, seq, digest);
+        let known = self.by_mark.range(with_value(0)..=with_value(u64::MAX));
+        let mut known = known.map(|(_, id)| *id).filter(|id| !self.write(*id).is_deletion);
+        known.next().or_else(|| self.stamped(key, mark, record))
     }
 
     /// The write that a node has made again, because the first one was dated in the future, or lost against an

@@ -1,6 +1,6 @@
 //! Whether a record is dated wrongly, or this node's clock is wrong.
 
-use super::Store;
+use super::{Dates, Store};
 use crate::context::{Cx, clock};
 use crate::record::Record;
 use crate::stamp::highest_term;
@@ -30,6 +30,13 @@ impl Store {
     pub(crate) fn may_be_redated(&self, record: &Record, clock: u64) -> bool {
         let first = self.dates.first_own.unwrap_or(clock);
         record.chosen <= self.dates.restored.min(self.latest(first)) || self.is_ahead(record, clock)
+    }
+
+    /// Whether this is a value that the file had with a date in the future. An earlier run may have redated it.
+    pub(crate) fn was_ahead_in_file(&self, record: &Record, clock: u64) -> bool {
+        let Dates { restored, redated, .. } = self.dates;
+        (record.stamp.time <= restored && self.is_ahead(record, clock))
+            || (record.stamp.time == redated && record.chosen == 0)
     }
 
     /// Whether more peers agree with this node's network time than are ahead of it.

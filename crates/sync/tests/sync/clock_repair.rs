@@ -147,7 +147,7 @@ fn a_value_that_was_dropped_too_early_returns_after_a_restart_and_its_predecesso
 }
 
 #[test]
-fn replicas_agree_after_a_wrong_clock_has_dropped_the_only_copy_of_a_value() {
+fn no_replaced_value_returns_after_a_wrong_clock_has_dropped_the_only_copy_of_its_successor() {
     for mut sim in networks(3, &SyncConfig::default()) {
         let (wrong, others) = (NodeIndex(2), [NodeIndex(0), NodeIndex(1)]);
         call(&mut sim, wrong, |sync, cx| sync.set(cx, "key", "old")).unwrap().unwrap();
@@ -162,7 +162,8 @@ fn replicas_agree_after_a_wrong_clock_has_dropped_the_only_copy_of_a_value() {
         sim.run_for(10 * SECOND);
         sim.heal(cut);
         sim.run_for(400 * SECOND);
-        assert!(sim.all(|node| node.get("key") == Some("old".into())));
+        assert!(sim.all(|node| node.get("key").is_none()));
+        assert!(sim.all(|node| node.status().differences.is_empty()));
     }
 }
 

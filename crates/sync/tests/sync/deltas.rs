@@ -6,6 +6,7 @@ use rs2p_simnet::{Crash, NodeIndex, Sim};
 use rs2p_sync::{Replica, SyncConfig, SyncNode, WriteOptions};
 use rs2p_wire::Value;
 
+use crate::sync::bench::{BEGIN, Bench, Kind, TERM, records};
 use crate::sync::network::{
     SECOND, add, agree, call, held, mesh_init, network_that, networks, signing,
 };
@@ -192,4 +193,17 @@ fn simultaneous_changes_of_existing_entries_all_count_also_if_they_shorten_the_m
         assert_all_have(&sim, 3);
         assert_eq!(held(&sim, NodeIndex(3))[0].1, "{0: 0, 1: 0, 2: 0}");
     }
+}
+
+#[test]
+fn a_map_with_a_merged_delta_loses_against_the_next_write_in_the_same_second() {
+    const DELTA_TO_NOTHING: u64 = 1 << 31;
+    let map = |name: &str| Value::Map(vec![(name.into(), 1.into())]);
+    let (mut bench, peer) = Bench::with(Kind::Rs2p);
+    let later = BEGIN + 3;
+    bench.whisper(peer, &records("key", map("delta"), [TERM, later, later, DELTA_TO_NOTHING, 60]));
+    bench.whisper(peer, &records("key", map("first"), [TERM, BEGIN, BEGIN, 0, 60]));
+    assert_eq!(bench.sync().get("key").unwrap().as_map().map(Vec::len), Some(2));
+    bench.whisper(peer, &records("key", map("second"), [TERM, BEGIN, BEGIN, 1, 60]));
+    assert_eq!(bench.sync().get("key"), Some(map("second")));
 }

@@ -1,5 +1,7 @@
 //! No wrong clock brings back a value that was replaced, or ends one on other nodes.
 
+use std::collections::BTreeMap;
+
 use rs2p_base::Time;
 use rs2p_mesh::MeshConfig;
 use rs2p_simnet::NodeIndex;
@@ -120,6 +122,36 @@ fn a_write_beats_its_predecessor_also_as_that_was_redated_before_a_crash() {
     node.set("key", 2);
     let two = meet([start(1, BEGIN + 30, Some(&node.save())), start(2, BEGIN + 30, Some(&theirs))]);
     assert_eq!(two.nodes[1].value("key").as_deref(), Some("2"));
+}
+
+#[test]
+fn a_renewal_beats_its_value_as_that_was_redated_before_a_restore_but_no_later_write() {
+    let [mut node, _] = meet([start(1, BEGIN + 200, None), start(3, BEGIN + 200, None)]).nodes;
+    for key in ["renewed", "replaced"] {
+        node.set(key, 1);
+    }
+    let backup = node.save();
+    let mut two = meet([start(1, BEGIN, Some(&backup)), start(2, BEGIN, None)]);
+    two.nodes[0].set("replaced", 2);
+    two.talk();
+    let mut theirs = two.nodes[1].save();
+
+    // With a peer, the node redates the values before it renews them.
+    for (now, has_peer) in [(BEGIN + 30, true), (BEGIN + 40, false), (BEGIN + 50, true)] {
+        let mut node = start(1, now, Some(&backup));
+        if has_peer {
+            node.join_as(id(3), Kind::Rs2p);
+        }
+        for key in ["renewed", "replaced"] {
+            node.call(|sync, cx| sync.renew(cx, key, 7_200 * SECOND)).unwrap();
+        }
+        let mut two = meet([node, start(2, now, Some(&theirs))]);
+        let end = two.nodes[1].sync().entry("renewed").unwrap().meta.lease_end;
+        assert!(end > Some(Time::from_secs(now + 7_200)), "{end:?} after {} s", now - BEGIN);
+        assert_eq!(two.nodes[1].value("replaced").as_deref(), Some("2"));
+        theirs.records.extend(two.nodes[1].save().records);
+        theirs.records = BTreeMap::from_iter(theirs.records).into_iter().collect();
+    }
 }
 
 #[test]
