@@ -184,12 +184,18 @@ impl Tamper<Mesh> for Eclipse {
 #[derive(Default)]
 pub(super) struct Verifier {
     closing: Option<(LinkId, CloseReason)>,
+    /// A real transport names the peer before its handshake. The first sender on a link stands for that.
+    first_senders: BTreeMap<LinkId, NodeId>,
 }
 
 impl Tamper<Mesh> for Verifier {
     fn input(&mut self, mesh: &mut Mesh, _: Time, input: Input) -> Option<Input> {
         if let Input::Message { link, message } = &input {
-            let peer = mesh.link(*link).and_then(|link| Some(link.peer()?.id));
+            let peer = mesh.link(*link).and_then(|link| Some(link.peer()?.id)).or_else(|| {
+                self.first_senders.retain(|link, _| mesh.link(*link).is_some());
+                let sender = NodeId::from_text(message.sender()).ok()?;
+                Some(*self.first_senders.entry(*link).or_insert(sender))
+            });
             let network = mesh.local().protocol_text().clone();
             if let Err(reason) =
                 Authentication::new(peer, Some(network)).check(message, &Limits::default())
