@@ -5,6 +5,7 @@ mod faults;
 mod holders;
 mod replay;
 mod reports;
+mod slow_reader;
 
 use std::io::{Read as _, Seek as _};
 use std::sync::Arc;

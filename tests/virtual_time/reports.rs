@@ -45,6 +45,20 @@ fn the_panic_of_a_task_fails_the_test() {
 }
 
 #[test]
+#[should_panic = "] a wrong message"]
+fn the_panic_of_a_handler_fails_the_test() {
+    sim::run(7, async |sim| {
+        let builder = || MeshSocket::builder().listen("0.0.0.0:4444").seeds(["a:4444"]);
+        let a = sim.host("a").run(builder().start()).await.unwrap();
+        let b = sim.host("b").run(builder().start()).await.unwrap();
+        a.on_message(|_| true, async |_, _| panic!("a wrong message")).unwrap();
+        b.ready().await.unwrap();
+        b.send(["hello".into()]).await.unwrap();
+        sleep(10 * SECOND).await;
+    });
+}
+
+#[test]
 #[should_panic = "[b at 0.000s] too late"]
 fn a_panic_in_the_last_step_fails_the_test() {
     sim::run(7, async |sim| {

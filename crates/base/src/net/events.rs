@@ -8,10 +8,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
 
 use futures_core::Stream;
 use thiserror::Error;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::machine_memory::fit_memory;
 use super::stop::Stopped;
@@ -63,9 +65,61 @@ struct Queue<T> {
     missed: u64,
     /// The node has waited long enough; until the reader takes something, it does not again.
     given_up: bool,
+    stretch: Stretch,
     closed: bool,
     /// The panic of a closure of the subscriber, which has ended the stream.
     panic: Option<Box<dyn Any + Send>>,
+}
+
+/// Whether a stream [exceeds its number of events](EventStream::stretching).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stretch {
+    Never,
+    /// The stream has not made the node wait since it was last empty.
+    Idle,
+    WaitingSince(Instant),
+    /// Only its bytes limit the stream, until it is empty.
+    Stretched,
+}
+
+/// How long the node waits for a reader before its stream stretches. A ring suspects a member after 1.5 s.
+const STRETCH_AFTER: Duration = Duration::from_millis(250);
+/// The bytes of an event's allocations that its subscriber does not count.
+const UNCOUNTED: usize = 128;
+
+impl<T> Queue<T> {
+    /// Room enough to go on after having been full: half of all there is.
+    fn has_ample_room(&self) -> bool {
+        let (events, bytes) = self.load();
+        events <= self.config.events / 2 && bytes <= self.config.bytes / 2
+    }
+
+    fn is_full(&self) -> bool {
+        let (events, bytes) = self.load();
+        events >= self.config.events || bytes >= self.config.bytes
+    }
+
+    /// The events and bytes that count towards the limits.
+    fn load(&self) -> (usize, usize) {
+        let events = self.events.len();
+        match self.stretch {
+            // The queue's capacity is up to twice its length.
+            Stretch::Stretched => {
+                (0, self.bytes + events * (2 * size_of::<(T, usize)>() + UNCOUNTED))
+            }
+            _ => (events, self.bytes),
+        }
+    }
+
+    /// The reader has taken an event.
+    fn adjust_stretch(&mut self) {
+        self.stretch = match self.stretch {
+            Stretch::Never => Stretch::Never,
+            _ if self.events.is_empty() => Stretch::Idle,
+            Stretch::WaitingSince(since) if since.elapsed() >= STRETCH_AFTER => Stretch::Stretched,
+            same => same,
+        };
+    }
 }
 
 /// Why a stream returned no event.
@@ -105,10 +159,19 @@ impl<T> EventStream<T> {
         queue.config = config;
     }
 
+    /// Lets a stream with back-pressure take as many events as fit its bytes, while its reader reads but stays behind.
+    /// All protocols of a node stand still while it waits, so a burst of small events could otherwise cost it its locks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stretching(self) -> Self {
+        self.shared.lock().stretch = Stretch::Idle;
+        self
+    }
+
     /// Wakes the node if it may be waiting for this stream. Any other call would restart its timeout
     /// for the reader of another stream.
     fn wake_node(&self, queue: &Queue<T>) {
-        if queue.config.backpressure && !self.shared.has_ample_room(queue) {
+        if queue.config.backpressure && !queue.has_ample_room() {
             self.room.notify_waiters();
         }
     }
@@ -149,15 +212,16 @@ impl<T> EventStream<T> {
     }
 
     fn take(&self, queue: &mut Queue<T>) -> Option<T> {
-        let was_ample = self.shared.has_ample_room(queue);
+        let was_ample = queue.has_ample_room();
         let (event, weight) = queue.events.pop_front()?;
         queue.bytes -= weight;
         queue.given_up = false;
+        queue.adjust_stretch();
         if queue.events.is_empty() && queue.events.capacity() > 4 {
             // An idle stream holds little memory.
             queue.events = VecDeque::new();
         }
-        if queue.config.backpressure && !was_ample && self.shared.has_ample_room(queue) {
+        if queue.config.backpressure && !was_ample && queue.has_ample_room() {
             self.room.notify_waiters();
         }
         Some(event)
@@ -202,15 +266,6 @@ impl<T> Shared<T> {
         if let Some(waker) = waker {
             waker.wake();
         }
-    }
-
-    /// Room enough to go on after having been full: half of all there is.
-    fn has_ample_room(&self, queue: &Queue<T>) -> bool {
-        queue.events.len() <= queue.config.events / 2 && queue.bytes <= queue.config.bytes / 2
-    }
-
-    fn is_full(&self, queue: &Queue<T>) -> bool {
-        queue.events.len() >= queue.config.events || queue.bytes >= queue.config.bytes
     }
 }
 
@@ -263,6 +318,7 @@ where
         bytes: 0,
         missed: 0,
         given_up: false,
+        stretch: Stretch::Never,
         closed: false,
         panic: None,
     };
@@ -288,12 +344,12 @@ where
     fn is_congested(&self) -> bool {
         let queue = self.shared.lock();
         let waits = queue.config.backpressure && !queue.given_up && !queue.closed;
-        waits && self.shared.is_full(&queue)
+        waits && queue.is_full()
     }
 
     fn give_up(&self) {
         let mut queue = self.shared.lock();
-        if self.shared.is_full(&queue) {
+        if queue.is_full() {
             queue.given_up = true;
         }
     }
@@ -318,7 +374,7 @@ impl<T, F> Mapped<T, F> {
         let waits = queue.config.backpressure && !queue.given_up;
         let mut waker = None;
         if let Some((weight, event)) = event {
-            while !waits && self.shared.is_full(&queue) {
+            while !waits && queue.is_full() {
                 let Some((_, weight)) = queue.events.pop_front() else { break };
                 queue.bytes -= weight;
                 queue.missed += 1;
@@ -330,7 +386,10 @@ impl<T, F> Mapped<T, F> {
             queue.bytes += weight;
             queue.events.push_back((event, weight));
         }
-        let congested = waits && self.shared.is_full(&queue);
+        let congested = waits && queue.is_full();
+        if congested && queue.stretch == Stretch::Idle {
+            queue.stretch = Stretch::WaitingSince(Instant::now());
+        }
         drop(queue);
         if let Some(waker) = waker {
             waker.wake();
@@ -401,6 +460,21 @@ mod tests {
         }
         node.close();
         assert_eq!(reader.await.unwrap(), [Err(RecvError::Lagged(1)), Ok(1), Ok(2)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stream_stretches_up_to_its_bytes_until_its_reader_has_caught_up() {
+        let (node, stream) = numbers(StreamConfig { events: 4, bytes: 17_000, backpressure: true });
+        let mut stream = stream.stretching();
+        let fill = || (1..1_000).find(|it| node.offer(it) == Offered::Taken { congested: true });
+        assert_eq!(fill(), Some(4));
+        stream.recv().await.unwrap();
+        assert_eq!(fill(), Some(1), "a short wait changes nothing");
+        tokio::time::sleep(STRETCH_AFTER).await;
+        stream.recv().await.unwrap();
+        assert!(fill().is_some_and(|count| (90..120).contains(&count)));
+        stream.recv_many(1_000).await.unwrap();
+        assert_eq!(fill(), Some(4));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The application's closures for connections and messages. They can use the node, and their panics do not reach it.
 
 use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::pin;
 use std::task::Poll;
 
@@ -51,7 +51,7 @@ impl MeshSocket {
     /// `act` runs in its own task, for one message at a time, and receives a handle to the node. If
     /// it falls behind, peers wait, as for [`recv`](Self::recv). If it panics, the handler continues with the next
     /// message. `takes` runs like the closure of [`accept_links_if`](Self::accept_links_if). If it panics, the handler
-    /// does not take the message.
+    /// does not take the message. Within `sim::run`, a panic of either fails the test.
     ///
     /// # Errors
     /// The node has stopped.
@@ -71,7 +71,7 @@ impl MeshSocket {
             _ => None,
         };
         let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
-        let mut messages = self.node().subscribe(config, taken, weight)?;
+        let mut messages = self.node().subscribe(config, taken, weight)?.stretching();
         let takes = move |it: &Received| contain(|| takes(it)) == Some(true);
         self.hook(|mesh| mesh.forward_messages(handler, takes))?;
         let upgrade = self.downgrade();
@@ -119,8 +119,15 @@ fn answer_questions(node: &Node<Hosting>) -> Result<(), Stopped> {
     Ok(())
 }
 
-/// `None` if the closure panics. The panic hook has printed the message by then.
+/// `None` if the closure panics. The panic hook has printed the message by then. A simulation gets the panic, so
+/// that its test fails.
 fn contain<R>(closure: impl FnOnce() -> R) -> Option<R> {
-    let result = catch_unwind(AssertUnwindSafe(closure));
-    result.map_err(|_| tracing::error!("a closure of the application has panicked")).ok()
+    match catch_unwind(AssertUnwindSafe(closure)) {
+        Ok(result) => Some(result),
+        Err(panic) if System::current().is_simulated() => resume_unwind(panic),
+        Err(_) => {
+            tracing::error!("a closure of the application has panicked");
+            None
+        }
+    }
 }

@@ -27,7 +27,11 @@ impl Inbox {
     pub(crate) fn new(node: &Node<Hosting>, config: StreamConfig) -> Result<Self, Stopped> {
         let config = StreamConfig { backpressure: true, ..config };
         let unread = StreamConfig { backpressure: false, ..config };
-        let messages = node.subscribe_owned(unread, message, weight)?;
+        let mut messages = node.subscribe_owned(unread, message, weight)?;
+        // A number that the application has chosen is strict.
+        if config.events == StreamConfig::default().events {
+            messages = messages.stretching();
+        }
         Ok(Self(Mutex::new(Reader { messages, config: Some(config) })))
     }
 

@@ -98,7 +98,8 @@ impl MeshPart {
             ) => Some(event.clone()),
             NodeEvent::Mesh(_) => None,
         };
-        let events = socket.node().subscribe(config, wanted, weigh).map_err(Error::failed)?.into();
+        let events = socket.node().subscribe(config, wanted, weigh).map_err(Error::failed)?;
+        let events = events.stretching().into();
         let memory = Memory { early: socket.peers().map_err(Error::failed)?, ..Memory::default() };
         // They stay in mind, should the node lose everybody.
         for seed in &options.connect {
