@@ -80,7 +80,8 @@ pub enum ConnectError {
 fn advice(reason: &CloseReason) -> &'static str {
     match reason {
         CloseReason::PeerClosed => {
-            " before its handshake (does its network have a key, or another transport?)"
+            " before its handshake (does its network have a key, or another transport? Or has it too many \
+             connections from this address?)"
         }
         _ => "",
     }
