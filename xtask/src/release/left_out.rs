@@ -61,6 +61,11 @@ const TESTS: &[(&str, &str, &str)] = &[
         "random_steps_break_nothing_and_reach_claims_transfers_and_limits",
         "its sum of bytes lacks withheld records, which its random steps now cause",
     ),
+    (
+        "rs2p-sync/sync",
+        "replicas_agree_after_a_wrong_clock_has_dropped_the_only_copy_of_a_value",
+        "it expects a wrong result: a replaced value that returns",
+    ),
 ];
 
 /// Why a whole program is left out.
