@@ -12,8 +12,9 @@
 //! In a small network, a node may have dialled nobody. So it also follows three quarters of all peers, two at
 //! least, whichever side has connected, if no peer agrees with its own clock. If its clock is correct, a single
 //! honest peer is therefore enough to prevent a wrong correction. A correction stays while more peers confirm it
-//! than the node's own clock: a peer that fails, or whose clock goes as wrong, does not undo it. It ends at once when the clock steps forward by as much,
-//! because the node would otherwise announce a time that is as far ahead as it was behind.
+//! than the node's own clock: a peer that fails, or whose clock goes as wrong, does not undo it. It ends at once when the
+//! clock steps forward by as much, because the node would otherwise announce a time that is as far ahead as it
+//! was behind.
 
 use std::time::Duration;
 

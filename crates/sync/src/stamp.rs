@@ -35,7 +35,8 @@ pub(crate) const RELEASED: u32 = u32::MAX;
 /// Terms in a period. More takeovers than this within an hour would make terms run ahead of the clock.
 pub(crate) const TERMS: u64 = 1 << 20;
 
-/// A start before that of every redated value, so that the time decides among such leases. It leaves room for the changes that lower it.
+/// A start before that of every redated value, so that the time decides among the renewals that get it. It leaves
+/// room for the changes that lower it.
 pub(crate) const BEFORE_REDATED: u64 = 1 << 20;
 
 /// The base of deltas to a key of which their first author knew nothing.

@@ -28,7 +28,7 @@ impl Inbox {
         let config = StreamConfig { backpressure: true, ..config };
         let unread = StreamConfig { backpressure: false, ..config };
         let mut messages = node.subscribe_owned(unread, message, weight)?;
-        // A number that the application has chosen is strict.
+        // Any other number is the application's choice, and strict.
         if config.events == StreamConfig::default().events {
             messages = messages.stretching();
         }
