@@ -202,7 +202,13 @@ impl Mirrors {
             self.on_notice(cx, replica, notice);
         }
         owned(replica).into_iter().for_each(|range| self.scan.include(range));
-        self.offers.flush(cx, calls, replica.store());
+        for (mirror, source) in self.offers.flush(cx, calls, replica.store()) {
+            // The home's new owner does not know that this mirror is missing.
+            if source.is_home() && owned(replica).is_none_or(|it| !it.contains(source.point())) {
+                let losses = vec![Loss::at(cx, mirror.point())];
+                self.on_message(cx, LossMessage::Vacated { losses });
+            }
+        }
         let has_work = self.scan.is_due() || self.sweep.is_due();
         if self.lost.has_news() || self.vacated.has_news() || has_work && owned(replica).is_some() {
             cx.wake(Timer::Mirrors, TICK);

@@ -17,7 +17,7 @@ use crate::space::{Range, Wire, wire_enum};
 pub(crate) enum LossMessage {
     /// All replicas of these ranges have failed, so their records have to come from the mirrors.
     Lost { losses: Vec<Loss> },
-    /// The owners of these ranges have failed, so their mirrors have to come from the homes.
+    /// These ranges may lack mirrors, which have to come from the homes.
     Vacated { losses: Vec<Loss> },
 }
 
@@ -60,6 +60,10 @@ impl Loss {
         } else {
             vec![Self { first: 0, ..loss }, Self { last: u32::MAX, ..loss }]
         }
+    }
+
+    pub(super) fn at(cx: &mut Cx<'_>, point: NodeId) -> Self {
+        Self { first: prefix(point), last: prefix(point), nonce: cx.rng.next_u32() }
     }
 }
 

@@ -52,8 +52,15 @@ impl Offers {
         self.awaited.insert(slot, home);
     }
 
-    /// Starts requests, as many as may be in progress.
-    pub(super) fn flush(&mut self, cx: &Cx<'_>, calls: &mut Calls, store: &Store) {
+    /// Starts requests, as many as may be in progress. Returns the slots whose record this node no longer has, each with
+    /// its source.
+    pub(super) fn flush(
+        &mut self,
+        cx: &Cx<'_>,
+        calls: &mut Calls,
+        store: &Store,
+    ) -> Vec<(Slot, Slot)> {
+        let mut abandoned = Vec::new();
         while self.window.has_room(self.running.len(), self.bytes)
             && let Some((slot, source)) = self.awaited.pop_first().or_else(|| self.pop())
         {
@@ -61,9 +68,13 @@ impl Offers {
                 Ok(Some(record)) => record,
                 Ok(None) => {
                     self.on_done(store, slot, None);
+                    abandoned.push((slot, source));
                     continue;
                 }
-                Err(Unloaded::Pending) => return self.push_front(slot, source),
+                Err(Unloaded::Pending) => {
+                    self.push_front(slot, source);
+                    break;
+                }
                 Err(Unloaded::Failed) => {
                     enqueue(&mut self.refused[1], slot, source);
                     continue;
@@ -73,6 +84,7 @@ impl Offers {
             let op = Op::Offer { slot, record };
             self.running.insert(calls.start(cx, Caller::Mirrors, op, TIMEOUT), source);
         }
+        abandoned
     }
 
     /// `is_misplaced`: this node has a copy in the slot, which it wants to drop.

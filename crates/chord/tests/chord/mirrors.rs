@@ -1,6 +1,6 @@
 //! How many copies a value has, and how records reach their mirrors.
 
-use rs2p_base::LinkId;
+use rs2p_base::{LinkId, NodeId};
 use rs2p_chord::{Chord, ChordConfig, ChordNode, ChordOptions, MemoryStorage, Table, distance};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
@@ -298,4 +298,33 @@ fn the_owner_of_a_lost_range_waits_longer_for_silent_mirrors_before_it_denies_a_
         assert_eq!(reads.map(|read| bench.read_of(read)), [expected, None]);
     }
     assert_eq!(bench.chord().serves(), Err(rs2p_chord::NotServing::Syncing));
+}
+
+#[test]
+fn a_refused_mirror_arrives_although_its_home_has_moved_meanwhile() {
+    let config = ChordConfig { replicas: 1, ..ChordConfig::default() };
+    let near_home = |offset: i64| {
+        let mut words = Table::HOME.position(b"key").point().to_words();
+        words[1] = words[1].wrapping_add_signed(offset);
+        Some(NodeId::from_words(words))
+    };
+    let mut net = Net::new(1);
+    // It owns all points but those next to the home.
+    let full = net.join_as(&ChordConfig { max_bytes: 400, ..config.clone() }, near_home(1));
+    let former = net.join_as(&config, near_home(-2));
+    net.wait_for_ring();
+    net.run_for(10 * SECOND);
+    net.set(full, "ballast", "x".repeat(80)).unwrap();
+    net.run_for(SECOND);
+    net.set(former, "key", 1).unwrap();
+    let slots = |net: &Net| Table::ALL.map(|table| net.holders(table, "key").len());
+
+    let heir = net.join_as(&config, near_home(-1));
+    net.run_for(60 * SECOND);
+    assert_eq!(net.holders(Table::HOME, "key")[0].0, heir);
+    assert_eq!(slots(&net).iter().sum::<usize>(), 1);
+
+    net.change(full, |chord, cx| chord.del(cx, "ballast")).unwrap();
+    net.run_for(60 * SECOND);
+    assert_eq!(slots(&net), [1; 5]);
 }
