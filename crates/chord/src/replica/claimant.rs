@@ -164,6 +164,7 @@ impl Claimant {
 
     pub(super) fn abandon(&mut self, out: &mut Outbox, cause: &Failure) {
         if let Some(claim) = self.claim.take() {
+            self.planner.on_abandoned(&claim);
             claim.fail(out, cause);
         }
     }
@@ -212,6 +213,7 @@ impl Claimant {
                 } else {
                     self.planner.on_failed();
                 }
+                self.planner.on_abandoned(&claim);
                 claim.fail(out, &cause);
             }
             Outcome::Obtained => {

@@ -54,6 +54,8 @@ pub(super) struct Planner {
     detour: Option<(Range, NodeId)>,
     /// The owners that the last pre-vote has found.
     owners: Vec<(Range, NodeId)>,
+    /// The epoch of the last claim that has failed after it had asked for promises. Owners that gave one serve no more.
+    spent: Epoch,
     /// The committed epochs that earlier pre-votes have found. A group before them can still have a quorum: of old
     /// disks, or of the replicas that a forced claim has skipped.
     committed: Vec<(NodeId, Epoch)>,
@@ -143,6 +145,14 @@ impl Planner {
     /// serves for some seconds before another claim counts on them.
     pub(super) fn on_lost(&mut self, cx: &Cx<'_>, voters: &[NodeId]) {
         self.lost = (voters.to_vec(), cx.now + AVOID_LATE);
+    }
+
+    /// A claim has failed, or is given up.
+    pub(super) fn on_abandoned(&mut self, claim: &Claim) {
+        if claim.has_claimed() {
+            self.spent = claim.proposer.group().epoch;
+            self.owners.clear();
+        }
     }
 
     /// An attempt has ended without a lease.
@@ -266,7 +276,9 @@ impl Planner {
         }
         let parts = all.parts(wanted);
         let is_gone = |id| peers.is_gone(id);
-        let served = parts.iter().filter(|part| all.is_served(part, is_gone));
+        let served = parts
+            .iter()
+            .filter(|it| all.is_served(it, is_gone) && !all.has_yielded(it, self.spent));
         let owners = served.filter_map(|it| Some((it.range, it.groups.first()?.ids().next()?)));
         self.owners = owners.filter(|(_, id)| *id != cx.id).collect();
 

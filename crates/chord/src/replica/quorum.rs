@@ -94,6 +94,16 @@ impl<'a> Reports<'a> {
         self.has_owners(part) && part.all(|group| group.ids().take(1).all(serves))
     }
 
+    /// Whether an owner from before an epoch has promised a later one than its own, which has ended its lease for a part.
+    pub(super) fn has_yielded(&self, part: &Part<'_>, epoch: Epoch) -> bool {
+        part.all(|group| {
+            let owner = group.ids().next().and_then(|id| self.get(id));
+            let mut promises = owner.into_iter().flat_map(|report| &report.promises);
+            let promise = promises.find(|(range, _)| range.contains(part.range.from));
+            group.epoch < epoch && promise.is_some_and(|(_, it)| it.epoch > group.epoch)
+        })
+    }
+
     /// The ticks until no owner that has not promised can have a lease in a claimed range. `left` has the ticks until
     /// the last round that a voter has stored is as old as a lease. The lease of a group that `has_resigned` is over.
     ///
@@ -423,6 +433,32 @@ mod tests {
             let reports = Reports(vec![(id(1), &new), (id(2), second), (id(3), &new)]);
             assert_eq!(reports.doubts(range, None).cover(id(10), Epoch::new(4)), is_in_doubt);
         }
+    }
+
+    #[test]
+    fn an_owner_has_yielded_if_it_has_promised_more_and_a_claim_has_followed_its_group() {
+        let range = Range { from: id(10), to: id(20) };
+        let has_yielded = |voter, promised, claimed| {
+            let committed = Some(group(5, [1, 2, 3]));
+            let promise = Promise { epoch: Epoch::new(promised), committed, proposed: vec![] };
+            let report = Report {
+                incarnation: Incarnation::new(0, 0),
+                head: 0,
+                occupant: None,
+                promises: vec![(range, promise)],
+                forgotten: Epoch::NONE,
+                is_partial: false,
+                has_left: false,
+                quiet: 0,
+            };
+            let reports = Reports(vec![(id(voter), &report)]);
+            reports.has_yielded(&reports.parts(range)[0], Epoch::new(claimed))
+        };
+        assert!(has_yielded(1, 6, 6));
+        assert!(has_yielded(1, 6, 7), "a later claim has not reached it");
+        assert!(!has_yielded(1, 5, 6), "no claim has reached it");
+        assert!(!has_yielded(1, 6, 4), "it may be changing its own replicas");
+        assert!(!has_yielded(2, 6, 6), "only a replica has promised");
     }
 
     /// The wait for the lease of node 1, given each voter with its disk, and the ticks that its last round has left.

@@ -61,7 +61,7 @@ scenarios! {
     chord_paper: "chord/paper", 20 => 1..2;
     chord_scale: "chord/scale", 60 => 1..2;
     chord_flood: "chord/flood", 30 => 1..3;
-    chord_growth: "chord/growth", 4 => 1..3;
+    chord_growth: "chord/growth", 4 => 1..3, 10 => [12_240_001];
     chord_join: "chord/join", 40 => 1..3, 20 => 1..6;
     chord_churn: "chord/churn", 12 => 1..2;
     chord_crash: "chord/crash", 12 => 1..3;
@@ -79,7 +79,7 @@ scenarios! {
     chord_misroute: "chord/misroute", 8 => 1..5;
     chord_signed: "chord/signed", 8 => 1..4;
     chord_denial: "chord/denial", 4 => 1..2;
-    chord_forgery: "chord/forgery", 8 => 1..2;
+    chord_forgery: "chord/forgery", 8 => 1..2, 16 => [12_240_016];
     chord_chaos: "chord/chaos", 3 => 1..4, 8 => 1..2;
     chord_swarm: "chord/swarm", 3 => 1..13;
     chord_changes: "chord/changes", 4 => 1..13;
