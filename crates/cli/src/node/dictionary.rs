@@ -185,7 +185,7 @@ pub(super) async fn run(
     match &command {
         Command::Clear(..) => certain()?,
         Command::GetMany(keys) => {
-            let (output, has_all) = listing::get_many(node, keys).await?;
+            let (output, has_all) = Box::pin(listing::get_many(node, keys)).await?;
             if !has_all {
                 certain()?;
             }
@@ -203,7 +203,13 @@ pub(super) async fn run(
         }
         _ => {}
     }
-    let result = apply(node, command, cut_off).await;
+    let result = match command {
+        Command::Get(key) => {
+            get(node, &key).await.map(|(value, share)| Reply::Value(key, value, share))
+        }
+        // Its state is large, and each read would copy it.
+        command => Box::pin(apply(node, command, cut_off)).await,
+    };
     let is_absent = match &result {
         Ok(Reply::Done(output)) => output.kind() == Some(ErrorKind::NotFound),
         Ok(reply) => matches!(reply, Reply::Value(_, None, _)),
@@ -221,10 +227,6 @@ async fn apply(
     cut_off: Option<&'static str>,
 ) -> Done<Reply> {
     Ok(Reply::Done(match command {
-        Command::Get(key) => {
-            let (value, share) = get(node, &key).await?;
-            return Ok(Reply::Value(key, value, share));
-        }
         Command::Entry(ref key) => {
             let share = get(node, key).await?.1;
             node.run_own(command, cut_off).await?.holding(share)

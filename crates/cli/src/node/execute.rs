@@ -37,7 +37,7 @@ impl Host {
         self.spec(name).ok_or_else(|| help::unknown(name, &self.commands))?.parse(words)
     }
 
-    /// Runs a command, and measures it.
+    /// Runs a command, and measures it. Rare commands have their state in a box, so that reads move little memory.
     pub(crate) async fn execute(
         &self,
         command: Command,
@@ -45,7 +45,7 @@ impl Host {
     ) -> Result<Reply, Error> {
         Ok(Reply::Done(match command {
             Command::Help(name) => help::help(&self.commands, self.layer.note(), name.as_deref())?,
-            Command::Health => self.examine().await.to_output(),
+            Command::Health => Box::pin(self.examine()).await.to_output(),
             Command::Members => members::to_output(&*self.layer.members(self.describe()).await?),
             command => {
                 let timed = Timed::begin(command.class());
@@ -65,13 +65,13 @@ impl Host {
         let operation = match command {
             Command::Layer(operation) => operation,
             Command::Lock(key, LockStep::Acquire(lease, wait)) => {
-                return self.acquire(key, lease, wait).await.map(Reply::Done);
+                return Box::pin(self.acquire(key, lease, wait)).await.map(Reply::Done);
             }
             Command::Lock(key, LockStep::Renew(token)) => {
-                return self.renew(&(key, token)).await.map(Reply::Done);
+                return Box::pin(self.renew(&(key, token))).await.map(Reply::Done);
             }
             Command::Lock(key, LockStep::Release(token)) => {
-                return self.release(&(key, token)).await.map(Reply::Done);
+                return Box::pin(self.release(&(key, token))).await.map(Reply::Done);
             }
             Command::Clear(ref prefix, _) => {
                 self.check_unlocked(prefix).await?;

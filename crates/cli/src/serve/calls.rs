@@ -1,6 +1,6 @@
 //! A connection that begins with `hello`, and then runs many commands at once.
 //!
-//! This module reads the requests. Each [`call`] is a task, which ends by itself when its client
+//! This module reads the requests. Each [`call`] that has to wait is a task, which ends by itself when its client
 //! cancels it or leaves. Those with a reply go on as one of the [`streams`], and all write to one [`outbox`].
 
 mod call;
@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
+use futures_util::FutureExt as _;
 use futures_util::future::OptionFuture;
 use tokio::io::AsyncWrite;
 use tokio::sync::{OnceCell, Semaphore, oneshot, watch};
@@ -198,7 +199,12 @@ impl Reader {
                 "the call {id} is still running: use another number"
             )));
         }
-        tokio::spawn(Call { id, connection: self.0.clone(), cancelled }.run(order));
+        let is_read = order.words.first().is_some_and(|name| name == "get");
+        let mut call = Box::pin(Call { id, connection: self.0.clone(), cancelled }.run(order));
+        // A read from memory costs less than a task. Longer commands would delay the other calls and the heartbeats.
+        if !is_read || call.as_mut().now_or_never().is_none() {
+            tokio::spawn(call);
+        }
         Ok(())
     }
 }

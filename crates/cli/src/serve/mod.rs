@@ -24,6 +24,8 @@ pub(crate) mod lines;
 pub(crate) mod server;
 pub(crate) mod session;
 pub(crate) mod socket;
+#[cfg(unix)]
+mod unix;
 
 /// Answers the commands of another process until it has no more. With a `refusal`, it can only
 /// inspect or stop the node.

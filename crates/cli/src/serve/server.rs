@@ -1,10 +1,12 @@
 //! The node's side of the control socket.
 
+use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use interprocess::local_socket::tokio::{Listener, Stream};
 use interprocess::local_socket::traits::tokio::Listener as _;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
@@ -52,7 +54,7 @@ async fn accept(
 ) {
     // The semaphore is never closed.
     while let (Some(listener), Ok(spare)) = (listener, spare.clone().acquire_owned().await) {
-        let stream = match listener.accept().await {
+        let stream = match listener.accept().await.and_then(adapt) {
             Ok(stream) => stream,
             Err(error) => {
                 tracing::debug!(%error, "a control connection failed");
@@ -72,8 +74,22 @@ async fn accept(
     std::future::pending().await
 }
 
+#[cfg(unix)]
+fn adapt(Stream::UdSocket(stream): Stream) -> io::Result<super::unix::Socket> {
+    super::unix::Socket::new(stream.try_into()?)
+}
+
+#[cfg(not(unix))]
+fn adapt(stream: Stream) -> io::Result<Stream> {
+    Ok(stream)
+}
+
 /// A connection with a `refusal` uses the reserve, and has to be quick.
-async fn converse(host: Arc<Host>, stream: Stream, refusal: Option<Error>) {
+async fn converse(
+    host: Arc<Host>,
+    stream: impl AsyncRead + AsyncWrite + Send + 'static,
+    refusal: Option<Error>,
+) {
     let (reader, writer) = tokio::io::split(stream);
     let (mut lines, idle) = (Lines::new(reader), refusal.as_ref().map(|_| SPARE_IDLE));
     let first = lines.next(idle).await;
