@@ -120,6 +120,8 @@ pub use protocol::{Context, Protocol};
 pub use protocols::{AnyEvent, Protocols};
 pub use revocations::Revocations;
 pub use scope::Scope;
+#[doc(hidden)]
+pub use status::LinkError;
 pub use status::{MeshCounts, MeshStatus};
 pub use topics::{TopicMessage, Topics};
 #[cfg(feature = "serde")]

@@ -148,6 +148,7 @@ impl Mesh {
             limits: self.cx.limits.current(now),
             counts: self.cx.counts,
             recent_errors: self.cx.problems.list(),
+            link_errors: self.cx.problems.link_errors(),
         }
     }
 

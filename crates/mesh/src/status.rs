@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use rs2p_base::{LimitReport, NodeId, PeerLimit, ProtocolVersion, Time};
+use rs2p_base::{Endpoint, LimitReport, NodeId, PeerLimit, ProtocolVersion, Time};
 
 use crate::scope::Scope;
 use crate::versions::IncompatibleNode;
@@ -54,6 +54,20 @@ pub struct MeshStatus {
     pub counts: MeshCounts,
     /// Recent errors, oldest first, followed by the current problems; at most 16 in total.
     pub recent_errors: Vec<(Time, String)>,
+    /// Those of the recent errors that a running network also has, by their text.
+    #[doc(hidden)]
+    pub link_errors: BTreeMap<String, LinkError>,
+}
+
+/// What has happened to a connection with an address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LinkError {
+    /// A dial has failed.
+    Unreachable(Endpoint),
+    /// The other node has stopped, or is cut off.
+    Lost(Endpoint),
+    /// The address is one of this node.
+    Itself(Endpoint),
 }
 
 /// The counters of a node since its start.
@@ -96,7 +110,7 @@ pub struct MeshCounts {
 /// The last few things that went wrong, and conditions that last.
 #[derive(Debug, Default)]
 pub(crate) struct Problems {
-    recent: VecDeque<(Time, String)>,
+    recent: VecDeque<((Time, String), Option<LinkError>)>,
     lasting: BTreeMap<Condition, (Time, String)>,
 }
 
@@ -115,10 +129,14 @@ impl Problems {
     const KEPT: usize = 16;
 
     pub(crate) fn note(&mut self, now: Time, problem: impl ToString) {
+        self.note_link(now, problem, None);
+    }
+
+    pub(crate) fn note_link(&mut self, now: Time, problem: impl ToString, is: Option<LinkError>) {
         if self.recent.len() == Self::KEPT {
             self.recent.pop_front();
         }
-        self.recent.push_back((now, problem.to_string()));
+        self.recent.push_back(((now, problem.to_string()), is));
     }
 
     /// A condition begins. `false` if it was there already.
@@ -142,8 +160,12 @@ impl Problems {
 
     pub(crate) fn list(&self) -> Vec<(Time, String)> {
         let older = (self.recent.len() + self.lasting.len()).saturating_sub(Self::KEPT);
-        let recent = self.recent.iter().skip(older);
+        let recent = self.recent.iter().skip(older).map(|(problem, _)| problem);
         recent.chain(self.lasting.values()).cloned().collect()
+    }
+
+    pub(crate) fn link_errors(&self) -> BTreeMap<String, LinkError> {
+        self.recent.iter().filter_map(|((_, text), is)| Some((text.clone(), is.clone()?))).collect()
     }
 }
 

@@ -18,7 +18,7 @@ use super::{Api, Routes};
 use crate::model::command::{Command, LockStep};
 use crate::model::error::Error;
 use crate::model::output::Output;
-use crate::model::replies::{Grant, Renewal};
+use crate::model::replies::Renewal;
 use crate::model::values::{lock_token, lock_wait};
 
 pub(super) fn routes() -> Routes {
@@ -76,8 +76,7 @@ fn deliver_or_release(
     key: Vec<u8>,
     grant: Output,
 ) -> Result<Response, Error> {
-    let Grant { token, .. } = grant.read()?;
-    let left_ms = grant.get("left_ms").and_then(serde_json::Value::as_u64).unwrap_or(0);
+    let Renewal { token, left_ms } = grant.read()?;
     let number = token.parse().map_err(Error::failed)?;
     let undelivered =
         Undelivered { api, release: Some(Command::Lock(key, LockStep::Release(number))) };

@@ -13,6 +13,7 @@ use crate::context::{Cx, Timer};
 use crate::error::ConnectError;
 use crate::event::{MeshEvent, PeerKind};
 use crate::scope::{Group, is_credible};
+use crate::status::LinkError;
 
 /// A lost peer gets a successor if its link has lasted so long. Full nodes that list each other would
 /// otherwise be dialled in turn, without backoff.
@@ -252,14 +253,19 @@ impl Membership {
                 let has_client_left = reason == CloseReason::PeerClosed
                     && peer.as_ref().is_some_and(|it| it.address.is_none());
                 if !is_expected(&reason) && !has_client_left {
-                    cx.problems.note(now, format_args!("{remote}: {reason}"));
+                    let is = link_error(&remote, &reason, peer.is_some());
+                    cx.problems.note_link(now, format_args!("{remote}: {reason}"), is);
                 }
                 self.forget_link(cx, now, link, origin, peer.map(|peer| peer.id), reason);
             }
             LinkEvent::DialFailed { dial, error } => {
                 let is_redial = self.opening.get(&dial).is_some_and(|opening| opening.is_redial);
                 if !is_redial {
-                    cx.problems.note(now, &error);
+                    cx.problems.note_link(
+                        now,
+                        &error,
+                        Some(LinkError::Unreachable(error.to.clone())),
+                    );
                 }
                 let Some(opening) = self.opening.remove(&dial) else { return };
                 if !is_redial {
@@ -382,4 +388,17 @@ fn is_expected(reason: &CloseReason) -> bool {
             | CloseReason::Revoked
             | CloseReason::OtherVersion(_)
     )
+}
+
+/// Before the handshake, an error of the transport can also mean a wrong key.
+fn link_error(remote: &Endpoint, reason: &CloseReason, was_peer: bool) -> Option<LinkError> {
+    let is_lost = match reason {
+        CloseReason::Itself => return Some(LinkError::Itself(remote.clone())),
+        CloseReason::PeerClosed
+        | CloseReason::PeerClosedInFrame { .. }
+        | CloseReason::Idle { .. } => true,
+        CloseReason::Io(_) => was_peer,
+        _ => false,
+    };
+    is_lost.then(|| LinkError::Lost(remote.clone()))
 }

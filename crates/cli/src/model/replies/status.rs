@@ -65,6 +65,22 @@ pub(crate) type Versions = Map<String, Json>;
 pub(crate) struct Problem {
     pub(crate) time: u64,
     pub(crate) what: String,
+    /// What has happened to the connection with `addr`. Earlier releases lack both.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) kind: Option<ProblemKind>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) addr: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ProblemKind {
+    Unreachable,
+    Lost,
+    Itself,
+    /// Of a later release.
+    #[serde(other)]
+    Other,
 }
 
 /// A node of another version. Also of the event `incompatible`, which has no time.

@@ -2,25 +2,33 @@
 
 use rs2p_base::net::TrafficCount;
 use rs2p_base::{KeyKind, NetworkKey, NodeId, Time};
-use rs2p_mesh::{MeshStatus, ProtocolVersion, Scope, VersionMismatch};
+use rs2p_mesh::{LinkError, MeshStatus, ProtocolVersion, Scope, VersionMismatch};
 
 use crate::config::network;
 use crate::model::output::{Output, Style, row};
-use crate::model::replies::status::{MeshCounts, Mismatch, Problem, Status, Traffic, Versions};
+use crate::model::replies::status::{
+    MeshCounts, Mismatch, Problem, ProblemKind, Status, Traffic, Versions,
+};
 use crate::node::limits;
 
 /// For programs. `rest` has the fields that the mesh does not report.
 pub(super) fn status_fields(status: &MeshStatus, traffic: &TrafficCount, rest: Status) -> Status {
     let counts = &status.counts;
-    let problems = status.recent_errors.iter();
+    let problems = status.recent_errors.iter().map(|(time, what)| {
+        let link = status.link_errors.get(what).map(|error| match error {
+            LinkError::Unreachable(address) => (ProblemKind::Unreachable, address.to_string()),
+            LinkError::Lost(address) => (ProblemKind::Lost, address.to_string()),
+            LinkError::Itself(address) => (ProblemKind::Itself, address.to_string()),
+        });
+        let (kind, addr) = link.unzip();
+        Problem { time: time.as_secs(), what: what.clone(), kind, addr }
+    });
     let incompatible = status.incompatible.iter().map(|node| Mismatch {
         time: Some(node.time.as_secs()),
         ..mismatch_fields(&node.mismatch)
     });
     Status {
-        problems: problems
-            .map(|(time, what)| Problem { time: time.as_secs(), what: what.clone() })
-            .collect(),
+        problems: problems.collect(),
         versions: versions_json(&status.versions),
         incompatible: incompatible.collect(),
         limits: limits::listed(&status.limits),

@@ -65,12 +65,12 @@ pub(super) fn warnings(listing: &Members) -> Vec<String> {
     };
     let absent =
         listing.absent.iter().map(|it| label(&it.id, it.name.as_deref(), it.addr.as_deref()));
-    let down = those(|it| it.state == "unreachable").chain(absent);
+    let down = those(|it| it.state == UNREACHABLE).chain(absent);
     let in_memory = those(|it| it.is_expected && it.has_store == Some(false));
     let unknown = those(|it| it.has_unknown_keys);
     let groups = [
         rings(listing),
-        names(down).map(|it| format!("{DOWN}: {it}")),
+        names(down).map(|it| format!("down or unreachable: {it}")),
         names(unheard(listing)).map(|it| {
             format!(
                 "{it}, although they run: check the firewalls between them, their disks, and whether they are full"
@@ -129,7 +129,7 @@ fn rings(listing: &Members) -> Option<String> {
 fn replaced(listing: &Members) -> impl Iterator<Item = &Member> {
     listing.members.iter().filter(|member| {
         let MemberInfo { state, addr, .. } = &member.description;
-        state == "unreachable"
+        state == UNREACHABLE
             && addr.is_some()
             && answering(listing).any(|it| it.description.addr == *addr)
     })
@@ -190,8 +190,8 @@ fn label(id: &str, given: Option<&str>, address: Option<&str>) -> String {
     }
 }
 
-/// Begins the warning that names missing members.
-pub(crate) const DOWN: &str = "down or unreachable";
+/// The state of a member that does not answer.
+pub(crate) const UNREACHABLE: &str = "unreachable";
 /// Members in one warning.
 const MAX_NAMED: usize = 8;
 

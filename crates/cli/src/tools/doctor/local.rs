@@ -16,7 +16,7 @@ use crate::model::error::Error;
 use crate::model::output::Output;
 use crate::model::replies::Readiness;
 use crate::model::replies::nodes::{MemberList, PeerList};
-use crate::model::replies::status::{Advice, KadStatus, Status};
+use crate::model::replies::status::{Advice, KadStatus, Problem, Status};
 use crate::node::dictionary::{bytes, withheld};
 use crate::node::monitor::ring;
 
@@ -43,7 +43,8 @@ pub(super) async fn check(report: &mut Report, limit: Duration) {
         // Only in a small ring does `health` ask the other nodes.
         let is_whole = health.as_ref().and_then(|it| it.tolerance).is_some_and(|it| it.whole_ring);
         let mut findings = MemberList::default();
-        if matches!(&*node.layer, "chord" | "sync") && !is_whole {
+        let has_warnings = health.as_ref().is_some_and(|it| !it.warnings.is_empty());
+        if matches!(&*node.layer, "chord" | "sync") && (!is_whole || has_warnings) {
             findings = node.ask(&["members"], |_| {}).await?.read()?;
         }
         // `kad` has no such command, and a node with too many clients refuses it. All errors are shown then.
@@ -224,8 +225,13 @@ fn is_sound(health: &Readiness, findings: &MemberList) -> bool {
 }
 
 /// Reports the latest error that still matters.
-fn check_recent(report: &mut Report, name: &str, status: &Status, is_over: impl Fn(&str) -> bool) {
-    if let Some(last) = status.problems.iter().map(|it| &it.what).rfind(|it| !is_over(it))
+fn check_recent(
+    report: &mut Report,
+    name: &str,
+    status: &Status,
+    is_over: impl Fn(&Problem) -> bool,
+) {
+    if let Some(Problem { what: last, .. }) = status.problems.iter().rfind(|it| !is_over(it))
         && status.incompatible.iter().all(|it| it.what != *last)
     {
         report.doubtful(name, last, format!("`rs2p status -n {name}` shows more"));
@@ -246,9 +252,10 @@ fn check_health(
             "refused" => status.mesh.excluded || !status.mesh.incompatible.is_empty(),
             _ => false,
         };
+    let are_down = !findings.absent.is_empty()
+        || findings.members.iter().any(|it| !it.other_ring && it.state == ring::UNREACHABLE);
     let warnings = [health.warnings, findings.warnings].concat();
-    let advice = if warnings.iter().any(|it| it.starts_with(ring::DOWN)) && health.reason.is_none()
-    {
+    let advice = if are_down && health.reason.is_none() {
         "start the members that are down, or add members, before you stop one"
     } else if warnings.is_empty() && health.reason.is_none() {
         "add members before you stop one"
