@@ -15,6 +15,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::OptionFuture;
 use tokio::io::AsyncWrite;
 use tokio::sync::{OnceCell, Semaphore, oneshot, watch};
+use tokio::task::{JoinSet, unconstrained};
 use tokio::time::{Instant, timeout};
 
 use super::lines::Lines;
@@ -83,8 +84,10 @@ pub(crate) async fn serve(
     mut lines: Lines,
     writer: Box<dyn AsyncWrite + Send + Unpin>,
 ) {
-    let (outbox, writing) = Outbox::open(writer);
-    let mut writing = std::pin::pin!(writing);
+    let (outbox, write) = Outbox::open(writer);
+    // A task of its own: one that wakes itself with each reply also wakes another thread.
+    let mut writing = JoinSet::new();
+    writing.spawn(write);
     let mut readiness = host.readiness();
     let reply = with_latest(hello(&host), &mut readiness);
     outbox.send(Frame::plain(&reply)).await;
@@ -104,13 +107,13 @@ pub(crate) async fn serve(
     tokio::select! {
         biased;
         () = reader.read(&mut lines) => {}
-        () = &mut writing => return,
+        _ = writing.join_next() => return,
         () = report(readiness, outbox) => {}
         Some(()) = OptionFuture::from(beats) => {}
     }
     drop(reader);
     // The writer ends with the last call.
-    let _ = timeout(LAST_WORDS, writing).await;
+    let _ = timeout(LAST_WORDS, writing.join_next()).await;
 }
 
 /// The side of a connection that takes requests. Dropping it tells all calls.
@@ -131,9 +134,8 @@ impl Reader {
             if let Err(error) = self.take(line, turn, lines).await {
                 break error;
             }
-            // A client that does not read starts no more calls.
+            // A client that does not read starts no more calls. This also gives other tasks their turns.
             outbox.room().await;
-            tokio::task::consume_budget().await;
         };
         outbox.send(Frame::plain(&error.to_output("").with(Failure::from(error.outcome)))).await;
     }
@@ -181,12 +183,11 @@ impl Reader {
                 })?;
                 received();
                 let units = ((length + bytes.unwrap_or(0)) / UNIT) as u32;
+                let large = (units > 0)
+                    .then(|| self.0.large.clone().acquire_many_owned(units.min(LARGE_UNITS)));
                 // The semaphore is never closed.
-                let large = self.0.large.clone().acquire_many_owned(units.min(LARGE_UNITS)).await;
-                self.start(
-                    id,
-                    Order { words, value, deadline, units, _large: large.ok(), _turn: turn },
-                )
+                let _large = OptionFuture::from(large).await.and_then(Result::ok);
+                self.start(id, Order { words, value, deadline, units, _large, _turn: turn })
             }
             _ => Err(invalid("it needs `call` and `words`, or only `cancel`".to_owned())),
         }
@@ -202,7 +203,7 @@ impl Reader {
         let is_read = order.words.first().is_some_and(|name| name == "get");
         let mut call = Box::pin(Call { id, connection: self.0.clone(), cancelled }.run(order));
         // A read from memory costs less than a task. Longer commands would delay the other calls and the heartbeats.
-        if !is_read || call.as_mut().now_or_never().is_none() {
+        if !is_read || unconstrained(&mut call).now_or_never().is_none() {
             tokio::spawn(call);
         }
         Ok(())
