@@ -383,8 +383,10 @@ impl Dictionary for SyncNode {
     async fn holder(&self, key: &[u8]) -> Result<Option<(Option<String>, Option<u64>)>, Error> {
         let replica = self.socket.mesh().protocol::<Replica>().ok_or(rs2p_mesh::Stopped)?;
         let (entry, now) = (replica.read(|it| it.entry(key))?, self.network_time()?);
+        let revoked = self.socket.mesh().status()?.0.revoked;
         Ok(entry
             .filter(|it| it.meta.lease_end > Some(now))
+            .filter(|it| it.meta.owner.node_id().is_none_or(|id| !revoked.contains(&id)))
             .map(|it| (Some(it.meta.owner.to_string()), None)))
     }
 
