@@ -1,7 +1,6 @@
 //! A subcommand that sends one command to a node.
 
 use super::value::{path_word, value_word};
-use crate::model::command::Write;
 use crate::model::error::Error;
 use crate::model::key;
 use crate::model::parameter::{Parameter, Source};
@@ -20,12 +19,11 @@ pub(super) struct Invocation {
 }
 
 impl Invocation {
-    pub(super) fn new(name: &'static str, arguments: impl IntoIterator<Item = String>) -> Self {
-        Self { name, arguments: arguments.into_iter().collect(), options: Vec::new() }
-    }
-
-    pub(super) fn with(self, options: Write) -> Self {
-        Self { options: options.to_words().collect(), ..self }
+    /// A word of a message that was probably meant as an option.
+    pub(super) fn option_in_text(&self) -> Option<&str> {
+        let takes_text = forms_of(self.name).iter().any(|(spec, _)| spec.takes_text);
+        let mut words = self.arguments.iter().map(String::as_str);
+        words.find(|word| takes_text && ["-n", "--node", "--json", "--help"].contains(word))
     }
 
     /// The line for the node. This reads the files and the input that arguments stand for.
@@ -58,5 +56,7 @@ fn resolve(parameter: &Parameter, argument: String) -> Result<String, Error> {
             Ok(format!("@{}", path_word(path.as_ref())?))
         }
         (Source::AsTyped | Source::Prefix | Source::TextOrFile, _) => Ok(argument),
+        // clap has checked them.
+        (Source::Lease | Source::Expiry, _) => Ok(argument),
     }
 }

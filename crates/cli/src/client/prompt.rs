@@ -1,14 +1,19 @@
 //! Subcommands that are derived from the command tables of the layers.
 //!
-//! Every command of a prompt is a subcommand, unless its row says otherwise. Subcommands with options
-//! or examples of their own are declared in [`verbs`](super::verbs).
+//! Every command of a prompt is a subcommand, unless its row says otherwise. Subcommands that do more
+//! than to send one command are declared in [`verbs`](super::verbs).
+
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Args as _, Command, FromArgMatches, Subcommand};
 
 use super::invocation::Invocation;
 use super::target::Target;
-use crate::model::parameter::{Parameter, Role};
-use crate::node::{LAYERS, commands_of, forms_of};
+use crate::model::parameter::{Parameter, Role, Source};
+use crate::model::spec::Page;
+use crate::model::values::{Lease, expiry};
+use crate::node::{LAYERS, commands_of, forms_of, page_of};
 
 /// A command of a prompt, as it was typed in a shell.
 #[derive(Debug)]
@@ -21,7 +26,10 @@ impl Subcommand for Prompted {
     fn augment_subcommands(program: Command) -> Command {
         names().fold(program, |program, name| match program.find_subcommand(name) {
             Some(_) => program,
-            None => program.subcommand(subcommand(name)),
+            None => program.subcommand(match page_of(name) {
+                Some(page) => with_page(name, page),
+                None => subcommand(name),
+            }),
         })
     }
 
@@ -39,17 +47,20 @@ impl FromArgMatches for Prompted {
         let missing = || clap::Error::new(clap::error::ErrorKind::MissingSubcommand);
         let (name, matches) = matches.subcommand().ok_or_else(missing)?;
         let name = names().find(|known| *known == name).ok_or_else(missing)?;
-        let arguments = matches.try_get_many::<String>(ARGUMENTS).ok().flatten();
-        let given = |option: &Parameter| match option.role {
-            Role::Option(_) => matches.get_one::<String>(long(option)).map(|it| option.with(it)),
+        let words = |id| matches.try_get_many::<String>(id).ok().flatten().into_iter().flatten();
+        let ids = arguments(name).into_iter().map(|it| it.name).chain([ARGUMENTS]);
+        let given = |option: &Parameter| match (option.role, option.source) {
+            (_, Source::Lease) => words(LEASE).next().cloned(),
+            (Role::Option(_), _) => words(long(option)).next().map(|it| option.with(it)),
             _ => matches.get_flag(long(option)).then(|| option.name.to_owned()),
         };
         let invocation = Invocation {
             name,
-            arguments: arguments.into_iter().flatten().cloned().collect(),
-            options: options(name).filter_map(given).collect(),
+            arguments: ids.flat_map(words).cloned().collect(),
+            options: options(name).into_iter().filter_map(given).collect(),
         };
-        Ok(Self { invocation, target: Target::from_arg_matches(matches)? })
+        let raw = matches!(matches.try_get_one(RAW), Ok(Some(true)));
+        Ok(Self { invocation, target: Target { raw, ..Target::from_arg_matches(matches)? } })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -62,6 +73,28 @@ fn names() -> impl Iterator<Item = &'static str> {
     LAYERS.into_iter().flat_map(commands_of).filter(|spec| spec.is_subcommand).map(|spec| spec.name)
 }
 
+/// A subcommand that names each argument, and has examples.
+fn with_page(name: &'static str, page: Page) -> Command {
+    let to_positional = |parameter: &Parameter| {
+        let arg = Arg::new(parameter.name).help(parameter.meaning).required(!parameter.is_optional);
+        match parameter.is_list() {
+            true => arg.num_args(1..).trailing_var_arg(true).allow_hyphen_values(true),
+            false => arg.allow_hyphen_values(parameter.source == Source::Value),
+        }
+    };
+    let raw = Arg::new(RAW)
+        .long(RAW)
+        .help("Print text exactly as it is stored, without adding a newline")
+        .action(ArgAction::SetTrue)
+        .conflicts_with("json");
+    let command = Command::new(name)
+        .args(arguments(name).into_iter().map(to_positional))
+        .args(options(name).into_iter().map(|it| to_arg(it).help(it.meaning)))
+        .args(page.has_raw.then_some(raw));
+    Target::augment_args(command).about(page.about).long_about(None).after_help(page.examples)
+}
+
+/// A subcommand whose help lists its forms.
 fn subcommand(name: &'static str) -> Command {
     let forms = forms_of(name);
     let (mut about, mut usage, mut nodes) = (Vec::new(), Vec::new(), "Nodes:".to_owned());
@@ -90,33 +123,56 @@ fn subcommand(name: &'static str) -> Command {
         command = command.arg(arguments.help(help.join(" ")));
     }
     command
-        .args(options(name).map(to_arg))
+        .args(options(name).into_iter().map(to_arg))
         .about(about)
         .long_about(None)
         .override_usage(usage.join("\n       "))
         .after_help(nodes)
 }
 
-/// The options of a command on any kind of node.
-fn options(name: &str) -> impl Iterator<Item = &'static Parameter> + use<> {
-    let parameters = forms_of(name).into_iter().flat_map(|(spec, _)| spec.parameters);
-    parameters.filter(|it| it.role != Role::Argument)
+/// The parameters of a command on any kind of node, each once.
+fn parameters(name: &str) -> Vec<&'static Parameter> {
+    let mut names = BTreeSet::new();
+    let all = forms_of(name).into_iter().flat_map(|(spec, _)| spec.parameters);
+    all.filter(|it| names.insert(it.name)).collect()
+}
+
+fn arguments(name: &str) -> Vec<&'static Parameter> {
+    parameters(name).into_iter().filter(|it| !is_option(it)).collect()
+}
+
+fn options(name: &str) -> Vec<&'static Parameter> {
+    parameters(name).into_iter().filter(|it| is_option(it)).collect()
+}
+
+fn is_option(parameter: &Parameter) -> bool {
+    parameter.role != Role::Argument || parameter.source == Source::Lease
 }
 
 fn to_arg(option: &Parameter) -> Arg {
     let arg = Arg::new(long(option)).long(long(option)).help(option.help);
-    match option.role {
-        Role::Option(placeholder) => arg.value_name(placeholder),
+    // In a form that nodes of all releases read.
+    let seconds = |time: Duration| format!("{}s", time.as_secs());
+    match (option.role, option.source) {
+        (_, Source::Lease) => arg
+            .value_name("DURATION")
+            .value_parser(move |text: &str| text.parse().map(|Lease(time)| seconds(time))),
+        (Role::Option(placeholder), Source::Expiry) => {
+            arg.value_name(placeholder).value_parser(move |text: &str| expiry(text).map(seconds))
+        }
+        (Role::Option(placeholder), _) => arg.value_name(placeholder),
         _ => arg.action(ArgAction::SetTrue),
     }
 }
 
 /// The name of an option, without its dashes.
 fn long(option: &Parameter) -> &'static str {
-    option.name.trim_start_matches('-')
+    if option.source == Source::Lease { LEASE } else { option.name.trim_start_matches('-') }
 }
 
 const ARGUMENTS: &str = "arguments";
+const LEASE: &str = "lease";
+const RAW: &str = "raw";
 
 #[cfg(test)]
 mod tests {
@@ -137,6 +193,17 @@ mod tests {
     }
 
     #[test]
+    fn an_option_within_a_message_is_noticed() {
+        let noticed = |line: &str| match Cli::parse_from(line.split(' ')).command {
+            args::Command::Prompted(it) => it.invocation.option_in_text().is_some(),
+            other => panic!("{other:?}"),
+        };
+        assert!(noticed("rs2p send hello -n office"));
+        assert!(!noticed("rs2p send -n office hello -1"));
+        assert!(!noticed("rs2p update -- a -n"));
+    }
+
+    #[test]
     fn paths_become_absolute_and_options_may_follow_the_arguments() {
         let words = |line: &str| match Cli::parse_from(line.split(' ')).command {
             args::Command::Prompted(it) => (it.invocation.into_words().unwrap(), it.target.json),
@@ -150,7 +217,13 @@ mod tests {
         let (update, is_json) = words("rs2p update @a -1 @b 2 --json");
         assert_eq!(update, ["update", "@a", "-1", "@b", "2"]);
         assert!(is_json);
-        assert_eq!(words("rs2p incr a -1 --expire 1h").0, ["incr", "a", "-1", "--expire=1h"]);
+        assert_eq!(words("rs2p incr a -1 --expire 1h").0, ["incr", "a", "-1", "--expire=3600s"]);
+        assert_eq!(
+            words("rs2p set --force a -b --expire 1m --lease 2m").0,
+            ["set", "a", "-b", "120s", "--expire=60s", "--force"]
+        );
+        assert_eq!(words("rs2p get a 00ff").0, ["get", "a", "00ff"]);
+        assert_eq!(words("rs2p send a --json").0, ["send", "a", "--json"]);
         let args::Command::Prompted(odd) =
             Cli::parse_from(["rs2p", "update", "a", "--expire=1h"]).command
         else {

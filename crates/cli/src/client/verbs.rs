@@ -1,114 +1,22 @@
-//! Commands to a running node, as they are typed in a shell.
+//! Subcommands that do more than to send one command to a running node. The others are [derived](super::prompt) from
+//! the tables of the layers.
 
+use std::io::{self, Write as _};
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Subcommand;
 
-use super::invocation::Invocation;
 use super::prompt::Prompted;
 use super::target::Target;
 use super::{ask, attach, backup, export, files, health, import, keep, lock, watch};
 use crate::config::url::hide_options;
-use crate::model::command::Write;
 use crate::model::error::Error;
 use crate::model::names::{BACKUP_STREAM, EXPORT_PAGE, HOLD, IMPORT_LINES};
-use crate::model::values::{Lease, expiry};
 use crate::node::by_url;
 
 /// A command to a running node.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Print the value of a key.
-    #[command(after_help = "\
-Examples:
-  rs2p get colour
-  rs2p get --raw photo > photo.jpg
-  rs2p get colour -n https://node.example.org:8080 --token-file token
-  colour=$(rs2p get colour) || echo \"no colour is set\"
-
-Exit status: 0 printed, 3 no node runs, 4 there is no such key.")]
-    Get {
-        /// The key: text, or bytes as hex:00ff
-        key: String,
-        /// On a node of `rs2p kad`: which value of the key
-        index: Option<String>,
-        /// Print text exactly as it is stored, without adding a newline
-        #[arg(long, conflicts_with = "json")]
-        raw: bool,
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Set a key.
-    #[command(after_help = "\
-Examples:
-  rs2p set colour green
-  rs2p set limits 'json:{\"cpu\":2}'
-  rs2p set photo @photo.jpg
-  date | rs2p set today -
-
-Exit status: 0 set, 3 no node runs, 7 another node has the key's lease.")]
-    Set {
-        /// The key: text, or bytes as hex:00ff
-        key: String,
-        /// Text; json:VALUE; @FILE for the contents of a file; - for those of standard input
-        #[arg(allow_hyphen_values = true)]
-        value: String,
-        /// Keep other nodes from writing the key for this long, such as 10m
-        #[arg(long, value_name = "DURATION")]
-        lease: Option<Lease>,
-        /// Delete the value after this long, unless it is set again
-        #[arg(long, value_name = "DURATION", value_parser = expiry)]
-        expire: Option<Duration>,
-        /// Set the key even if another node has its lease
-        #[arg(long)]
-        force: bool,
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Set a key only if it has an expected value: compare-and-set (`rs2p chord`).
-    #[command(after_help = "\
-Examples:
-  rs2p cas leader json:null ada       # only if the key is absent
-  rs2p cas leader ada json:null       # delete it only if it is still ada
-
-Exit status: 0 set, 3 no node runs, 7 the key has another value.")]
-    Cas {
-        /// The key: text, or bytes as hex:00ff
-        key: String,
-        /// The expected value, in the same forms as for `set`; json:null for an absent key
-        #[arg(allow_hyphen_values = true)]
-        old: String,
-        /// The new value; json:null deletes the key
-        #[arg(allow_hyphen_values = true)]
-        new: String,
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Delete a key.
-    #[command(after_help = "\
-Example:
-  rs2p del colour
-
-Exit status: 0 deleted, 3 no node runs, 4 there is no such key, 7 another node has its lease.")]
-    Del {
-        /// The key
-        key: String,
-        /// Delete the key even if another node has its lease
-        #[arg(long)]
-        force: bool,
-        #[command(flatten)]
-        target: Target,
-    },
-    /// List keys, one on each line.
-    #[command(after_help = "Example:\n  rs2p ls config/")]
-    Ls {
-        /// Only keys that begin with this
-        #[arg(default_value = "")]
-        prefix: String,
-        #[command(flatten)]
-        target: Target,
-    },
     /// Write all keys and values as JSON Lines (`rs2p sync`, `rs2p chord`).
     #[command(after_help = "\
 Types and expiry are kept. FILE is replaced only by a complete export. Keys that are written
@@ -177,27 +85,6 @@ Exit status: 1 changes or keys may be missing, 3 no node runs, or it ended.")]
         prefix: String,
         #[command(flatten)]
         options: watch::Options,
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Send a message to every node of the network.
-    #[command(after_help = "Example:\n  rs2p send the backup is done")]
-    Send {
-        /// The message
-        #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-        text: Vec<String>,
-        #[command(flatten)]
-        target: Target,
-    },
-    /// List the peers that the node is connected to (not on kad).
-    #[command(after_help = "Example:\n  rs2p peers --json | jq '.peers | length'")]
-    Peers {
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Show how the node is doing.
-    #[command(after_help = "Example:\n  rs2p status --json | jq .problems")]
-    Status {
         #[command(flatten)]
         target: Target,
     },
@@ -350,18 +237,10 @@ pub(crate) fn hide_unusable(command: clap::Command) -> clap::Command {
 impl Verb {
     fn target(&mut self) -> &mut Target {
         match self {
-            Self::Get { target, .. }
-            | Self::Set { target, .. }
-            | Self::Cas { target, .. }
-            | Self::Del { target, .. }
-            | Self::Ls { target, .. }
-            | Self::Export { target, .. }
+            Self::Export { target, .. }
             | Self::Import { target, .. }
             | Self::Backup { target, .. }
             | Self::Watch { target, .. }
-            | Self::Send { target, .. }
-            | Self::Peers { target }
-            | Self::Status { target }
             | Self::Health { target, .. }
             | Self::Share { target, .. }
             | Self::Fetch { target, .. }
@@ -379,41 +258,25 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
     if matches!(verb, Verb::Share { .. } | Verb::Attach { .. } | Verb::Stop { .. }) {
         verb.target().require_local()?;
     }
-    let (target, invocation) = match verb {
-        Verb::Get { key, index, raw, target } => {
-            (Target { raw, ..target }, Invocation::new("get", [key].into_iter().chain(index)))
+    match verb {
+        Verb::Prompted(Prompted { invocation, target }) => {
+            if let Some(option) = invocation.option_in_text().filter(|_| !target.quiet) {
+                let text = "is sent as a part of the message: put options before the text";
+                // Nobody may read remarks.
+                let _ = writeln!(io::stderr(), "warning: `{option}` {text}");
+            }
+            ask::ask(&target, &invocation.into_words()?).await
         }
-        Verb::Set { key, value, lease, expire: expiry, force, target } => {
-            (target, Invocation::new("set", [key, value]).with(Write { lease, expiry, force }))
-        }
-        Verb::Cas { key, old, new, target } => (target, Invocation::new("cas", [key, old, new])),
-        Verb::Del { key, force, target } => {
-            (target, Invocation::new("del", [key]).with(Write { force, ..Write::default() }))
-        }
-        Verb::Ls { prefix, target } => (target, Invocation::new("ls", [prefix])),
-        Verb::Send { text, target } => (target, Invocation::new("send", text)),
-        Verb::Peers { target } => (target, Invocation::new("peers", [])),
-        Verb::Status { target } => (target, Invocation::new("status", [])),
-        Verb::Prompted(Prompted { invocation, target }) => (target, invocation),
-        Verb::Export { file, force, target } => {
-            return export::run(&target, file.as_deref(), force).await;
-        }
-        Verb::Import { file, options, target } => {
-            return import::run(&target, &file, options).await;
-        }
-        Verb::Backup { file, target } => return backup::run(&target, &file).await,
-        Verb::Watch { prefix, options, target } => {
-            return watch::run(&target, &prefix, options).await;
-        }
-        Verb::Health { options, target } => return health::run(&target, options).await,
-        Verb::Share { options, target } => return files::share(&target, &options).await,
-        Verb::Fetch { options, target } => return files::fetch(&target, &options).await,
-        Verb::Lock { options, target } => {
-            return lock::run(&target, &options).await;
-        }
-        Verb::Keep { options, target } => return keep::run(target, options).await,
-        Verb::Attach { target } => return attach::run(&target).await,
-        Verb::Stop { target } => return ask::stop(&target).await,
-    };
-    ask::ask(&target, &invocation.into_words()?).await
+        Verb::Export { file, force, target } => export::run(&target, file.as_deref(), force).await,
+        Verb::Import { file, options, target } => import::run(&target, &file, options).await,
+        Verb::Backup { file, target } => backup::run(&target, &file).await,
+        Verb::Watch { prefix, options, target } => watch::run(&target, &prefix, options).await,
+        Verb::Health { options, target } => health::run(&target, options).await,
+        Verb::Share { options, target } => files::share(&target, &options).await,
+        Verb::Fetch { options, target } => files::fetch(&target, &options).await,
+        Verb::Lock { options, target } => lock::run(&target, &options).await,
+        Verb::Keep { options, target } => keep::run(target, options).await,
+        Verb::Attach { target } => attach::run(&target).await,
+        Verb::Stop { target } => ask::stop(&target).await,
+    }
 }

@@ -269,12 +269,6 @@ impl From<KadOperation> for Command {
 }
 
 impl Write {
-    pub(crate) fn to_words(self) -> impl Iterator<Item = String> {
-        let lease = self.lease.map(|Lease(lease)| format!("{}s", lease.as_secs()));
-        let expiry = self.expiry.map(|time| EXPIRY.with(&format!("{}s", time.as_secs())));
-        [lease, expiry, self.force.then(|| FORCE.to_owned())].into_iter().flatten()
-    }
-
     fn parse(name: &str, words: &[String]) -> Result<Self, Error> {
         let mut options = Self::default();
         for word in words {

@@ -8,9 +8,11 @@ pub(crate) struct Parameter {
     pub(crate) role: Role,
     pub(crate) source: Source,
     pub(crate) completes: Completes,
-    /// What the help of a subcommand says about it.
+    /// A sentence about it, for a subcommand that explains all arguments together.
     pub(crate) help: Option<&'static str>,
-    is_optional: bool,
+    /// Its own line on the [page](super::spec::Page) of a subcommand.
+    pub(crate) meaning: Option<&'static str>,
+    pub(crate) is_optional: bool,
     repetition: Repetition,
 }
 
@@ -35,6 +37,10 @@ pub(crate) enum Source {
     Path,
     /// Text, or `@FILE`, which the node reads itself.
     TextOrFile,
+    /// The option `--lease`, although the node takes it as an argument.
+    Lease,
+    /// A time to live.
+    Expiry,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +76,7 @@ pub(crate) const fn word(name: &'static str) -> Parameter {
         source: Source::AsTyped,
         completes: Completes::Nothing,
         help: None,
+        meaning: None,
         is_optional: false,
         repetition: Repetition::Once,
     }
@@ -104,6 +111,14 @@ impl Parameter {
 
     pub(crate) const fn completing(self, completes: Completes) -> Self {
         Self { completes, ..self }
+    }
+
+    pub(crate) const fn meaning(self, meaning: &'static str) -> Self {
+        Self { meaning: Some(meaning), ..self }
+    }
+
+    pub(crate) fn is_list(self) -> bool {
+        self.repetition == Repetition::List
     }
 
     const fn read_as(self, source: Source) -> Self {
@@ -171,13 +186,15 @@ impl Completes {
     }
 }
 
-pub(crate) const KEY: Parameter = word("KEY").completing(Completes::Keys);
+pub(crate) const KEY: Parameter =
+    word("KEY").completing(Completes::Keys).meaning("The key: text, or bytes as hex:00ff");
 
 pub(crate) const PREFIX: Parameter = KEY.named("PREFIX").read_as(Source::Prefix);
 
 pub(crate) const VALUE: Parameter = word("VALUE")
     .read_as(Source::Value)
-    .explained("VALUE is text, json:VALUE, @FILE, or - for standard input.");
+    .explained("VALUE is text, json:VALUE, @FILE, or - for standard input.")
+    .meaning("Text; json:VALUE; @FILE for the contents of a file; - for those of standard input");
 
 pub(crate) const OBJECT: Parameter =
     word("JSON").explained("JSON is an object such as '{\"cpu\":2}'.");
@@ -187,11 +204,19 @@ pub(crate) const AMOUNT: Parameter =
 
 pub(crate) const LEASE: Parameter = word("LEASE").explained("LEASE is a time such as 90s or 10m.");
 
+pub(crate) const LEASE_OF_WRITE: Parameter = LEASE
+    .optional()
+    .read_as(Source::Lease)
+    .meaning("Keep other nodes from writing the key for this long, such as 10m");
+
 pub(crate) const TIME: Parameter = word("TIME")
     .explained("TIME is a time to live such as 90s or 7days. `expire` also takes `never`.");
 
 pub(crate) const EXPIRY: Parameter =
-    Parameter { role: Role::Option(TIME.name), ..TIME.named("--expire") }.optional();
+    Parameter { role: Role::Option(TIME.name), ..TIME.named("--expire") }
+        .optional()
+        .read_as(Source::Expiry)
+        .meaning("Delete the value after this long, unless it is set again");
 
 pub(crate) const NODE: Parameter = word("ID")
     .completing(Completes::Peers)
@@ -199,7 +224,7 @@ pub(crate) const NODE: Parameter = word("ID")
 
 pub(crate) const ADDRESS: Parameter = word("HOST:PORT").completing(Completes::Addresses);
 
-pub(crate) const TEXT: Parameter = word("TEXT").list();
+pub(crate) const TEXT: Parameter = word("TEXT").list().meaning("The message");
 
 pub(crate) const TEXT_OR_FILE: Parameter = word("TEXT")
     .read_as(Source::TextOrFile)

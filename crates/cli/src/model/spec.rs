@@ -27,6 +27,8 @@ pub(crate) struct CommandSpec {
     pub(crate) takes_text: bool,
     /// Whether `rs2p NAME` sends it.
     pub(crate) is_subcommand: bool,
+    /// The help of that subcommand, if it has examples. It applies to the commands of this name on all kinds of node.
+    pub(crate) page: Option<Page>,
     /// What a token has to permit; nothing if it works only on the node's machine. It applies to
     /// the commands of this name on all kinds of node.
     pub(crate) right: Option<Right>,
@@ -34,6 +36,15 @@ pub(crate) struct CommandSpec {
     pub(crate) is_repeatable: bool,
     /// Nothing for a command that a session runs itself.
     pub(crate) parser: Option<Parser>,
+}
+
+/// The help of a subcommand that explains each of its arguments.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Page {
+    pub(crate) about: &'static str,
+    pub(crate) examples: &'static str,
+    /// Whether the subcommand has `--raw`.
+    pub(crate) has_raw: bool,
 }
 
 /// What a command does with a node that it reaches by URL.
@@ -60,6 +71,7 @@ impl CommandSpec {
             needs_network: false,
             takes_text: false,
             is_subcommand: true,
+            page: None,
             right: None,
             is_repeatable: false,
             parser: None,
@@ -130,6 +142,16 @@ impl CommandSpec {
     /// The same, but only prompts and programs send it.
     pub(crate) const fn no_subcommand(self) -> Self {
         Self { is_subcommand: false, ..self }
+    }
+
+    /// The same, with a page for its subcommand.
+    pub(crate) const fn page(self, about: &'static str, examples: &'static str) -> Self {
+        Self { page: Some(Page { about, examples, has_raw: false }), ..self }
+    }
+
+    /// As [`page`](Self::page), for a subcommand that prints one value.
+    pub(crate) const fn page_with_raw(self, about: &'static str, examples: &'static str) -> Self {
+        Self { page: Some(Page { about, examples, has_raw: true }), ..self }
     }
 
     /// The same, with the function that reads its arguments.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use crate::model::names::BACKUP_STREAM;
-use crate::model::spec::{CommandSpec, Right};
+use crate::model::spec::{CommandSpec, Page, Right};
 use crate::model::stream;
 
 pub(crate) mod calls;
@@ -56,6 +56,11 @@ pub(crate) fn forms_of(name: &str) -> Vec<(&'static CommandSpec, Vec<&'static st
         }
     }
     forms
+}
+
+/// The help of the subcommand of this name, if one of its rows has it.
+pub(crate) fn page_of(name: &str) -> Option<Page> {
+    LAYERS.into_iter().flat_map(commands_of).filter(|spec| spec.name == name).find_map(|it| it.page)
 }
 
 /// The command of this name, if it works by URL.

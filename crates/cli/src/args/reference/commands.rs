@@ -9,7 +9,7 @@ use crate::client::prompt::Prompted;
 use crate::client::target::Target;
 use crate::client::verbs::Verb;
 use crate::model::spec::Right;
-use crate::node::{LAYERS, by_url, commands_of, forms_of};
+use crate::node::{LAYERS, by_url, commands_of, forms_of, page_of};
 
 pub(super) fn page(program: &Command) -> String {
     let mut common = Target::augment_args(Command::new("common"));
@@ -19,10 +19,12 @@ pub(super) fn page(program: &Command) -> String {
     page += COMMON;
     page += &table(["option", "variable", "meaning"], rows);
     page += SUBCOMMANDS;
-    for command in program.get_subcommands() {
+    let mut commands = Vec::from_iter(program.get_subcommands());
+    commands.sort_by_key(|it| page_of(it.get_name()).is_none());
+    for command in commands {
         let name = command.get_name();
         let is_derived = Prompted::has_subcommand(name) && !Verb::has_subcommand(name);
-        if !is_derived && !is_node(command) {
+        if (!is_derived || page_of(name).is_some()) && !is_node(command) {
             page += &section("rs2p", command, &common);
         }
     }

@@ -1,4 +1,5 @@
 //! The page on replies, events and the status, from the OpenAPI document that nodes serve.
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::collections::BTreeSet;
 

@@ -34,17 +34,42 @@ use crate::node::dictionary::{
 use crate::node::locks::SharedLocks;
 
 pub(super) const SET: CommandSpec =
-    on_key("set", &[KEY, VALUE, EXPIRY], "set a key").parses(Command::parse_set).writes();
+    on_key("set", &[KEY, VALUE, EXPIRY], "set a key").parses(Command::parse_set).writes().page(
+        "Set a key",
+        "\
+Examples:
+  rs2p set colour green
+  rs2p set limits 'json:{\"cpu\":2}'
+  rs2p set photo @photo.jpg
+  date | rs2p set today -
+
+Exit status: 0 set, 3 no node runs, 7 another node has the key's lease.",
+    );
 
 /// Commands that other dictionaries do not have.
 pub(super) const COMMANDS: &[CommandSpec] = &[
     on_key(
         "cas",
-        &[KEY, VALUE.named("OLD"), VALUE.named("NEW")],
+        &[
+            KEY,
+            VALUE.named("OLD").meaning(
+                "The expected value, in the same forms as for `set`; json:null for an absent key",
+            ),
+            VALUE.named("NEW").meaning("The new value; json:null deletes the key"),
+        ],
         "set a key only if its value is OLD",
     )
     .parses(Command::parse_cas)
-    .writes(),
+    .writes()
+    .page(
+        "Set a key only if it has an expected value: compare-and-set (`rs2p chord`)",
+        "\
+Examples:
+  rs2p cas leader json:null ada       # only if the key is absent
+  rs2p cas leader ada json:null       # delete it only if it is still ada
+
+Exit status: 0 set, 3 no node runs, 7 the key has another value.",
+    ),
     on_key(INCR, &[KEY, AMOUNT.optional(), EXPIRY], "add to a counter, and print its value")
         .parses(Command::parse_incr)
         .writes(),

@@ -17,22 +17,45 @@ use crate::model::words;
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     on_key("get", &[KEY], "print the value of a key")
         .parses(|it| Ok(Command::Get(it.key()?)))
-        .reads(),
+        .reads()
+        .page_with_raw(
+            "Print the value of a key",
+            "\
+Examples:
+  rs2p get colour
+  rs2p get --raw photo > photo.jpg
+  rs2p get colour -n https://node.example.org:8080 --token-file token
+  colour=$(rs2p get colour) || echo \"no colour is set\"
+
+Exit status: 0 printed, 3 no node runs, 4 there is no such key.",
+        ),
     on_key(GET_MANY, &[KEY.repeated()], "print several keys with their values")
         .parses(|it| {
             Command::get_many(it.words.iter().map(|it| parse_key(it)).collect::<Result<_, _>>()?)
         })
         .reads(),
-    on_key("del", &[KEY], "delete a key (also: delete)").parses(Command::parse_del).writes(),
+    on_key("del", &[KEY], "delete a key (also: delete)").parses(Command::parse_del).writes().page(
+        "Delete a key",
+        "\
+Example:
+  rs2p del colour
+
+Exit status: 0 deleted, 3 no node runs, 4 there is no such key, 7 another node has its lease.",
+    ),
     on_key("pop", &[KEY], "delete a key and print its value")
         .parses(|it| Ok(Command::Pop(it.key()?)))
         .writes(),
     plain("popitem", "delete some key and print it with its value")
         .parses(|_| Ok(Command::PopItem))
         .writes(),
-    on_key("ls", &[KEY.named("PREFIX").optional()], "list keys, or those that begin with PREFIX")
-        .parses(|it| Ok(Command::List(Listing::Ls, it.key()?)))
-        .reads(),
+    on_key(
+        "ls",
+        &[KEY.named("PREFIX").optional().meaning("Only keys that begin with this")],
+        "list keys, or those that begin with PREFIX",
+    )
+    .parses(|it| Ok(Command::List(Listing::Ls, it.key()?)))
+    .reads()
+    .page("List keys, one on each line", "Example:\n  rs2p ls config/"),
     plain("keys", "list all keys").parses(|it| Ok(Command::List(Listing::Keys, it.key()?))).reads(),
     plain("values", "list all values, in the order of their keys")
         .parses(|it| Ok(Command::List(Listing::Values, it.key()?)))

@@ -20,9 +20,13 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     .parses(|it| Ok(KadOperation::Put(it.word(0).to_owned()).into()))
     .needs_network()
     .in_background(),
-    on_key("get", &[KEY, word("INDEX").optional()], "a value under a key")
-        .parses(|it| Ok(KadOperation::Get(key(it.word(0))?, it.optional(1, key)?).into()))
-        .in_background(),
+    on_key(
+        "get",
+        &[KEY, word("INDEX").optional().meaning("On a node of `rs2p kad`: which value of the key")],
+        "a value under a key",
+    )
+    .parses(|it| Ok(KadOperation::Get(key(it.word(0))?, it.optional(1, key)?).into()))
+    .in_background(),
     on_key("find", &[KEY], "list the nodes nearest to a key")
         .parses(|it| Ok(KadOperation::Find(key(it.word(0))?).into())),
     on_key("values", &[KEY.optional()], "list the values of a key, or of this node")

@@ -10,9 +10,21 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         .parses(|it| Ok(Operation::Connect(it.addresses()?).into())),
     CommandSpec::plain("peers", "list the connected peers")
         .parses(|_| Ok(MeshOperation::Peers.into()))
-        .reads(),
+        .reads()
+        .page(
+            "List the peers that the node is connected to (not on kad)",
+            "Example:\n  rs2p peers --json | jq '.peers | length'",
+        ),
     text("send", "send a message to every node of the network")
-        .parses(|it| Ok(MeshOperation::Send(it.values(0)?).into())),
+        .parses(|it| Ok(MeshOperation::Send(it.values(0)?).into()))
+        .page(
+            "Send a message to every node of the network",
+            "\
+Options go before the text: all words from its first one on are sent.
+
+Example:
+  rs2p send -n office the backup is done",
+        ),
     text("whisper", "send a message to the connected peers only")
         .parses(|it| Ok(MeshOperation::Whisper(it.values(0)?).into())),
     text("reply", "answer the sender of the last message")
@@ -32,7 +44,8 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     .parses(|it| Ok(Operation::Bootstrap(it.addresses()?).into())),
     CommandSpec::plain("status", "show how the node is doing")
         .parses(|_| Ok(Operation::Status.into()))
-        .reads(),
+        .reads()
+        .page("Show how the node is doing", "Example:\n  rs2p status --json | jq .problems"),
     crate::node::monitor::HEALTH,
     crate::node::monitor::MEMBERS,
     CommandSpec::plain("id", "print the node's id").parses(|_| Ok(Operation::Id.into())).reads(),

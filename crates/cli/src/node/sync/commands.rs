@@ -18,7 +18,7 @@ use crate::model::condition::{Condition, etag};
 use crate::model::error::{Cause, Error, ErrorKind};
 use crate::model::names::FORCE;
 use crate::model::output::{Answer, Output, row};
-use crate::model::parameter::{EXPIRY, KEY, LEASE, VALUE, switch};
+use crate::model::parameter::{EXPIRY, KEY, LEASE, LEASE_OF_WRITE, VALUE, switch};
 use crate::model::replies::status::{Status, SyncCounts, SyncStatus};
 use crate::model::spec::CommandSpec;
 use crate::model::values::Lease;
@@ -32,11 +32,22 @@ use crate::node::dictionary::{
 pub(super) const COMMANDS: &[CommandSpec] = &[
     on_key(
         "set",
-        &[KEY, VALUE, LEASE.optional(), EXPIRY, switch(FORCE)],
+        &[
+            KEY,
+            VALUE,
+            LEASE_OF_WRITE,
+            EXPIRY,
+            switch(FORCE).meaning("Set the key even if another node has its lease"),
+        ],
         "set a key, and lock it for other nodes",
     )
     .parses(Command::parse_set),
-    on_key("del", &[KEY, switch(FORCE)], "delete a key (also: delete)").parses(Command::parse_del),
+    on_key(
+        "del",
+        &[KEY, switch(FORCE).meaning("Delete the key even if another node has its lease")],
+        "delete a key (also: delete)",
+    )
+    .parses(Command::parse_del),
     on_key("entry", &[KEY], "show a key's value, owner, age and lease")
         .parses(|it| Ok(Command::Entry(it.key()?)))
         .reads(),
