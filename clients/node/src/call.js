@@ -52,8 +52,9 @@ class Call {
   /** Ends the search for a member. @type {NodeJS.Timeout | undefined} */
   #searchTimer;
   #unlisten = ignore;
+  #calledAt = performance.now();
   /** When its time began to count. */
-  #since = performance.now();
+  #since = this.#calledAt;
   #isCancelled = false;
   #timeout;
   #members;
@@ -106,7 +107,7 @@ class Call {
   /** @param {Link} link */
   send(link) {
     // The time limit does not apply to a slow command of the first member that takes it.
-    if (this.attempts === 0 && this.#searchTimer) this.#stopSearchTimer();
+    if (this.#searchTimer && (this.attempts === 0 || this.request.stream)) this.#stopSearchTimer();
     try {
       link.start(this);
     } catch (error) {
@@ -120,9 +121,21 @@ class Call {
   /** No member can take it yet. */
   wait() {
     const { stream, patience } = this.request;
-    if (!this.#members.isRemote || stream || patience === 0 || this.#timeout !== undefined) return;
+    if (!this.#members.isRemote || this.#timeout !== undefined) return;
     const { timeout } = this.#members;
-    this.#searchTimer ??= setTimeout(() => this.#expire(timeout), Math.max(1, this.#patience()));
+    if (stream) {
+      // A dial to a silent member would take the whole `timeout`.
+      const left = Math.max(this.#ownPatience(), timeout / 3);
+      if (left < timeout) this.#searchTimer ??= setTimeout(() => this.#giveUpSearch(), left);
+    } else if (patience !== 0) {
+      this.#searchTimer ??= setTimeout(() => this.#expire(timeout), Math.max(1, this.#patience()));
+    }
+  }
+
+  /** Its member is silent, and no other one has answered. @param {Rs2pError} error */
+  onSilence(error) {
+    if (!this.request.stream || this.departure() !== "cancel") return;
+    if (this.hasReplied || this.#ownPatience() <= 0) this.#abort(error);
   }
 
   /** No member has accepted a connection. @param {Rs2pError} error */
@@ -208,6 +221,15 @@ class Call {
       this.request.patience ?? Infinity,
     );
     return this.#since + limit - performance.now();
+  }
+
+  /** Milliseconds that are left of the `patience` of its request. */
+  #ownPatience() {
+    return this.#calledAt + (this.request.patience ?? Infinity) - performance.now();
+  }
+
+  #giveUpSearch() {
+    this.#abort(this.#members.problem ?? new Rs2pError("unresponsive", "no member has answered"));
   }
 
   /** @param {number} limit @param {Limit["kind"]} kind */

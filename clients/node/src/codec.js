@@ -46,7 +46,8 @@ function encode(value, depth) {
   if (depth > MAX_DEPTH) throw new Rs2pError("usage", "the value is circular or nested too deeply");
   const inner = (/** @type {unknown} */ item) => encode(item, depth + 1);
   if (value === null || typeof value === "boolean" || typeof value === "bigint") return `${value}`;
-  if (typeof value === "string") return JSON.stringify(value);
+  if (typeof value === "string" && value.isWellFormed()) return JSON.stringify(value);
+  if (typeof value === "string") throw new Rs2pError("usage", "a string has a lone surrogate");
   if (typeof value === "number") return encodeNumber(value);
   if (value instanceof Uint8Array) return `{"bin":"${hex(value)}"}`;
   if (value instanceof Ext) return JSON.stringify({ ext: { ...value, data: hex(value.data) } });
@@ -58,7 +59,7 @@ function encode(value, depth) {
   }
   const pairs = Object.entries(value);
   if (tag(value)) return `{"$map":${inner(pairs)}}`;
-  return `{${pairs.map(([name, item]) => `${JSON.stringify(name)}:${inner(item)}`)}}`;
+  return `{${pairs.map(([name, item]) => `${encode(name, depth)}:${inner(item)}`)}}`;
 }
 
 /** @param {number} value */

@@ -200,7 +200,7 @@ class Dictionary extends Mesh {
    * @param {Key} prefix @param {CallOptions & { all?: boolean, force?: boolean }} [options]
    * @returns {Promise<number>}
    */
-  async clear(prefix, options) {
+  async clear(prefix = "", options) {
     const rest = only(options, [...CALL, "all", "force"]);
     const request = write("clear", prefix, ...(rest.all ? ["--all"] : []), ...optionWords(rest));
     return (await this.control.ask({ ...request, keys: "all" }, rest)).deleted;

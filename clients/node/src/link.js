@@ -13,6 +13,7 @@ const { Table } = require("./table.js");
  * @typedef {object} LinkListener
  * @property {(link: Link) => void} onChange The link has ended, or its health has changed.
  * @property {(text: string) => void} onWarning
+ * @property {boolean} hasOthers Whether the client knows other members.
  */
 
 /** The calls to one node, on one connection. It ends if the node shows no sign of life. */
@@ -216,11 +217,16 @@ class Link {
       this.#ask(["status"]).catch(() => {});
     // Calls that wait behind a write of this link need time for the member that has replaced it.
     const limit = this.#isRetired ? SUSPECT_TICKS + 1 : TICKS;
-    if (this.#silentTicks > limit) {
-      const node = this.endpoint.isRemote ? this.endpoint.name : "the node";
-      const silence = Math.round((this.#timeout * limit) / TICKS);
-      this.end(new Rs2pError("unresponsive", `${node} has not answered for ${silence} ms`));
-    } else if (wasHealthy !== this.isHealthy) this.#listener.onChange(this);
+    if (this.#silentTicks > limit) this.end(this.#silence());
+    else if (wasHealthy !== this.isHealthy) this.#listener.onChange(this);
+    else if (this.#silentTicks > SUSPECT_TICKS && this.#listener.hasOthers)
+      for (const [, call] of this.#calls.entries()) call.onSilence(this.#silence());
+  }
+
+  #silence() {
+    const node = this.endpoint.isRemote ? this.endpoint.name : "the node";
+    const time = Math.round((this.#timeout * (this.#silentTicks - 1)) / TICKS);
+    return new Rs2pError("unresponsive", `${node} has not answered for ${time} ms`);
   }
 
   /** @param {Rs2pError} error */

@@ -64,7 +64,8 @@ for (const layer of [rs2p.sync, rs2p.chord]) {
       for (const value of [null, undefined, new Date(), { a: undefined }, circular, () => {}]) {
         await fails(node.set("a", value), "usage");
       }
-      for (const value of [2n ** 64n, "\ud800"]) await assert.rejects(node.set("a", value));
+      await assert.rejects(node.set("a", 2n ** 64n));
+      for (const value of ["\ud800", { "\ud800": 1 }]) await fails(node.set("a", value), "usage");
       for (const key of [1, undefined, "\ud800"]) await fails(node.set(key, 1), "usage");
       await fails(node.set("a", 1, { ttl: 1000 }), "usage");
       for (const mib of [2, 35]) await fails(node.set("a", "x".repeat(mib << 20)), "too_large");
@@ -78,7 +79,8 @@ for (const layer of [rs2p.sync, rs2p.chord]) {
       await node.update(keys.map((key) => [key, 1]));
       assert.deepEqual(await node.keys(), keys);
       assert.deepEqual(Object.fromEntries(await node.entries("a/")), { "a/1": 1, "a/2": 1 });
-      await fails(node.clear(""), "usage");
+      for (const prefix of ["", undefined])
+        await assert.rejects(node.clear(prefix), { kind: "usage", message: /prefix is empty/ });
       assert.equal(await node.clear("--all"), 1);
       assert.deepEqual([await node.delete("a/1"), await node.delete("a/1")], [true, false]);
       assert.equal(await node.pop("a/1"), undefined);

@@ -125,6 +125,8 @@ declare class Call {
     send(link: Link): void;
     /** No member can take it yet. */
     wait(): void;
+    /** Its member is silent, and no other one has answered. @param {Rs2pError} error */
+    onSilence(error: Rs2pError): void;
     /** No member has accepted a connection. @param {Rs2pError} error */
     refuse(error: Rs2pError): void;
     /** A line of the node. @param {Answer} answer */

@@ -156,7 +156,7 @@ declare class Dictionary extends Mesh {
      * @param {Key} prefix @param {CallOptions & { all?: boolean, force?: boolean }} [options]
      * @returns {Promise<number>}
      */
-    clear(prefix: Key, options?: CallOptions & {
+    clear(prefix?: Key, options?: CallOptions & {
         all?: boolean;
         force?: boolean;
     }): Promise<number>;

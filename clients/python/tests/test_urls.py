@@ -154,6 +154,16 @@ def test_the_wait_for_a_lock_includes_the_search_for_a_member(ways, attach):
             client.lock("job", wait=wait).acquire()
 
 
+def test_a_short_wait_for_a_lock_passes_over_a_silent_member(ways, attach):
+    _, first, second = ways
+    client = attach(first, second, client_timeout=12)
+    second.is_down = False
+    first.answers.clear()
+    # Only a member that answers can report the conflict.
+    with attach(second).lock("job"), pytest.raises(rs2p.Conflict):
+        client.lock("job", wait=0.5).acquire()
+
+
 def test_a_silent_address_does_not_delay_the_others(ways, attach):
     node, first, second = ways
     first.answers.clear()

@@ -143,13 +143,15 @@ class Hold(Renewed):
 
     def _request_grant(self, limit: list[str], end: float) -> Steps[Object]:
         pool, begun = self._pool, monotonic()
-        patience = begun + pool.limits.silence
+        patience, has_moved = begun + pool.limits.silence, False
         while True:
             try:
                 return (yield from self._ask([*self._words, *limit], None, math.inf))
             except Error as error:
                 if self._request and self._request.link and not error.answer:
                     patience = monotonic() + pool.limits.silence  # A node has served until now.
+                    if not has_moved:  # A silent member can have used up the whole wait.
+                        begun, has_moved = monotonic(), True
                 # Even a single attempt passes over members that fail at once.
                 patience = min(patience, max(end, begun + _SHORTEST_SEARCH))
                 if not pool.can_repeat(error) or monotonic() >= patience:
