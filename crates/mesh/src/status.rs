@@ -61,6 +61,7 @@ pub struct MeshStatus {
 
 /// What has happened to a connection with an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum LinkError {
     /// A dial has failed.
     Unreachable(Endpoint),

@@ -15,12 +15,13 @@ use crate::node::limits;
 pub(super) fn status_fields(status: &MeshStatus, traffic: &TrafficCount, rest: Status) -> Status {
     let counts = &status.counts;
     let problems = status.recent_errors.iter().map(|(time, what)| {
-        let link = status.link_errors.get(what).map(|error| match error {
-            LinkError::Unreachable(address) => (ProblemKind::Unreachable, address.to_string()),
-            LinkError::Lost(address) => (ProblemKind::Lost, address.to_string()),
-            LinkError::Itself(address) => (ProblemKind::Itself, address.to_string()),
+        let link = status.link_errors.get(what).and_then(|error| match error {
+            LinkError::Unreachable(address) => Some((ProblemKind::Unreachable, address)),
+            LinkError::Lost(address) => Some((ProblemKind::Lost, address)),
+            LinkError::Itself(address) => Some((ProblemKind::Itself, address)),
+            _ => None,
         });
-        let (kind, addr) = link.unzip();
+        let (kind, addr) = link.map(|(kind, address)| (kind, address.to_string())).unzip();
         Problem { time: time.as_secs(), what: what.clone(), kind, addr }
     });
     let incompatible = status.incompatible.iter().map(|node| Mismatch {
