@@ -202,6 +202,7 @@ impl Protocol for Replica {
     fn on_message(&mut self, cx: &mut Context<'_, Self>, received: &Received) {
         let is_broadcast = received.kind() == MainFlag::Broadcast;
         let Self { store, legacy, comparisons, .. } = self;
+        store.on_time_of_peer(cx, received.time());
         let compares = comparisons.includes(received.neighbour());
         let mut remote = Remote { store, legacy, comparisons };
         match received.sub_flag() {

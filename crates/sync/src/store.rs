@@ -28,7 +28,7 @@ use crate::record::Record;
 use crate::source::Source;
 use crate::stamp::{LEASE, RELEASED, Stamp, TERMS, Write, first_term, highest_term};
 use crate::status::SyncCounts;
-use crate::table::{Graves, Table};
+use crate::table::Table;
 use crate::withheld::Withheld;
 
 /// The records, with what is needed to judge a write.
@@ -88,6 +88,8 @@ pub(crate) struct Dates {
     pub(crate) redated: u64,
     /// This node may have replaced its own records up to here, and forgotten that.
     outdated: u64,
+    /// This second has come by the clocks of this node and of another one.
+    confirmed: u64,
 }
 
 impl Dates {
@@ -398,9 +400,9 @@ impl Store {
         if !self.journal.try_note(&key) {
             self.table.defer(&key);
         }
-        if is_dead {
-            self.forget_deletions();
-        } else if expires {
+        // A value also takes the room of expired records that wait.
+        self.forget_deletions(cx);
+        if expires && !is_dead {
             self.expire(cx);
         }
     }
@@ -432,33 +434,10 @@ impl Store {
             if let Some(record) = self.table.get(&key) {
                 cx.emit(self.deletion(&key, &record, is_lock));
             }
-            self.forget_deletions();
+            self.forget_deletions(cx);
         }
         self.jumps.rest();
         cx.cancel_timer(Timer::Expire);
-    }
-
-    /// Forgets the oldest deletions if there are too many, and the oldest expired values.
-    fn forget_deletions(&mut self) {
-        let (count, bytes) = (self.config.max_tombstones, self.config.max_tombstone_bytes);
-        let is_full = |graves: &Graves| graves.len() > count || graves.bytes() > bytes;
-        let next = |table: &Table| {
-            let deleted = is_full(table.deleted()).then(|| table.oldest_deleted());
-            let oldest =
-                deleted.or_else(|| is_full(table.expired()).then(|| table.oldest_expired()));
-            Some(oldest??.1)
-        };
-        while let Some(key) = next(&self.table) {
-            if let Some(record) = self.table.remove(&key) {
-                self.forgotten = self.forgotten.max(record.stamp.term);
-                self.horizon.on_forgotten(record.stamp.time);
-                if record.is_expired() {
-                    // Legacy peers keep values that have expired.
-                    self.horizon.on_replaced(&record.stamp);
-                }
-            }
-            self.journal.note(&key);
-        }
     }
 
     /// The stamp of a write to a key, so that it wins over what is held here, and over all that it has replaced.

@@ -3,7 +3,7 @@
 use rs2p_wire::Value;
 
 use super::{Store, Verdict};
-use crate::context::Cx;
+use crate::context::{Cx, clock};
 use crate::difference::DifferenceCause;
 use crate::event::SyncEvent;
 use crate::horizon::Horizon;
@@ -11,9 +11,53 @@ use crate::key::{Key, position};
 use crate::merkle::Part;
 use crate::record::Record;
 use crate::source::Source;
+use crate::table::Graves;
 use crate::withheld::Withheld;
 
 impl Store {
+    /// Forgets the oldest deletions if there are too many, and the oldest expired values.
+    pub(super) fn forget_deletions(&mut self, cx: &mut Cx<'_>) {
+        while let Some(key) = self.next_to_forget(cx) {
+            if let Some(record) = self.table.remove(&key) {
+                self.forgotten = self.forgotten.max(record.stamp.term);
+                self.horizon.on_forgotten(record.stamp.time);
+                if record.is_expired() {
+                    // Legacy peers keep values that have expired.
+                    self.horizon.on_replaced(&record.stamp);
+                }
+            }
+            self.journal.note(&key);
+        }
+    }
+
+    /// A message has shown the time of another node.
+    pub(crate) fn on_time_of_peer(&mut self, cx: &mut Cx<'_>, time: u64) {
+        if time > self.dates.confirmed {
+            self.dates.confirmed = self.dates.confirmed.max(time.min(clock(cx)));
+            self.forget_deletions(cx);
+        }
+    }
+
+    /// If this node's clock is wrong, other nodes still have an expired value, and would withhold it once this node has
+    /// forgotten it. So its record waits for the time of another node, in the room that values leave.
+    fn next_to_forget(&self, cx: &mut Cx<'_>) -> Option<Key> {
+        let (config, table) = (&self.config, &self.table);
+        let exceed = |graves: &Graves, keys: usize, bytes: usize| {
+            graves.len() > config.max_tombstones.saturating_add(keys)
+                || graves.bytes() > config.max_tombstone_bytes.saturating_add(bytes)
+        };
+        if exceed(table.deleted(), 0, 0) {
+            return Some(table.oldest_deleted()?.1);
+        }
+        let (_, key) = exceed(table.expired(), 0, 0).then(|| table.oldest_expired())??;
+        let is_confirmed =
+            table.get(&key)?.stamp.expiry() <= Some(self.latest(self.dates.confirmed));
+        let free_keys = config.max_keys.saturating_sub(table.len());
+        let free_bytes = config.max_bytes.saturating_sub(table.live_bytes());
+        (is_confirmed || exceed(table.expired(), free_keys, free_bytes) || !self.is_shared(cx))
+            .then_some(key)
+    }
+
     /// Whether a record is a tombstone that replaces nothing, and would be forgotten at once.
     pub(super) fn would_forget(&self, key: &[u8], record: &Record) -> bool {
         if record.value.is_some() || self.table.get(key).is_some() {

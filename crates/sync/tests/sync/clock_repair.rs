@@ -110,6 +110,30 @@ fn a_clock_that_jumps_ahead_on_one_of_three_nodes_lets_no_value_expire() {
 }
 
 #[test]
+fn more_values_than_tombstones_return_to_a_node_whose_clock_was_ahead_while_it_was_alone() {
+    for mut sim in networks(3, &SyncConfig { max_tombstones: 2, ..SyncConfig::default() }) {
+        let (wrong, keys) = (NodeIndex(2), Vec::from_iter((0..10).map(|it| format!("key {it}"))));
+        let options = rs2p_sync::WriteOptions::new().expire_after(1_800 * SECOND);
+        for key in &keys {
+            call(&mut sim, NodeIndex(0), |sync, cx| sync.set_with(cx, key, 1, &options))
+                .unwrap()
+                .unwrap();
+        }
+        sim.run_for(10 * SECOND);
+        let cut = sim.partition_between(&[NodeIndex(0), NodeIndex(1)], &[wrong]);
+        sim.set_clock(wrong, sim.now() + 3_000 * SECOND);
+        sim.run_for(120 * SECOND);
+        assert_eq!(sim.machine(wrong).unwrap().get("key 0"), None);
+
+        sim.heal(cut);
+        sim.run_for(300 * SECOND);
+        assert!(sim.all(|node| keys.iter().all(|key| node.get(key).is_some())));
+        sim.run_for(1_500 * SECOND);
+        assert!(sim.all(|node| node.get("key 0").is_none() && node.status().tombstones == 2));
+    }
+}
+
+#[test]
 fn a_wrong_clock_stays_corrected_when_one_of_its_two_peers_fails() {
     for mut sim in networks(3, &SyncConfig::default()) {
         let wrong = NodeIndex(2);
