@@ -13,9 +13,11 @@ use tokio::net::TcpStream;
 use crate::Result;
 use crate::load::{Client, Store};
 use crate::servers::{MEMBERS, Servers, command, free_addresses};
+use crate::values::Values;
 
 pub(crate) struct Etcd {
     servers: Servers,
+    values: Values,
     version: String,
     /// The clients of a member share one connection, as those of etcd's own library do.
     channels: Vec<Channel>,
@@ -61,7 +63,7 @@ impl Etcd {
         for front in fronts {
             channels.push(servers.wait_for(async || Channel::open(*front).await).await?);
         }
-        Ok(Self { servers, version, channels })
+        Ok(Self { servers, values: Values::default(), version, channels })
     }
 
     pub(crate) fn version(&self) -> &str {
@@ -74,6 +76,10 @@ impl Store for Etcd {
 
     fn servers(&self) -> &Servers {
         &self.servers
+    }
+
+    fn values(&self) -> &Values {
+        &self.values
     }
 
     async fn connect(&self, member: usize) -> Result<Channel> {

@@ -9,12 +9,15 @@ use tokio::time::{sleep, timeout};
 
 use crate::Result;
 use crate::servers::Servers;
+use crate::values::Values;
 
 /// A running cluster.
 pub(crate) trait Store {
     type Client: Client;
 
     fn servers(&self) -> &Servers;
+
+    fn values(&self) -> &Values;
 
     async fn connect(&self, member: usize) -> Result<Self::Client>;
 }
@@ -91,7 +94,9 @@ impl Load {
         }
         let (servers, next) = (store.servers(), Cell::new(0));
         let (used, written, start) = (servers.cpu_time(), servers.written()?, Instant::now());
-        let work = clients.into_iter().map(|client| self.work(client, watches.pop(), &next));
+        let work = clients
+            .into_iter()
+            .map(|client| self.work(client, store.values(), watches.pop(), &next));
         let mut durations = try_join_all(work).await?.concat();
         let elapsed = start.elapsed();
         sleep(AFTERWARDS).await;
@@ -109,6 +114,7 @@ impl Load {
     async fn work(
         &self,
         mut client: impl Client,
+        values: &Values,
         mut watch: Option<impl AsyncFnMut() -> Result<()>>,
         next: &Cell<u64>,
     ) -> Result<Vec<Duration>> {
@@ -117,7 +123,7 @@ impl Load {
             let (index, start) = (next.replace(next.get() + 1), Instant::now());
             let number = self.keys.start + index * if self.count < keys { JUMP } else { 1 } % keys;
             let operation = async {
-                self.execute(&mut client, index, number).await?;
+                self.execute(&mut client, values, index, number).await?;
                 if let Some(changed) = &mut watch { changed().await } else { Ok(()) }
             };
             let late = |_| format!("{}: no reply within {DEADLINE:?}", self.name);
@@ -127,16 +133,25 @@ impl Load {
         Ok(durations)
     }
 
-    async fn execute(&self, client: &mut impl Client, index: u64, number: u64) -> Result<()> {
-        let prefix = self.prefix(number);
-        let (key, value) = (format!("{prefix}{:02}", number % LISTED), value(number, self.bytes));
+    async fn execute(
+        &self,
+        client: &mut impl Client,
+        values: &Values,
+        index: u64,
+        number: u64,
+    ) -> Result<()> {
+        let (prefix, id) = (self.prefix(number), (self.bytes, number));
+        let key = format!("{prefix}{:02}", number % LISTED);
         let is_right = match self.verb {
-            Verb::Set | Verb::Watched => return client.set(&key, &value).await,
-            Verb::Mixed if index.is_multiple_of(2) => return client.set(&key, &value).await,
-            Verb::SetExpiring => return client.set_expiring(&key, &value).await,
-            Verb::Swap => return client.swap(&key, &value, &value).await,
+            Verb::Set | Verb::Watched => return client.set(&key, &values.next(id)).await,
+            Verb::Mixed if index.is_multiple_of(2) => {
+                return client.set(&key, &values.next(id)).await;
+            }
+            Verb::SetExpiring => return client.set_expiring(&key, &values.next(id)).await,
+            Verb::Swap => return client.swap(&key, &values.last(id), &values.next(id)).await,
             Verb::Delete => return client.delete(&key).await,
-            Verb::Get | Verb::Mixed => client.get(&key).await? == Some(value),
+            Verb::Get => client.get(&key).await? == Some(values.last(id)),
+            Verb::Mixed => client.get(&key).await?.is_some_and(|it| values.contains(id, &it)),
             Verb::List => client.list(&prefix).await? as u64 == LISTED,
         };
         if is_right { Ok(()) } else { Err(format!("{}: wrong result for {key}", self.name).into()) }
@@ -162,19 +177,6 @@ impl Cost {
             disk_bytes: median(|it| it.disk_bytes),
         }
     }
-}
-
-/// Text with six random bits in each byte, so that compression gains little.
-fn value(number: u64, bytes: usize) -> String {
-    const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut state = number;
-    let letter = |_| {
-        // The linear congruential generator of Knuth's MMIX.
-        state =
-            state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        char::from(LETTERS[(state >> 58) as usize])
-    };
-    (0..bytes).map(letter).collect()
 }
 
 /// Work that continues after the last reply counts for this long.

@@ -4,8 +4,8 @@
 //! The clients differ, so the CPU time of the servers is the main figure. It comes from `/proc`.
 //!
 //! Clients are spread over the members, and use the control socket or gRPC. The two clusters take
-//! turns three times. Each turn adds 50,000 keys, and the other workloads have 1,000 to 15,000
-//! operations. An expiring key has its own lease in etcd, and does not expire during the run.
+//! turns three times. Each turn adds 50,000 keys, and the other workloads have 500 to 15,000
+//! operations. Each write has a new value. An expiring key has its own lease in etcd, and does not expire during the run.
 //!
 //! Each member of the ring orders the writes of its own range, so the writers share three sequences
 //! of rounds, where etcd has one. A listing asks each owner in turn, and each confirms its answer
@@ -16,6 +16,7 @@ mod load;
 mod rs2p;
 mod scale;
 mod servers;
+mod values;
 
 use std::error::Error;
 use std::process::ExitCode;
@@ -62,7 +63,10 @@ async fn compare() -> Result<()> {
         ours.push(run_all(&rs2p, &workloads(round)).await?);
         theirs.push(run_all(&etcd, &workloads(round)).await?);
     }
-    println!("\nThree members of rs2p and of {}, with values of {SMALL} B:\n", etcd.version());
+    println!(
+        "\nThree members of rs2p and of {}, by default with values of {SMALL} B:\n",
+        etcd.version()
+    );
     println!(
         "| what | CPU time | etcd | / etcd | per second | / etcd | p99 / etcd | to disk | etcd |"
     );
@@ -132,23 +136,32 @@ async fn run_all(store: &impl Store, loads: &[Load]) -> Result<Vec<Cost>> {
 }
 
 /// Each round adds keys, and then uses those of all rounds so far.
-fn workloads(round: u64) -> [Load; 11] {
+fn workloads(round: u64) -> [Load; 15] {
     const NEW: u64 = 50_000;
     let load =
         |name, verb, clients, keys, count| Load { name, verb, clients, keys, count, bytes: SMALL };
     let (all, others) = (0..(round + 1) * NEW, ROUNDS * NEW..ROUNDS * NEW + 5_000);
+    // Overlapping writes leave its value open, so no other workload uses it.
+    let contended = others.end..others.end + 1;
+    let sized =
+        |name, verb, bytes, keys, count| Load { bytes, ..load(name, verb, 48, keys, count) };
+    let large = 0..(round + 1) * 500;
     [
         load("new keys", Verb::Set, 48, round * NEW..all.end, NEW),
         load("overwrites, one client", Verb::Set, 1, all.clone(), 1_500),
         load("overwrites", Verb::Set, 48, all.clone(), 15_000),
-        load("writes of one key", Verb::Set, 48, 7..8, 5_000),
+        load("writes of one key", Verb::Set, 48, contended.clone(), 5_000),
         load("reads", Verb::Get, 48, all.clone(), 15_000),
-        load("one key, half reads", Verb::Mixed, 48, 7..8, 8_000),
+        load("one key, half reads", Verb::Mixed, 48, contended, 8_000),
         load("listings of 100 keys, 4 clients", Verb::List, 4, all.clone(), 1_000),
         load("compare-and-set", Verb::Swap, 48, all, 8_000),
         load("expiring keys", Verb::SetExpiring, 48, others.clone(), 5_000),
         load("deletions", Verb::Delete, 48, others, 5_000),
         load("write and its event at a watch, one client", Verb::Watched, 1, 0..100, 1_000),
+        sized("new keys of 1 kB", Verb::Set, 1_000, round * 10_000..(round + 1) * 10_000, 10_000),
+        sized("new keys of 50 kB", Verb::Set, 50_000, round * 500..large.end, 500),
+        sized("overwrites of 50 kB", Verb::Set, 50_000, large.clone(), 1_000),
+        sized("reads of 50 kB", Verb::Get, 50_000, large, 2_000),
     ]
 }
 

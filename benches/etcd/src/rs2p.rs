@@ -11,16 +11,17 @@ use tokio::net::UnixStream;
 use crate::Result;
 use crate::load::{Client, Store};
 use crate::servers::{MEMBERS, Servers, free_addresses};
+use crate::values::Values;
 
 /// The addresses are those of the members, and of one more.
-pub(crate) struct Rs2p(Servers, Vec<SocketAddr>);
+pub(crate) struct Rs2p(Servers, Vec<SocketAddr>, Values);
 
 pub(crate) struct Control(BufReader<UnixStream>);
 
 impl Rs2p {
     /// Returns when every range has three replicas.
     pub(crate) async fn start(members: usize) -> Result<Self> {
-        let mut ring = Self(Servers::new()?, free_addresses(members + 1)?);
+        let mut ring = Self(Servers::new()?, free_addresses(members + 1)?, Values::default());
         let created = ring.command()?.args(["network", "new", KEY]).output().map_err(|error| {
             format!("rs2p cannot be started: {error}. RS2P_BIN names the program")
         })?;
@@ -80,6 +81,10 @@ impl Store for Rs2p {
 
     fn servers(&self) -> &Servers {
         &self.0
+    }
+
+    fn values(&self) -> &Values {
+        &self.2
     }
 
     async fn connect(&self, member: usize) -> Result<Control> {
