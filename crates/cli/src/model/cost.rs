@@ -19,7 +19,9 @@ pub(crate) fn of_value(value: &Value) -> usize {
     ITEM + match value {
         Value::String(text) => {
             // JSON writes a control character as six.
-            let escapes = text.as_bytes().iter().filter(|byte| **byte < b' ').count();
+            // Sums of one byte let the compiler use vector instructions.
+            let count = |part: &[u8]| part.iter().map(|byte| u8::from(*byte < b' ')).sum::<u8>();
+            let escapes: usize = text.as_bytes().chunks(224).map(count).map(usize::from).sum();
             (text.as_bytes().len() + 5 * escapes) * COPIES
         }
         Value::Binary(bytes) | Value::Ext(_, bytes) => 2 * (ITEM + bytes.len() * COPIES),

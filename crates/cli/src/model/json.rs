@@ -87,7 +87,10 @@ pub(crate) fn from_value(value: &Value) -> Json {
         }
         Value::F32(number) => f64::from(*number).into(),
         Value::F64(number) => (*number).into(),
-        Value::String(text) => String::from_utf8_lossy(text.as_bytes()).into(),
+        Value::String(text) => match text.as_str() {
+            Some(valid) => valid.into(),
+            None => String::from_utf8_lossy(text.as_bytes()).into(),
+        },
         Value::Binary(bytes) => json!({ BIN: hex::encode(bytes) }),
         Value::Array(values) => from_values(values),
         Value::Map(pairs) if escapes::needs_pairs(pairs) => from_pairs(pairs, from_value),

@@ -1,5 +1,6 @@
 //! One piece of output: a reply, an event or an error, in a form for programs and one for people.
 
+use std::borrow::Cow;
 use std::io::Write as _;
 use std::sync::Arc;
 
@@ -13,15 +14,20 @@ use crate::model::replies::{OwnId, Published, Recovery};
 use crate::model::{json, key};
 
 /// What is printed, in both forms.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Output {
     json: Map<String, Json>,
+    /// Makes the first lines, if people read them.
+    describe: Option<Describe>,
     lines: Vec<Vec<Span>>,
     /// Why the command did not do what it is for.
     kind: Option<ErrorKind>,
     /// The memory of a large answer.
     share: Option<Arc<Share>>,
 }
+
+/// The lines that the fields of an output stand for.
+type Describe = fn(&Output) -> Vec<Vec<Span>>;
 
 /// The result of a command.
 pub(crate) type Answer = Result<Output, Error>;
@@ -99,16 +105,11 @@ impl Output {
 
     /// For people only.
     pub(crate) fn note(text: &str) -> Self {
-        Self {
-            json: Map::new(),
-            lines: vec![vec![(Style::Faint, text.to_owned())]],
-            kind: None,
-            share: None,
-        }
+        Self::default().line([(Style::Faint, text.to_owned())])
     }
 
     fn of(key: &str, name: &str) -> Self {
-        Self { json: Map::new(), lines: Vec::new(), kind: None, share: None }.field(key, name)
+        Self::default().field(key, name)
     }
 
     /// Keeps a share of the budget until the answer has been sent.
@@ -162,6 +163,21 @@ impl Output {
     pub(crate) fn line(mut self, spans: impl IntoIterator<Item = Span>) -> Self {
         self.lines.push(spans.into_iter().collect());
         self
+    }
+
+    /// For people: more lines, which follow from its fields. Programs do not pay for them. None may be a remark.
+    pub(crate) fn described(mut self, describe: Describe) -> Self {
+        if self.lines.is_empty() && self.describe.is_none() {
+            self.describe = Some(describe);
+        } else {
+            self.lines.extend(describe(&self));
+        }
+        self
+    }
+
+    fn all_lines(&self) -> Cow<'_, [Vec<Span>]> {
+        let Some(describe) = self.describe else { return Cow::from(&self.lines) };
+        describe(self).into_iter().chain(self.lines.iter().cloned()).collect()
     }
 
     /// The command was answered, and did not do what it is for.
@@ -242,7 +258,7 @@ impl Output {
         }
         to_line(&Record {
             json: &self.json,
-            text: &self.lines,
+            text: &self.all_lines(),
             status: self.kind.map(ErrorKind::status),
         })
     }
@@ -261,13 +277,13 @@ impl Output {
             None => None,
         };
         let lacks_kind = json.contains_key("error") && !json.contains_key(KIND);
-        let output = Self { json, lines: lines.unwrap_or_default(), kind, share: None };
+        let output = Self { json, lines: lines.unwrap_or_default(), kind, ..Self::default() };
         Ok(if lacks_kind { output.with_kind() } else { output })
     }
 
     /// The lines for people; nothing for a reply that has none.
     pub(crate) fn to_text(&self, coloured: bool) -> String {
-        text_of(self.lines.iter(), coloured)
+        text_of(self.all_lines().iter(), coloured)
     }
 
     /// For a pipe: the bare data, and what is said beside it.
@@ -281,7 +297,8 @@ impl Output {
             Some(data) if data.is_empty() || self.needs_remarks() => (data, remarks()),
             Some(data) => (data, String::new()),
             None => {
-                let data = self.lines.iter().filter(|line| !is_remark(line));
+                let lines = self.all_lines();
+                let data = lines.iter().filter(|line| !is_remark(line));
                 (text_of(data, false).into_bytes(), remarks())
             }
         }

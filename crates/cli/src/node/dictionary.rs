@@ -451,13 +451,9 @@ pub(crate) fn store_text(path: &Path, size: Option<u64>, problem: Option<&str>) 
 }
 
 fn with_value(output: Output, value: &Value) -> Output {
-    // The text first: its tree of JSON is gone before the next one is built.
-    with_fields(output.line([plain_line(value_text(value))]), value)
-}
-
-/// A value for programs alone.
-pub(crate) fn with_fields(output: Output, value: &Value) -> Output {
-    with_exact(output, [value]).field("value", json::from_value(value))
+    let output = with_exact(output, [value]).field("value", json::from_value(value));
+    output
+        .described(|it| Vec::from_iter(it.get("value").map(|it| vec![plain_line(it.to_string())])))
 }
 
 fn with_item(output: Output, key: &[u8], value: &Value) -> Output {

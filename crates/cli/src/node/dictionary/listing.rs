@@ -131,7 +131,13 @@ fn item_list(command: &str, items: &[Item]) -> Output {
 fn key_list(command: &str, keys: &[Bytes]) -> Output {
     let list: Json = keys.iter().map(|key| key::to_json(key)).collect();
     let output = Output::reply(command).field("keys", list);
-    lines(output, keys, |key| [(Style::Bold, key::to_word(key))])
+    if keys.is_empty() {
+        return output.line([no_keys()]);
+    }
+    output.described(|output| {
+        let keys = output.get("keys").and_then(Json::as_array).into_iter().flatten();
+        keys.filter_map(key::from_json).map(|key| vec![(Style::Bold, key::to_word(&key))]).collect()
+    })
 }
 
 /// A line for each, or one that says that there are none.
@@ -141,9 +147,13 @@ fn lines<T, const N: usize>(
     line: impl Fn(&T) -> [(Style, String); N],
 ) -> Output {
     if all.is_empty() {
-        return output.line([remark("there are no keys".to_owned())]);
+        return output.line([no_keys()]);
     }
     all.iter().fold(output, |output, one| output.line(line(one)))
+}
+
+fn no_keys() -> (Style, String) {
+    remark("there are no keys".to_owned())
 }
 
 /// Keys of `get_many` whose values are read before their memory is counted.

@@ -19,7 +19,7 @@ use crate::model::names::{END, HOLD, KEEP, LOCK_ACQUIRE};
 use crate::model::output::Output;
 use crate::model::spec::Right;
 use crate::model::stream::{self, Stream};
-use crate::node::dictionary::{Reply, on, with_fields};
+use crate::node::dictionary::{Reply, on};
 use crate::node::{by_url, help};
 use crate::term::progress::Progress;
 
@@ -160,10 +160,6 @@ async fn execute(
     let output = match connection.host.execute(command, &progress).await? {
         Reply::Value(key, Some(Value::Binary(bytes)), share) => {
             return Ok(Frame::with_bytes(id, warned(on("get", &key).holding(share)), bytes));
-        }
-        // No person reads it, so it needs no text.
-        Reply::Value(key, Some(value), share) => {
-            with_fields(on("get", &key), &value).holding(share)
         }
         reply @ Reply::Rejected(..) => reply.finish().await?.with(Failure::from(Outcome::Refused)),
         reply => match reply.finish().await? {
