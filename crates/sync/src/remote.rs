@@ -256,6 +256,10 @@ impl Remote<'_> {
                 self.store.refuse_forgotten(cx, source);
                 continue;
             }
+            if self.store.has_expired_early(cx, &record, message.time()) {
+                self.store.refuse_ahead(cx, source);
+                continue;
+            }
             if horizon.is_some() {
                 self.comparisons.on_version_of(self.store, peer, key, &record);
             }

@@ -54,6 +54,14 @@ impl Store {
         record.stamp.time > latest || record.stamp.term >= highest_term(latest, self.config.leasing)
     }
 
+    /// Whether a value has expired although its time has come neither on this node, nor on a sender whose clock is
+    /// credible. `sent`: the time of the message.
+    pub(crate) fn has_expired_early(&self, cx: &mut Cx<'_>, record: &Record, sent: u64) -> bool {
+        let clock = clock(cx);
+        let time = if sent <= self.latest(clock) { clock.max(sent) } else { clock };
+        record.is_expired() && record.stamp.expiry() > Some(time.saturating_add(1))
+    }
+
     /// The latest second at which a write of another node may be dated.
     pub(crate) fn latest(&self, clock: u64) -> u64 {
         clock.saturating_add(self.config.max_ahead.as_secs())
