@@ -478,6 +478,8 @@ impl Trial for SyncLayer {
         };
         let nodes: Vec<NodeIndex> = world.counting().collect();
         self.truth.now = world.sim.now().as_secs();
+        let clocks = nodes.iter().map(|node| world.sim.clock_of(*node).as_secs());
+        self.truth.uncorrected = clocks.filter(|it| it.abs_diff(self.truth.now) <= 20).collect();
         let mut verdict = verdict::judge(&nodes, &mut self.truth, &self.replicas, record);
         verdict.agree = verdict.agree.min(self.foreign_agreement(world, &nodes));
         let (bytes, repaired) = (world.sim.counts().bytes, repaired(world));

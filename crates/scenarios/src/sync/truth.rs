@@ -22,6 +22,8 @@ pub(super) struct Truth {
     owners: BTreeMap<Vec<u8>, u32>,
     /// In seconds since 1970.
     pub(super) now: u64,
+    /// At an audit: the times of the clocks that are too close to `now` for a correction.
+    pub(super) uncorrected: Vec<u64>,
 }
 
 /// A write that a node has acknowledged.
@@ -205,7 +207,11 @@ impl Truth {
 
     /// Whether the value of a write can have expired on only some nodes.
     pub(super) fn is_expiring(&self, id: WriteId) -> bool {
-        self.write(id).expiry.is_some_and(|at| at.abs_diff(self.now) <= Self::TOLERANCE)
+        let times = || self.uncorrected.iter().copied().chain([self.now]);
+        self.write(id).expiry.is_some_and(|at| {
+            times().any(|it| it <= at + Self::TOLERANCE)
+                && times().any(|it| at <= it + Self::TOLERANCE)
+        })
     }
 
     /// The author of a write held this until then.
