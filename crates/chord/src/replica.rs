@@ -6,7 +6,7 @@
 //! | --- | --- | --- |
 //! | `claimant` | obtains a lease | `planner`, `footing`, `claim`, `proposer`, `quorum`, `renewals`, `doubts`, `history`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
-//! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `orphans`, `departure` |
+//! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `survey`, `orphans`, `departure` |
 //!
 //! Other modules write and answer through a [`Permit`], which [`Lease::may_answer`] grants.
 
@@ -37,6 +37,7 @@ mod recovery;
 mod removal;
 mod renewals;
 mod saving;
+mod survey;
 mod transfer;
 
 use std::mem;

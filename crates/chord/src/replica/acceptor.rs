@@ -130,11 +130,12 @@ impl Acceptor {
         &mut self,
         cx: &Cx<'_>,
         out: &mut Outbox,
+        store: &Store,
         from: NodeId,
         range: Range,
         head: u64,
     ) -> bool {
-        self.transfers.pull(cx, out, &self.copies, from, range, head)
+        self.transfers.pull(cx, out, (store, &self.copies), from, range, head)
     }
 
     /// Answers `FetchRecords`. The [`Doubts`] rely on a sender that still has the records after a crash.
@@ -177,7 +178,7 @@ impl Acceptor {
         let Some(&AcceptRequest { range, head, .. }) = self.accepting.get(&claimant) else {
             return;
         };
-        if !self.pull(cx, out, claimant, range, head.unwrap_or(0)) {
+        if head.is_some_and(|head| head > 0 && !self.pull(cx, out, store, claimant, range, head)) {
             return;
         }
         let Some(AcceptRequest { number, proposal, .. }) = self.accepting.remove(&claimant) else {

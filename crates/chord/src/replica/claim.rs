@@ -267,7 +267,7 @@ impl Claim {
                 self.renewals.note(cx, peers, &self.proposer);
             }
             let awaited = match self.step() {
-                Step::Prefetch | Step::Fetch => self.fetch(cx, out, acceptor),
+                Step::Prefetch | Step::Fetch => self.fetch(cx, out, store, acceptor),
                 _ => self.ask(cx, out, peers),
             };
             if self.step() == Step::PreVote {
@@ -396,7 +396,7 @@ impl Claim {
         &mut self,
         cx: &mut Cx<'_>,
         store: &mut Store,
-        acceptor: &Acceptor,
+        acceptor: &mut Acceptor,
     ) -> Option<Outcome> {
         let (range, partition) = (self.range(), cx.config.partition);
         match self.step() {
@@ -411,6 +411,7 @@ impl Claim {
             {
                 self.passes += 1;
                 self.pass_age = 0;
+                acceptor.transfers.renew(cx.id);
                 self.proposer.prefetch_again();
             }
             Step::CatchUp => {
@@ -504,14 +505,22 @@ impl Claim {
     }
 
     /// Fetches records. Returns the voters from which they are on their way.
-    fn fetch(&mut self, cx: &Cx<'_>, out: &mut Outbox, acceptor: &mut Acceptor) -> Vec<NodeId> {
+    fn fetch(
+        &mut self,
+        cx: &Cx<'_>,
+        out: &mut Outbox,
+        store: &Store,
+        acceptor: &mut Acceptor,
+    ) -> Vec<NodeId> {
         if acceptor.transfers.take_progress(cx.id) {
             self.wait.ticks = 0;
             self.has_progressed = true;
         }
         let (mut unfinished, mut has_copy) = (Vec::new(), false);
         for (id, report) in self.proposer.reports().0 {
-            if acceptor.pull(cx, out, id, self.range(), report.head) {
+            // The reports are older than what the replicas have fetched in the last pass.
+            let is_empty = report.head == 0 && (self.passes == 0 || self.step() == Step::Fetch);
+            if is_empty || acceptor.pull(cx, out, store, id, self.range(), report.head) {
                 has_copy |= id != cx.id && report.head > 0;
                 continue;
             }

@@ -3,9 +3,9 @@
 use rs2p_base::NodeId;
 
 use super::acceptor::AcceptRequest;
-use super::message::{Ack, ReplicaMessage};
+use super::message::{Ack, ReplicaMessage, Spares};
 use super::numbers::{Epoch, RoundNumber};
-use super::transfer::{self, MAX_LISTED, Page, Spares};
+use super::transfer::{self, Extent, MAX_LISTED, Page};
 use super::{DiskState, Recovered, Replica};
 use crate::config::Partition;
 use crate::context::Cx;
@@ -132,7 +132,7 @@ impl Replica {
             }
             // The request is repeated, and may be a repetition itself.
             ReplicaMessage::FetchRecords { .. } if !cx.has_room(from) => cx.counts.dropped += 1,
-            ReplicaMessage::ListChanges { number, range, since, mut checkpoints } => {
+            ReplicaMessage::ListChanges { number, range, since, mut checkpoints, survey } => {
                 // Legacy peers turn single copies into records that the replicas lack.
                 if intake.has_legacy_peers {
                     checkpoints.clear();
@@ -147,7 +147,13 @@ impl Replica {
                 };
                 let revision = peers.revision(from);
                 let changes = transfer::list_changes(
-                    store, number, range, since, spares, revision, MAX_LISTED,
+                    store,
+                    number,
+                    range,
+                    (since, survey.as_ref()),
+                    spares,
+                    revision,
+                    MAX_LISTED,
                 );
                 out.push_back((from, changes));
                 if from == range.from {
@@ -174,14 +180,12 @@ impl Replica {
                 }
             }
             ReplicaMessage::Changes { number, changes, until, is_last, horizons } => {
-                // Horizons can remove records. Without them, a page would pass for one of a node that has purged nothing.
-                if horizons.is_some() && !peers.is_live_member(from) && claimant.claim.is_none() {
-                    return;
-                }
-                let page = Page { changes, until, is_last, horizons };
-                if acceptor.transfers.on_changes(store, (from, number), page) {
-                    self.on_transferred(cx, from);
-                }
+                let extent = Extent::Changes { until, is_last };
+                self.on_page(cx, peers, (from, number), Page { listed: changes, extent, horizons });
+            }
+            ReplicaMessage::Surveyed { number, head, parts, listed, horizons } => {
+                let extent = Extent::Surveyed { head, parts };
+                self.on_page(cx, peers, (from, number), Page { listed, extent, horizons });
             }
             ReplicaMessage::Records { number, records, count } => {
                 for (slot, record) in &records {
@@ -202,6 +206,22 @@ impl Replica {
                     self.on_transferred(cx, from);
                 }
             }
+        }
+    }
+
+    fn on_page(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &Peers,
+        reply @ (from, _): (NodeId, u64),
+        page: Page,
+    ) {
+        // Horizons can remove records. Without them, a page would pass for one of a node that has purged nothing.
+        if page.horizons.is_some() && !peers.is_live_member(from) && self.claimant.claim.is_none() {
+            return;
+        }
+        if self.acceptor.transfers.on_changes(&self.store, reply, page) {
+            self.on_transferred(cx, from);
         }
     }
 

@@ -6,9 +6,11 @@ use rs2p_wire::{Element, MessageWriter};
 use super::copies::Checkpoint;
 use super::numbers::{Epoch, RoundNumber};
 use super::promises::{Group, Incarnation, Promise};
+use super::survey::{Part, Query};
 use crate::space::{
     Contact, HorizonList, Range, Rank, Record, Slot, Stamp, Version, Wire, wire_enum, wire_struct,
 };
+use crate::storage::Held;
 
 /// The sub-flag of a [`ReplicaMessage`].
 pub(crate) const REPLICA: u64 = 0x2f;
@@ -23,6 +25,25 @@ pub(crate) struct Listed {
     pub(super) rank: Rank,
     /// Left out if the record has none, and for releases up to 0.1.1.
     pub(super) stamp: Option<Stamp>,
+}
+
+impl Listed {
+    pub(super) fn of(held: Held<'_>) -> Self {
+        Self { slot: held.slot(), rank: held.rank(), stamp: held.stamp() }
+    }
+}
+
+/// Whether a list includes [spare](crate::space::Record::is_spare) records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Spares {
+    Listed,
+    Omitted,
+}
+
+impl Spares {
+    pub(super) fn includes(self, held: Held<'_>) -> bool {
+        self == Self::Listed || !held.is_spare()
+    }
 }
 
 /// Replies repeat the `number` of their request. A range that is given by its `end` begins at the id
@@ -99,12 +120,21 @@ pub(crate) enum ReplicaMessage {
         epoch: Epoch,
     },
     /// Asks which records in a range have changed after the receiver's change `since`, other than
-    /// those that the sender's checkpoints cover.
+    /// those that the sender's checkpoints cover. If that would list all of them, the receiver can answer the `survey` instead.
     ListChanges {
         number: u64,
         range: Range,
         since: u64,
         checkpoints: Vec<Checkpoint>,
+        survey: Option<Query>,
+    },
+    /// Answers the survey of a `ListChanges`. `head`: the last change in the sender's store.
+    Surveyed {
+        number: u64,
+        head: u64,
+        parts: Vec<Part>,
+        listed: Vec<Listed>,
+        horizons: Option<HorizonList>,
     },
     /// The changes up to `until`. With `is_last`, there are no later ones. Only revised peers get `horizons`.
     Changes {
@@ -190,7 +220,7 @@ wire_enum!(ReplicaMessage {
     6 => Commit { end, epoch },
     7 => Replicate { number, end, epoch, batch },
     8 => Replicated { number, epoch, ack },
-    9 => ListChanges { number, range, since, checkpoints },
+    9 => ListChanges { number, range, since, checkpoints; survey },
     10 => Changes { number, changes, until, is_last; horizons },
     11 => FetchRecords { number, slots },
     12 => Records { number, records, count },
@@ -200,6 +230,7 @@ wire_enum!(ReplicaMessage {
     22 => Working {},
     24 => Retract { end, epoch },
     25 => Resign { epoch },
+    26 => Surveyed { number, head, parts, listed; horizons },
 });
 wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet });
 wire_struct!(Batch { records, purged; after });

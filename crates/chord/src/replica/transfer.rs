@@ -3,7 +3,7 @@
 //! The receiver asks for one page of the sender's changes, and then for the records that it lacks.
 //! The sender keeps no state. A transfer continues where it has stopped, so most records move while
 //! the range is in service, and only the last changes while it is not. It skips what the receiver's
-//! [checkpoints](Checkpoint) cover.
+//! [checkpoints](Checkpoint) cover. Without one, as after a restart, a receiver that has many records begins with a [`Survey`].
 //!
 //! If the sender has purged tombstones that the receiver may never have had, it lists the whole range. The receiver
 //! then retires the records that the sender's [`Horizons`] cover, and that were not listed.
@@ -19,7 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use rs2p_base::NodeId;
 
 use super::copies::{Checkpoint, Copies};
-use super::message::{Listed, Outbox, ReplicaMessage};
+use super::message::{Listed, Outbox, ReplicaMessage, Spares};
+use super::survey::{Part, Query, Survey};
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::Revision;
@@ -40,6 +41,8 @@ struct Transfer {
     partition: Partition,
     /// The sender's changes are listed up to here.
     cursor: u64,
+    /// While it lasts, the cursor is 0.
+    survey: Option<Survey>,
     /// Whether the sender had no later ones then, and has lost no record of that page since.
     is_last: bool,
     missing: Vec<(Slot, Rank)>,
@@ -55,12 +58,17 @@ struct Transfer {
     listing: Option<(Horizons, BTreeSet<Slot>)>,
 }
 
-/// The content of [`ReplicaMessage::Changes`].
+/// An answer to [`ReplicaMessage::ListChanges`].
 pub(super) struct Page {
-    pub(super) changes: Vec<Listed>,
-    pub(super) until: u64,
-    pub(super) is_last: bool,
+    pub(super) listed: Vec<Listed>,
+    pub(super) extent: Extent,
     pub(super) horizons: Option<HorizonList>,
+}
+
+/// What a page covers.
+pub(super) enum Extent {
+    Changes { until: u64, is_last: bool },
+    Surveyed { head: u64, parts: Vec<Part> },
 }
 
 impl Transfers {
@@ -74,22 +82,24 @@ impl Transfers {
     }
 
     /// Whether this node has what `from` had in a range at its change `head`. If not, fetches more.
+    /// Even for the change 0, it needs a last page.
     pub(super) fn pull(
         &mut self,
         cx: &Cx<'_>,
         out: &mut Outbox,
-        copies: &Copies,
+        (store, copies): (&Store, &Copies),
         from: NodeId,
         range: Range,
         head: u64,
     ) -> bool {
-        if head == 0 || from == cx.id {
+        if from == cx.id {
             return true;
         }
         let new = || Transfer {
             range,
             partition: cx.config.partition,
             cursor: 0,
+            survey: Survey::new(store, range),
             is_last: false,
             missing: Vec::new(),
             checkpoints: Vec::new(),
@@ -117,6 +127,13 @@ impl Transfers {
         is_done
     }
 
+    /// Makes the transfers for a claimant continue up to the latest changes of their senders.
+    pub(super) fn renew(&mut self, claimant: NodeId) {
+        for transfer in self.transfers.values_mut().filter(|it| it.range.from == claimant) {
+            transfer.is_last = false;
+        }
+    }
+
     /// Whether a page has arrived for the range of a claimant since the last call.
     pub(super) fn take_progress(&mut self, claimant: NodeId) -> bool {
         let transfers = self.transfers.values_mut().filter(|it| it.range.from == claimant);
@@ -125,8 +142,8 @@ impl Transfers {
 
     /// Returns `false` if the page was not requested.
     pub(super) fn on_changes(&mut self, store: &Store, reply: (NodeId, u64), page: Page) -> bool {
-        let advances = |it: &&mut Transfer| (page.until, page.is_last) > (it.cursor, it.is_last);
-        let Some(transfer) = self.awaiting(reply).filter(advances) else { return false };
+        let Some(transfer) = self.awaiting(reply) else { return false };
+        let Some(equal) = transfer.advance(store, page.extent) else { return false };
         transfer.request = None;
         transfer.has_progressed = true;
         let theirs = page.horizons.as_ref().map(|list| Horizons::of(transfer.range, list));
@@ -136,6 +153,7 @@ impl Transfers {
         };
         if let Some(theirs) = theirs.filter(is_news) {
             transfer.cursor = 0;
+            transfer.survey = Survey::new(store, transfer.range);
             transfer.is_last = false;
             transfer.horizons = None;
             transfer.listing = Some((theirs, BTreeSet::new()));
@@ -145,7 +163,12 @@ impl Transfers {
         transfer.missing.clear();
         transfer.horizons = page.horizons;
         let range = transfer.range;
-        let listed = page.changes.into_iter().filter(|it| range.contains(it.slot.point()));
+        if transfer.listing.is_some() {
+            for (slot, held) in equal.into_iter().flat_map(|part| store.iter(part, None)) {
+                transfer.note_listed(slot, held.rank());
+            }
+        }
+        let listed = page.listed.into_iter().filter(|it| range.contains(it.slot.point()));
         for Listed { slot, rank, stamp } in listed {
             if store.get(slot).is_some_and(|held| held.surely_beats(rank, stamp)) {
                 transfer.note_listed(slot, rank);
@@ -153,8 +176,6 @@ impl Transfers {
                 transfer.missing.push((slot, rank));
             }
         }
-        transfer.cursor = page.until;
-        transfer.is_last = page.is_last;
         true
     }
 
@@ -273,6 +294,25 @@ impl Transfer {
         self.is_last && self.cursor >= head && self.missing.is_empty()
     }
 
+    /// Returns the parts whose records count as listed, or `None` if the page is no progress.
+    fn advance(&mut self, store: &Store, extent: Extent) -> Option<Vec<Range>> {
+        match extent {
+            Extent::Changes { until, is_last } => ((until, is_last) > (self.cursor, self.is_last))
+                .then(|| {
+                    (self.cursor, self.is_last, self.survey) = (until, is_last, None);
+                    Vec::new()
+                }),
+            Extent::Surveyed { head, parts } => {
+                let survey = self.survey.as_mut().filter(|_| self.missing.is_empty())?;
+                let equal = survey.on_parts(store, head, &parts)?;
+                if let Some(head) = survey.result() {
+                    (self.cursor, self.survey) = (head, None);
+                }
+                Some(equal)
+            }
+        }
+    }
+
     fn is_outdated(&self, store: &Store, slot: Slot, rank: Rank) -> bool {
         let overrules = |list| {
             self.partition == Partition::Consistency
@@ -294,7 +334,8 @@ impl Transfer {
     fn request(&self, number: u64) -> ReplicaMessage {
         if self.missing.is_empty() {
             let (range, checkpoints) = (self.range, self.checkpoints.clone());
-            ReplicaMessage::ListChanges { number, range, since: self.cursor, checkpoints }
+            let survey = self.survey.as_ref().and_then(Survey::query);
+            ReplicaMessage::ListChanges { number, range, since: self.cursor, checkpoints, survey }
         } else {
             let slots = self.missing.iter().map(|(slot, _)| *slot).collect();
             ReplicaMessage::FetchRecords { number, slots }
@@ -307,23 +348,22 @@ fn has(store: &Store, slot: Slot, rank: Rank) -> bool {
     store.get(slot).is_some_and(|held| held.rank() >= rank)
 }
 
-/// Whether a list of changes includes [spare](crate::space::Record::is_spare) records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Spares {
-    Listed,
-    Omitted,
-}
-
 /// Answers `ListChanges`, for a receiver of this revision.
 pub(super) fn list_changes(
     store: &Store,
     number: u64,
     range: Range,
-    since: u64,
+    (since, survey): (u64, Option<&Query>),
     spares: Spares,
     revision: Revision,
     limit: usize,
 ) -> ReplicaMessage {
+    let horizons = (revision >= Revision::Horizons).then(|| store.horizons().list(range));
+    let horizons = horizons.filter(|list| list.iter().any(|(_, it)| *it != Default::default()));
+    let survey = survey.filter(|_| since == 0);
+    if let Some((parts, listed)) = survey.and_then(|query| query.answer(store, spares, limit)) {
+        return ReplicaMessage::Surveyed { number, head: store.head(), parts, listed, horizons };
+    }
     let (mut changes, mut until, mut is_last) = (Vec::new(), store.head(), true);
     for (scanned, held) in store.changes_after(since).enumerate() {
         if changes.len() == limit || scanned == MAX_SCANNED {
@@ -331,13 +371,11 @@ pub(super) fn list_changes(
             is_last = false;
             break;
         }
-        if range.contains(held.slot().point()) && (spares == Spares::Listed || !held.is_spare()) {
+        if range.contains(held.slot().point()) && spares.includes(held) {
             let stamp = held.stamp().filter(|_| revision >= Revision::Branches);
-            changes.push(Listed { slot: held.slot(), rank: held.rank(), stamp });
+            changes.push(Listed { stamp, ..Listed::of(held) });
         }
     }
-    let horizons = (revision >= Revision::Horizons).then(|| store.horizons().list(range));
-    let horizons = horizons.filter(|list| list.iter().any(|(_, it)| *it != Default::default()));
     ReplicaMessage::Changes { number, changes, until, is_last, horizons }
 }
 

@@ -6,7 +6,7 @@ use super::wire::wire_struct;
 
 /// The points from `from` clockwise up to, but not including, `to`. If both are equal, it is the
 /// whole ring. A range is never empty.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Range {
     /// The first point.
     pub from: NodeId,

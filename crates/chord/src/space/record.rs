@@ -166,6 +166,10 @@ impl Rank {
         Self { sequence: None, version, tie }
     }
 
+    pub(crate) fn to_numbers(self) -> [Option<u64>; 4] {
+        [self.sequence, Some(self.version.epoch), Some(self.version.counter), Some(self.tie)]
+    }
+
     pub(crate) fn is_signed(self) -> bool {
         self.sequence.is_some()
     }

@@ -43,6 +43,8 @@ struct Setup<'a> {
     old: &'a [usize],
     /// What can happen besides messages, each at most once.
     events: &'a [Action],
+    /// Whether the sender knows surveys.
+    surveys: bool,
 }
 
 struct World<'a, 'b> {
@@ -131,7 +133,7 @@ impl<'a, 'b> World<'a, 'b> {
                 self.transfers.pull(
                     &cx,
                     &mut out,
-                    &Copies::default(),
+                    (&self.receiver, &Copies::default()),
                     SENDER,
                     RANGE,
                     self.sender.head(),
@@ -140,15 +142,17 @@ impl<'a, 'b> World<'a, 'b> {
             }
             Action::Answer => {
                 self.reply = Some(match self.request.as_ref().unwrap() {
-                    ReplicaMessage::ListChanges { number, range, since, .. } => list_changes(
-                        &self.sender,
-                        *number,
-                        *range,
-                        *since,
-                        Spares::Listed,
-                        Revision::Branches,
-                        1,
-                    ),
+                    ReplicaMessage::ListChanges { number, range, since, survey, .. } => {
+                        list_changes(
+                            &self.sender,
+                            *number,
+                            *range,
+                            (*since, survey.as_ref().filter(|_| self.setup.surveys)),
+                            Spares::Listed,
+                            Revision::Branches,
+                            1,
+                        )
+                    }
                     ReplicaMessage::FetchRecords { number, slots } => {
                         fetch_records(&self.sender, *number, slots)
                     }
@@ -190,11 +194,13 @@ impl<'a, 'b> World<'a, 'b> {
         let (cx, store) = (&mut *self.setup.cx.borrow_mut(), &mut self.receiver);
         match self.reply.take().unwrap() {
             ReplicaMessage::Changes { number, changes, until, is_last, horizons } => {
-                self.transfers.on_changes(
-                    store,
-                    (SENDER, number),
-                    Page { changes, until, is_last, horizons },
-                );
+                let extent = Extent::Changes { until, is_last };
+                let page = Page { listed: changes, extent, horizons };
+                self.transfers.on_changes(store, (SENDER, number), page);
+            }
+            ReplicaMessage::Surveyed { number, head, parts, listed, horizons } => {
+                let page = Page { listed, extent: Extent::Surveyed { head, parts }, horizons };
+                self.transfers.on_changes(store, (SENDER, number), page);
             }
             ReplicaMessage::Records { number, records, count } => {
                 let absorb =
@@ -290,12 +296,17 @@ impl Hash for World<'_, '_> {
         (self.sender.head(), self.received, self.request.is_some()).hash(state);
         if let Some(it) = self.transfer() {
             (it.cursor, it.is_last, versions(&it.missing), listed(&it.horizons)).hash(state);
+            it.survey.hash(state);
             it.listing.as_ref().map(|(horizons, slots)| (covered(horizons), slots)).hash(state);
         }
         match &self.reply {
             Some(ReplicaMessage::Changes { changes, until, is_last, horizons, .. }) => {
                 let changes = Vec::from_iter(changes.iter().map(|it| (it.slot, it.rank)));
                 (versions(&changes), until, is_last, listed(horizons)).hash(state);
+            }
+            Some(ReplicaMessage::Surveyed { head, parts, listed: all, horizons, .. }) => {
+                let all = Vec::from_iter(all.iter().map(|it| (it.slot, it.rank)));
+                (head, parts, versions(&all), listed(horizons)).hash(state);
             }
             Some(ReplicaMessage::Records { records, .. }) => {
                 records.first().map(|it| it.1.version).hash(state)
@@ -317,10 +328,11 @@ fn record(key: usize, epoch: u64) -> Record {
 /// Explores all states, in some of which the transfer has to end after all events.
 fn check(events: &[Action]) {
     let mut states = 0;
-    for old in [&[][..], &[0, 2], &[1], &[0, 1, 2]] {
+    let olds = [&[][..], &[0, 2], &[1], &[0, 1, 2]];
+    for (old, surveys) in olds.into_iter().flat_map(|old| [(old, false), (old, true)]) {
         with_cx(|cx| {
             let slots = KEYS.map(|key| Slot::of(Table::HOME, key.as_bytes()));
-            let setup = Setup { cx: RefCell::new(cx), slots, old, events };
+            let setup = Setup { cx: RefCell::new(cx), slots, old, events, surveys };
             let mut has_ended = false;
             states += explore(World::new(&setup), usize::MAX, |world| {
                 has_ended |= world.is_done() && events.iter().all(|it| world.has_done(*it));
@@ -350,7 +362,7 @@ fn a_record_that_another_node_has_sent_stays_although_the_sender_hands_it_off() 
 fn a_later_purge_overrules_one_that_has_not_known_of_a_write() {
     with_cx(|cx| {
         let slots = KEYS.map(|key| Slot::of(Table::HOME, key.as_bytes()));
-        let setup = Setup { cx: RefCell::new(cx), slots, old: &[], events: &[] };
+        let setup = Setup { cx: RefCell::new(cx), slots, old: &[], events: &[], surveys: true };
         let mut world = World::new(&setup);
         let earlier = world.sender.horizons().clone();
         world.receiver.change_horizons(|it| it.unite(&earlier));
@@ -370,7 +382,7 @@ fn a_later_purge_overrules_one_that_has_not_known_of_a_write() {
 fn a_request_is_repeated_each_second_however_many_were_lost() {
     with_cx(|cx| {
         let (mut transfers, mut out) = (Transfers::default(), Outbox::new());
-        transfers.pull(&cx, &mut out, &Copies::default(), SENDER, RANGE, 1);
+        transfers.pull(&cx, &mut out, (&Store::default(), &Copies::default()), SENDER, RANGE, 1);
         transfers.on_tick(&mut out, Some(RANGE.from), |_| false);
         for _ in 0..60 {
             assert_eq!(mem::take(&mut out).len(), 1);
