@@ -359,7 +359,10 @@ impl Store {
     /// Signals work to the driver, and shrinks the cache. Until then, each value that was read is in memory.
     pub(crate) fn flush(&mut self, cx: &mut Cx<'_>) {
         self.lent = Lent::default();
-        let (head, is_unsaved) = (self.head(), self.unsaved_bytes() > 0);
+        // No reply waits for the records of a transfer, and other work waits while they are encoded.
+        let has_many = |it: &Unsaved| it.slots.len() + it.removed.len() >= BATCH;
+        let is_unsaved = self.unsaved_bytes() > 0 || self.unsaved.as_ref().is_some_and(has_many);
+        let head = self.head();
         let Some(disk) = &mut self.disk else { return };
         let mut cache = self.values.cache();
         cache.trim(cx.options.cache_bytes);
@@ -400,4 +403,6 @@ impl Store {
     }
 }
 
+/// Changes that are worth a write of their own.
+const BATCH: usize = 4_096;
 const MAX_UNSAVED_BYTES: usize = 16 << 20;
