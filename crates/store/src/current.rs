@@ -17,7 +17,7 @@
 //! | --- | --- | --- |
 //! | a frame in the log | each write. A thread writes all waiting changes together | one sequential write and one sync |
 //! | a *checkpoint* moves the log into the database | the log is three quarters full, a write does not fit, over 128 large values are removed, or the file is closed | one transaction |
-//! | a *pass* moves deferred changes into their buckets | they reach a third of the entries or bytes, or 6 MiB of keys; a sixteenth after a minute without writes | 1 to 8 MiB of buckets with each checkpoint |
+//! | a *pass* moves deferred changes into their buckets | they reach a third of the entries or bytes, or 6 MiB of keys; a sixteenth after a minute without writes | 1 to 8 MiB of buckets with each checkpoint, or 32 if it falls behind |
 //!
 //! A checkpoint rewrites a bucket only if that gets many changes, or the database has less than 1
 //! MiB. It *defers* the others: it appends them to pages of their own, and keeps their keys in

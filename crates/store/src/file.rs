@@ -28,6 +28,9 @@ use crate::error::StoreError;
 pub(crate) struct StoreFile {
     file: Arc<Lock>,
     positioned: Arc<FileBackend>,
+    /// Its device and its inode.
+    #[cfg(unix)]
+    identity: (u64, u64),
     /// Whether nothing may be written any more.
     is_cut_off: Arc<AtomicBool>,
     #[cfg(test)]
@@ -81,6 +84,8 @@ impl StoreFile {
 
     fn new(file: File) -> io::Result<Self> {
         Ok(Self {
+            #[cfg(unix)]
+            identity: identity(&file.metadata()?),
             positioned: Arc::new(FileBackend::new(file.try_clone()?)),
             file: Arc::new(Lock(file)),
             is_cut_off: Arc::default(),
@@ -196,11 +201,8 @@ impl StoreFile {
     /// Whether the path still leads to this file; `None` if it leads nowhere.
     #[cfg(unix)]
     pub(crate) fn is_at(&self, path: &Path) -> io::Result<Option<bool>> {
-        use std::os::unix::fs::MetadataExt as _;
-
-        let opened = self.file.0.metadata()?;
         match fs::metadata(path) {
-            Ok(found) => Ok(Some((found.dev(), found.ino()) == (opened.dev(), opened.ino()))),
+            Ok(found) => Ok(Some(identity(&found) == self.identity)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             // A directory that this user may no longer enter says nothing about the file.
             Err(_) => Ok(Some(true)),
@@ -212,6 +214,12 @@ impl StoreFile {
     pub(crate) fn is_at(&self, _path: &Path) -> io::Result<Option<bool>> {
         Ok(Some(true))
     }
+}
+
+#[cfg(unix)]
+fn identity(file: &fs::Metadata) -> (u64, u64) {
+    use std::os::unix::fs::MetadataExt as _;
+    (file.dev(), file.ino())
 }
 
 /// The length of the file at `path`, if there is one.
