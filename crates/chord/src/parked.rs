@@ -9,7 +9,7 @@ use crate::error::Refusal;
 use crate::replica::{PAGE_BYTES, Replica, ReplicaMessage};
 use crate::route::{Answer, Op, Route};
 use crate::space::{Slot, Wire};
-use crate::storage::{Store, encoded_len};
+use crate::storage::{Store, Unloaded, encoded_len};
 
 /// Requests must not take the room of the rounds that owners send, so each kind has its own queue.
 #[derive(Debug, Default)]
@@ -120,8 +120,14 @@ impl<S, T> Default for Queue<S, T> {
 }
 
 fn request_waits(store: &Store, op: &Op) -> bool {
-    store.is_congested() && op.adds_values()
-        || op.loads().is_some_and(|slot| store.is_loading(slot))
+    let is_loading = || match op {
+        Op::Write { slot, id, change, .. } if !change.reads_value() => {
+            store.has_values_on_disk()
+                && store.load_to_replace(*slot, *id) == Err(Unloaded::Pending)
+        }
+        _ => op.loads().is_some_and(|slot| store.is_loading(slot)),
+    };
+    store.is_congested() && op.adds_values() || is_loading()
 }
 
 fn message_waits(store: &Store, message: &ReplicaMessage) -> bool {

@@ -23,6 +23,7 @@ use crate::replica::{Permit, Replica};
 use crate::ring::Peers;
 use crate::route::{Answer, Op, Route};
 use crate::space::{Expiry, Lookup, Record, Signed, Slot, Version, ZERO, ceiling};
+use crate::storage::Held;
 
 /// When an answer may be sent.
 enum Outcome {
@@ -227,8 +228,11 @@ fn write(
     record: Record,
 ) -> Result<(), Refusal> {
     let sequence = |it: &Record| Signed::sequence(it.key.as_ref()?, it.value.as_ref()?);
-    // The write has loaded it.
-    if let Ok(Some(held)) = permit.store().load(slot) {
+    let is_compared = |it: Held<'_>| it.rank() == record.rank() || it.rank().is_signed();
+    // The write has loaded it then.
+    if permit.store().get(slot).is_some_and(is_compared)
+        && let Ok(Some(held)) = permit.store().load(slot)
+    {
         if held == record {
             // A repeated attempt finds out which replicas have the write by now.
             permit.replicate(slot, record);

@@ -151,7 +151,7 @@ impl Change {
         }
     }
 
-    /// Whether it depends on the content of the value. The others also replace one that the disk cannot read.
+    /// Whether it depends on the content of the value. The others replace one that is only on the disk.
     pub(crate) fn reads_value(&self) -> bool {
         match self {
             Self::Merge { .. }

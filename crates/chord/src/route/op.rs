@@ -97,7 +97,7 @@ impl Op {
         }
     }
 
-    /// The slot whose value the owner first loads from its disk.
+    /// The slot whose value the owner may first load from its disk.
     pub(crate) fn loads(&self) -> Option<Slot> {
         match self {
             Self::Get { slot, .. } | Self::Write { slot, .. } | Self::Fetch { slot } => Some(*slot),

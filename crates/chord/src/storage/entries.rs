@@ -1,6 +1,8 @@
 //! The packed records of a node, by slot, by key, and in the order of their changes.
 
 use std::mem;
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
 
 use super::held::Held;
 use super::index::{Index, Place};
@@ -15,6 +17,8 @@ pub(super) struct Entries {
     /// Only the homes that have a key and a value.
     by_key: Index,
     by_change: Index,
+    /// The id that was found last. One operation looks its slot up several times.
+    recent: AtomicU32,
 }
 
 impl Entries {
@@ -23,7 +27,13 @@ impl Entries {
     }
 
     pub(super) fn get(&self, slot: Slot) -> Option<Held<'_>> {
-        self.find(slot).1.map(|id| self.held(id))
+        let recent =
+            self.packed.get(self.recent.load(Relaxed) as usize).filter(|it| !it.is_empty());
+        recent.map(|it| Held::of(it)).filter(|it| it.slot() == slot).or_else(|| {
+            let id = self.find(slot).1?;
+            self.recent.store(id, Relaxed);
+            Some(self.held(id))
+        })
     }
 
     /// Up to the last slot of the ring.
@@ -39,7 +49,7 @@ impl Entries {
         self.by_change.from(self.seek_change(change)).map(|id| self.held(id))
     }
 
-    /// Returns the entry that its slot had.
+    /// Its change has to be the latest. Returns the entry that its slot had.
     pub(super) fn insert(&mut self, packed: Box<[u8]>) -> Option<Box<[u8]>> {
         let new = Held::of(&packed);
         let (place, found) = self.find(new.slot());
@@ -55,7 +65,7 @@ impl Entries {
         if let Some(key) = new.listed().filter(|_| !is_listed) {
             self.by_key.insert(self.seek_key(key, id), key_hint(key), id);
         }
-        self.by_change.insert(self.seek_change(new.change()), change_hint(new.change()), id);
+        self.by_change.insert(self.by_change.end(), change_hint(new.change()), id);
         let replaced = mem::replace(&mut self.packed[id as usize], packed);
         found.map(|_| replaced)
     }

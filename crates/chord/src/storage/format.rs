@@ -153,7 +153,9 @@ fn frame(write: impl FnOnce(&mut MessageWriter)) -> Option<Vec<u8>> {
 }
 
 fn writer(write: impl FnOnce(&mut MessageWriter)) -> MessageWriter {
-    let mut writer = MessageWriter::new(MainFlag::Whisper, IdEncoding::Bin, "", 0, 1);
+    /// Most rows need no more.
+    const ROOM: usize = 320;
+    let mut writer = MessageWriter::with_room(ROOM, MainFlag::Whisper, IdEncoding::Bin, "", 0, 1);
     write(&mut writer);
     writer
 }

@@ -30,6 +30,11 @@ impl Index {
         self.0.get(chunk).map(|(_, items)| items[at]).filter(|it| it.hint == hint).map(|it| it.id)
     }
 
+    /// The place after all entries.
+    pub(super) fn end(&self) -> Place {
+        Place(self.0.len(), 0)
+    }
+
     pub(super) fn from(&self, Place(chunk, at): Place) -> impl Iterator<Item = u32> + use<'_> {
         self.0[chunk..].iter().flat_map(|(_, items)| items).skip(at).map(|it| it.id)
     }

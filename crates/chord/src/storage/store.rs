@@ -72,21 +72,19 @@ impl Store {
         held.large().map_or_else(|| held.value(), |it| self.values.peek(it.id))
     }
 
-    /// As [`load`](Self::load), for a write that replaces any value. It gets a placeholder for one that cannot be
-    /// read, unless it is a repetition, which replicates the record again, or has to compare signed values.
+    /// As [`load`](Self::load), for a write that replaces any value. It gets a placeholder for a large one, unless it
+    /// is a repetition, which replicates the record again, or has to compare signed values.
     pub(crate) fn load_to_replace(
         &self,
         slot: Slot,
         id: WriteId,
     ) -> Result<Option<Record>, Unloaded> {
-        let is_replaced = |record: &Record| {
-            !matches!(record.writers.lookup(id), Lookup::Executed(_))
-                && !record.key.as_deref().is_some_and(Signed::is_key)
+        let needs_value = |record: &Record| {
+            matches!(record.writers.lookup(id), Lookup::Executed(_))
+                || record.key.as_deref().is_some_and(Signed::is_key)
         };
-        self.load(slot).or_else(|error| {
-            let record = self.get(slot).filter(|_| error == Unloaded::Failed).map(Held::indexed);
-            record.filter(is_replaced).map(Some).ok_or(error)
-        })
+        let record = self.get(slot).map(Held::indexed);
+        if record.as_ref().is_some_and(needs_value) { self.load(slot) } else { Ok(record) }
     }
 
     /// The slots whose values were needed and cannot be read, each once per heartbeat, and those that the storage has reported.

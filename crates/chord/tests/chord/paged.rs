@@ -98,6 +98,18 @@ fn writes_that_depend_on_a_value_read_it_from_the_disk() {
 }
 
 #[test]
+fn writes_that_replace_a_value_do_not_read_it() {
+    let (mut net, members) = ring(1, &consistent());
+    let node = members[0];
+    for number in 0..3 {
+        net.set(node, "key", value(number, SIZE)).unwrap();
+        net.run_for(SECOND);
+    }
+    net.change(node, |chord, cx| chord.del(cx, "key")).unwrap();
+    assert_eq!((net.get(node, "key"), net.chord(node).status().counts.disk_reads), (Ok(None), 0));
+}
+
+#[test]
 fn the_positions_of_a_key_share_one_copy_of_its_value_until_it_is_deleted() {
     let (mut net, members) = ring(1, &ChordConfig::default());
     let node = members[0];
