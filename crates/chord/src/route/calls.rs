@@ -13,7 +13,7 @@ use rs2p_base::{Deadlines, NodeId, Time};
 use super::message::{Answer, Op, Reply, Request, Route};
 use super::seen::Seen;
 use crate::context::{Cx, LARGE, Timer};
-use crate::error::Unavailable;
+use crate::error::{Refusal, Unavailable};
 use crate::ring::{Peers, Reach, Revision};
 use crate::space::{Signed, Version, Wire as _};
 
@@ -65,6 +65,8 @@ struct Call {
     rejections: u32,
     /// Whether it waits for a large message that is making progress, or until this node has created its ring.
     is_moving: bool,
+    /// Whether it has skipped its check by a guess.
+    is_unchecked: bool,
     /// Whether an earlier attempt may have been executed.
     is_uncertain: bool,
     /// Why the last attempt failed.
@@ -114,7 +116,7 @@ impl Calls {
         self.count += 1;
         // Replies to an earlier incarnation can still arrive.
         let number = (cx.incarnation >> 16) + self.count;
-        let mut step = Step::Operation;
+        let (mut step, mut is_unchecked) = (Step::Operation, false);
         if let Op::Write { slot, key, id, change, .. } = &mut op {
             // Each writer has one write per slot in progress.
             let writer = match caller {
@@ -125,10 +127,10 @@ impl Calls {
             (id.writer, id.number) = (writer, self.count);
             if caller == Caller::Client
                 && change.needs_value()
-                && !self.seen.has_value(*slot)
                 && !key.as_deref().is_some_and(Signed::is_key)
             {
-                step = Step::Check;
+                is_unchecked = self.seen.has_value(*slot);
+                step = if is_unchecked { Step::Operation } else { Step::Check };
             }
         }
         let call = Call {
@@ -147,6 +149,7 @@ impl Calls {
             timeouts: 0,
             rejections: 0,
             is_moving: false,
+            is_unchecked,
             is_uncertain: false,
             failure: Unavailable::NoReply,
         };
@@ -245,10 +248,17 @@ impl Calls {
                 (call.step, call.is_uncertain) = (Step::Operation, false);
             }
             (Answer::Checked { has_value: false }, _) => {
+                self.seen.on_missed();
                 let version = Version::default();
                 let answer =
                     Answer::Written { is_applied: false, version, replicas: 0, value: None };
                 return self.complete(number, Ok(Reply { answer, ..reply }));
+            }
+            // A wrong guess needs room for a tombstone.
+            (Answer::Refused { reason: Refusal::Full }, _)
+                if call.is_unchecked && call.attempts == 1 =>
+            {
+                (call.step, call.is_unchecked) = (Step::Check, false);
             }
             (Answer::Counter { rejected, counter }, Op::Write { id, .. }) => {
                 if *rejected != id.after {

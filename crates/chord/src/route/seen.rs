@@ -5,27 +5,39 @@
 use super::message::{Answer, Op};
 use crate::space::Slot;
 
-/// The first 64 bits of the points of such keys, each at the index that they give.
 #[derive(Debug, Default)]
-pub(super) struct Seen(Vec<u64>);
+pub(super) struct Seen {
+    /// The first 64 bits of the points of such keys, each at the index that they give.
+    points: Vec<u64>,
+    /// Writes in a row that have needed a value, and found one.
+    hits: u32,
+}
 
 impl Seen {
     pub(super) fn has_value(&self, slot: Slot) -> bool {
         let (index, word) = entry(slot);
-        self.0.get(index) == Some(&word)
+        self.hits >= TRUSTED_AFTER || self.points.get(index) == Some(&word)
+    }
+
+    /// A check has found no value.
+    pub(super) fn on_missed(&mut self) {
+        self.hits = 0;
     }
 
     pub(super) fn note(&mut self, op: &Op, answer: &Answer) {
         let (slot, has_value) = match (op, answer) {
             (Op::Get { slot, .. }, answer) => (slot, !matches!(answer, Answer::Absent)),
             (Op::Write { slot, change, .. }, Answer::Written { is_applied, value, .. }) => {
+                if change.needs_value() {
+                    self.hits = if *is_applied { self.hits.saturating_add(1) } else { 0 };
+                }
                 (slot, if *is_applied { !change.deletes() } else { value.is_some() })
             }
             _ => return,
         };
         let (index, word) = entry(*slot);
-        self.0.resize(ENTRIES, 0);
-        self.0[index] = if has_value { word } else { 0 };
+        self.points.resize(ENTRIES, 0);
+        self.points[index] = if has_value { word } else { 0 };
     }
 }
 
@@ -35,3 +47,5 @@ fn entry(slot: Slot) -> (usize, u64) {
 }
 
 const ENTRIES: usize = 256;
+/// After so many hits, any key probably has a value.
+const TRUSTED_AFTER: u32 = 16;

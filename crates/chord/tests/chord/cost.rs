@@ -1,9 +1,10 @@
 //! The cost of writes, listings, changes of members, and an idle ring. `--nocapture` shows the measurements.
 
-use rs2p_chord::{Chord, ChordConfig, ChordEvent, Slot, Table, WriteError};
-use rs2p_simnet::{Effect, NodeSet, Rule};
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordStatus, Slot, Table, WriteError};
+use rs2p_simnet::{Crash, Effect, NodeSet, Rule};
 use rs2p_wire::Value;
 
+use crate::chord::disks;
 use crate::chord::majorities::consistency;
 use crate::chord::network::{Net, SECOND, both_modes};
 
@@ -48,6 +49,32 @@ fn idle_traffic_does_not_grow_with_the_keys() {
     });
     // The writes leave some links, which have keepalives.
     assert!(full[0] < 1.2 * empty[0] && full[1] < 1.2 * empty[1]);
+}
+
+#[test]
+fn the_traffic_of_a_restart_follows_the_changed_keys() {
+    for config in both_modes() {
+        let [few, many] = [2_000, 12_000].map(|keys| {
+            let (mut net, members) = disks::ring(3, 1, &config);
+            net.write_all(members[0], keys, 0);
+            net.run_for(30 * SECOND);
+            net.sim.crash(members[2], Crash::Process);
+            net.write_all(members[0], 10, 100);
+            net.run_for(10 * SECOND);
+            let [_, bytes] = traffic(&mut net, |net| {
+                net.restart(members[2], &config, &net.disks[&members[2]].saved.clone());
+                net.run_for(10 * SECOND);
+            });
+            for key in (0..10).map(|number| format!("key {number}")) {
+                let holders = net.holders(Table::HOME, &key);
+                assert!(holders.len() == 3 && holders.iter().all(|it| it.1 == holders[0].1));
+            }
+            println!("{:?}, {keys} keys: a restart costs {bytes} bytes", config.partition);
+            bytes
+        });
+        // A list takes about 75 bytes for each key.
+        assert!(many - few < 10_000.0 * 10.0, "{few} and {many} bytes");
+    }
 }
 
 #[test]
@@ -150,6 +177,26 @@ fn a_replica_that_a_newcomer_replaces_offers_no_record() {
     let records: usize = net.ring().iter().map(|node| net.chord(*node).status().records).sum();
     assert_eq!((net.ring().len(), records), (4, 30_000));
     assert!(served(&net) - before < 100);
+}
+
+#[test]
+fn a_series_of_deletions_needs_no_checks_until_one_misses() {
+    let mut net = Net::settled(2, 1, &consistency());
+    let (writer, node) = (net.ring()[0], net.ring()[1]);
+    net.write_all(writer, 100, 0);
+    let total = |net: &Net, of: fn(ChordStatus) -> u64| -> u64 {
+        net.ring().iter().map(|node| of(net.chord(*node).status())).sum()
+    };
+    let before = total(&net, |it| it.counts.served);
+    for number in 0..100 {
+        net.change(node, |chord, cx| chord.del(cx, format!("key {number}"))).unwrap();
+    }
+    assert_eq!(total(&net, |it| it.counts.served) - before, 116);
+    for number in 100..120 {
+        let deleted = net.change(node, |chord, cx| chord.del(cx, format!("key {number}")));
+        assert_eq!(deleted, Err(WriteError::Absent));
+    }
+    assert_eq!(total(&net, |it| it.tombstones as u64), 2 * 101);
 }
 
 #[test]

@@ -78,6 +78,21 @@ fn a_large_value_in_a_reply_is_not_decoded() {
 }
 
 #[test]
+fn a_full_ring_reports_a_key_as_absent_after_a_series_of_swaps() {
+    let [_, without_mirrors] = crate::chord::network::both_modes();
+    let mut net = Net::settled(1, 1, &ChordConfig { max_records: 20, ..without_mirrors });
+    let (node, other) = (net.ring()[0], Value::from(99));
+    net.write_all(node, 20, 0);
+    assert_eq!(net.set(node, "new", 1), Err(Refusal::Full.into()));
+    for number in 0..20_u64 {
+        let (key, old) = (format!("key {number}"), number.into());
+        net.change(node, |chord, cx| chord.compare_and_set(cx, key, Some(&old), Some(&other)))
+            .unwrap();
+    }
+    assert_eq!(net.change(node, |chord, cx| chord.del(cx, "new")), Err(WriteError::Absent));
+}
+
+#[test]
 fn a_full_majority_stops_new_keys_until_deletions_make_room() {
     let [_, without_mirrors] = crate::chord::network::both_modes();
     let roomy = ChordConfig { tombstone_age: 20 * SECOND, ..without_mirrors };
