@@ -15,11 +15,15 @@ use tokio::task::{JoinError, JoinSet};
 use crate::event::{ChordEvent, Entry};
 use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
+use crate::node::Chord;
 use crate::options::WriteOptions;
-use crate::space::{Slot, Table};
+use crate::space::{Slot, Table, ZERO};
 
 /// Concurrent operations of one iteration or bulk write.
 pub(crate) const AT_ONCE: usize = 32;
+
+/// Owners that a listing asks before their turn.
+const AHEAD: usize = 16;
 
 const PAGE_KEYS: usize = 512;
 const PAGE_BYTES: usize = 256 << 10;
@@ -29,7 +33,9 @@ impl ChordSocket {
     #[must_use]
     pub fn keys_with(&self, prefix: impl AsRef<[u8]>) -> Keys {
         let (socket, prefix) = (self.clone(), Bytes::copy_from_slice(prefix.as_ref()));
-        Keys { socket, prefix, ready: VecDeque::new(), next: Next::Start, listing: JoinSet::new() }
+        // An iteration over all keys often ends early.
+        let next = Next::Start { asks_ahead: !prefix.is_empty() };
+        Keys { socket, prefix, ready: VecDeque::new(), next, listings: BTreeMap::new() }
     }
 
     /// Up to `limit` keys that begin with `prefix` and follow the key `after` in the order of the ring: for
@@ -44,7 +50,7 @@ impl ChordSocket {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Bytes>, ChordError> {
-        let next = after.map_or(Next::Start, |key| Next::At(Slot::of(Table::HOME, key).point()));
+        let next = Next::At(after.map_or(ZERO, |key| Slot::of(Table::HOME, key).point()));
         let (mut keys, mut page) = (Keys { next, ..self.keys_with(prefix) }, Vec::new());
         while page.len() < limit
             && let Some(key) = keys.next().await.transpose()?
@@ -68,14 +74,14 @@ pub struct Keys {
     prefix: Bytes,
     ready: VecDeque<Bytes>,
     next: Next,
-    /// The request for the keys at `next`, while it is in progress.
-    listing: JoinSet<Result<ChordEvent, ChordError>>,
+    /// The requests for the keys at `next`, and at later points where a range probably begins.
+    listings: BTreeMap<NodeId, JoinSet<Result<ChordEvent, ChordError>>>,
 }
 
 /// Where an iteration continues.
 #[derive(Debug)]
 enum Next {
-    Start,
+    Start { asks_ahead: bool },
     At(NodeId),
     End,
 }
@@ -90,6 +96,29 @@ impl Keys {
     pub async fn next(&mut self) -> Option<Result<Bytes, ChordError>> {
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
+
+    /// Starts the request for the keys at a point, unless it is in progress.
+    fn ask(&mut self, from: NodeId) -> &mut JoinSet<Result<ChordEvent, ChordError>> {
+        self.listings.entry(from).or_insert_with(|| {
+            let (socket, prefix) = (self.socket.clone(), self.prefix.clone());
+            let list = async move {
+                socket.request(|chord, cx| chord.list_prefix(cx, prefix, Some(from))).await
+            };
+            let mut task = JoinSet::new();
+            task.spawn_on(list, self.socket.mesh().node().runtime());
+            task
+        })
+    }
+
+    /// The requests to this node and its successors then share their packets and their round trips.
+    fn ask_ahead(&mut self) {
+        let successors = |chord: &Chord| Some(chord.ring()?.successors().to_vec());
+        if let Ok(Some(successors)) = self.socket.chord.read(successors) {
+            for id in successors.into_iter().take(AHEAD).chain([self.socket.id()]) {
+                self.ask(id);
+            }
+        }
+    }
 }
 
 impl Stream for Keys {
@@ -98,19 +127,18 @@ impl Stream for Keys {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         while self.ready.is_empty() {
             let from = match self.next {
-                Next::Start => None,
-                Next::At(from) => Some(from),
+                Next::Start { asks_ahead } => {
+                    self.next = Next::At(ZERO);
+                    if asks_ahead {
+                        self.ask_ahead();
+                    }
+                    ZERO
+                }
+                Next::At(from) => from,
                 Next::End => return Poll::Ready(None),
             };
-            if self.listing.is_empty() {
-                let (socket, prefix) = (self.socket.clone(), self.prefix.clone());
-                let runtime = socket.mesh().node().runtime().clone();
-                let list = async move {
-                    socket.request(|chord, cx| chord.list_prefix(cx, prefix, from)).await
-                };
-                self.listing.spawn_on(list, &runtime);
-            }
-            let part = ready!(self.listing.poll_join_next(cx));
+            let part = ready!(self.ask(from).poll_join_next(cx));
+            self.listings.retain(|point, _| *point > from);
             self.next = Next::End;
             let Some(ChordEvent::Listed { result, .. }) = part.map(outcome).transpose()? else {
                 return Poll::Ready(Some(Err(Stopped.into())));
@@ -118,7 +146,7 @@ impl Stream for Keys {
             let (keys, next) = result.map_err(ChordError::from)?;
             self.ready.extend(keys);
             // Stop after one pass around the ring.
-            let is_further = next.filter(|next| from.is_none_or(|from| *next > from));
+            let is_further = next.filter(|next| *next > from);
             self.next = is_further.map_or(Next::End, Next::At);
         }
         Poll::Ready(self.ready.pop_front().map(Ok))
