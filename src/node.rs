@@ -193,7 +193,7 @@ impl NodeBuilder {
         self.protocol(Replica::new(config.fit_memory()))
     }
 
-    /// Hosts a ring.
+    /// Hosts a ring. A new member [asks its seeds for a place](rs2p_chord::ChordBuilder::ask_for_place).
     #[cfg(feature = "chord")]
     #[must_use]
     pub fn chord(mut self, config: ChordConfig) -> Self {
@@ -243,7 +243,15 @@ impl NodeBuilder {
     /// # Errors
     /// As [`MeshBuilder::start`].
     pub async fn start(self) -> Result<Node, StartError> {
-        Ok(Node { mesh: self.mesh.start().await? })
+        let mesh = self.mesh;
+        #[cfg(feature = "chord")]
+        let mesh = match self.chord {
+            (None, None) => mesh,
+            (config, options) => {
+                config.unwrap_or_default().ask_for_place(&options.unwrap_or_default(), None, mesh)
+            }
+        };
+        Ok(Node { mesh: mesh.start().await? })
     }
 }
 

@@ -65,6 +65,20 @@ async fn a_plain_dictionary_joins_a_shared_node_of_its_subnet() {
     assert_eq!(chord.get("report").await.unwrap(), Some(1.into()));
 }
 
+#[test]
+fn shared_nodes_divide_their_ring_evenly() {
+    crate::sim::run(1, async |_| {
+        let mut nodes = vec![both().start().await.unwrap()];
+        for _ in 1..8 {
+            nodes.push(both().seeds([nodes[0].address().unwrap()]).start().await.unwrap());
+        }
+        let mut points = Vec::from_iter(nodes.iter().map(|node| node.id().to_words()[0]));
+        points.sort_unstable();
+        let widths = (0..8).map(|at| points[(at + 1) % 8].wrapping_sub(points[at]));
+        assert!(widths.max().unwrap() < u64::MAX / 6, "{points:x?}");
+    });
+}
+
 #[tokio::test]
 async fn nodes_that_differ_in_leasing_report_it() {
     let mut pairs = [Vec::new(), Vec::new()];

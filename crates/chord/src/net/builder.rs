@@ -14,7 +14,6 @@ use rs2p_store::StoreError;
 use thiserror::Error;
 
 use crate::config::{ChordConfig, ChordOptions, Partition};
-use crate::net::place;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 use crate::space::OtherSettings;
@@ -143,7 +142,8 @@ impl ChordBuilder {
 
     /// The nodes that a new member asks for its place in the ring, so that members get equal shares. It then
     /// generates an id there. Without an answer, the id is random. A given or stored id always stays.
-    /// Default: the seeds, if the node [joins](Self::joins) when it starts.
+    /// Default: the seeds, if the node [joins](Self::joins) when it starts. If there are none, a node that searches
+    /// the local network asks there.
     #[must_use]
     pub fn ask_for_place(mut self, nodes: impl IntoIterator<Item = Endpoint>) -> Self {
         self.advisers = Some(nodes.into_iter().collect());
@@ -205,16 +205,8 @@ impl ChordBuilder {
         self.options.mirrors = self.mirrors.unwrap_or(self.options.mirrors);
         self.options.restored = self.restored.unwrap_or(self.options.restored);
         Box::pin(async move {
-            let mut mesh = self.mesh.subnet(self.subnet).shortcut();
-            if self.chord.joins || self.advisers.is_some() {
-                let config =
-                    ChordConfig { joins: false, creates: Some(false), ..self.chord.clone() };
-                let client = Chord::with_options(config, self.options.clone());
-                mesh = mesh.choose_identity(Box::new(|visitor, seeds, address| {
-                    let seeds = self.advisers.unwrap_or(seeds);
-                    Box::pin(place::identity(visitor, client, seeds, address))
-                }));
-            }
+            let mesh = self.mesh.subnet(self.subnet).shortcut();
+            let mesh = self.chord.ask_for_place(&self.options, self.advisers, mesh);
             let chord = Chord::with_options(self.chord, self.options);
             Ok(ChordSocket::new(mesh.host(chord).await.map_err(classify)?))
         })

@@ -8,14 +8,36 @@ use rs2p_mesh::{Handle, MeshBuilder};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
+use crate::config::{ChordConfig, ChordOptions};
 use crate::event::ChordEvent;
 use crate::node::Chord;
 use crate::ring::even_place;
 use crate::space::{Range, distance};
 
+impl ChordConfig {
+    /// Lets a new member ask for its place: the `advisers`, or by default its seeds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ask_for_place(
+        &self,
+        options: &ChordOptions,
+        advisers: Option<Vec<Endpoint>>,
+        mesh: MeshBuilder,
+    ) -> MeshBuilder {
+        if !self.joins && advisers.is_none() {
+            return mesh;
+        }
+        let config = Self { joins: false, creates: Some(false), ..self.clone() };
+        let client = Chord::with_options(config, options.clone());
+        mesh.choose_identity(Box::new(|visitor, seeds, address| {
+            Box::pin(identity(visitor, client, advisers.unwrap_or(seeds), address))
+        }))
+    }
+}
+
 /// Asks the seeds through `client`, a temporary node. `None` if there is nothing to go by.
-pub(super) async fn identity(
-    visitor: MeshBuilder,
+async fn identity(
+    mut visitor: MeshBuilder,
     client: Chord,
     mut seeds: Vec<Endpoint>,
     address: Option<Endpoint>,
@@ -26,6 +48,9 @@ pub(super) async fn identity(
     let index = seeds.iter().position(|seed| Some(seed) == address.as_ref());
     let even = index.map(|index| even_place(index, seeds.len()));
     seeds.retain(|seed| Some(seed) != address.as_ref());
+    if seeds.is_empty() {
+        seeds = visitor.local_nodes().await;
+    }
     if seeds.is_empty() {
         return None;
     }

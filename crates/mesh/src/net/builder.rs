@@ -54,6 +54,9 @@ pub struct MeshBuilder {
     signed: Option<bool>,
     #[cfg(feature = "lan")]
     lan: Option<bool>,
+    /// See [`local_nodes`](Self::local_nodes).
+    #[cfg(feature = "lan")]
+    visitor_labels: Option<Vec<String>>,
     rng_seed: Option<u64>,
     seeds: Vec<Endpoint>,
     limits: Option<Limits>,
@@ -351,6 +354,8 @@ impl MeshBuilder {
             signed: self.signed.or(base.signed),
             #[cfg(feature = "lan")]
             lan: self.lan.or(base.lan),
+            #[cfg(feature = "lan")]
+            visitor_labels: None,
             rng_seed: self.rng_seed.or(base.rng_seed),
             seeds: both(base.seeds, self.seeds),
             limits: self.limits.or(base.limits),

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use mdns_sd::{Receiver, ResolvedService, ScopedIp, ServiceDaemon, ServiceEvent, ServiceInfo};
 use rs2p_base::net::{System, WeakNode};
-use rs2p_base::{NetworkId, NetworkKey, NodeId};
+use rs2p_base::{Endpoint, NetworkId, NetworkKey, NodeId, Time};
 use sha2::{Digest as _, Sha256};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::known_peers::KnownPeer;
 use crate::net::Hosting;
@@ -44,21 +44,58 @@ pub(crate) fn start(node: &MeshSocket, labels: Vec<String>) -> io::Result<()> {
         tracing::warn!("a simulated network has no multicast: give the node seeds");
         return Ok(());
     }
-    let daemon = ServiceDaemon::new().map_err(io::Error::other)?;
-    let service = describe(node.id(), address, &labels).map_err(io::Error::other)?;
-    daemon.register(service).map_err(io::Error::other)?;
-    let found = daemon.browse(SERVICE).map_err(io::Error::other)?;
-    let search = Search { daemon, found, labels };
+    let now = node.node().call(|_, now| now).map_err(io::Error::other)?;
+    let mut service = describe(node.id(), now, address, &labels).map_err(io::Error::other)?;
+    // Its name is unique, and a probe would hide it from nodes that start in the next second.
+    service.set_requires_probe(false);
+    let search = Search::begin(labels).map_err(io::Error::other)?;
+    search.daemon.register(service).map_err(io::Error::other)?;
     tokio::spawn(search.run(node.id(), node.node().downgrade()));
     Ok(())
 }
 
-fn describe(id: NodeId, address: SocketAddr, labels: &[String]) -> mdns_sd::Result<ServiceInfo> {
-    let id = id.to_string();
+/// The addresses of the nodes that share a label, beginning with the one that has run longest.
+///
+/// Without an answer, it ends after one to two seconds. Of nodes that start together, one thus goes first.
+pub(crate) async fn find(labels: Vec<String>) -> io::Result<Vec<Endpoint>> {
+    /// A responder waits up to 120 ms (RFC 6762, 6).
+    const OTHERS: Duration = Duration::from_millis(300);
+    const MAX_FOUND: usize = 256;
+    if System::current().is_simulated() {
+        return Ok(Vec::new());
+    }
+    let mut random = [0];
+    System::current().fill_random(&mut random)?;
+    let mut end = Instant::now() + Duration::from_millis(1_000 + 4 * u64::from(random[0]));
+    let (search, mut found) = (Search::begin(labels).map_err(io::Error::other)?, Vec::new());
+    while found.len() < MAX_FOUND
+        && Instant::now() < end
+        && let Ok(Ok(event)) = timeout_at(end, search.found.recv_async()).await
+    {
+        let ServiceEvent::ServiceResolved(service) = event else { continue };
+        let since = service.get_property_val_str(SINCE).and_then(|it| it.parse::<u64>().ok());
+        found.extend(search.peers(&service).into_iter().map(|peer| (since, peer)));
+        if !found.is_empty() {
+            end = end.min(Instant::now() + OTHERS);
+        }
+    }
+    found.sort_by_key(|(since, peer)| (*since, peer.id));
+    let mut addresses = Vec::from_iter(found.into_iter().map(|(_, peer)| peer.address));
+    addresses.dedup();
+    Ok(addresses)
+}
+
+fn describe(
+    id: NodeId,
+    since: Time,
+    address: SocketAddr,
+    labels: &[String],
+) -> mdns_sd::Result<ServiceInfo> {
+    let (id, since) = (id.to_string(), since.as_millis().to_string());
     // A label of DNS has up to 63 bytes.
     let name = &id[..id.len().min(32)];
     let labels = NETWORK.into_iter().zip(labels);
-    let properties: Vec<_> = labels.chain([(ID, &id)]).collect();
+    let properties: Vec<_> = labels.chain([(ID, &id), (SINCE, &since)]).collect();
     let host = format!("rs2p-{name}.local.");
     if address.ip().is_unspecified() {
         let service = ServiceInfo::new(SERVICE, name, &host, "", address.port(), &properties[..]);
@@ -74,6 +111,11 @@ struct Search {
 }
 
 impl Search {
+    fn begin(labels: Vec<String>) -> mdns_sd::Result<Self> {
+        let daemon = ServiceDaemon::new()?;
+        Ok(Self { found: daemon.browse(SERVICE)?, daemon, labels })
+    }
+
     async fn run(self, own: NodeId, node: WeakNode<Hosting>) {
         /// How often to look whether the node still runs.
         const PAUSE: Duration = Duration::from_secs(1);
@@ -86,23 +128,22 @@ impl Search {
                 Ok(Ok(_)) => continue,
                 Ok(Err(_)) => break,
             };
-            let peers = self.peers(&service, own);
+            let mut peers = self.peers(&service);
+            peers.retain(|peer| peer.id != own);
             let hear_of = |node: &mut Hosting, now| {
                 node.with_mesh(now, |mesh| peers.iter().for_each(|peer| mesh.hear_of(now, peer)));
             };
             // It has just been there.
             let _ = node.call(hear_of);
         }
-        // Others are told that the node has gone.
-        let _ = self.daemon.shutdown();
     }
 
-    /// The addresses of another node, if it belongs to the same network.
-    fn peers(&self, service: &ResolvedService, own: NodeId) -> Vec<KnownPeer> {
+    /// The addresses of a node, if it belongs to the same network.
+    fn peers(&self, service: &ResolvedService) -> Vec<KnownPeer> {
         let id = service.get_property_val_str(ID).and_then(|id| id.parse().ok());
         let mut theirs = NETWORK.iter().filter_map(|name| service.get_property_val_str(name));
         let is_same = theirs.any(|label| self.labels.iter().any(|own| own == label));
-        let Some(id) = id.filter(|id| is_same && *id != own) else { return Vec::new() };
+        let Some(id) = id.filter(|_| is_same) else { return Vec::new() };
         let addresses: BTreeSet<IpAddr> =
             service.get_addresses().iter().map(ScopedIp::to_ip_addr).collect();
         let address = |ip: IpAddr| SocketAddr::new(ip, service.get_port()).into();
@@ -111,8 +152,17 @@ impl Search {
     }
 }
 
+impl Drop for Search {
+    fn drop(&mut self) {
+        // Others are told that an announced node has gone.
+        let _ = self.daemon.shutdown();
+    }
+}
+
 /// The property with the id of the node.
 const ID: &str = "id";
+/// The property with the time of its start, in milliseconds.
+const SINCE: &str = "since";
 /// Addresses of one node that are tried.
 const MAX_ADDRESSES: usize = 4;
 

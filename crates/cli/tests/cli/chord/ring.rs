@@ -197,3 +197,18 @@ fn a_member_needs_the_settings_of_its_ring_and_a_client_follows_them() {
     assert!(refused["error"].as_str().unwrap().contains("same --partition"), "{refused}");
     assert_eq!(client.ask("status")["chord"]["other_rings"][0]["ring_id"], status["ring_id"]);
 }
+
+/// Multicast stays in a network namespace without a route out, in which the test runs itself.
+#[cfg(target_os = "linux")]
+#[test]
+fn members_that_find_each_other_in_the_local_network_divide_the_ring_evenly() {
+    use rs2p_testkit::Namespace;
+    if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
+        return;
+    }
+    let start = |_| Node::start_chord(&["--lan", "--listen", "10.9.0.1:0"]);
+    for node in &mut Vec::from_iter((0..4).map(start)) {
+        let ring = node.ask_until("ring", |it| it["successors"].as_array().unwrap().len() == 3);
+        assert!((0.21..0.29).contains(&ring["share"].as_f64().unwrap()), "{ring}");
+    }
+}

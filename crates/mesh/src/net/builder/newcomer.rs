@@ -27,6 +27,33 @@ impl MeshBuilder {
         self
     }
 
+    /// For a visitor whose node has `lan`: the nodes of the local network, the oldest first.
+    #[doc(hidden)]
+    pub async fn local_nodes(&mut self) -> Vec<Endpoint> {
+        #[cfg(feature = "lan")]
+        if let Some(labels) = self.visitor_labels.take() {
+            // The start of the node reports what is wrong with multicast.
+            return crate::net::lan::find(labels).await.unwrap_or_default();
+        }
+        Vec::new()
+    }
+
+    #[cfg(feature = "lan")]
+    fn lan_labels(&self, subnet: &str) -> Option<Vec<String>> {
+        use std::sync::Arc;
+
+        use rs2p_base::net::{Noise, Tcp, Transport};
+
+        self.lan.filter(|lan| *lan)?;
+        let mut transport = self.transport.clone().unwrap_or_else(|| Arc::new(Tcp));
+        if let Some(key) = self.key.clone() {
+            let noise = Noise::new(transport, key, Identity::generate().ok()?);
+            transport = Arc::new(noise) as Arc<dyn Transport>;
+        }
+        let network = rs2p_base::NetworkId::new(subnet, transport.encryption());
+        Some(crate::net::lan::labels(&network, self.key.as_ref()))
+    }
+
     pub(super) async fn run_chooser(&mut self, subnet: &str) {
         let is_open = self.identity.is_none() && self.id.is_none() && self.listen != Some(None);
         let can_visit = self.transport.as_ref().is_none_or(|it| it.is_shareable());
@@ -43,6 +70,8 @@ impl MeshBuilder {
             #[cfg(feature = "net")]
             revoked: self.revoked.clone(),
             signed: self.signed,
+            #[cfg(feature = "lan")]
+            visitor_labels: self.lan_labels(subnet),
             limits: self.limits,
             mesh: Some(mesh),
             net: self.net.clone(),
