@@ -22,6 +22,7 @@ pub(super) struct Reporter {
     pub(super) is_muted: bool,
     /// The keys that have a value, in the order of the ring.
     known: BTreeMap<Place, Option<Box<Seen>>>,
+    has_warned: bool,
     /// What waits for the reader of a watch.
     queue: Vec<Report>,
     bytes: usize,
@@ -56,7 +57,14 @@ enum Report {
 
 impl Reporter {
     pub(super) fn new(interest: Interest) -> Self {
-        Self { interest, is_muted: false, known: BTreeMap::new(), queue: Vec::new(), bytes: 0 }
+        Self {
+            interest,
+            is_muted: false,
+            known: BTreeMap::new(),
+            has_warned: false,
+            queue: Vec::new(),
+            bytes: 0,
+        }
     }
 
     pub(super) fn wants_values(&self) -> bool {
@@ -207,6 +215,12 @@ impl Reporter {
         if self.known.insert(place, None).is_none() && is_change && !self.is_muted {
             cx.events.push(ChordEvent::Add { key });
         }
+        if self.known.len() >= MANY_KEYS && !mem::replace(&mut self.has_warned, true) {
+            tracing::warn!(
+                "this node holds over {MANY_KEYS} keys in memory, only to report new and deleted ones. If nobody \
+                 reads these events, start the program with --no-events, or drop the stream of events"
+            );
+        }
     }
 
     fn remove(&mut self, cx: &mut Cx<'_>, place: &Place, key: Bytes) {
@@ -273,4 +287,5 @@ fn place(home: NodeId, key: &[u8]) -> Place {
     (home.to_words()[0], key.into())
 }
 
+const MANY_KEYS: usize = 50_000;
 const MAX_QUEUED: usize = 1 << 20;
