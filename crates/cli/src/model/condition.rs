@@ -19,6 +19,8 @@ pub(crate) fn etag(value: &Value) -> String {
             hash.update(Vec::from_iter(digits).as_flattened());
         }
         hash.update(r#""}"#);
+    } else if let Some(text) = value.as_str().filter(|text| json::is_plain(text)) {
+        ["\"", text, "\""].iter().for_each(|it| hash.update(it));
     } else {
         hash.update(json::from_value(value).to_string());
     }
@@ -130,6 +132,7 @@ mod tests {
         let values = [Value::from("7"), Value::from(7), Value::Binary(b"7".to_vec())];
         let [text, number, binary] = values.map(|value| etag(&value));
         assert!(text != number && number != binary && binary != text);
+        assert_eq!(text, hex::encode(&Sha256::digest(r#""7""#)[..16]));
         assert_eq!(binary, hex::encode(&Sha256::digest(r#"{"bin":"37"}"#)[..16]));
     }
 }

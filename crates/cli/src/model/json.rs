@@ -9,7 +9,7 @@ mod escapes;
 mod read;
 
 use rs2p_wire::Value;
-use serde_json::{Value as Json, json};
+use serde_json::{Map, Value as Json, json};
 
 pub(crate) use read::{Reader, reason};
 
@@ -31,6 +31,29 @@ pub(crate) const MAP: &str = "$map";
 
 /// Bytes of a value: no message holds more.
 pub(crate) const MAX_VALUE: usize = 16 << 20;
+
+/// Writes the fields of an object as `serde_json` does, but copies a text that needs no escapes as a whole.
+pub(crate) fn write_fields(fields: &Map<String, Json>, out: &mut Vec<u8>) {
+    for (index, (name, value)) in fields.iter().enumerate() {
+        out.extend((index > 0).then_some(b','));
+        // A vector takes all bytes.
+        let _ = serde_json::to_writer(&mut *out, name);
+        out.push(b':');
+        if let Some(text) = value.as_str().filter(|text| is_plain(text)) {
+            out.reserve(text.len() + 8);
+            [b"\"", text.as_bytes(), b"\""].iter().for_each(|it| out.extend_from_slice(it));
+        } else {
+            let _ = serde_json::to_writer(&mut *out, value);
+        }
+    }
+}
+
+/// Whether JSON has this text without escapes.
+pub(crate) fn is_plain(text: &str) -> bool {
+    // Without an early exit, the compiler uses vector instructions.
+    let escapes = |any, byte: &u8| any | (*byte < b' ') | (*byte == b'"') | (*byte == b'\\');
+    !text.as_bytes().chunks(256).any(|part| part.iter().fold(false, escapes))
+}
 
 /// The bytes of a value that is binary as a whole.
 pub(crate) fn to_binary(json: &Json) -> Option<Vec<u8>> {
@@ -160,6 +183,15 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn fields_are_written_as_serde_json_writes_them(texts in vec("[a\"\\\\\n\u{1f}\u{7f}é ]{0,3}", 0..4)) {
+            let fields = Map::from_iter(texts.into_iter().map(|it| (it.clone(), it.into())));
+            let mut written = b"{".to_vec();
+            write_fields(&fields, &mut written);
+            written.push(b'}');
+            prop_assert_eq!(written, serde_json::to_vec(&fields).unwrap());
+        }
+
         #[test]
         fn what_an_answer_shows_can_be_set_again_bit_by_bit(value in values()) {
             let text = from_value(&value).to_string();

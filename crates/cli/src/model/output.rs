@@ -221,18 +221,25 @@ impl Output {
         if self.json.is_empty() {
             return String::new();
         }
-        to_line(&self.json)
+        let mut line = Vec::with_capacity(128);
+        line.push(b'{');
+        // JSON is UTF-8.
+        String::from_utf8(self.end_line(line)).unwrap_or_default()
     }
 
     /// The line of a call, with its number first.
     pub(crate) fn to_call(&self, call: u64) -> Vec<u8> {
         let mut line = Vec::with_capacity(128);
-        // A vector takes all bytes, and a map with keys of text can always be written.
-        let _ = write!(line, "{{\"call\":{call}");
-        let brace = line.len();
-        let _ = serde_json::to_writer(&mut line, &self.json);
-        line[brace] = b',';
-        line.push(b'\n');
+        // A vector takes all bytes.
+        let _ = write!(line, "{{\"call\":{call},");
+        self.end_line(line)
+    }
+
+    fn end_line(&self, mut line: Vec<u8>) -> Vec<u8> {
+        json::write_fields(&self.json, &mut line);
+        line.extend_from_slice(b"}\n");
+        // Queues count only the length.
+        line.shrink_to(line.len() + 128);
         line
     }
 
