@@ -11,6 +11,8 @@ use crate::message::MAX_PIECE;
 
 pub(super) struct Window {
     size: usize,
+    /// The largest size so far.
+    peak: usize,
     requested: usize,
     /// The shortest round trip in milliseconds, in the previous and in the current period.
     shortest: [Option<u64>; 2],
@@ -50,6 +52,7 @@ impl Window {
     pub(super) fn new(is_alone: bool) -> Self {
         Self {
             size: 4 * Self::MIN,
+            peak: 0,
             requested: 0,
             shortest: [None; 2],
             floor: u64::MAX,
@@ -74,7 +77,7 @@ impl Window {
     }
 
     /// Over one round trip, the window changes by the ratio of the allowed to the measured time, and at most by a
-    /// factor of two.
+    /// factor of two. One that is larger than ever and finds no queue doubles, or a long path would take seconds to fill.
     pub(super) fn on_answer(&mut self, network_time: Time, length: usize, round_trip: Duration) {
         let is_used = self.requested >= self.size / 2;
         self.requested -= length;
@@ -92,12 +95,15 @@ impl Window {
             let Jumps { count, sum } = self.jumps[1];
             self.jumps[1] = Jumps { count: count + 1, sum: sum + jump };
         }
-        let (_, allowed) = self.times();
+        let (empty, allowed) = self.times();
         let step = (length as u64 * allowed.abs_diff(taken) / taken) as usize;
         if taken > allowed {
             self.size = self.size.saturating_sub(step.min(length / 2)).max(Self::MIN);
         } else if is_used {
-            self.size = (self.size + step.min(length)).min(Self::MAX);
+            let explores = self.size >= self.peak && taken <= empty.midpoint(allowed);
+            self.size =
+                (self.size + if explores { length } else { step.min(length) }).min(Self::MAX);
+            self.peak = self.peak.max(self.size);
         }
     }
 
@@ -175,6 +181,19 @@ mod tests {
             window.on_answer(Time::from_secs(0), Window::MIN_PIECE, Duration::from_millis(taken));
         }
         assert_eq!(window.times(), (10, 30));
+    }
+
+    #[test]
+    fn a_new_window_doubles_with_each_round_trip_without_a_queue() {
+        let mut window = Window::new(false);
+        let first = window.size;
+        for _ in 0..first * 15 / Window::MIN_PIECE {
+            while window.requested < window.size {
+                window.on_request(Window::MIN_PIECE);
+            }
+            window.on_answer(Time::from_secs(0), Window::MIN_PIECE, Duration::from_millis(200));
+        }
+        assert_eq!(window.size, 16 * first);
     }
 
     #[test]
