@@ -8,7 +8,7 @@
 //! operations. Each write has a new value. An expiring key has its own lease in etcd, and does not expire during the run.
 //!
 //! Each member of the ring orders the writes of its own range, so the writers share three sequences
-//! of rounds, where etcd has one. A listing asks each owner in turn, and each confirms its answer
+//! of rounds, where etcd has one. A listing asks all owners, and each confirms its answer
 //! with a round.
 
 mod etcd;

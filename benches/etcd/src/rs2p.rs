@@ -44,8 +44,12 @@ impl Rs2p {
         self.0.wait_for(async || self.probe().await).await
     }
 
-    pub(crate) async fn restart_last(&mut self) -> Result<()> {
+    pub(crate) async fn stop_last(&mut self) {
         self.0.stop_last().await;
+    }
+
+    pub(crate) async fn restart_last(&mut self) -> Result<()> {
+        self.stop_last().await;
         self.join().await
     }
 
@@ -53,6 +57,16 @@ impl Rs2p {
         self.connect(self.0.len() - 1).await?.ask(&["unjoin"]).await?;
         self.0.stop_last().await;
         self.0.wait_for(async || self.probe().await).await
+    }
+
+    /// The bytes that the running members have sent since their starts.
+    pub(crate) async fn sent(&self) -> Result<u64> {
+        let mut total = 0;
+        for member in 0..self.0.len() {
+            let status = self.connect(member).await?.ask(&["status"]).await?;
+            total += status.pointer("/traffic/bytes_sent").and_then(Value::as_u64).ok_or("no traffic")?;
+        }
+        Ok(total)
     }
 
     fn command(&self) -> Result<Command> {

@@ -22,7 +22,7 @@ pub(crate) async fn run() -> Result<()> {
     println!("\nCPU time of all members, with values of {SMALL} B:\n");
     println!("| what | {MEMBERS} members, {FEW} keys | {MANY} keys | ratio | 9 members | ratio |");
     println!("| --- | ---: | ---: | ---: | ---: | ---: |");
-    for (index, load) in loads(FEW).iter().enumerate() {
+    for (index, load) in loads(FEW, MEMBERS).iter().enumerate() {
         let [few, many, nine] = [&few, &many, &nine].map(|it| Cost::median(it, index).cpu_micros);
         let (name, keys, members) = (load.name, many / few, nine / few);
         println!(
@@ -31,6 +31,13 @@ pub(crate) async fn run() -> Result<()> {
     }
     let each = (memory - before) / (MANY - FEW);
     println!("\nPeak memory of a member: {} MiB, and {each} B for each further key.", memory >> 20);
+    ring.stop_last().await;
+    load("changes", Verb::Set, 0..MANY, CHANGED).run(&ring).await?;
+    let before = ring.sent().await?;
+    ring.join().await?;
+    sleep(AFTERMATH).await;
+    let sent = (ring.sent().await? - before) as f64 / 1e6;
+    println!("The restart of a member that has missed {CHANGED} writes makes all send {sent:.1} MB.");
     interrupt(&mut ring, load("deletions", Verb::Delete, 0..MANY / 5, MANY / 5)).await
 }
 
@@ -77,23 +84,27 @@ async fn fill_and_measure(ring: &Rs2p, keys: Range<u64>) -> Result<Vec<Vec<Cost>
     load("new keys", Verb::Set, keys.clone(), keys.end - keys.start).run(ring).await?;
     let mut rounds = Vec::new();
     for _ in 0..ROUNDS {
-        rounds.push(run_all(ring, &loads(keys.end)).await?);
+        rounds.push(run_all(ring, &loads(keys.end, ring.servers().len())).await?);
     }
     Ok(rounds)
 }
 
-fn loads(keys: u64) -> [Load; 3] {
+fn loads(keys: u64, members: usize) -> [Load; 3] {
     [
         load("overwrites", Verb::Set, 0..keys, 15_000),
         load("reads", Verb::Get, 0..keys, 15_000),
         load("listings of 100 keys", Verb::List, 0..keys, 1_000),
     ]
+    .map(|load| Load { clients: CLIENTS * members, ..load })
 }
 
 fn load(name: &'static str, verb: Verb, keys: Range<u64>, count: u64) -> Load {
-    Load { name, verb, clients: 48, keys, count, bytes: SMALL }
+    Load { name, verb, clients: CLIENTS * MEMBERS, keys, count, bytes: SMALL }
 }
 
+/// For each member.
+const CLIENTS: usize = 16;
 const FEW: u64 = 100_000;
 const MANY: u64 = 1_000_000;
+const CHANGED: u64 = 100;
 const AFTERMATH: Duration = Duration::from_secs(8);
