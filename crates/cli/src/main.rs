@@ -31,6 +31,9 @@ use crate::model::output::printable;
 use crate::term::stdout;
 use crate::tools::{demo, doctor, inspect, network, salvage};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let result = match settings::parse(env::args_os(), |name| env::var_os(name)) {
         Ok(cli) => run(cli),

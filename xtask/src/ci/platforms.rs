@@ -11,10 +11,10 @@ pub(super) fn check(workspace: &Workspace, target: &str, packages: &str) -> Verd
     };
     let line = format!("cargo check --locked --keep-going --target {target} {packages}");
     let mut step = Step::new(target, &line).env("RUSTC", rustc).env("RUSTFLAGS", "-D warnings");
-    // The build scripts of ring and liblzma need a C compiler for the target. A check links nothing,
+    // The build scripts of ring, liblzma and mimalloc need a C compiler for the target. A check links nothing,
     // and cargo skips a build script if the configuration describes its library.
     let ring = workspace.locked_version("ring").ok_or("no ring in Cargo.lock")?;
-    for library in [&format!("ring_core_{}_", ring.replace('.', "_")), "lzma"] {
+    for library in [&format!("ring_core_{}_", ring.replace('.', "_")), "lzma", "mimalloc"] {
         step = step.arg("--config").arg(format!("target.{target}.{library}.rustc-link-lib = []"));
     }
     // That of blake3 describes no library. It compiles no C if it sees the variable of its feature `pure`.
