@@ -9,8 +9,8 @@ use std::time::Duration;
 use rs2p_base::NetworkKey;
 use rs2p_base::net::{StreamConfig, sim};
 use rs2p_chord::{
-    Acknowledgement, ChordBuilder, ChordError, ChordEvent, ChordSocket, ChordStartError, ReadError,
-    Refusal, Signed, Unavailable, WriteError,
+    Acknowledgement, ChordBuilder, ChordConfig, ChordError, ChordEvent, ChordSocket,
+    ChordStartError, ReadError, Refusal, Signed, Slot, Table, Unavailable, WriteError,
 };
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
@@ -357,4 +357,28 @@ fn members_and_clients_are_ready_or_report_a_wrong_key() {
             timeout(DEADLINE, ready(key.clone(), joins)).await.unwrap().unwrap();
         }
     });
+}
+
+#[test]
+fn a_listing_asks_its_owners_together_as_far_as_the_limit_of_operations_permits() {
+    let [few, many] = [2, 100].map(|max_operations| {
+        sim::run(1, async move |_| {
+            let config = ChordConfig { max_operations, ..ChordConfig::default() };
+            let ring = ring_of(6, || ChordSocket::builder().chord_config(config.clone())).await;
+            let mut expected = Vec::from_iter((0..60).map(|number| format!("app/{number}")));
+            for key in &expected {
+                ring[0].set(key, 1).await.unwrap();
+            }
+            tokio::time::sleep(DEADLINE).await;
+            let begin = tokio::time::Instant::now();
+            let (mut keys, mut found) = (ring[0].keys_with("app/"), Vec::new());
+            while let Some(key) = keys.next().await {
+                found.push(key.unwrap());
+            }
+            expected.sort_by_key(|key| Slot::of(Table::HOME, key.as_bytes()));
+            assert_eq!(found, expected);
+            begin.elapsed()
+        })
+    });
+    assert!(2 * many < few, "{many:?} and {few:?}");
 }

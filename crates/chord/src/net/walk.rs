@@ -75,8 +75,11 @@ pub struct Keys {
     ready: VecDeque<Bytes>,
     next: Next,
     /// The requests for the keys at `next`, and at later points where a range probably begins.
-    listings: BTreeMap<NodeId, JoinSet<Result<ChordEvent, ChordError>>>,
+    listings: BTreeMap<NodeId, Listing>,
 }
+
+/// One request. It ends with `None` if it has to wait for its turn.
+type Listing = JoinSet<Result<Option<ChordEvent>, ChordError>>;
 
 /// Where an iteration continues.
 #[derive(Debug)]
@@ -98,11 +101,17 @@ impl Keys {
     }
 
     /// Starts the request for the keys at a point, unless it is in progress.
-    fn ask(&mut self, from: NodeId) -> &mut JoinSet<Result<ChordEvent, ChordError>> {
+    fn ask(&mut self, from: NodeId, is_ahead: bool) -> &mut Listing {
         self.listings.entry(from).or_insert_with(|| {
             let (socket, prefix) = (self.socket.clone(), self.prefix.clone());
             let list = async move {
-                socket.request(|chord, cx| chord.list_prefix(cx, prefix, Some(from))).await
+                if is_ahead && socket.chord.read(Chord::is_busy)? {
+                    return Ok(None);
+                }
+                socket
+                    .request(|chord, cx| chord.list_prefix(cx, prefix, Some(from)))
+                    .await
+                    .map(Some)
             };
             let mut task = JoinSet::new();
             task.spawn_on(list, self.socket.mesh().node().runtime());
@@ -115,7 +124,7 @@ impl Keys {
         let successors = |chord: &Chord| Some(chord.ring()?.successors().to_vec());
         if let Ok(Some(successors)) = self.socket.chord.read(successors) {
             for id in successors.into_iter().take(AHEAD).chain([self.socket.id()]) {
-                self.ask(id);
+                self.ask(id, true);
             }
         }
     }
@@ -137,10 +146,14 @@ impl Stream for Keys {
                 Next::At(from) => from,
                 Next::End => return Poll::Ready(None),
             };
-            let part = ready!(self.ask(from).poll_join_next(cx));
+            let part = ready!(self.ask(from, false).poll_join_next(cx));
             self.listings.retain(|point, _| *point > from);
+            if matches!(part, Some(Ok(Ok(None)))) {
+                continue;
+            }
             self.next = Next::End;
-            let Some(ChordEvent::Listed { result, .. }) = part.map(outcome).transpose()? else {
+            let part = part.map(outcome).transpose()?.flatten();
+            let Some(ChordEvent::Listed { result, .. }) = part else {
                 return Poll::Ready(Some(Err(Stopped.into())));
             };
             let (keys, next) = result.map_err(ChordError::from)?;

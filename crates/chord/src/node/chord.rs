@@ -152,6 +152,12 @@ impl Chord {
         });
     }
 
+    /// Whether a further operation would take the second half of those that may be in progress.
+    #[cfg(feature = "plain")]
+    pub(crate) fn is_busy(&self) -> bool {
+        self.node.client.len() >= self.config.max_operations / 2
+    }
+
     /// Calls the modules. Their events and timers take effect in [`Protocol::flush`].
     pub(super) fn enter<R>(
         &mut self,
