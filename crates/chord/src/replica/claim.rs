@@ -516,10 +516,11 @@ impl Claim {
             self.wait.ticks = 0;
             self.has_progressed = true;
         }
+        // The reports are older than what the replicas have fetched in the last pass.
+        let has_sent = self.step() == Step::Prefetch && self.passes > 0 && self.proposer.head() > 0;
         let (mut unfinished, mut has_copy) = (Vec::new(), false);
         for (id, report) in self.proposer.reports().0 {
-            // The reports are older than what the replicas have fetched in the last pass.
-            let is_empty = report.head == 0 && (self.passes == 0 || self.step() == Step::Fetch);
+            let is_empty = report.head == 0 && !has_sent;
             if is_empty || acceptor.pull(cx, out, store, id, self.range(), report.head) {
                 has_copy |= id != cx.id && report.head > 0;
                 continue;

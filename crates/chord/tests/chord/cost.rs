@@ -1,10 +1,11 @@
 //! The cost of writes, listings, changes of members, and an idle ring. `--nocapture` shows the measurements.
 
-use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordStatus, Slot, Table, WriteError};
+use rs2p_chord::{
+    Chord, ChordConfig, ChordEvent, ChordOptions, ChordStatus, Slot, Table, WriteError,
+};
 use rs2p_simnet::{Crash, Effect, NodeSet, Rule};
 use rs2p_wire::Value;
 
-use crate::chord::disks;
 use crate::chord::majorities::consistency;
 use crate::chord::network::{Net, SECOND, both_modes};
 
@@ -55,7 +56,15 @@ fn idle_traffic_does_not_grow_with_the_keys() {
 fn the_traffic_of_a_restart_follows_the_changed_keys() {
     for config in both_modes() {
         let [few, many] = [2_000, 12_000].map(|keys| {
-            let (mut net, members) = disks::ring(3, 1, &config);
+            // Mirrors are single copies, which the others write again while their owner is away.
+            let (mut net, mut options) = (Net::new(1), ChordOptions::default());
+            options.mirrors = false;
+            net.paged = Some(options);
+            for _ in 0..3 {
+                net.join(&config);
+                net.run_for(10 * SECOND);
+            }
+            let members = net.ring();
             net.write_all(members[0], keys, 0);
             net.run_for(30 * SECOND);
             net.sim.crash(members[2], Crash::Process);

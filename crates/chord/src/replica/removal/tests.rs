@@ -26,7 +26,7 @@ fn a_page_whose_horizons_are_not_trusted_completes_no_transfer() {
     with_cx(|mut cx| {
         let cx = &mut cx;
         let (mut replica, range) = (Replica::default(), Range { from: cx.id, to: cx.id });
-        replica.acceptor.pull(cx, &mut replica.outbox, ZERO, range, 1);
+        replica.acceptor.pull(cx, &mut replica.outbox, &replica.store, ZERO, range, 1);
         let Some((_, ReplicaMessage::ListChanges { number, .. })) = replica.outbox.pop_front()
         else {
             unreachable!()
@@ -34,7 +34,7 @@ fn a_page_whose_horizons_are_not_trusted_completes_no_transfer() {
         let (changes, horizons) = (Vec::new(), Some(purged().list(range)));
         let page = ReplicaMessage::Changes { number, changes, until: 1, is_last: true, horizons };
         replica.on_message(cx, &mut Peers::default(), ZERO, page);
-        assert!(!replica.acceptor.pull(cx, &mut replica.outbox, ZERO, range, 1));
+        assert!(!replica.acceptor.pull(cx, &mut replica.outbox, &replica.store, ZERO, range, 1));
     });
 }
 
