@@ -17,7 +17,7 @@
 //! | --- | --- | --- |
 //! | a frame in the log | each write. A thread writes all waiting changes together | one sequential write and one sync |
 //! | a *checkpoint* moves the log into the database | the log is three quarters full, a write does not fit, over 128 large values are removed, or the file is closed | one transaction |
-//! | a *pass* moves deferred changes into their buckets | they reach a third of the entries or bytes, or 6 MiB of keys; a sixteenth after a minute without writes | 1 to 8 MiB of buckets with each checkpoint, or 32 if it falls behind |
+//! | a *pass* moves deferred changes into their buckets | they reach a third of the entries or bytes, or 6 MiB of keys; a sixteenth after a minute without writes | 1 to 8 MiB of buckets with each checkpoint. If it falls behind, each write is followed by one |
 //!
 //! A checkpoint rewrites a bucket only if that gets many changes, or the database has less than 1
 //! MiB. It *defers* the others: it appends them to pages of their own, and keeps their keys in
@@ -213,7 +213,7 @@ impl Current {
         let is_pending = self.is_passing();
         let (mut writing, view) = (self.writing(), self.view());
         let mut is_due = !writing.log.has_room(LOG_BYTES / 4)
-            || load != Load::Busy && is_pending
+            || is_pending && (load != Load::Busy || is_behind(&view))
             || load == Load::Idle && !view.recent.is_empty();
         if looks && view.state.counts.heavy > 0 {
             for key in view.recent.keys().filter(|key| key.starts_with(&[ENTRY])) {
@@ -365,6 +365,12 @@ fn needs_pass(view: &View, part: u64) -> Result<bool, redb::Error> {
     Ok(view.deferred.len() as u64 > view.state.counts.entries / part
         || view.state.chunk_bytes() > view.tables.size()? / part
         || view.deferred.memory() > DEFERRED_MEMORY)
+}
+
+/// Whether a pass is slower than new changes. Removals fill the log slowly, so they bring few checkpoints. Once nothing can
+/// be deferred, a single one would rewrite all buckets.
+fn is_behind(view: &View) -> bool {
+    view.deferred.memory() > DEFERRED_MEMORY + DEFERRED_MEMORY / 4
 }
 
 fn tagged(tag: u8, key: &[u8]) -> Vec<u8> {

@@ -9,7 +9,6 @@ use std::ops::Bound::{Included, Unbounded};
 
 use redb::{ReadTransaction, ReadableTable as _, TableDefinition, WriteTransaction};
 
-use super::DEFERRED_MEMORY;
 use super::deferred::{self, CHUNKS, Chunks};
 use super::op::Op;
 use super::tree::{Counts, Editor};
@@ -89,11 +88,8 @@ pub(super) fn write(
     let (mut state, mut chunks) = (view.state, Chunks::default());
     // The pass has to outrun new changes.
     let bytes: usize = changes.iter().map(|(key, value)| size(key, *value)).sum();
-    let mut budget = (8 * bytes).clamp(LEAST_STEP, GREATEST_STEP);
-    // Removals have few bytes. Once nothing can be deferred, a single checkpoint would rewrite all buckets.
-    if view.deferred.memory() > DEFERRED_MEMORY + DEFERRED_MEMORY / 4 {
-        budget = 4 * GREATEST_STEP;
-    }
+    let least = if super::is_behind(view) { GREATEST_STEP } else { LEAST_STEP };
+    let mut budget = (8 * bytes).clamp(least, GREATEST_STEP);
     let mut next = Some(Vec::new());
     while let Some(from) = next {
         let cursor = progress.pass.as_ref().filter(|_| budget > 0).map(|it| (&it.0).max(&from));
