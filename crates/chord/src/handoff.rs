@@ -29,6 +29,8 @@ pub(crate) struct Handoff {
     window: Window,
     /// Whether the last offer was late for another reason than a range that is not ready.
     is_congested: bool,
+    /// Since the start of this node.
+    heartbeats: u32,
     /// Heartbeats since this node has withdrawn from the ring.
     withdrawn: Option<u32>,
     /// Records that were dropped since the last pause. Without one, other work would wait for all of them.
@@ -47,6 +49,7 @@ struct Offer {
 impl Handoff {
     /// A node that has withdrawn will probably return, or is still a replica, so it rarely offers its records.
     pub(crate) fn on_heartbeat(&mut self, has_withdrawn: bool) {
+        self.heartbeats = self.heartbeats.saturating_add(1);
         self.withdrawn = has_withdrawn.then(|| self.withdrawn.unwrap_or(0).wrapping_add(1));
         if self.withdrawn.is_none_or(|heartbeats| heartbeats.is_multiple_of(WITHDRAWN_EVERY)) {
             self.begin();
@@ -93,7 +96,12 @@ impl Handoff {
         if !self.can_offer() || peers.members().next().is_none() {
             return;
         }
-        let kept = replica.kept();
+        let mut kept = replica.kept();
+        // An idle owner notices the restart of a replica with its next heartbeat. With availability, another group may
+        // lack the records.
+        if self.heartbeats < 2 && cx.config.partition == Partition::Consistency {
+            kept.extend(replica.remembered(cx.id));
+        }
         while self.can_offer()
             && let Some((rest, after)) = self.pass.take()
         {

@@ -25,6 +25,15 @@ impl Replica {
         self.acceptor.promises.at(me).groups().any(|it| it.contains(me) && it.replicas.len() > 1)
     }
 
+    /// The ranges whose last groups include this node, unless it leaves. After a restart, it is about to replicate them again.
+    pub(crate) fn remembered(&self, me: NodeId) -> Vec<Range> {
+        let mut promises = self.acceptor.promises.report(Range::WHOLE);
+        promises.retain(|(_, it)| {
+            !self.acceptor.has_left && it.committed.as_ref().is_some_and(|group| group.contains(me))
+        });
+        promises.into_iter().map(|(range, _)| range).collect()
+    }
+
     /// Whether a record has reached a new group with a claim, so that this node need not offer it.
     pub(crate) fn has_passed_on(&self, slot: Slot, held: Held<'_>) -> bool {
         let granted = (!self.acceptor.has_left).then(|| self.granted_epoch(slot.point()));

@@ -87,6 +87,21 @@ fn the_traffic_of_a_restart_follows_the_changed_keys() {
 }
 
 #[test]
+fn a_member_that_restarts_at_once_offers_no_record_to_an_idle_ring() {
+    let (mut net, members) = crate::chord::disks::ring(3, 1, &consistency());
+    net.write_all(members[0], 3_000, 0);
+    for node in &members {
+        net.run_for(30 * SECOND);
+        let [_, bytes] = traffic(&mut net, |net| {
+            net.sim.crash(*node, Crash::Process);
+            net.restart(*node, &consistency(), &net.disks[node].saved.clone());
+            net.run_for(20 * SECOND);
+        });
+        assert!(bytes < 150_000.0, "{bytes} bytes");
+    }
+}
+
+#[test]
 fn a_node_writes_more_than_a_thousand_keys_per_second() {
     let mut net = Net::settled(3, 1, &ChordConfig::default());
     let (node, begin) = (net.ring()[0], net.sim.elapsed());
