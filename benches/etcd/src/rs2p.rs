@@ -64,7 +64,10 @@ impl Rs2p {
         let mut total = 0;
         for member in 0..self.0.len() {
             let status = self.connect(member).await?.ask(&["status"]).await?;
-            total += status.pointer("/traffic/bytes_sent").and_then(Value::as_u64).ok_or("no traffic")?;
+            total += status
+                .pointer("/traffic/bytes_sent")
+                .and_then(Value::as_u64)
+                .ok_or("no traffic")?;
         }
         Ok(total)
     }

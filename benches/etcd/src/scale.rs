@@ -37,7 +37,9 @@ pub(crate) async fn run() -> Result<()> {
     ring.join().await?;
     sleep(AFTERMATH).await;
     let sent = (ring.sent().await? - before) as f64 / 1e6;
-    println!("The restart of a member that has missed {CHANGED} writes makes all send {sent:.1} MB.");
+    println!(
+        "The restart of a member that has missed {CHANGED} writes makes all send {sent:.1} MB."
+    );
     interrupt(&mut ring, load("deletions", Verb::Delete, 0..MANY / 5, MANY / 5)).await
 }
 
