@@ -181,6 +181,6 @@ impl Node {
 
     /// A node that has not been dialled yet may well be running.
     fn is_half_dead(&self, group: &[NodeId]) -> bool {
-        2 * group.iter().filter(|id| self.peers.reach(**id) == Reach::Dead).count() >= group.len()
+        2 * group.iter().filter(|id| self.peers.is_missing(**id)).count() >= group.len()
     }
 }

@@ -346,7 +346,7 @@ impl Standing {
         });
         let mut ids: Vec<_> = self.present.keys().copied().collect();
         for id in groups.reached.iter().chain(&groups.blocked).flatten() {
-            if *id != cx.id && peers.reach(*id) == Reach::Dead && !ids.contains(id) {
+            if *id != cx.id && peers.is_missing(*id) && !ids.contains(id) {
                 ids.push(*id);
             }
         }

@@ -241,8 +241,14 @@ impl Planner {
             let is_failing = |id: &&NodeId| peers.is_failing(**id) && peers.answers(**id);
             group.iter().filter(is_failing).count() > group.len() / 2
         };
-        let may_vote = cx.config.partition == Partition::Availability && !self.has_recalled_in_vain;
-        if may_vote && self.blocking.iter().any(has_withdrawn) || self.blocked >= Some(STALLED) {
+        let asks_at_once = match cx.config.partition {
+            Partition::Availability => {
+                !self.has_recalled_in_vain && self.blocking.iter().any(has_withdrawn)
+            }
+            // A sick voter can delay a claim, but this one takes no range out of service.
+            Partition::Consistency => owner.is_none() && self.owners.is_empty(),
+        };
+        if asks_at_once || self.blocked >= Some(STALLED) {
             claim.recalled = self.blocking.concat();
         }
         Some(claim)

@@ -423,3 +423,28 @@ fn a_restarted_owner_that_has_waited_for_a_dial_counts_its_own_disk_at_once() {
     assert!(time < 3 * SECOND, "{time:?}");
     assert_eq!(net.chord(ring[0]).status().counts.forced, 0);
 }
+
+#[test]
+fn an_owner_that_restarts_behind_a_cut_makes_way_before_its_dials_have_failed() {
+    let (mut net, ring, config) = ring(7, 5);
+    let _cut = net.sim.partition_between(&ring[..1], &ring[2..5]);
+    restart(&mut net, ring[0], &config);
+    time_until(&mut net, |net| net.chord(ring[0]).ring().is_some());
+    let time = time_until(&mut net, |net| net.chord(ring[0]).ring().is_none());
+    assert!(time < SECOND * 3 / 2, "{time:?}");
+    net.set(ring[1], "key", 1).unwrap();
+}
+
+#[test]
+fn a_member_without_a_lease_asks_a_withdrawn_replica_for_its_vote_at_once() {
+    let (mut net, ring, config) = ring(7, 3);
+    net.disks.get_mut(&ring[2]).unwrap().write_delay = SECOND * 11 / 10;
+    net.sim.crash(ring[0], Crash::Process);
+    net.sim.crash(ring[1], Crash::Process);
+    net.run_for(20 * SECOND);
+    assert!(net.chord(ring[2]).ring().is_none());
+    restart(&mut net, ring[0], &config);
+    time_until(&mut net, |net| net.chord(ring[0]).ring().is_some());
+    let time = time_until(&mut net, |net| net.chord(ring[0]).lease().is_some());
+    assert!(time < 6 * SECOND, "{time:?}");
+}

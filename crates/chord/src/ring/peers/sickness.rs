@@ -8,7 +8,7 @@ use super::{Peer, Peers, Reach, Revision, is_quiet, last_heard};
 use crate::config::ChordConfig;
 use crate::context::Cx;
 use crate::ring::message::{RING, RingMessage};
-use crate::timeouts::{LATE, RECENT, STALLED};
+use crate::timeouts::{GRACE, LATE, RECENT, STALLED};
 
 impl Peers {
     /// Whether a peer has announced only an earlier revision.
@@ -64,6 +64,12 @@ impl Peers {
     /// Whether a peer answers, even if it has withdrawn.
     pub(crate) fn answers(&self, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.is_admitted() && !peer.is_suspect())
+    }
+
+    /// Whether a node is dead, or its dial is so late that a witness may know better.
+    pub(crate) fn is_missing(&self, id: NodeId) -> bool {
+        self.reach(id) == Reach::Dead
+            || self.is_dialling(id) && self.dials.get(&id).is_some_and(|it| it.ticks >= GRACE)
     }
 
     /// Some revised members, beginning with those that replicate this node's range.
