@@ -146,9 +146,9 @@ impl Schedule {
                 return;
             }
         }
-        // Pages that deletions have freed meanwhile are no part of the index.
+        // Pages that writes or deletions have left free meanwhile are no part of the index.
         let occupied = self.sweep.take().map_or(after.occupied, |sweep| sweep.occupied);
-        if after.occupied >= occupied - occupied / 64 {
+        if after.occupied.abs_diff(occupied) <= occupied / 64 {
             self.last = Some(after);
         }
     }
@@ -201,6 +201,14 @@ mod tests {
         assert!(!schedule.is_due(usage(160, 100), Load::Busy, at(4)));
         assert!(schedule.is_due(usage(160, 100), Load::Quiet, at(4)));
         assert!(schedule.is_due(usage(160, 150), Load::Busy, at(5)));
+    }
+
+    #[test]
+    fn a_compaction_during_which_the_store_has_grown_is_repeated() {
+        let (mut schedule, at) = (Schedule::default(), clock());
+        schedule.sweep(usage(80, 50)).unwrap().0.stage = Sweep::WRITTEN + Sweep::WAIT;
+        schedule.on_step(usage(140, 100), usage(140, 100), at(0), at(1));
+        assert!(!schedule.is_sweeping() && schedule.is_due(usage(140, 100), Load::Quiet, at(1)));
     }
 
     #[test]
