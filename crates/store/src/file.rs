@@ -209,10 +209,21 @@ impl StoreFile {
         }
     }
 
-    /// Whether the path still leads to this file. Other systems have no stable way to find out.
+    /// Whether the path still leads to this file, which other systems only show by its lock.
+    ///
+    /// Where a deleted file keeps its name until it is closed, as on FAT, that name gives an error.
     #[cfg(not(unix))]
-    pub(crate) fn is_at(&self, _path: &Path) -> io::Result<Option<bool>> {
-        Ok(Some(true))
+    #[expect(clippy::unused_self, reason = "it holds the lock")]
+    pub(crate) fn is_at(&self, path: &Path) -> io::Result<Option<bool>> {
+        let found = match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            found => Lock(found?),
+        };
+        match found.0.try_lock_shared() {
+            Ok(()) => Ok(Some(false)),
+            Err(TryLockError::WouldBlock) => Ok(Some(true)),
+            Err(TryLockError::Error(error)) => Err(error),
+        }
     }
 }
 

@@ -226,7 +226,7 @@ fn entries(store: &Store) -> Entries {
 fn aside(path: &Path) -> PathBuf {
     let mut name = path.file_name().unwrap().to_owned();
     name.push(".damaged-1");
-    path.canonicalize().unwrap_or_else(|_| path.to_owned()).with_file_name(name)
+    path.parent().unwrap().canonicalize().unwrap().join(name)
 }
 
 #[test]

@@ -271,6 +271,7 @@ async fn written_anew(bench: &Bench) {
     in_time(again).await;
 }
 
+#[cfg(unix)] // On Windows, the lock forbids that.
 #[tokio::test]
 async fn a_file_that_is_written_over_is_written_anew_with_all_that_the_node_knows() {
     let bench = Bench::new().await;
@@ -294,6 +295,21 @@ async fn a_file_that_is_written_over_is_written_anew_with_all_that_the_node_know
     assert_eq!(file.identity.unwrap().id(), identity(1).id());
 }
 
+#[tokio::test]
+async fn a_store_that_is_moved_away_is_written_again_when_its_place_is_free() {
+    let bench = Bench::new().await;
+    let path = path(bench.directory.path());
+    std::fs::rename(&path, path.with_extension("moved")).unwrap();
+    std::fs::write(&path, "a letter to a friend").unwrap();
+    bench.call(|notes| notes.write("a", "1"));
+    in_time(bench.follower.save()).await.unwrap_err();
+    assert_eq!(std::fs::read_to_string(&path).unwrap(), "a letter to a friend");
+    std::fs::remove_file(&path).unwrap();
+    written_anew(&bench).await;
+    assert_eq!(bench.reopen().await.records.len(), 1);
+}
+
+#[cfg(unix)] // On Windows, the lock forbids writing over it.
 #[tokio::test]
 async fn another_file_that_is_put_in_place_of_the_store_is_reported_and_left_alone() {
     let bench = Bench::new().await;
