@@ -31,6 +31,7 @@ impl Browser {
         command.args(["--disable-background-networking", "--disable-component-update"]);
         command.arg("--disable-sync");
         // It refuses to run as root with its sandbox.
+        #[cfg(unix)]
         if nix::unistd::geteuid().is_root() {
             command.arg("--no-sandbox");
         }

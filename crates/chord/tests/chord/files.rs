@@ -1,10 +1,9 @@
 //! A member whose values are in its file.
 #![cfg(feature = "net")]
 
-use std::fs;
 use std::path::Path;
 
-use rs2p_chord::{Chord, ChordConfig, ChordOptions, ChordSocket, StoreError, Table, Value};
+use rs2p_chord::{Chord, ChordConfig, ChordOptions, ChordSocket, Table, Value};
 use rs2p_mesh::{Changeset, Context, Durability, Durable, MeshSocket, Protocol, Received, Stored};
 
 fn uncached() -> ChordOptions {
@@ -90,19 +89,21 @@ async fn values_stay_when_the_file_becomes_a_shared_one() {
 #[cfg(unix)]
 #[tokio::test]
 async fn a_file_that_is_overwritten_is_left_alone_until_a_restart() {
+    use rs2p_chord::StoreError;
+
     let directory = tempfile::tempdir().unwrap();
     let (path, copy) = (directory.path().join("store"), directory.path().join("copy"));
     let node = filled(&path).await;
     node.mesh().backup(&copy).await.unwrap();
     node.set("later", value(0)).await.unwrap();
     node.mesh().save().await.unwrap();
-    let backup = fs::read(&copy).unwrap();
-    fs::write(&path, &backup).unwrap();
+    let backup = std::fs::read(&copy).unwrap();
+    std::fs::write(&path, &backup).unwrap();
     assert!(node.set("unsaved", value(1)).await.is_err());
     let mut problems = node.store_problems();
     problems.wait_for(|it| matches!(it.as_deref(), Some(StoreError::Lost { .. }))).await.unwrap();
     assert!(node.mesh().save().await.is_err());
-    assert!(fs::read(&path).unwrap() == backup);
+    assert!(std::fs::read(&path).unwrap() == backup);
 }
 
 const KEYS: u8 = 8;

@@ -6,14 +6,13 @@ mod reach;
 mod transfer;
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Output, Stdio};
 
 use rs2p_testkit::{Process, until};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::node::{Node, output, reserved_address, rs2p};
+use crate::node::{Node, output, reserved_address};
 
 /// Runs a command of the same user: its exit status and what it prints.
 fn run(node: &Node, args: &[&str]) -> (Option<i32>, String, String) {
@@ -237,6 +236,7 @@ fn rs2p_in(node: &Node, directory: &TempDir, args: &[&str]) -> Output {
 fn a_client_speaks_json_lines_over_the_socket() {
     #[cfg(unix)]
     {
+        use std::io::{BufRead as _, BufReader, Write as _};
         use std::os::unix::fs::PermissionsExt as _;
         use std::os::unix::net::UnixStream;
         let mut node = Node::start_sync(&[]);
@@ -260,7 +260,7 @@ fn a_client_speaks_json_lines_over_the_socket() {
         stream.write_all(b"quit\n").unwrap();
         assert_eq!(next(), json!({ "reply": "quit" }));
         assert_eq!(node.ask("len")["len"], 3);
-        let left = rs2p(&TempDir::new().unwrap(), &["status"]).output().unwrap();
+        let left = crate::node::rs2p(&TempDir::new().unwrap(), &["status"]).output().unwrap();
         assert_eq!(left.status.code(), Some(3), "other users have nodes of their own");
     }
 }

@@ -78,7 +78,7 @@ fn misname(contact: &mut Value, rng: &mut Xoshiro256PlusPlus) {
         && let Some(id) = parts.first_mut()
         && rng.random()
     {
-        *id = Value::Binary((0..NodeId::BYTES).map(|_| rng.random()).collect());
+        *id = Value::Binary((0..NodeId::BYTES).map(|_| rng.random::<u8>()).collect());
     }
 }
 

@@ -1,12 +1,12 @@
 //! A dictionary that is kept in a file.
 
 use std::fs;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::node::{Node, output, rs2p};
+use crate::node::{Node, output};
 
 struct File {
     _directory: TempDir,
@@ -140,9 +140,9 @@ fn a_disk_that_is_full_is_told_by_writes_by_status_and_at_the_end() {
     let file = File::new();
     let directory = TempDir::new().unwrap();
     // A shell that lets no file grow beyond 2 MB stands between.
-    let node = rs2p(&directory, &["sync", "--json", "--store", &file.path]);
+    let node = crate::node::rs2p(&directory, &["sync", "--json", "--store", &file.path]);
     let limited = "trap '' XFSZ; ulimit -f 4000; exec \"$0\" \"$@\"";
-    let mut shell = Command::new("sh");
+    let mut shell = std::process::Command::new("sh");
     shell.args(["-c", limited]);
     let large = "x".repeat(900_000);
     let script = format!(
