@@ -83,9 +83,10 @@ impl Home {
             return places.without_socket(request, name);
         }
         let home = places.claim(request).map_err(|error| {
-            let text =
-                format!("cannot prepare the node's folder: {error}. Use --memory to do without");
-            Error::failed(text)
+            Error::failed(format!(
+                "cannot prepare the node's folder: {error}. Check the owner and the permissions of \
+                 that path. Only a node that needs no store can use --memory instead"
+            ))
         })?;
         home.ok_or_else(|| {
             let name = request.name.unwrap_or(request.start.network);

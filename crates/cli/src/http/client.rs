@@ -188,14 +188,15 @@ fn read_token(access: &Access) -> Result<String, Error> {
     if let Some(path) = &access.token_file {
         return Ok(token::read(path)?.swap_remove(0).secret);
     }
-    let token = std::env::var(TOKEN).unwrap_or_default().trim().to_owned();
-    if token.is_empty() {
+    // As in a file, its rights can follow it.
+    let line = std::env::var(TOKEN).unwrap_or_default();
+    let Some(token) = line.split_whitespace().next() else {
         return Err(Error::usage(format!(
             "a node at a URL needs its token: give --token-file FILE, or set {TOKEN}. `rs2p status` on \
              its machine shows the file"
         )));
-    }
-    Ok(token)
+    };
+    Ok(token.to_owned())
 }
 
 fn connector(authorities: Option<&Path>) -> Result<TlsConnector, Error> {

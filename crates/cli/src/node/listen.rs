@@ -41,6 +41,7 @@ impl Listening {
         if options.transport == crate::config::options::TransportName::Iroh {
             return Self { address, port: KeptPort::default(), announced: None };
         }
+        warn_of_a_local_name(&address).await;
         let is_on_all = matches!(address, Endpoint::Socket(it) if it.ip().is_unspecified());
         let may_widen = options.key.is_some() && !options.node.is_listen_given && !is_client;
         let mut announced = None;
@@ -71,6 +72,23 @@ impl Listening {
             node.wait_for(|node, _| (node.mesh().peer_count() > 0).then_some(())).await.is_ok()
         });
         Ok(())
+    }
+}
+
+/// Debian, for example, gives a machine's own name the address 127.0.1.1.
+async fn warn_of_a_local_name(listen: &Endpoint) {
+    if !matches!(listen, Endpoint::Name(..)) || is_loopback(listen) {
+        return;
+    }
+    let addresses = resolve(listen).await.unwrap_or_default();
+    if let Some(first) = addresses.first()
+        && addresses.iter().all(|it| it.ip().is_loopback())
+    {
+        tracing::warn!(
+            "--listen {listen} means {first} here, which other machines cannot reach: give this \
+             machine's IP address, or 0.0.0.0:{}",
+            listen.port()
+        );
     }
 }
 

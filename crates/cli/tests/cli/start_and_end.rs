@@ -243,3 +243,12 @@ fn a_host_name_that_cannot_be_resolved_is_reported() {
     );
     assert!(problem["problem"].is_string());
 }
+
+#[test]
+fn an_unusable_folder_is_to_be_repaired_and_not_to_be_given_up() {
+    let home = tempfile::TempDir::new().unwrap();
+    std::fs::create_dir_all(home.path().join("rs2p/ring/lock")).unwrap();
+    let done = super::node::rs2p(&home, &["chord", "--name", "ring"]).output().unwrap();
+    let errors = String::from_utf8_lossy(&done.stderr);
+    assert!(!done.status.success() && errors.contains("Check the owner"), "{errors}");
+}

@@ -116,7 +116,9 @@ fn a_mistake_gets_its_remedy_and_never_shows_the_token() {
         assert_fails(&mut by_url(&node, line), 2, "does not work by URL");
     }
     let token = fs::read_to_string(token_file(&node)).unwrap();
-    assert_fails(get(url(&node)).env("RS2P_TOKEN", token), 4, "no such key");
+    for line in [format!("{} no-backup\r\n", token.trim()), token] {
+        assert_fails(get(url(&node)).env("RS2P_TOKEN", line), 4, "no such key");
+    }
 }
 
 #[test]
