@@ -153,13 +153,14 @@ class RemoteEndpoint {
 /** @param {Access} access */
 function readToken({ token, tokenFile = env("TOKEN_FILE") }) {
   if (token === undefined && tokenFile !== undefined) {
-    const text = read(tokenFile, "the token file").toString();
+    const text = decode(read(tokenFile, "the token file"));
     const lines = text.split(/[\r\n]/).flatMap((line) => line.trim() || []);
     // A generated password on the only line can begin with `#`.
     const line = lines.length === 1 ? lines[0] : lines.find((it) => !it.startsWith("#"));
-    token = line?.split(/\s/)[0] ?? "";
+    token = line ?? "";
   }
-  token = (token ?? env("TOKEN"))?.trim();
+  // Its rights can follow it.
+  token = (token ?? env("TOKEN"))?.trim().split(/\s/)[0];
   if (token === undefined) {
     throw usage(
       "a node at a URL needs its token: give `token` or `tokenFile`, or set RS2P_TOKEN_FILE. " +
@@ -168,6 +169,13 @@ function readToken({ token, tokenFile = env("TOKEN_FILE") }) {
   }
   if (!/^[!-~]{16,}$/.test(token)) throw usage("a token is at least 16 visible ASCII characters");
   return token;
+}
+
+/** Windows PowerShell writes UTF-16. @param {Buffer} bytes */
+function decode(bytes) {
+  const mark = bytes.toString("hex", 0, 2);
+  if (mark === "feff" && bytes.length % 2 === 0) return bytes.swap16().toString("utf16le");
+  return bytes.toString(mark === "fffe" ? "utf16le" : "utf8");
 }
 
 /** @param {Access["ca"]} source */

@@ -65,7 +65,8 @@ async function attach(target, options) {
   if (!Array.isArray(given) && !/:\/\/|[#?@]/.test(given))
     return attachByProgram(/** @type {string | undefined} */ (target), only(options, CLIENT));
   const all = only(options, [...CLIENT, ...ACCESS]);
-  const urls = Array.isArray(given) ? given.map(String) : String(given).split(",");
+  const listed = () => String(given).split(",");
+  const urls = Array.isArray(given) ? given.map(String) : listed().filter((it) => it.trim());
   const endpoints = urls.map((url) => new RemoteEndpoint(url.trim(), all));
   const [first] = endpoints;
   if (!first) throw new Rs2pError("usage", "the list of URLs is empty");

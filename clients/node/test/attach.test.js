@@ -30,6 +30,17 @@ it("one URL of a local node gives all commands, in order", { timeout: LONG }, as
     await assert.rejects(byUrl.send("hello"), { kind: "usage" });
 });
 
+it("tokens and URLs count in the forms that the program takes", { timeout: LONG }, async (t) => {
+  const node = await start(t, rs2p.sync, { http: "127.0.0.1:0", httpToken: tokenFile });
+  const [{ http }, line, wide] = [await node.status(), `${TOKEN} no-backup\r\n`, `${home}/wide`];
+  assert.equal((await attach(t, http, { token: line })).id, node.id);
+  const little = Buffer.from(`\ufeff${line}`, "utf16le");
+  for (const bytes of [little, Buffer.from(little).swap16()]) {
+    fs.writeFileSync(wide, bytes);
+    assert.equal((await attach(t, `${http}/, `, { tokenFile: wide })).id, node.id);
+  }
+});
+
 it("a node without a socket here is used by URL", { timeout: LONG }, async (t) => {
   const local = await start(t, rs2p.sync);
   const { socket } = await local.status();

@@ -55,6 +55,20 @@ def test_a_client_needs_only_the_url_the_token_and_the_certificate(serve, token,
         assert client.id == node.id
 
 
+def test_tokens_and_urls_count_in_the_forms_that_the_program_takes(serve, attach, token):
+    node, line, wide = (
+        serve(),
+        token.read_text().strip() + " no-backup\r\n",
+        token.with_name("wide"),
+    )
+    assert attach([node.url], token_file=None, token=line).id == node.id
+    for encoding in ["utf-16-le", "utf-16-be"]:
+        wide.write_bytes(f"\ufeff{line}".encode(encoding))
+        assert attach(f"{node.url}/, ", token_file=wide).id == node.id
+    with pytest.raises(rs2p.Usage, match="https://"):
+        rs2p.attach("127.0.0.1:4480")
+
+
 def test_one_url_of_a_local_node_gives_all_commands(serve, start, token, monkeypatch):
     node, peer = serve("sync"), start()
     monkeypatch.setenv("RS2P_TOKEN_FILE", str(token))

@@ -85,7 +85,7 @@ def attach_to(
     name = (os.environ.get("RS2P_NODE") or None) if name is None else name
     prefers_socket = False
     if isinstance(name, str) and "://" in name:
-        name = [url.strip() for url in name.split(",")]
+        name = [url.strip() for url in name.split(",") if url.strip()]
         prefers_socket = len(name) == 1 and access == Access()
     if not (name is None or isinstance(name, str)):
         if not name:

@@ -50,8 +50,8 @@ class Named:
     def __init__(self, name: str | None) -> None:
         if os.name != "posix":
             raise Unsupported("the Python client needs Unix sockets, or the URL of a node")
-        if name is not None and (not name or "/" in name):
-            raise Usage(f"{name!r} is neither the name of a node nor a URL")
+        if name is not None and (not name or "/" in name or ":" in name):
+            raise Usage(f"{name!r} is neither the name of a node nor a URL like https://HOST:PORT")
         self.directories = _directories()
         self.name = name or self._only_name()
 

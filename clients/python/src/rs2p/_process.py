@@ -66,7 +66,10 @@ class Process:
         if self._result is None:
             raise self._error()
         if not self._result.get("socket"):
-            raise Unsupported("the node has no control socket, or is too old to report it")
+            raise Unsupported(
+                "the node has no control socket, or is too old to report it. For a socket, it "
+                "needs a directory that it can write to: set XDG_RUNTIME_DIR"
+            )
         return self._result
 
     def stop(self, timeout: float) -> None:

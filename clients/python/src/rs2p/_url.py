@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import ipaddress
 import json
 import os
@@ -38,10 +39,14 @@ class Access:
         return Access(token, file and Path(file).absolute(), ca and Path(ca).absolute(), allow_http)
 
     def read_token(self) -> str:
-        token = (self.token or "").strip()
+        # As in a file, its rights can follow it.
+        token = next(iter((self.token or "").split()), "")
         if self.token_file:
             try:
-                lines = Path(self.token_file).read_text("utf-8-sig").splitlines()
+                data = Path(self.token_file).read_bytes()
+                # Windows PowerShell writes UTF-16.
+                is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+                lines = data.decode("utf-16" if is_wide else "utf-8-sig").splitlines()
             except (OSError, ValueError) as error:
                 raise Usage(f"cannot use the token file {self.token_file}: {error}") from None
             words = [line.split() for line in lines if line.strip()]
