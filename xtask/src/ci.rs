@@ -1,5 +1,6 @@
 //! `cargo xtask ci`: what a change, and what a release, needs beyond `cargo xtask test`.
 
+mod emulators;
 mod features;
 mod outside;
 mod packages;
@@ -54,10 +55,16 @@ enum Check {
     Fuzz,
     /// rs2p-web compiles for browsers.
     Browser,
-    /// The program and the libraries compile for Windows.
+    /// The program, the libraries and their tests compile for Windows with MSVC.
     Windows,
     /// The program, the libraries and their tests compile for macOS.
     Macos,
+    /// The build for Windows with MinGW, under Wine: the README's commands, and the tests of the protocols.
+    Wine,
+    /// The same for Linux on ARM64, under QEMU.
+    Qemu,
+    /// These two builds and the native one form a ring, open each other's stores, and simulate alike.
+    Mixed,
     /// The README's program and `rs2p` build and run from packages and from a git URL.
     Packages,
     /// The archive, the wheels and the npm packages install and run, and so do the clients from a git URL.
@@ -191,6 +198,9 @@ impl Check {
         match self {
             Self::Release => Lane::Release,
             Self::Types
+            | Self::Wine
+            | Self::Qemu
+            | Self::Mixed
             | Self::Interop
             | Self::Long
             | Self::Deploy
@@ -245,8 +255,11 @@ impl Check {
             Self::Release => return release::check(workspace, None).map(|()| Outcome::Passed),
             Self::Features => return features::check(workspace),
             Self::Browser => return platforms::check(workspace, tools::BROWSER, "-p rs2p-web"),
-            Self::Windows => return platforms::check(workspace, "x86_64-pc-windows-msvc", NATIVE),
+            Self::Windows => return platforms::check(workspace, "x86_64-pc-windows-msvc", TESTS),
             Self::Macos => return platforms::check(workspace, "aarch64-apple-darwin", TESTS),
+            Self::Wine => return emulators::alone(&workspace.root, &emulators::WINDOWS),
+            Self::Qemu => return emulators::alone(&workspace.root, &emulators::ARM64),
+            Self::Mixed => return emulators::together(&workspace.root),
             Self::Packages => return packages::check(workspace),
             Self::Deploy => return outside::deploy(workspace),
             Self::Dashboard => return outside::dashboard(workspace),
@@ -280,9 +293,6 @@ fn deny(workspace: &Workspace, checks: &str) -> Verdict {
 }
 
 const EVERYTHING: &str = "--locked --keep-going --workspace --all-features";
-
-/// The program depends on all protocols and transports but those of `rs2p-nat`.
-const NATIVE: &str = "-p rs2p-cli -p rs2p-simnet";
 
 /// What `cargo xtask test` builds.
 const TESTS: &str = "--tests --examples";

@@ -22,6 +22,14 @@ pub(crate) fn rustc_for(root: &Path, target: &str) -> Option<String> {
     })
 }
 
+/// A compiler that has the source of the standard library, and so can build it for any target.
+pub(crate) fn rustc_with_source(root: &Path) -> Option<String> {
+    candidates("rustc").find(|rustc| {
+        let probe = Step::new("probe", &format!("{rustc} --print sysroot"));
+        probe.output(root, "").is_ok_and(|it| Path::new(it.trim()).join("lib/rustlib/src").is_dir())
+    })
+}
+
 /// Cargo for code outside of the workspace. All such builds share their dependencies, and none replaces the programs
 /// that tests run.
 pub(crate) fn cargo_outside(root: &Path, name: &str, command: &str) -> Step {

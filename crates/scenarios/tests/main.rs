@@ -2,6 +2,7 @@
 
 mod byzantine;
 mod chaos;
+mod other_builds;
 mod program;
 mod real;
 mod scenarios;

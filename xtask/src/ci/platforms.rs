@@ -1,4 +1,4 @@
-//! The code compiles without warnings for platforms on which no test runs.
+//! The code compiles without warnings for platforms on which no test runs here.
 
 use super::{Outcome, Verdict};
 use crate::step::Step;

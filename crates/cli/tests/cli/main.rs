@@ -32,6 +32,7 @@ mod members;
 mod network;
 mod node;
 mod options;
+mod other_builds;
 mod pages;
 #[cfg(target_os = "linux")]
 mod port_forwarding;

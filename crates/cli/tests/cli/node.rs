@@ -10,8 +10,11 @@ use tempfile::TempDir;
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_rs2p");
 
 /// The program in a directory of its own, without the caller's environment.
+///
+/// The variable `RS2P_UNDER_TEST` can name another build of it.
 pub(crate) fn rs2p(directory: &TempDir, args: &[&str]) -> Command {
-    rs2p_testkit::rs2p(PROGRAM, directory, args)
+    let program = std::env::var_os("RS2P_UNDER_TEST").unwrap_or_else(|| PROGRAM.into());
+    rs2p_testkit::rs2p(program, directory, args)
 }
 
 /// An address at which nobody listens, unless a node is told to. Linux gives its port to no other test.
