@@ -69,6 +69,7 @@ async fn follow(node: &Node) {
 }
 // ANCHOR_END: serve
 
+// ANCHOR: main
 fn consistent() -> ChordConfig {
     ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() }
 }
@@ -87,6 +88,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let interrupted = async { drop(tokio::signal::ctrl_c().await) };
     serve(node.chord(consistent()).start().await?, lead, interrupted).await
 }
+// ANCHOR_END: main
 
 // ANCHOR: faults
 #[cfg(test)]

@@ -140,7 +140,7 @@ fn run(path: &str) {
 #[expect(clippy::print_stdout, reason = "a failure shows the command that caused it")]
 fn walk_through(path: &str, servers: &[&str]) {
     let text = std::fs::read_to_string(format!("{ROOT}/{path}")).unwrap();
-    let used = ["curl", "openssl"].into_iter().filter(|tool| text.contains(tool));
+    let used = ["curl", "jq", "openssl"].into_iter().filter(|tool| text.contains(tool));
     for tool in used.chain(["script"]) {
         if Command::new(tool).arg("--help").output().is_err() {
             return skip(&format!("the commands of {path}: needs {tool}"));

@@ -48,6 +48,9 @@ impl Server {
             command if command.starts_with("install ") || command.starts_with("rm ") => {
                 run(&mut self.shell(command));
             }
+            command if command.starts_with("XDG_RUNTIME_DIR=/run rs2p ") => {
+                run(&mut self.shell(&format!("PATH=/usr/local/bin:$PATH\n{command}")));
+            }
             other => panic!("a server cannot run `{other}`"),
         }
     }
