@@ -3,3 +3,8 @@
 mod bytestag;
 mod node;
 mod sharing;
+
+/// With Wine's own allocator, these simulations take ten times as long.
+#[cfg(windows)]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

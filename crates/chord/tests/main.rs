@@ -10,3 +10,8 @@ mod places;
 mod socket;
 mod vectors;
 mod watch;
+
+/// With Wine's own allocator, these simulations take ten times as long.
+#[cfg(windows)]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

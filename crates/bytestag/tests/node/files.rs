@@ -202,6 +202,7 @@ fn stop_once_there_is(path: &Path, seed: SocketAddr, link: &Magnet, to: &Path) {
     });
 }
 
+#[cfg(unix)] // Windows cannot have the names that are shared here.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_collection_gets_a_directory_of_its_own_and_changes_no_other_file() {
     let directory = tempfile::tempdir().unwrap();

@@ -98,7 +98,9 @@ async fn every_stored_file_is_listed_and_can_be_unshared_whatever_wrote_its_entr
     let name = |kind: &str, path: &Path| format!("{kind}{}", path.display());
     let mut changes = Changes::new();
     // The first release kept a path as it was typed, and wrote no root for a path that is no Unicode.
-    let (typed, b) = (top.join("c").join("..").join("a"), top.join("b"));
+    // Only Windows has removed the `..`.
+    let typed = std::path::absolute(top.join("c").join("..").join("a")).unwrap();
+    let b = top.join("b");
     let roots = [typed.clone().into(), top.join("orphan").into()];
     for file in Scan::run(&roots, &Known::new(), &ScanConfig::default(), go_on).files {
         changes.put(name("s", file.path()), file.to_record().unwrap());

@@ -85,6 +85,10 @@ fn a_scan_finds_what_the_original_finds() {
         let id = case["id"].as_str().unwrap();
         let directory = Directory::new();
         write(&directory, &case["files"], 1000);
+        // This case has two names that most file systems of Windows and macOS take for one.
+        if id == "order" && directory.path("share/A.TXT").exists() {
+            continue;
+        }
         let roots: Vec<_> =
             case["shared"].as_array().unwrap().iter().map(|root| root.as_str().unwrap()).collect();
         let scan = directory.scan_roots(&roots, true, &Known::new(), &config(case));
