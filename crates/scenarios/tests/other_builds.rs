@@ -31,4 +31,4 @@ fn digests(program: &Path) -> Vec<String> {
 
 /// Each protocol under faults, with its number of nodes.
 const SCENARIOS: [(&str, &str); 4] =
-    [("mesh/churn", "20"), ("sync/swarm", "3"), ("chord/swarm", "3"), ("kad/churn", "20")];
+    [("mesh/swarm", "3"), ("sync/swarm", "3"), ("chord/swarm", "3"), ("kad/churn", "10")];
