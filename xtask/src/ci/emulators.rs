@@ -32,8 +32,11 @@ pub(super) const WINDOWS: Platform = Platform {
     emulator: "wine",
     runner: "wine",
     suffix: ".exe",
-    // Unlike Windows 10 on NTFS, Wine 8 renames no file over an open one. An old store opens, but keeps its format.
-    left_out: &["opening::a_file_of_each_format_opens_whole"],
+    // A store is replaced while it is locked. Rust needs a rename with POSIX semantics for that, which Wine 8 lacks.
+    left_out: &[
+        "opening::a_file_of_each_format_opens_whole",
+        "files::values_stay_when_the_file_becomes_a_shared_one",
+    ],
 };
 
 pub(super) const ARM64: Platform = Platform {
