@@ -8,6 +8,7 @@
 #![expect(clippy::print_stderr, reason = "a command talks to its user")]
 #![cfg_attr(not(feature = "http"), expect(dead_code, reason = "only the HTTP interface uses it"))]
 
+mod allocator;
 mod args;
 mod client;
 mod config;
@@ -31,10 +32,8 @@ use crate::model::output::printable;
 use crate::term::stdout;
 use crate::tools::{demo, doctor, inspect, network, salvage};
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> ExitCode {
+    allocator::fit_to_limits();
     let result = match settings::parse(env::args_os(), |name| env::var_os(name)) {
         Ok(cli) => run(cli),
         // Wrong usage ends here, with exit status 2.

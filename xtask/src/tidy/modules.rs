@@ -89,7 +89,7 @@ const CLI: Layers = &[
     &["node"],
     &["config"],
     &["term"],
-    &["model"],
+    &["allocator", "model"],
 ];
 
 const CLI_CLIENT: Layers = &[
