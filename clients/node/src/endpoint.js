@@ -160,7 +160,7 @@ function readToken({ token, tokenFile = env("TOKEN_FILE") }) {
     token = line ?? "";
   }
   // Its rights can follow it.
-  token = (token ?? env("TOKEN"))?.trim().split(/\s/)[0];
+  token = (token ?? env("TOKEN"))?.trim().split(/[ \t]/)[0];
   if (token === undefined) {
     throw usage(
       "a node at a URL needs its token: give `token` or `tokenFile`, or set RS2P_TOKEN_FILE. " +

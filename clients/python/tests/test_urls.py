@@ -61,10 +61,11 @@ def test_tokens_and_urls_count_in_the_forms_that_the_program_takes(serve, attach
         token.read_text().strip() + " no-backup\r\n",
         token.with_name("wide"),
     )
-    assert attach([node.url], token_file=None, token=line).id == node.id
+    assert attach(node, token_file=None, token=line).id == node.id
     for encoding in ["utf-16-le", "utf-16-be"]:
         wide.write_bytes(f"\ufeff{line}".encode(encoding))
-        assert attach(f"{node.url}/, ", token_file=wide).id == node.id
+        with rs2p.attach(f"{node.url}/, ", token_file=wide, client_timeout=LIMIT) as client:
+            assert client.id == node.id
     with pytest.raises(rs2p.Usage, match="https://"):
         rs2p.attach("127.0.0.1:4480")
 

@@ -40,7 +40,7 @@ class Access:
 
     def read_token(self) -> str:
         # As in a file, its rights can follow it.
-        token = next(iter((self.token or "").split()), "")
+        token = re.split("[ \t]", (self.token or "").strip())[0]
         if self.token_file:
             try:
                 data = Path(self.token_file).read_bytes()
