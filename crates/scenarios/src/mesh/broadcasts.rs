@@ -99,6 +99,17 @@ impl<K: Ord + fmt::Display> Broadcasts<K> {
         self.broadcasts.push(Broadcast { at, from, reachable, hops });
     }
 
+    /// The last broadcast can pass from a node only to these.
+    pub(super) fn limit_paths(&mut self, next: impl Fn(NodeIndex) -> Vec<NodeIndex>) {
+        let Some(last) = self.broadcasts.last_mut() else { return };
+        let (mut found, mut open) = (BTreeSet::from([last.from]), vec![last.from]);
+        while let Some(node) = open.pop() {
+            let usable = next(node).into_iter().filter(|it| last.reachable.contains(*it));
+            open.extend(usable.filter(|it| found.insert(*it)));
+        }
+        last.reachable = found.into_iter().collect();
+    }
+
     /// A node has received a broadcast from the peer `via`, if that is known. `None` if it was never
     /// sent.
     pub(super) fn heard(

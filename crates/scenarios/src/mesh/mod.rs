@@ -347,7 +347,16 @@ impl Trial for MeshLayer {
         let text = "x".repeat(size);
         let sent = world.call(from, |mesh, now| mesh.broadcast(now, [text.into()]));
         match sent {
-            Some(Ok(receipt)) => self.broadcasts.note(world, from, receipt.id),
+            Some(Ok(receipt)) => {
+                self.broadcasts.note(world, from, receipt.id);
+                if self.options.clones > 0 {
+                    // Clones keep dialling each other, but such a link ends with its handshake.
+                    self.broadcasts.limit_paths(|node| {
+                        let id = |node: NodeIndex| self.ids[node.0 as usize];
+                        world.sim.neighbours(node).filter(|it| id(*it) != id(node)).collect()
+                    });
+                }
+            }
             _ => self.unsent += 1,
         }
     }

@@ -35,7 +35,7 @@ scenarios! {
     mesh_memory: "mesh/memory", 30 => 1..3;
     mesh_chaos: "mesh/chaos", 3 => 1..4, 12 => 1..2;
     mesh_core: "mesh/core", 40 => 1..3;
-    mesh_clones: "mesh/clones", 40 => 1..6;
+    mesh_clones: "mesh/clones", 40 => 1..6, 300 => [337_246_274_016];
     mesh_eclipse: "mesh/eclipse", 10 => 1..5, 4 => 126..127;
     mesh_swarm: "mesh/swarm", 3 => 1..21;
     sync_converge: "sync/converge", 6 => 1..11;
