@@ -56,11 +56,8 @@ def test_a_client_needs_only_the_url_the_token_and_the_certificate(serve, token,
 
 
 def test_tokens_and_urls_count_in_the_forms_that_the_program_takes(serve, attach, token):
-    node, line, wide = (
-        serve(),
-        token.read_text().strip() + " no-backup\r\n",
-        token.with_name("wide"),
-    )
+    node, wide = serve(), token.with_name("wide")
+    line = rs2p._url.Access(token_file=token).read_token() + " no-backup\r\n"
     assert attach(node, token_file=None, token=line).id == node.id
     for encoding in ["utf-16-le", "utf-16-be"]:
         wide.write_bytes(f"\ufeff{line}".encode(encoding))
