@@ -33,6 +33,7 @@ use crate::model::replies::nodes::{Peer, PeerList};
 use crate::model::replies::status::Status;
 use crate::node::files::{self, FilesPart};
 use crate::node::layer::{self, unsupported};
+use crate::node::monitor::clock::MachineClock;
 use crate::term::progress::Progress;
 
 /// The mesh of a node of any layer.
@@ -392,6 +393,7 @@ impl MeshPart {
     pub(crate) fn status(&self, layer: Status, own: impl FnOnce(Output) -> Output) -> Answer {
         let (mut status, traffic) = self.socket.status()?;
         let now = self.socket.node().call(|_, now| now)?;
+        status.clock_offset = MachineClock::of(&self.socket, &status).offset();
         status.recent_errors.extend(status.limits.iter().map(|it| (it.last, it.to_string())));
         status.recent_errors.sort_by_key(|(time, _)| *time);
         let of_this_machine = self.socket.node().problems();

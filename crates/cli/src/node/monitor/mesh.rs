@@ -3,6 +3,7 @@
 use rs2p_base::CloseReason;
 use rs2p_mesh::{MeshError, MeshSocket};
 
+use super::clock::MachineClock;
 use super::health::{Health, State};
 use super::metrics::{events, set};
 use crate::node::listen::undialable;
@@ -32,9 +33,8 @@ pub(crate) fn health(socket: &MeshSocket, mut health: Health) -> Health {
     if let Some(warning) = socket.advertised().ok().flatten().as_ref().and_then(undialable) {
         health.warn(warning);
     }
-    if status.clock_offset != 0 {
-        let by = status.clock_offset.unsigned_abs();
-        health.warn(format!("this machine's clock differs from that of most peers by {by} s"));
+    if let Some(warning) = MachineClock::of(socket, &status).warning() {
+        health.warn(warning);
     }
     if let Some(node) = status.incompatible.last().filter(|_| health.state() != State::Refused) {
         health.warn(&node.mismatch);
@@ -47,7 +47,7 @@ pub(crate) fn measure(socket: &MeshSocket) {
     set("rs2p_peers", status.peers as f64);
     set("rs2p_isolated", u8::from(status.isolated_since.is_some()).into());
     set("rs2p_store_bytes", socket.store_size().unwrap_or(0) as f64);
-    set("rs2p_clock_offset_seconds", status.clock_offset as f64);
+    set("rs2p_clock_offset_seconds", MachineClock::of(socket, &status).offset() as f64);
     set("rs2p_incompatible_nodes", status.incompatible.len() as f64);
     events!(
         "rs2p_mesh_events_total",

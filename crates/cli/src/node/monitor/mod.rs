@@ -3,6 +3,7 @@
 //! Each layer implements [`Monitored`]. [`mesh`] has what all layers over a mesh share,
 //! and `systemd` reports health to the service manager.
 
+pub(crate) mod clock;
 mod health;
 pub(crate) mod members;
 pub(crate) mod mesh;
