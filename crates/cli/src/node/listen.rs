@@ -76,7 +76,7 @@ impl Listening {
 }
 
 /// Debian, for example, gives a machine's own name the address 127.0.1.1.
-async fn warn_of_a_local_name(listen: &Endpoint) {
+pub(crate) async fn warn_of_a_local_name(listen: &Endpoint) {
     if !matches!(listen, Endpoint::Name(..)) || is_loopback(listen) {
         return;
     }

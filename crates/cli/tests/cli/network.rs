@@ -234,9 +234,11 @@ fn only_local_and_allowed_web_pages_connect() {
 #[test]
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn a_node_warns_if_the_name_that_it_listens_on_is_only_local() {
-    let mut node = Node::start(&["--listen", "0x7f000101:0"]);
-    node.ask("quit");
-    let (_, log) = node.end();
-    assert!(log.contains("means 127.0.1.1:0 here, which other machines cannot reach"), "{log}");
-    Node::start(&["--listen", "localhost:0"]).quit();
+    for layer in ["mesh", "kad"] {
+        let mut node = Node::start_as(layer, &["--listen", "0x7f000101:0"]);
+        node.ask("quit");
+        let (_, log) = node.end();
+        assert!(log.contains("means 127.0.1.1:0 here, which other machines cannot reach"), "{log}");
+        Node::start_as(layer, &["--listen", "localhost:0"]).quit();
+    }
 }

@@ -32,7 +32,7 @@ use crate::model::replies::OwnId;
 use crate::model::spec::CommandSpec;
 use crate::node::files::arguments;
 use crate::node::layer::{self, Layer};
-use crate::node::listen::{KeptPort, dialable, is_loopback};
+use crate::node::listen::{KeptPort, dialable, is_loopback, warn_of_a_local_name};
 use crate::node::mesh::listen_failure;
 use crate::term::progress::Progress;
 
@@ -77,6 +77,7 @@ impl KadNode {
         }
         let logs_notices = notice::are_events_hidden(node);
         let mut listen = listen_for(&node.listen, node.is_listen_given, join);
+        warn_of_a_local_name(&listen).await;
         let port = KeptPort::restore(store.as_deref(), &mut listen, UdpSocket::bind).await;
         let seeds = join.iter().cloned();
         let mut builder = DhtNode::builder().listen(listen).seeds(seeds);
