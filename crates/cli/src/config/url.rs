@@ -35,6 +35,8 @@ pub(crate) fn hide_options(command: Command) -> Command {
 
 /// A URL is checked when it is used: an error of clap would repeat it, and it may contain a token.
 pub(crate) fn name_or_url(text: &str) -> Result<String, String> {
+    // A file of variables from Windows leaves a carriage return.
+    let text = text.trim();
     if is_url(text) {
         return Ok(text.to_owned());
     }

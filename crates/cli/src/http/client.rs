@@ -166,17 +166,21 @@ impl Url {
     }
 
     fn tls_failure(&self, error: &std::io::Error) -> Error {
-        let remedy = match error.get_ref().and_then(|it| it.downcast_ref()) {
-            Some(rustls::Error::InvalidCertificate(rustls::CertificateError::Other(_))) => {
-                "If its certificate is self-signed, give that with --ca FILE"
+        let why = match error.get_ref().and_then(|it| it.downcast_ref()) {
+            // rustls has only a debug form of this error.
+            Some(rustls::Error::InvalidCertificate(rustls::CertificateError::Other(other))) => {
+                format!(
+                    "its certificate cannot be verified ({other}). If it is self-signed, give it \
+                     with --ca FILE"
+                )
             }
-            Some(rustls::Error::InvalidCertificate(_)) => {
-                "Use a name of its certificate, and give its authority with --ca FILE"
-            }
-            Some(_) => "If it has no --http-cert, use http://",
+            Some(rustls::Error::InvalidCertificate(_)) => format!(
+                "{error}. Use a name of its certificate, and give its authority with --ca FILE"
+            ),
+            Some(_) => format!("{error}. If it has no --http-cert, use http://"),
             None => return self.unreachable(error),
         };
-        Error::failed(format!("no secure connection to {}: {error}. {remedy}", self.text))
+        Error::failed(format!("no secure connection to {}: {why}", self.text))
     }
 
     fn unreachable(&self, error: &dyn std::error::Error) -> Error {

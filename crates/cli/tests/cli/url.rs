@@ -178,6 +178,7 @@ fn https_needs_a_certificate_of_a_trusted_authority_for_the_name_in_the_url() {
     assert_eq!(run(&mut at(&directory, url, "get a --ca own")).1, b"1\n");
     assert_fails(&mut at(&directory, url, "get a --ca other"), 1, "certificate");
     assert_fails(&mut at(&directory, url, "get a"), 1, "--ca");
+    assert_eq!(run(&mut at(&directory, &format!("{url}\r"), "get a --ca own")).1, b"1\n");
     assert_fails(&mut at(&directory, url, "get a --ca token"), 2, "no certificate");
     assert_fails(
         &mut at(&directory, &url.replace("127.0.0.1", "localhost"), "get a --ca own"),
@@ -314,7 +315,7 @@ fn a_self_signed_certificate_is_checked_reported_and_renewed() {
     fs::copy(&cert, node.directory().join("old")).unwrap();
     issue(2999, &[]);
     until("the new certificate", || run(&mut list).0 == Some(0));
-    assert_fails(&mut by_url(&node, "ls --ca old"), 1, "certificate");
+    assert_fails(&mut by_url(&node, "ls --ca old"), 1, "its certificate cannot be verified");
     issue(2999, &["other.test"]);
     until("a wrong name", || run(&mut list).2.contains("other.test"));
 }
