@@ -170,6 +170,15 @@ def test_attach_needs_no_program_and_no_short_path(start, home, monkeypatch):
     assert rs2p.attach("first")["k"] == 1
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="other file systems refuse the name")
+def test_the_folder_of_the_socket_need_not_be_utf8(start, home, monkeypatch):
+    os.mkdir(folder := os.fsdecode(os.fsencode(home) + b"/J\xf6rg"))
+    monkeypatch.setenv("XDG_RUNTIME_DIR", folder)
+    first = start(name="first")
+    first["k"] = 1
+    assert rs2p.attach("first", program=os.environ["RS2P_BIN"])["k"] == 1
+
+
 def test_a_signal_handler_can_call_while_its_thread_waits(python):
     child = python("""
 import signal, rs2p

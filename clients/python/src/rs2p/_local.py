@@ -19,6 +19,12 @@ class Socket:
 
     def __init__(self, path: str) -> None:
         self._path = Path(path)
+        # The program reports it in JSON, with a replacement for bytes that are not UTF-8.
+        if os.name == "posix" and "\N{REPLACEMENT CHARACTER}" in path:
+            for directory in _directories():
+                if os.fsencode(directory).decode(errors="replace") == os.path.dirname(path):
+                    self._path = directory / self._path.name
+                    break
 
     def __str__(self) -> str:
         return str(self._path)
