@@ -187,7 +187,7 @@ lasts = "40 s"
 
 [[phase.fault]]
 kind = "crash"
-nodes = 1
+only = [3]
 at = "1 s"
 lasts = "20 s"
 
