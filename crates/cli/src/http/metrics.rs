@@ -124,7 +124,7 @@ const HELP: &[(&str, &str)] = &[
     ("rs2p_command_errors_total", "Commands that have failed"),
     (
         "rs2p_clock_offset_seconds",
-        "How far the clocks of most peers are ahead, if they differ by over 20 s",
+        "Correction of a clock that differs from most peers by over 20 s",
     ),
     ("rs2p_incompatible_nodes", "Nodes that were recently refused for their version"),
     ("rs2p_mesh_events_total", "Counters of the mesh"),
