@@ -172,6 +172,11 @@ fn a_folder_passes_ordinary_routers_directly_and_others_through_a_relay() {
         let count = "nft 'add table ip relay; add chain ip relay input { type filter hook input priority 0; }
             add rule ip relay input tcp dport 3340 counter'";
         network.machines[0].run(count).unwrap();
+        if is_direct {
+            // A transfer begins on the relay. An unlimited one can finish it before the nodes have found each other.
+            let limit = "tcp dport 3340 limit rate over 500 kbytes/second drop";
+            network.machines[0].run(&format!("nft insert rule ip relay input {limit}")).unwrap();
+        }
         send_folder(&network, &["--transport", "iroh", "--relay", "http://203.0.1.1:3340"]);
         let counter = network.machines[0].run("nft list table ip relay").unwrap();
         let relayed = counter.split_whitespace().skip_while(|it| *it != "bytes").nth(1);
