@@ -17,7 +17,7 @@ use crate::client::verbs::{Verb, hide_unusable};
 use crate::config::options::{ChordOptions, KadOptions, MeshOptions, SeedOptions, SyncOptions};
 use crate::config::url::name_or_url;
 use crate::model::spec::CommandSpec;
-use crate::node::{chord, kad, mesh, sync};
+use crate::model::tables::commands_of;
 use crate::tools::inspect::Inspect;
 use crate::tools::network::NetworkCommand;
 use crate::tools::{demo, doctor};
@@ -68,7 +68,7 @@ pub(crate) enum Command {
     /// line from standard input and replies on standard output. At a terminal, it offers a line editor
     /// with history and completion.
     #[command(
-        after_help = node_help(&sync::commands(), SYNC_HELP),
+        after_help = node_help(&commands_of("sync"), SYNC_HELP),
         mut_arg("subnet", |it| it.default_value("sync"))
     )]
     Sync(SyncOptions),
@@ -78,7 +78,7 @@ pub(crate) enum Command {
     /// node reads one command per line from standard input and replies on standard output. At a
     /// terminal, it offers a line editor with history and completion.
     #[command(
-        after_help = node_help(&chord::commands(), CHORD_HELP),
+        after_help = node_help(&commands_of("chord"), CHORD_HELP),
         mut_arg("subnet", |it| it.default_value("chord"))
     )]
     Chord(ChordOptions),
@@ -87,14 +87,14 @@ pub(crate) enum Command {
     /// The twenty nodes closest to a value store it. The node reads one command per line from standard
     /// input and replies on standard output. At a terminal, it offers a line editor with history and
     /// completion.
-    #[command(after_help = node_help(&kad::commands(), KAD_HELP))]
+    #[command(after_help = node_help(&commands_of("kad"), KAD_HELP))]
     Kad(KadOptions),
     /// Run a mesh node: chat and raw messages.
     ///
     /// The node reads one command per line from standard input and replies on standard output. At a
     /// terminal, it offers a line editor with history and completion.
     #[command(
-        after_help = node_help(&mesh::commands(), MESH_HELP),
+        after_help = node_help(&commands_of("mesh"), MESH_HELP),
         mut_arg("subnet", |it| it.default_value("mesh"))
     )]
     Mesh(MeshOptions),

@@ -10,14 +10,19 @@
 
 mod allocator;
 mod args;
+mod budget;
+mod classify;
 mod client;
 mod config;
+mod cost;
 #[cfg_attr(not(feature = "http"), path = "http/absent.rs")]
 mod http;
 mod model;
 mod node;
 mod run;
 mod serve;
+mod start;
+mod streams;
 mod term;
 mod tools;
 

@@ -4,13 +4,13 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use serde_json::Value as Json;
 
-use super::connection::{Connection, Protocol};
 use super::progress::Bar;
 use super::target::Target;
+use crate::model::connection::{Connection, Protocol};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Output, printable};
-use crate::node::by_url;
-use crate::term::printer::shows_colours;
+use crate::model::tables::by_url;
+use crate::term::screen::shows_colours;
 use crate::term::stdout;
 
 /// Runs a command and prints its answer: at a terminal for people, into a pipe the bare data.

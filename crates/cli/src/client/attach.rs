@@ -6,26 +6,28 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 
-use super::connection::Connection;
 use super::target::Target;
+use crate::model::connection::Connection;
 use crate::model::error::{Error, ErrorKind};
+use crate::model::line::words_of;
 use crate::model::names::{CANDIDATES, WATCH};
 use crate::model::output::Output;
 use crate::model::replies::Candidates;
-use crate::model::words;
+use crate::streams::input::{Input, Inputs};
+use crate::streams::printer::{Format, Printer};
 use crate::term::editor::{Editor, Terminal};
-use crate::term::input::{Input, Inputs, is_interactive, read_input};
-use crate::term::printer::{Format, Printer, shows_colours};
+use crate::term::screen::{self, shows_colours};
+use crate::term::stdin::{is_interactive, read_input};
 
 /// Reads commands and prints answers and events until the input or the node ends.
 pub(super) async fn run(target: &Target) -> Result<(), Error> {
     let mut node = target.connect().await?;
-    let commands = crate::node::commands_of(&node.layer);
+    let commands = crate::model::tables::commands_of(&node.layer);
     let (editor, above) =
         if !target.json && is_interactive() { Editor::open() } else { None }.unzip();
     let coloured = shows_colours(&io::stdout());
     let format = if target.json { Format::Json } else { Format::Terminal { coloured } };
-    let printer = Printer::start(format, above);
+    let printer = screen::printer(format, above);
     let _terminal = editor.as_ref().map(|_| Terminal::remember());
     let is_terminal = editor.is_some();
     let mut inputs = match editor {
@@ -57,7 +59,7 @@ pub(super) async fn run(target: &Target) -> Result<(), Error> {
     // The node is not held up by a slow reader, so all output is waited for.
     let written = printer.finish(None).await;
     if target.json && !target.quiet && !io::stdin().is_terminal() {
-        printer.warn_of_failure();
+        screen::warn_of_failure(&printer);
     }
     let is_script = !target.json && !io::stdin().is_terminal();
     result.and(written).and(printer.failure().filter(|_| is_script).map_or(Ok(()), Err))
@@ -69,7 +71,7 @@ async fn converse(
     printer: &Printer,
     is_terminal: bool,
 ) -> Result<(), Error> {
-    let commands = crate::node::commands_of(&node.layer);
+    let commands = crate::model::tables::commands_of(&node.layer);
     // The editor shows its prompt again once this is dropped.
     let mut waiting = None;
     let (mut unanswered, mut has_input, mut stops) = (0, true, false);
@@ -99,7 +101,7 @@ async fn converse(
                 continue;
             }
         };
-        let words = match words::of_line(&line, is_terminal, &commands) {
+        let words = match words_of(&line, is_terminal, &commands) {
             Ok(words) => words,
             Err(error) => {
                 printer.print(Output::error(&error.to_string(), ErrorKind::Usage, &line)).await;

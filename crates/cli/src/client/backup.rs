@@ -6,17 +6,17 @@ use std::path::Path;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
 use super::ask::finish;
-use super::connection::Connection;
 use super::export::sync_directory;
 use super::target::Target;
 use super::value::path_word;
-use crate::config::url::is_url;
+use crate::model::connection::Connection;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::names::BACKUP_STREAM;
 use crate::model::output::{Answer, Output};
 use crate::model::replies::{BackupPart, BackupSize};
-use crate::node::dictionary::{bytes, remark};
-use crate::term::signals::Signals;
+use crate::model::values::is_url;
+use crate::node::render::{bytes, remark};
+use crate::streams::signals::Signals;
 
 pub(super) async fn run(target: &Target, path: &Path) -> Result<(), Error> {
     let is_stdout = path == Path::new("-");

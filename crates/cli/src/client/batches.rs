@@ -3,8 +3,8 @@
 use std::io::Read;
 
 use crate::model::export::Line;
-use crate::term::input::MAX_LINE;
-use crate::term::text::Lines;
+use crate::model::line::MAX_LINE;
+use crate::streams::text::Lines;
 
 /// The batches of a file. An error is the last item, and follows all records before it.
 pub(super) struct Batches<R> {

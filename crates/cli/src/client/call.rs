@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::connection::{Connection, Protocol};
 use super::target::Target;
 use crate::model::calls::{End, Failure, Request};
+use crate::model::connection::{Connection, Protocol};
 use crate::model::error::Error;
 use crate::model::names::END;
 use crate::model::output::Answer;

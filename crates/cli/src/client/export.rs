@@ -5,17 +5,17 @@ use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::path::Path;
 
 use super::ask::report;
-use super::connection::Connection;
 use super::progress::meter;
 use super::target::Target;
 use crate::config::secret::{Secret, is_in_use};
+use crate::model::connection::Connection;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::export::Line;
 use crate::model::names::{EXPORT_PAGE, FORCE};
 use crate::model::output::{Output, printable, printable_json};
 use crate::model::replies::ExportPage;
-use crate::node::dictionary::{count_of_keys, remark};
-use crate::term::signals::Signals;
+use crate::node::render::{count_of_keys, remark};
+use crate::streams::signals::Signals;
 
 pub(super) async fn run(target: &Target, path: Option<&Path>, force: bool) -> Result<(), Error> {
     let mut node = target.connect().await?;

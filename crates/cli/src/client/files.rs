@@ -15,13 +15,13 @@ use super::ask;
 use super::pipes::{self, is_dash};
 use super::target::Target;
 use super::temporary::{self, Request, TemporaryOptions};
-use crate::config::home::Places;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::{FetchMode, Sharing};
 use crate::model::output::Answer;
+use crate::model::places::Places;
 use crate::model::replies::files::OUTDATED;
 use crate::node::files::{NO_PUBLIC_UPDATE, STAGED, arguments, fetch_directly, refuse_nested};
-use crate::term::signals::Signals;
+use crate::streams::signals::Signals;
 
 // No doc comment: clap would show it as the description of the command.
 #[derive(Args, Clone, Debug)]

@@ -16,8 +16,8 @@ use sha2::{Digest as _, Sha256};
 
 use crate::model::export::{Line, Record};
 use crate::model::key;
-use crate::term::input::MAX_LINE;
-use crate::term::text::Decoded;
+use crate::model::line::MAX_LINE;
+use crate::streams::text::Decoded;
 use pages::{Page, Pages};
 use pair::{Number, Pair};
 

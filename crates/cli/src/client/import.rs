@@ -8,17 +8,17 @@ use tokio::sync::mpsc;
 
 use super::ask::report;
 use super::batches::{Batch, Batches};
-use super::connection::Connection;
 use super::foreign;
 use super::progress::{Meter, meter};
 use super::target::Target;
+use crate::model::connection::Connection;
 use crate::model::error::Error;
 use crate::model::export::Line;
 use crate::model::key;
 use crate::model::names::{DROP_EXPIRY, FORCE, IMPORT_LINES};
 use crate::model::output::{Output, printable};
 use crate::model::replies::ImportCounts;
-use crate::node::dictionary::{count_of_keys, remark};
+use crate::node::render::{count_of_keys, remark};
 use crate::term::stdout::warn;
 
 // No doc comment: clap would show it as the description of the command.

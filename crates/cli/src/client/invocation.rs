@@ -4,7 +4,7 @@ use super::value::{path_word, value_word};
 use crate::model::error::Error;
 use crate::model::key;
 use crate::model::parameter::{Parameter, Source};
-use crate::node::forms_of;
+use crate::model::tables::forms_of;
 
 /// A command with its arguments in the order of its row.
 ///

@@ -6,16 +6,16 @@ use tokio::time::{sleep, timeout};
 
 use super::ask::finish;
 use super::call;
-use super::connection::{Connection, Protocol};
 use super::target::Target;
 use super::value::value_word;
+use crate::model::connection::{Connection, Protocol};
 use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::key::{self, parse_key};
 use crate::model::names::{END, KEEP, KEY_LOST, KEY_RENEWED};
 use crate::model::stream::Keep;
 use crate::model::values::expiry;
-use crate::node::dictionary::{on, remark};
-use crate::term::signals::Signals;
+use crate::node::render::{on, remark};
+use crate::streams::signals::Signals;
 use crate::term::stdout::warn;
 
 /// The arguments of `rs2p keep`.

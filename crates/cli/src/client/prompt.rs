@@ -12,8 +12,8 @@ use super::invocation::Invocation;
 use super::target::Target;
 use crate::model::parameter::{Parameter, Role, Source};
 use crate::model::spec::Page;
+use crate::model::tables::{LAYERS, commands_of, forms_of, page_of};
 use crate::model::values::{Lease, expiry};
-use crate::node::{LAYERS, commands_of, forms_of, page_of};
 
 /// A command of a prompt, as it was typed in a shell.
 #[derive(Debug)]

@@ -8,12 +8,12 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::sleep;
 
-use super::connection::{Connection, Protocol};
-use crate::config::url::{self, Access, LOCAL_ONLY, is_url, name_or_url};
+use crate::config::url::{self, Access, LOCAL_ONLY, name_or_url};
+use crate::model::connection::{Connection, Protocol};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::Output;
 use crate::model::replies::Affiliation;
-use crate::model::values::timeout;
+use crate::model::values::{is_url, timeout};
 
 /// Which node is meant, and how its answer is printed.
 #[derive(Args, Clone, Debug)]
@@ -117,12 +117,12 @@ impl Target {
         if urls.is_empty() {
             return Connection::open_with(self.node.as_deref(), limit, protocol).await;
         }
+        let dialer = crate::http::dialer(self.access.clone());
         let (mut untried, mut attempts) = (urls.iter(), FuturesUnordered::new());
         let (mut unready, mut failures) = (None, Vec::new());
         loop {
             let next = untried.next();
-            attempts
-                .extend(next.map(|url| Connection::open_url(url, &self.access, limit, protocol)));
+            attempts.extend(next.map(|url| Connection::open_url(url, &dialer, limit, protocol)));
             tokio::select! {
                 biased;
                 attempt = attempts.next() => match attempt.map(|it| self.first.admit(it?)) {

@@ -20,17 +20,17 @@ use super::pipes;
 use super::progress::Bar;
 use super::target::Target;
 use crate::config::network;
+use crate::config::values::{dial_address, listen_address};
 use crate::model::error::Error;
 use crate::model::operation::Sharing;
 use crate::model::output::{Answer, Output, name};
-use crate::model::values::{dial_address, listen_address};
-use crate::node::dictionary::bytes;
 use crate::node::files::progress_bar::{BYTES, Hashing};
 use crate::node::files::{self, replies};
 use crate::node::mesh;
+use crate::node::render::bytes;
+use crate::streams::progress::Progress;
+use crate::streams::signals::{Signal, Signals};
 use crate::term::logs::start_for_temporary_node;
-use crate::term::progress::Progress;
-use crate::term::signals::{Signal, Signals};
 use crate::term::stdout;
 
 // No doc comment: clap would show it as the description of the command.

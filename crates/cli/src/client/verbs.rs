@@ -12,7 +12,7 @@ use super::{ask, attach, backup, export, files, health, import, keep, lock, watc
 use crate::config::url::hide_options;
 use crate::model::error::Error;
 use crate::model::names::{BACKUP_STREAM, EXPORT_PAGE, HOLD, IMPORT_LINES};
-use crate::node::by_url;
+use crate::model::tables::by_url;
 
 /// A command to a running node.
 #[derive(Debug, Subcommand)]

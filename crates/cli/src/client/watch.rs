@@ -7,16 +7,16 @@ use std::time::Duration;
 use sha2::{Digest as _, Sha256};
 
 use super::ask::finish;
-use super::connection::{Connection, Protocol};
 use super::target::Target;
-use crate::config::url::is_url;
+use crate::model::connection::{Connection, Protocol};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::names::{CURRENT, WATCH};
 use crate::model::output::Output;
 use crate::model::replies::{Watched, WatchedKind};
+use crate::model::values::is_url;
 use crate::model::{json, key};
-use crate::node::watch::{deleted, resumed, stale};
-use crate::term::printer::shows_colours;
+use crate::node::render::{deleted, resumed, stale};
+use crate::term::screen::shows_colours;
 use crate::term::stdout;
 
 /// The options of `rs2p watch`.

@@ -5,22 +5,20 @@
 //! name takes commands. [`folders`] chooses the name of a node that has none. No folder is ever deleted.
 
 mod folders;
-mod presence;
+
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use etcetera::base_strategy::{BaseStrategy as _, choose_native_strategy};
-
 use crate::model::error::Error;
+use crate::model::places::Places;
+use crate::model::presence::{Presence, lock, make_private};
 use folders::{file_name, is_unused, names};
-use presence::{lock, runs_in};
 
 pub(crate) use folders::{Start, update};
-pub(crate) use presence::{Presence, ShortPath, file_id, names_in, socket_in};
 
 /// What a node asks for when it looks for its place.
 #[derive(Clone, Debug)]
@@ -80,9 +78,9 @@ impl Home {
                 "other processes cannot command this node ({error}): set XDG_RUNTIME_DIR"
             );
             let name = request.name.unwrap_or(request.start.network).to_owned();
-            return places.without_socket(request, name);
+            return without_socket(&places, request, name);
         }
-        let home = places.claim(request).map_err(|error| {
+        let home = claim(&places, request).map_err(|error| {
             Error::failed(format!(
                 "cannot prepare the node's folder: {error}. Check the owner and the permissions of \
                  that path. Only a node that needs no store can use --memory instead"
@@ -113,199 +111,118 @@ impl Home {
     }
 }
 
-/// The directories of this program.
-#[derive(Clone, Debug)]
-pub(crate) struct Places {
-    /// Holds a folder for each node.
-    pub(crate) data: Option<PathBuf>,
-    /// Holds a socket for each running node.
-    pub(crate) runtime: PathBuf,
+/// A place for a node that no other process can command.
+fn without_socket(places: &Places, request: &Request<'_>, name: String) -> Result<Home, Error> {
+    let (mut store, mut held) = (None, None);
+    match (&request.keep, &places.data) {
+        (Keep::File(path), _) => store = Some(path.clone()),
+        (Keep::Folder, Some(data)) => {
+            let folder = data.join(file_name(&name));
+            let locked = make_private(&folder).and_then(|()| lock(&folder.join("lock")));
+            let locked = locked.map_err(Error::failed)?.ok_or_else(|| {
+                let text =
+                    format!("a node named `{name}` is running already: choose another --name");
+                Error::failed(text)
+            })?;
+            held = Some(locked);
+            store = Some(folder.join(request.start.kind));
+        }
+        _ => {}
+    }
+    Ok(Home { name, store, folder: None, presence: None, _folder_lock: held })
 }
 
-impl Places {
-    pub(crate) fn of_this_machine() -> Self {
-        let declared = std::env::var_os("XDG_DATA_HOME").map(PathBuf::from);
-        let native = choose_native_strategy().ok().map(|strategy| strategy.data_dir());
-        let data = data_directory(declared, native);
-        // Services and scheduled jobs may lack the variable that sessions of the same user have.
-        let session = || {
-            #[cfg(unix)]
-            let directory = PathBuf::from(format!("/run/user/{}", nix::unistd::getuid()));
-            #[cfg(not(unix))]
-            let directory = PathBuf::new();
-            directory.is_dir().then_some(directory)
-        };
-        let runtime = std::env::var_os("XDG_RUNTIME_DIR").filter(|it| !it.is_empty());
-        let runtime = runtime.map(PathBuf::from).or_else(session);
-        let runtime = runtime.map(|directory| directory.join(PROGRAM));
-        let runtime = runtime.or_else(|| data.as_ref().map(|data| data.join(RUN)));
-        let runtime = runtime.unwrap_or_else(|| std::env::temp_dir().join(PROGRAM));
-        Self { data, runtime }
-    }
-
-    /// Where nodes are found: the runtime directory, and one that all logins of the user share.
-    pub(crate) fn socket_directories(&self) -> Vec<PathBuf> {
-        // No link can lead to a named pipe.
-        if cfg!(windows) {
-            return vec![self.runtime.clone()];
-        }
-        let shared = self.data.as_ref().map(|data| data.join(RUN));
-        let resolved = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-        let shared = shared.filter(|shared| resolved(shared) != resolved(&self.runtime));
-        std::iter::once(self.runtime.clone()).chain(shared).collect()
-    }
-
-    /// The names of the running nodes, in order.
-    pub(crate) fn running(&self) -> Vec<String> {
-        let directories = self.socket_directories();
-        let mut names: Vec<_> = directories.iter().flat_map(|it| names_in(it)).flatten().collect();
-        names.sort_by_key(|name| (name.len(), name.clone()));
-        names.dedup();
-        names
-    }
-
-    /// Whether a node of this name runs.
-    pub(crate) fn is_running(&self, name: &str) -> bool {
-        self.socket_directories().iter().any(|directory| runs_in(directory, name))
-    }
-
-    /// A place for a node that no other process can command.
-    fn without_socket(&self, request: &Request<'_>, name: String) -> Result<Home, Error> {
-        let (mut store, mut held) = (None, None);
-        match (&request.keep, &self.data) {
-            (Keep::File(path), _) => store = Some(path.clone()),
-            (Keep::Folder, Some(data)) => {
-                let folder = data.join(file_name(&name));
-                let locked = make_private(&folder).and_then(|()| lock(&folder.join("lock")));
-                let locked = locked.map_err(Error::failed)?.ok_or_else(|| {
-                    let text =
-                        format!("a node named `{name}` is running already: choose another --name");
-                    Error::failed(text)
-                })?;
-                held = Some(locked);
-                store = Some(folder.join(request.start.kind));
-            }
-            _ => {}
-        }
-        Ok(Home { name, store, folder: None, presence: None, _folder_lock: held })
-    }
-
-    /// A free place; nothing if the name asked for is taken.
-    fn claim(&self, request: &Request<'_>) -> io::Result<Option<Home>> {
-        let data = self.data.as_deref().filter(|_| request.keep == Keep::Folder);
-        let Some(data) = data else {
-            let store = match &request.keep {
-                Keep::File(path) => Some(path.clone()),
-                _ => None,
-            };
-            if let Some(name) = request.name {
-                return self.hold(name, store, None);
-            }
-            let is_free =
-                |name: &String| !self.data.as_ref().is_some_and(|it| it.join(name).exists());
-            for name in names(request.start.network).filter(is_free) {
-                if let Some(home) = self.hold(&name, store.clone(), None)? {
-                    return Ok(Some(home));
-                }
-            }
-            return Ok(None);
+/// A free place; nothing if the name asked for is taken.
+fn claim(places: &Places, request: &Request<'_>) -> io::Result<Option<Home>> {
+    let data = places.data.as_deref().filter(|_| request.keep == Keep::Folder);
+    let Some(data) = data else {
+        let store = match &request.keep {
+            Keep::File(path) => Some(path.clone()),
+            _ => None,
         };
         if let Some(name) = request.name {
-            let home = self.settle(data, name, request)?;
-            if let (Some(_), Some(kind)) = (&home, request.start.other_kind_in(&data.join(name))) {
+            return hold(places, name, store, None);
+        }
+        let is_free =
+            |name: &String| !places.data.as_ref().is_some_and(|it| it.join(name).exists());
+        for name in names(request.start.network).filter(is_free) {
+            if let Some(home) = hold(places, &name, store.clone(), None)? {
+                return Ok(Some(home));
+            }
+        }
+        return Ok(None);
+    };
+    if let Some(name) = request.name {
+        let home = settle(places, data, name, request)?;
+        if let (Some(_), Some(kind)) = (&home, request.start.other_kind_in(&data.join(name))) {
+            tracing::warn!(
+                "`{name}` was a node of the kind `{kind}`, and now begins without data: its store stays in \
+                 the folder, and opens again with the earlier command and options"
+            );
+        }
+        return Ok(home);
+    }
+    let choice = request.start.choose(data);
+    for name in &choice.own {
+        if let Some(home) = settle(places, data, name, request)? {
+            if let Some(other) = choice.of_other_key.first()
+                && request.start.adopts
+                && !choice.of_other_key.contains(name)
+            {
                 tracing::warn!(
-                    "`{name}` was a node of the kind `{kind}`, and now begins without data: its store stays in \
-                     the folder, and opens again with the earlier command and options"
+                    "this node is `{name}`, so --adopt-store does not move the data of `{other}`, which has \
+                     another key: add --name {other} for that"
                 );
             }
-            return Ok(home);
+            return Ok(Some(home));
         }
-        let choice = request.start.choose(data);
-        for name in &choice.own {
-            if let Some(home) = self.settle(data, name, request)? {
-                if let Some(other) = choice.of_other_key.first()
-                    && request.start.adopts
-                    && !choice.of_other_key.contains(name)
-                {
-                    tracing::warn!(
-                        "this node is `{name}`, so --adopt-store does not move the data of `{other}`, which has \
-                         another key: add --name {other} for that"
-                    );
-                }
-                return Ok(Some(home));
+    }
+    for name in names(request.start.network).filter(|name| is_unused(&data.join(name))) {
+        if let Some(home) = settle(places, data, &name, request)? {
+            if let Some(other) = choice.of_other_key.first() {
+                tracing::warn!(
+                    "the data of the node `{other}` belongs to a network with another key, and stays in its \
+                     folder: this node is `{name}`, and begins without data"
+                );
+            } else if let Some(other) = choice.of_network.iter().find(|it| !places.is_running(it)) {
+                tracing::warn!(
+                    "this node is `{name}`, and begins without data, because its addresses differ from \
+                     those of the stopped node `{other}`, if only in order or spelling. To start that \
+                     one, add --name {other}"
+                );
             }
+            return Ok(Some(home));
         }
-        for name in names(request.start.network).filter(|name| is_unused(&data.join(name))) {
-            if let Some(home) = self.settle(data, &name, request)? {
-                if let Some(other) = choice.of_other_key.first() {
-                    tracing::warn!(
-                        "the data of the node `{other}` belongs to a network with another key, and stays in its \
-                         folder: this node is `{name}`, and begins without data"
-                    );
-                } else if let Some(other) = choice.of_network.iter().find(|it| !self.is_running(it))
-                {
-                    tracing::warn!(
-                        "this node is `{name}`, and begins without data, because its addresses differ from \
-                         those of the stopped node `{other}`, if only in order or spelling. To start that \
-                         one, add --name {other}"
-                    );
-                }
-                return Ok(Some(home));
-            }
-        }
-        Ok(None)
     }
-
-    /// The folder of this name, unless a node is running there.
-    fn settle(&self, data: &Path, name: &str, request: &Request<'_>) -> io::Result<Option<Home>> {
-        let folder = data.join(name);
-        make_private(&folder)?;
-        let Some(held) = lock(&folder.join("lock"))? else { return Ok(None) };
-        let home = self.hold(name, Some(folder.join(request.start.kind)), Some(held))?;
-        Ok(home.map(|home| Home { folder: Some(folder), ..home }))
-    }
-
-    /// This name, unless a running node has it.
-    fn hold(
-        &self,
-        name: &str,
-        store: Option<PathBuf>,
-        folder: Option<File>,
-    ) -> io::Result<Option<Home>> {
-        Ok(Presence::claim(name, self.socket_directories())?.map(|presence| Home {
-            name: name.to_owned(),
-            store,
-            folder: None,
-            presence: Some(presence),
-            _folder_lock: folder,
-        }))
-    }
+    Ok(None)
 }
 
-/// The program's folder in `XDG_DATA_HOME`, or else in the directory of the platform.
-///
-/// On macOS and Windows, the two differ. If only the latter has nodes, it stays in use.
-fn data_directory(declared: Option<PathBuf>, native: Option<PathBuf>) -> Option<PathBuf> {
-    let declared = declared.filter(|it| it.is_absolute()).map(|it| it.join(PROGRAM));
-    match (declared, native.map(|it| it.join(PROGRAM))) {
-        (Some(declared), Some(native)) if native.exists() && !declared.exists() => Some(native),
-        (declared, native) => declared.or(native),
-    }
+/// The folder of this name, unless a node is running there.
+fn settle(
+    places: &Places,
+    data: &Path,
+    name: &str,
+    request: &Request<'_>,
+) -> io::Result<Option<Home>> {
+    let folder = data.join(name);
+    make_private(&folder)?;
+    let Some(held) = lock(&folder.join("lock"))? else { return Ok(None) };
+    let home = hold(places, name, Some(folder.join(request.start.kind)), Some(held))?;
+    Ok(home.map(|home| Home { folder: Some(folder), ..home }))
 }
 
-/// Makes a directory that no other user can read.
-fn make_private(directory: &Path) -> io::Result<()> {
-    let mut builder = fs::DirBuilder::new();
-    builder.recursive(true);
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder
-        .create(directory)
-        .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", directory.display())))
+/// This name, unless a running node has it.
+fn hold(
+    places: &Places,
+    name: &str,
+    store: Option<PathBuf>,
+    folder: Option<File>,
+) -> io::Result<Option<Home>> {
+    Ok(Presence::claim(name, places.socket_directories())?.map(|presence| Home {
+        name: name.to_owned(),
+        store,
+        folder: None,
+        presence: Some(presence),
+        _folder_lock: folder,
+    }))
 }
-
-/// Names this program's directories.
-const PROGRAM: &str = "rs2p";
-
-/// The socket directory within the data directory.
-const RUN: &str = "run";

@@ -7,7 +7,8 @@ use std::time::Duration;
 use clap::Args;
 use rs2p_base::Endpoint;
 
-use crate::model::values::{listen_address, timeout};
+use crate::config::values::listen_address;
+use crate::model::values::timeout;
 
 /// Where a node serves HTTP, and to which clients.
 #[derive(Args, Clone, Debug)]

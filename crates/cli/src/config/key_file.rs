@@ -10,7 +10,7 @@ use crate::config::descriptors;
 use crate::config::secret::{MAX_BYTES, Role, parse_admin};
 use crate::model::error::Error;
 use crate::model::words;
-use crate::term::text;
+use crate::streams::text;
 
 /// A key file that is being changed.
 pub(crate) struct KeyFile<'a> {

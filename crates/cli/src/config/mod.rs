@@ -9,3 +9,4 @@ pub(crate) mod network;
 pub(crate) mod options;
 pub(crate) mod secret;
 pub(crate) mod url;
+pub(crate) mod values;

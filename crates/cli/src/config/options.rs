@@ -14,10 +14,8 @@ use tracing_subscriber::filter::LevelFilter;
 
 use super::capacity::ChordCapacity;
 use super::http::HttpOptions;
-use crate::model::values::{
-    Lease, byte_size, dial_address, listen_address, no_bootstrap, node_id, node_name, partition,
-    timeout,
-};
+use crate::config::values::{dial_address, listen_address, no_bootstrap, node_id, partition};
+use crate::model::values::{Lease, byte_size, node_name, timeout};
 
 /// Options of every node.
 #[derive(Args, Clone, Debug)]

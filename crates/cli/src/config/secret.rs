@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rs2p_base::{Identity, NetworkKey};
 
-use crate::term::text;
+use crate::streams::text;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Command};
 
-use crate::model::values::node_name;
+use crate::model::values::{is_url, node_name};
 
 // No doc comment: clap would show it as the description of each command.
 #[derive(Args, Clone, Debug)]
@@ -41,10 +41,6 @@ pub(crate) fn name_or_url(text: &str) -> Result<String, String> {
         return Ok(text.to_owned());
     }
     node_name(text).map_err(|rule| format!("{rule}; a URL begins with http:// or https://"))
-}
-
-pub(crate) fn is_url(node: &str) -> bool {
-    node.contains("://") || node.contains(['#', '?', '@'])
 }
 
 /// The URLs of a list. A comma separates them only before a scheme, because a path can contain one.

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use crate::config::home::Home;
 use crate::config::http::HttpOptions;
 use crate::config::url::Access;
+use crate::model::connection::Dialer;
 use crate::model::error::Error;
-use crate::node::execute::HttpAccess;
-use crate::node::host::Host;
+use crate::node::host::{Host, HttpAccess};
 
-pub(crate) async fn connect(_: &str, _: &Access) -> Result<tokio::io::Empty, Error> {
-    Err(Error::usage(format!("a URL {NEEDS}")))
+pub(crate) fn dialer(_: Access) -> Dialer {
+    Arc::new(|_| Box::pin(async { Err(Error::usage(format!("a URL {NEEDS}"))) }))
 }
 
 pub(crate) fn new_token() -> io::Result<String> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use axum::http::HeaderValue;
 use axum::response::{IntoResponse as _, Response};
+use axum::routing::MethodRouter;
 use tokio::sync::{RwLock, RwLockReadGuard, watch};
 
 use super::body::Bodies;
@@ -15,7 +16,7 @@ use crate::model::error::{Error, ErrorKind};
 use crate::model::output::Output;
 use crate::node::dictionary::Reply;
 use crate::node::host::Host;
-use crate::term::progress::Progress;
+use crate::streams::progress::Progress;
 
 /// The state of the router. Clones are handles to the same node.
 #[derive(Clone)]
@@ -123,3 +124,6 @@ impl Api {
         async move { drop(current.wait_for(|current| *current >= phase).await) }
     }
 }
+
+/// Paths with their handlers. Those below `/v1` need the token.
+pub(super) type Routes = Vec<(&'static str, MethodRouter<Api>)>;

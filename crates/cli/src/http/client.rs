@@ -25,12 +25,18 @@ use super::token;
 use super::tunnel::{PATH, PROTOCOL};
 use crate::config::url::Access;
 use crate::http::trust::Trust;
+use crate::model::connection::{Dialer, Duplex};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::printable;
 
 /// Connects to the node at a URL, and proves the token. The caller limits the time.
-pub(crate) async fn connect(url: &str, access: &Access) -> Result<TokioIo<Upgraded>, Error> {
-    Url::parse(url)?.open(access).await
+pub(crate) fn dialer(access: Access) -> Dialer {
+    Arc::new(move |url| {
+        let access = access.clone();
+        Box::pin(
+            async move { Ok(Box::new(Url::parse(&url)?.open(&access).await?) as Box<dyn Duplex>) },
+        )
+    })
 }
 
 /// The address of a node's HTTP interface. It contains no secret, so messages can show it.

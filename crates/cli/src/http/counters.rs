@@ -8,7 +8,7 @@ use axum::routing::post;
 use super::kv::precondition;
 use super::query::{self, Query};
 use super::reply::{self, Problem};
-use super::{Api, Routes};
+use crate::http::api::{Api, Routes};
 use crate::model::command::{Command, Write};
 use crate::model::values::{amount, expiry};
 

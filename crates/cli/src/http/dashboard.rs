@@ -7,7 +7,7 @@ use axum::routing::get;
 
 use super::query::Query;
 use super::reply::{self, Problem};
-use super::{Api, Routes};
+use crate::http::api::{Api, Routes};
 use crate::model::error::ErrorKind;
 
 pub(super) fn routes() -> Routes {

@@ -16,7 +16,7 @@ use futures_util::{StreamExt as _, stream};
 use super::caller::Caller;
 use super::query::Query;
 use super::reply::Problem;
-use super::{Api, Routes};
+use crate::http::api::{Api, Routes};
 use crate::model::output::Output;
 use crate::model::stream::Subject;
 use crate::node::watch::Subscription;

@@ -14,12 +14,13 @@ use rs2p_wire::Value;
 
 use super::query::{self, Query};
 use super::reply::{self, Problem};
-use super::{Api, Routes};
-use crate::model::budget::Share;
+use crate::budget::Share;
+use crate::http::api::{Api, Routes};
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::{Condition, etag};
 use crate::model::values::expiry;
-use crate::node::dictionary::{Reply, absent};
+use crate::node::dictionary::Reply;
+use crate::node::render::absent;
 
 pub(super) fn routes() -> Routes {
     vec![

@@ -13,16 +13,16 @@ use tokio::time::{sleep, timeout};
 use super::connection::Service;
 use super::guard::Guard;
 use super::limit::Limit;
+use super::metrics;
 use super::places::Places;
 use super::token::Token;
-use super::{Api, metrics};
 use crate::config::descriptors;
 use crate::config::home::Home;
 use crate::config::http::HttpOptions;
+use crate::http::api::Api;
 use crate::http::tls::Certificate;
 use crate::model::error::Error;
-use crate::node::execute::HttpAccess;
-use crate::node::host::Host;
+use crate::node::host::{Host, HttpAccess};
 
 /// A bound socket. It exists before the node, so that wrong options end the program before it joins
 /// a network.

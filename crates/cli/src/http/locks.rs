@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::caller::Caller;
 use super::query::{self, Query, missing};
 use super::reply::{self, Problem};
-use super::{Api, Routes};
+use crate::http::api::{Api, Routes};
 use crate::model::command::{Command, LockStep};
 use crate::model::error::Error;
 use crate::model::output::Output;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use self::recorder::Registry;
 use super::reply::Problem;
-use super::{Api, Routes};
+use crate::http::api::{Api, Routes};
 use crate::model::error::ErrorKind;
 use crate::node::host::Host;
 

@@ -33,9 +33,6 @@ mod ttl;
 mod tunnel;
 mod x509;
 
-use api::Api;
-use routes::Routes;
-
-pub(crate) use client::connect;
+pub(crate) use client::dialer;
 pub(crate) use listener::{Listener, Server};
 pub(crate) use token::generate as new_token;

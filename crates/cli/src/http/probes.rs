@@ -7,7 +7,7 @@ use axum::routing::get;
 use futures_util::FutureExt as _;
 
 use super::reply::{Problem, json};
-use super::{Api, Routes};
+use crate::http::api::{Api, Routes};
 
 pub(super) fn routes() -> Routes {
     vec![

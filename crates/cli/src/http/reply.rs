@@ -9,9 +9,8 @@ use bytes::Bytes;
 use serde_json::{Value as Json, json};
 
 use super::limit::Limit;
-use crate::model::budget::Share;
 use crate::model::error::{Cause, Error, ErrorKind};
-use crate::model::output::Output;
+use crate::model::output::{Output, Reservation};
 
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
@@ -28,10 +27,10 @@ pub(super) fn large_json(status: StatusCode, output: Output) -> Response {
 }
 
 /// A body that holds its share of the budget until it has been sent.
-pub(super) fn body(bytes: Vec<u8>, share: Option<Arc<Share>>) -> Bytes {
+pub(super) fn body(bytes: Vec<u8>, share: Option<Arc<dyn Reservation>>) -> Bytes {
     struct Held {
         bytes: Vec<u8>,
-        _share: Option<Arc<Share>>,
+        _share: Option<Arc<dyn Reservation>>,
     }
 
     impl AsRef<[u8]> for Held {

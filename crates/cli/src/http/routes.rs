@@ -5,15 +5,14 @@ use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::Response;
-use axum::routing::{MethodRouter, get};
+use axum::routing::get;
 
+use super::api::Routes;
 use super::limit::Limit;
 use super::reply::{self, Problem};
-use super::{Api, counters, dashboard, events, kv, locks, metrics, probes, ttl, tunnel};
+use super::{counters, dashboard, events, kv, locks, metrics, probes, ttl, tunnel};
+use crate::http::api::Api;
 use crate::model::error::ErrorKind;
-
-/// Paths with their handlers. Those below `/v1` need the token.
-pub(super) type Routes = Vec<(&'static str, MethodRouter<Api>)>;
 
 pub(super) fn router(api: Api) -> Router {
     let router = all().into_iter().fold(Router::new(), |all, (path, one)| all.route(path, one));

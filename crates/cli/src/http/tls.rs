@@ -17,7 +17,7 @@ use crate::config::http::HttpOptions;
 use crate::config::key_file::{Exposure, exposure, read_text};
 use crate::config::secret::Role;
 use crate::model::error::Error;
-use crate::term::text;
+use crate::streams::text;
 
 pub(super) struct Certificate {
     files: [PathBuf; 2],

@@ -7,7 +7,8 @@ use axum::routing::get;
 
 use super::kv::precondition;
 use super::query::{self, Query};
-use super::{Api, Routes, reply};
+use super::reply;
+use crate::http::api::{Api, Routes};
 use crate::model::command::{Command, Write};
 use crate::model::values::time_to_live;
 use crate::node::dictionary::Reply;

@@ -21,20 +21,20 @@ use super::caller::Caller;
 use super::guard::{Access, READ_ONLY};
 use super::limit::Limit;
 use super::reply::Problem;
-use super::{Api, Routes};
 use crate::config::descriptors;
 use crate::config::url::LOCAL_ONLY;
+use crate::http::api::{Api, Routes};
 use crate::model::error::{Error, ErrorKind};
+use crate::model::line::words_of;
 use crate::model::names::{
     BACKUP_STREAM, HOLD, KEEP, LOCK_ACQUIRE, RECORDS, WATCH, WATCH_MESSAGES,
 };
 use crate::model::spec::Right;
-use crate::model::words;
-use crate::node::by_url;
+use crate::model::tables::by_url;
 use crate::serve::calls::{self, Remote};
 use crate::serve::lines::{ARRIVAL, Lines};
 use crate::serve::serve_process;
-use crate::term::input::{Input, Inputs, Typed};
+use crate::streams::input::{Input, Inputs, Typed};
 use metered::{Meter, Metered};
 
 pub(super) const PATH: &str = "/v1/control";
@@ -143,8 +143,7 @@ async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, caller: &Caller)
         let mut typed = timeout(ARRIVAL, lines.recv()).await.ok()?;
         let mut line = None;
         if let Input::Line(text) = &typed.input {
-            match classify(&words::of_line(text, false, &[]).unwrap_or_default(), is_first, caller)
-            {
+            match classify(&words_of(text, false, &[]).unwrap_or_default(), is_first, caller) {
                 Ok(admitted) => line = Some(admitted),
                 Err(refusal) => typed.input = Input::Wrong(refusal.to_owned()),
             }

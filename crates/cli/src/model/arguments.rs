@@ -1,18 +1,17 @@
 //! The words that follow the name of a command, as its [row](super::spec) reads them.
 
-use rs2p_base::{Endpoint, NodeId};
-use rs2p_wire::Value;
+use rmpv::Value;
 
 use crate::model::error::Error;
 use crate::model::key::parse_key;
-use crate::model::spec::CommandSpec;
-use crate::model::values::dial_address;
+use crate::model::parameter::{Parameter, usages};
 use crate::model::words;
 
 /// Their number has been checked, so only optional ones can be missing.
 #[derive(Clone, Copy)]
 pub(crate) struct Arguments<'a> {
-    pub(crate) spec: &'a CommandSpec,
+    pub(crate) name: &'static str,
+    pub(crate) parameters: &'static [Parameter],
     pub(crate) words: &'a [String],
 }
 
@@ -20,6 +19,16 @@ impl<'a> Arguments<'a> {
     /// Empty if it is missing.
     pub(crate) fn word(self, index: usize) -> &'a str {
         self.words.get(index).map_or("", String::as_str)
+    }
+
+    /// A copy of a [word](Self::word).
+    pub(crate) fn text(self, index: usize) -> String {
+        self.word(index).to_owned()
+    }
+
+    /// The command with its parameters, on one line.
+    pub(crate) fn usage(self) -> String {
+        usages(self.name, self.parameters).join(" | ")
     }
 
     /// All from this one on.
@@ -56,20 +65,6 @@ impl<'a> Arguments<'a> {
         parse: fn(&str) -> Result<T, Error>,
     ) -> Result<Option<T>, Error> {
         self.words.get(index).map(|word| parse(word)).transpose()
-    }
-
-    /// The first one, as the id of a node.
-    pub(crate) fn node(self) -> Result<NodeId, Error> {
-        self.word(0).parse().map_err(|_| self.expected(0, "the full id of a node"))
-    }
-
-    /// The first one, as an address.
-    pub(crate) fn address(self) -> Result<Endpoint, Error> {
-        dial_address(self.word(0)).map_err(Error::failed)
-    }
-
-    pub(crate) fn addresses(self) -> Result<Vec<Endpoint>, Error> {
-        self.words.iter().map(|word| dial_address(word).map_err(Error::failed)).collect()
     }
 
     /// The error for one that is not what the command needs.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use rs2p_wire::Value;
+use rmpv::Value;
 
 use crate::model::arguments::Arguments;
 use crate::model::condition::Condition;
@@ -111,7 +111,7 @@ impl Command {
     }
 
     pub(crate) fn parse_del(given: Arguments<'_>) -> Result<Self, Error> {
-        Ok(Self::Del(given.key()?, Write::parse(given.spec.name, given.rest(1))?))
+        Ok(Self::Del(given.key()?, Write::parse(given.name, given.rest(1))?))
     }
 
     pub(crate) fn parse_set_if(given: Arguments<'_>) -> Result<Self, Error> {
@@ -136,7 +136,7 @@ impl Command {
             {
                 Ok(Self::Update(
                     pairs(rest)?,
-                    Write::parse(given.spec.name, std::slice::from_ref(option))?,
+                    Write::parse(given.name, std::slice::from_ref(option))?,
                 ))
             }
             words => Ok(Self::Update(pairs(words)?, Write::default())),
@@ -148,12 +148,12 @@ impl Command {
             [by, options @ ..] if !by.starts_with("--") => (given.read(1, amount)?, options),
             options => (1, options),
         };
-        Ok(Self::Incr(given.key()?, by, Write::parse(given.spec.name, options)?))
+        Ok(Self::Incr(given.key()?, by, Write::parse(given.name, options)?))
     }
 
     pub(crate) fn parse_expire(given: Arguments<'_>) -> Result<Self, Error> {
         let (expiry, options) =
-            (given.read(1, time_to_live)?, Write::parse(given.spec.name, given.rest(2))?);
+            (given.read(1, time_to_live)?, Write::parse(given.name, given.rest(2))?);
         Ok(Self::Expire(given.key()?, None, Write { expiry, ..options }))
     }
 

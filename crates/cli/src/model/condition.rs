@@ -1,6 +1,6 @@
 //! Conditional writes: the entity tag of a value, and what a write expects of it.
 
-use rs2p_wire::Value;
+use rmpv::Value;
 use sha2::{Digest as _, Sha256};
 
 use crate::model::json;

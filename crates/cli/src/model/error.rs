@@ -28,7 +28,7 @@ pub(crate) enum Outcome {
 /// A cause for which the HTTP interface has a status or a remedy of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// Other clients hold the [budget](super::budget).
+    /// Other clients hold the node's memory for requests and answers.
     Budget,
     /// Another node has a lease, which the command can override.
     Lease,
@@ -90,6 +90,12 @@ impl Error {
 
     pub(crate) fn text(&self) -> Option<&str> {
         Some(&*self.text).filter(|text| !text.is_empty())
+    }
+}
+
+impl From<std::io::Error> for Error {
+    fn from(error: std::io::Error) -> Self {
+        Self::failed(error)
     }
 }
 

@@ -2,8 +2,8 @@
 //! `docs/operations/json.md` specifies them.
 
 use bytes::Bytes;
-use rs2p_base::Time;
-use rs2p_wire::Value;
+use rmpv::Value;
+use rs2p_machine::Time;
 use serde_json::{Value as Json, json};
 
 use crate::model::json::{self, BIN, Dialect, EXT, F32, F64, MAP, Reader};
@@ -103,8 +103,7 @@ fn record(key: &Value, mut fields: Vec<(Value, Value)>) -> Result<Record, String
         let name: String = name.as_str().unwrap_or_default().chars().take(64).collect();
         return Err(format!("unknown field {name:?}: a record has key, value and expires"));
     }
-    let key =
-        rs2p_wire::text_bytes(key).ok_or(r#"the key must be a string, or {"bin":"<hex>"}"#)?;
+    let key = key.as_slice().ok_or(r#"the key must be a string, or {"bin":"<hex>"}"#)?;
     let value = value.ok_or("the value is missing or null: remove the line, or give it a value")?;
     let expiry = expires.as_ref().map(expiry).transpose()?;
     Ok(Record { key: Bytes::copy_from_slice(key), value, expiry })
@@ -162,7 +161,6 @@ const EXPECTED: &str = r#"each line is one record, such as {"key":"colour","valu
 mod tests {
     use proptest::collection::vec;
     use proptest::prelude::*;
-    use rs2p_wire::{Limits, RawValue};
 
     use super::*;
 
@@ -204,8 +202,7 @@ mod tests {
         let text = Line::Record(record.clone()).to_text();
         assert!(!text.contains(['\n', '\r']));
         // As bytes, because NaN differs from itself, and 0.0 equals -0.0.
-        let exact =
-            |it: Record| (it.key, RawValue::new(&it.value, &Limits::default()).unwrap(), it.expiry);
+        let exact = |it: Record| (it.key, json::encoded(&it.value), it.expiry);
         assert_eq!(exact(parse(&text).unwrap()), exact(record), "{text}");
     }
 
@@ -223,7 +220,7 @@ mod tests {
     #[test]
     fn the_deepest_value_comes_back() {
         let nest = |inner, _| Value::Map(vec![(1.into(), inner)]);
-        let value = (1..Limits::default().depth).fold(Value::Ext(1, vec![]), nest);
+        let value = (1..json::MAX_DEPTH).fold(Value::Ext(1, vec![]), nest);
         assert_round_trip(Record { key: Bytes::new(), value, expiry: None });
     }
 

@@ -8,7 +8,7 @@
 mod escapes;
 mod read;
 
-use rs2p_wire::Value;
+use rmpv::Value;
 use serde_json::{Map, Value as Json, json};
 
 pub(crate) use read::{Reader, reason};
@@ -31,6 +31,12 @@ pub(crate) const MAP: &str = "$map";
 
 /// Bytes of a value: no message holds more.
 pub(crate) const MAX_VALUE: usize = 16 << 20;
+
+/// Levels of a value in a message.
+pub(crate) const MAX_DEPTH: u16 = 64;
+
+/// Elements, keys and values in a message.
+pub(crate) const MAX_ITEMS: usize = 1_000_000;
 
 /// Writes the fields of an object as `serde_json` does, but copies a text that needs no escapes as a whole.
 pub(crate) fn write_fields(fields: &Map<String, Json>, out: &mut Vec<u8>) {
@@ -135,10 +141,17 @@ pub(crate) fn from_pairs(pairs: &[(Value, Value)], convert: fn(&Value) -> Json) 
 }
 
 fn key_text(key: &Value) -> String {
-    if let Some(Ok(text)) = rs2p_wire::text_bytes(key).map(std::str::from_utf8) {
+    if let Some(Ok(text)) = key.as_slice().map(std::str::from_utf8) {
         return text.to_owned();
     }
     from_value(key).to_string()
+}
+
+#[cfg(test)]
+pub(super) fn encoded(value: &Value) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    rmpv::encode::write_value(&mut bytes, value).unwrap();
+    bytes
 }
 
 #[cfg(test)]
@@ -196,7 +209,7 @@ mod tests {
         fn what_an_answer_shows_can_be_set_again_bit_by_bit(value in values()) {
             let text = from_value(&value).to_string();
             // As bytes, because NaN differs from itself, and 0.0 equals -0.0.
-            let bytes = |value| rs2p_wire::write_values(&[value]);
+            let bytes = |value| encoded(&value);
             prop_assert_eq!(bytes(parse(&text).unwrap()), bytes(value), "{}", text);
         }
     }

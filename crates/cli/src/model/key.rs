@@ -1,7 +1,7 @@
 //! Keys of a dictionary, as they are typed and output. Text and bytes are the same key; what is no
 //! UTF-8 is typed as `hex:00ff`.
 
-use rs2p_wire::Value;
+use rmpv::Value;
 use serde_json::Value as Json;
 
 use crate::model::error::Error;

@@ -1,12 +1,19 @@
 //! What all parts of the program share: commands, replies, errors, and their forms as text. No I/O.
 
 pub(crate) mod arguments;
-pub(crate) mod budget;
+pub(crate) mod connection;
+pub(crate) mod help;
+pub(crate) mod line;
+pub(crate) mod places;
+pub(crate) mod presence;
+pub(crate) mod search;
+pub(crate) mod tables;
+
 pub(crate) mod calls;
-pub(crate) mod classify;
+
 pub(crate) mod command;
 pub(crate) mod condition;
-pub(crate) mod cost;
+
 pub(crate) mod error;
 pub(crate) mod export;
 pub(crate) mod json;

@@ -2,13 +2,21 @@
 
 mod files;
 
-use rs2p_base::{Endpoint, NodeId};
-use rs2p_bytestag::Key;
-use rs2p_wire::Value;
+use rmpv::Value;
 
-pub(crate) use self::files::{FetchMode, Sharing};
 use crate::model::arguments::Arguments;
 use crate::model::error::Error;
+
+pub(crate) use self::files::{FetchMode, Sharing};
+
+/// An address as it was typed. The node reads it with the parser of its layer.
+type Address = String;
+
+/// The id of a node, as it was typed.
+type NodeId = String;
+
+/// A key of Kademlia, as it was typed.
+type Key = String;
 
 pub(crate) enum Operation {
     Status,
@@ -16,8 +24,8 @@ pub(crate) enum Operation {
     Backup(String),
     Withheld(Option<Decision>),
     /// Also `join` of `kad`.
-    Connect(Vec<Endpoint>),
-    Bootstrap(Vec<Endpoint>),
+    Connect(Vec<Address>),
+    Bootstrap(Vec<Address>),
     Mesh(MeshOperation),
     Files(FileOperation),
     Ring(RingOperation),
@@ -62,7 +70,7 @@ pub(crate) enum RingOperation {
 
 /// A second key is the index of a value.
 pub(crate) enum KadOperation {
-    Ping(Endpoint),
+    Ping(Address),
     /// Text, or `@FILE`.
     Put(String),
     Get(Key, Option<Key>),
@@ -98,12 +106,12 @@ impl Decision {
 
 impl FileOperation {
     pub(crate) fn parse_share(given: Arguments<'_>) -> Result<Self, Error> {
-        let (paths, sharing) = Sharing::parse(&given.spec.usage(), given.words)?;
+        let (paths, sharing) = Sharing::parse(&given.usage(), given.words)?;
         Ok(Self::Share { paths, sharing })
     }
 
     pub(crate) fn parse_fetch(given: Arguments<'_>) -> Result<Self, Error> {
-        let (link, to, mode) = FetchMode::parse(&given.spec.usage(), given.words)?;
+        let (link, to, mode) = FetchMode::parse(&given.usage(), given.words)?;
         Ok(Self::Fetch { link, to, mode })
     }
 }

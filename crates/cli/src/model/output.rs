@@ -7,7 +7,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
-use crate::model::budget::Share;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::replies::files::{FetchedCopy, PrivateShare, PublicShare};
 use crate::model::replies::{OwnId, Published, Recovery};
@@ -23,7 +22,13 @@ pub(crate) struct Output {
     /// Why the command did not do what it is for.
     kind: Option<ErrorKind>,
     /// The memory of a large answer.
-    share: Option<Arc<Share>>,
+    share: Option<Arc<dyn Reservation>>,
+}
+
+/// Memory that a node has set aside for an answer, until this is dropped.
+pub(crate) trait Reservation: std::fmt::Debug + Send + Sync {
+    /// Frees all but the bytes of the serialized answer.
+    fn shrink_to(&self, bytes: usize);
 }
 
 /// The lines that the fields of an output stand for.
@@ -113,12 +118,12 @@ impl Output {
     }
 
     /// Keeps a share of the budget until the answer has been sent.
-    pub(crate) fn holding(self, share: impl Into<Arc<Share>>) -> Self {
-        Self { share: Some(share.into()), ..self }
+    pub(crate) fn holding(self, share: impl Reservation + 'static) -> Self {
+        Self { share: Some(Arc::new(share)), ..self }
     }
 
     /// The share that its serialized form, of so many bytes, takes over.
-    pub(crate) fn into_share(mut self, bytes: usize) -> Option<Arc<Share>> {
+    pub(crate) fn into_share(mut self, bytes: usize) -> Option<Arc<dyn Reservation>> {
         let share = self.share.take()?;
         drop(self);
         share.shrink_to(bytes);

@@ -165,6 +165,19 @@ impl Parameter {
     }
 }
 
+/// A command with its parameters: a line for each way to write it.
+pub(super) fn usages(name: &str, parameters: &[Parameter]) -> Vec<String> {
+    let (mut plain, mut with_file) = (name.to_owned(), name.to_owned());
+    for parameter in parameters {
+        parameter.append_to(&mut plain);
+        match parameter.source {
+            Source::TextOrFile => parameter.named("@FILE").append_to(&mut with_file),
+            _ => parameter.append_to(&mut with_file),
+        }
+    }
+    if plain == with_file { vec![plain] } else { vec![plain, with_file] }
+}
+
 impl Completes {
     const ALL: [Self; 6] =
         [Self::Nothing, Self::Addresses, Self::Peers, Self::Keys, Self::Paths, Self::Shared];

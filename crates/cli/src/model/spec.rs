@@ -6,7 +6,7 @@
 use crate::model::arguments::Arguments;
 use crate::model::command::Command;
 use crate::model::error::Error;
-use crate::model::parameter::{Completes, Parameter, Role, Source};
+use crate::model::parameter::{Completes, Parameter, Role, usages};
 
 type Parser = fn(Arguments<'_>) -> Result<Command, Error>;
 
@@ -98,17 +98,9 @@ impl CommandSpec {
         self.usages().join(" | ")
     }
 
-    /// The same, with a line for each way to write it.
+    /// A line for each way to write the command.
     pub(crate) fn usages(&self) -> Vec<String> {
-        let (mut plain, mut with_file) = (self.name.to_owned(), self.name.to_owned());
-        for parameter in self.parameters {
-            parameter.append_to(&mut plain);
-            match parameter.source {
-                Source::TextOrFile => parameter.named("@FILE").append_to(&mut with_file),
-                _ => parameter.append_to(&mut with_file),
-            }
-        }
-        if plain == with_file { vec![plain] } else { vec![plain, with_file] }
+        usages(self.name, self.parameters)
     }
 
     /// The error for words that do not fit its parameters.
@@ -131,7 +123,7 @@ impl CommandSpec {
         let parser = self.parser.ok_or_else(|| {
             Error::usage(format!("`{name}` is no call: send it on a connection without `hello`"))
         })?;
-        parser(Arguments { spec: self, words })
+        parser(Arguments { name, parameters: self.parameters, words })
     }
 
     /// The same, but with another number of words than its parameters suggest.

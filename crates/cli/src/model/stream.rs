@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use humantime::format_duration;
-use rs2p_wire::Value;
+use rmpv::Value;
 
 use crate::model::error::Error;
 use crate::model::key::{self, parse_key};

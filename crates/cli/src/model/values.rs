@@ -3,38 +3,6 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use rs2p_base::{Endpoint, EndpointError};
-use rs2p_bytestag::Key;
-use rs2p_chord::Partition;
-use rs2p_sync::SyncConfig;
-
-/// An address to listen on: `HOST:PORT`, or a port of `localhost` as `PORT` or `:PORT`.
-pub(crate) fn listen_address(text: &str) -> Result<Endpoint, String> {
-    address(text, "localhost")
-}
-
-fn address(text: &str, host: &str) -> Result<Endpoint, String> {
-    let text = text.trim();
-    let port = text.strip_prefix(':').unwrap_or(text);
-    let is_port = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
-    let address = if is_port { format!("{host}:{port}") } else { text.to_owned() };
-    address.parse().map_err(|error: EndpointError| error.to_string())
-}
-
-/// The address of another node: `HOST:PORT`, or a port of 127.0.0.1 as `PORT` or `:PORT`.
-pub(crate) fn dial_address(text: &str) -> Result<Endpoint, String> {
-    let address = address(text, "127.0.0.1")?;
-    if address.port() == 0 {
-        return Err(format!("`{text}`: no node can be reached at port 0"));
-    }
-    Ok(address)
-}
-
-/// `--bootstrap` of a seed.
-pub(crate) fn no_bootstrap(_: &str) -> Result<Endpoint, &'static str> {
-    Err("a seed belongs to the bootstrap network itself: name other seeds by --connect")
-}
-
 /// The name of a node, which becomes part of file names.
 pub(crate) fn node_name(text: &str) -> Result<String, &'static str> {
     let is_plain = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
@@ -49,12 +17,15 @@ pub(crate) fn node_name(text: &str) -> Result<String, &'static str> {
 pub(crate) struct Lease(pub(crate) Duration);
 
 impl Lease {
+    /// The longest lease of a dictionary or a ring.
+    pub(crate) const LONGEST: Duration = Duration::from_secs(86_400);
+
     /// Earlier releases had leases of up to this length. They are accepted, and shortened.
     const ACCEPTED: Duration = Duration::from_secs(30 * 86_400);
 
     /// What to say about a valid lease that is shortened.
     pub(crate) fn warning(text: &str) -> Option<String> {
-        let longest = SyncConfig::LONGEST_LEASE;
+        let longest = Self::LONGEST;
         humantime::parse_duration(text).is_ok_and(|lease| lease > longest).then(|| {
             let longest = humantime::format_duration(longest);
             format!(
@@ -70,7 +41,7 @@ impl FromStr for Lease {
     fn from_str(text: &str) -> Result<Self, String> {
         let lease = humantime::parse_duration(text)
             .map_err(|_| format!("`{text}` is not a duration such as 90s, 10m, \"2h 30m\""))?;
-        let longest = SyncConfig::LONGEST_LEASE;
+        let longest = Self::LONGEST;
         if lease.subsec_nanos() != 0 || lease.is_zero() || lease > Self::ACCEPTED {
             let longest = humantime::format_duration(longest);
             return Err(format!("`{text}`: a lease lasts whole seconds, from 1s to {longest}"));
@@ -114,15 +85,6 @@ pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
     Ok(timeout)
 }
 
-/// The behaviour of a ring in a partition.
-pub(crate) fn partition(text: &str) -> Result<Partition, &'static str> {
-    match text {
-        "availability" => Ok(Partition::Availability),
-        "consistency" => Ok(Partition::Consistency),
-        _ => Err("expected `availability` or `consistency`"),
-    }
-}
-
 /// A number of bytes, with or without a unit. As in Bytestag, `M` is `MiB`.
 pub(crate) fn byte_size(text: &str) -> Result<u64, String> {
     let wrong = || format!("`{text}` is not a size such as 1048576, 500M, 10G or 2TiB");
@@ -143,11 +105,6 @@ pub(crate) fn byte_size(text: &str) -> Result<u64, String> {
     number.checked_mul(unit).ok_or_else(|| format!("`{text}` is more than 16 EiB"))
 }
 
-/// The id of a Kademlia node.
-pub(crate) fn node_id(text: &str) -> Result<Key, String> {
-    text.parse().map_err(|error| format!("`{text}` is {error}"))
-}
-
 /// How long a request waits for a lock.
 pub(crate) fn lock_wait(text: &str) -> Result<Duration, String> {
     let wait = humantime::parse_duration(text).ok().filter(|it| *it <= Duration::from_secs(60));
@@ -156,6 +113,10 @@ pub(crate) fn lock_wait(text: &str) -> Result<Duration, String> {
 
 pub(crate) fn lock_token(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("`{text:.64}` is not the fencing token of a lock"))
+}
+
+pub(crate) fn is_url(node: &str) -> bool {
+    node.contains("://") || node.contains(['#', '?', '@'])
 }
 
 #[cfg(test)]
@@ -195,21 +156,10 @@ mod tests {
     }
 
     #[test]
-    fn an_address_may_be_a_port_of_this_machine() {
-        for text in ["4444", ":4444", "127.0.0.1:4444", " 127.0.0.1:4444"] {
-            assert_eq!(dial_address(text).unwrap().to_string(), "127.0.0.1:4444", "{text}");
-        }
-        for wrong in ["", ":", "localhost", "70000", "a:70000", "４444", "::1:4444"] {
-            assert!(listen_address(wrong).is_err(), "{wrong}");
-        }
-        assert!(dial_address("a:0").unwrap_err().contains("port 0"));
-    }
-
-    #[test]
     fn durations_have_units_and_limits() {
         let lease = |text: &str| text.parse::<Lease>().map(|lease| lease.0.as_secs());
         assert_eq!(lease("2h 30m"), Ok(9_000));
-        assert_eq!(lease("1day"), Ok(SyncConfig::LONGEST_LEASE.as_secs()));
+        assert_eq!(lease("1day"), Ok(Lease::LONGEST.as_secs()));
         assert_eq!(lease("30days"), lease("1day"));
         assert!(Lease::warning("25h").is_some() && Lease::warning("24h").is_none());
         for (wrong, reason) in [
@@ -230,15 +180,5 @@ mod tests {
             let error = timeout(wrong).unwrap_err();
             assert!(error.contains(wrong) && error.contains(reason), "{error}");
         }
-    }
-
-    #[test]
-    fn an_id_is_a_key_in_any_form() {
-        let id = |text: &str| node_id(text).map(|id| id.to_string());
-        let hex = "da39a3ee5e6b4b0d3255bfef95601890afd80709";
-        assert_eq!(id(&hex.to_uppercase()).unwrap(), hex);
-        assert_eq!(id("3I42H3S6NNFQ2MSVX7XZKYAYSCX5QBYJ").unwrap(), hex);
-        assert_eq!(id("2jmj7l5rSw0yVb/vlWAYkK/YBwk=").unwrap(), hex);
-        assert!(id("abcd").unwrap_err().contains("`abcd` is a key of 2 bytes, where 20 are due"));
     }
 }

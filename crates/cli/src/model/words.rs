@@ -2,13 +2,12 @@
 
 use std::fmt;
 
-use rs2p_wire::Value;
+use rmpv::Value;
 use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
 use crate::model::error::{Error, ErrorKind};
 use crate::model::json::{self, Dialect, MAX_VALUE, Reader};
-use crate::model::spec::CommandSpec;
 
 /// Splits a line into words as a POSIX shell does, without what a shell would expand.
 ///
@@ -72,40 +71,6 @@ fn split_with(line: &str, escapes: fn(Option<char>) -> bool) -> Result<Vec<Strin
     Ok(words)
 }
 
-/// The words of a command line, its name first.
-///
-/// A line that begins with `[` is a JSON array of words, for programs that do not want to quote. At a
-/// terminal the text of a message needs no quotes either: `send it's me`. A line that begins with `#`
-/// is a comment, and has no words.
-pub(crate) fn of_line(
-    line: &str,
-    is_terminal: bool,
-    commands: &[&CommandSpec],
-) -> Result<Vec<String>, WordError> {
-    match line.trim_start().chars().next() {
-        Some('#') => return Ok(Vec::new()),
-        Some('[') => return of_array(line).map_err(|error| WordError::Array { error }),
-        _ => {}
-    }
-    let (name, text) = line.trim().split_once(char::is_whitespace).unwrap_or((line.trim(), ""));
-    let is_text = commands.iter().any(|spec| spec.name == name && spec.takes_text);
-    let mut words = if is_terminal && is_text {
-        [vec![name.to_owned()], split_text(text)].concat()
-    } else {
-        split(line)?
-    };
-    if let Some(name) = words.first_mut()
-        && let Some((_, meant)) = ALIASES.iter().find(|(alias, _)| alias == name)
-    {
-        *name = (*meant).to_owned();
-    }
-    Ok(words)
-}
-
-fn of_array(line: &str) -> Result<Vec<String>, serde_json::Error> {
-    serde_json::from_str(line).map(|Words(words)| words)
-}
-
 /// A JSON array of strings, which are counted while they are read.
 #[derive(Serialize)]
 pub(crate) struct Words(pub(crate) Vec<String>);
@@ -134,32 +99,10 @@ impl<'de> Visitor<'de> for Words {
     }
 }
 
-/// Splits text at white space. A word is quoted only if a quote begins it and one ends it.
-fn split_text(text: &str) -> Vec<String> {
-    let mut words = Vec::new();
-    let mut rest = text.trim();
-    while let Some(first) = rest.chars().next() {
-        let quoted = rest[first.len_utf8()..].find(first).filter(|_| matches!(first, '\'' | '"'));
-        let quoted = quoted
-            .map(|length| rest[1..].split_at(length))
-            .filter(|(_, after)| after[1..].chars().next().is_none_or(char::is_whitespace));
-        let (word, after) = match quoted {
-            Some((word, after)) => (word, &after[1..]),
-            None => rest.split_at(rest.find(char::is_whitespace).unwrap_or(rest.len())),
-        };
-        words.push(word.to_owned());
-        rest = after.trim_start();
-    }
-    words
-}
-
 /// A line of which these are the words.
 pub(crate) fn join(words: &[String]) -> String {
     words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
 }
-
-/// Other names of commands.
-const ALIASES: &[(&str, &str)] = &[("delete", "del"), ("exit", "quit")];
 
 /// A word as it has to be typed to be one word.
 pub(crate) fn quote(word: &str) -> String {
@@ -218,10 +161,10 @@ fn beginning(word: &str) -> String {
 }
 
 /// What begins a word that is JSON.
-pub(super) const JSON: &str = "json:";
+pub(crate) const JSON: &str = "json:";
 
 /// Words of a line. Each costs memory, however short it is.
-const MAX_WORDS: usize = 500_000;
+pub(super) const MAX_WORDS: usize = 500_000;
 
 /// Why a line makes no sense.
 #[derive(Debug, thiserror::Error)]
@@ -290,48 +233,8 @@ mod tests {
     }
 
     #[test]
-    fn a_message_needs_no_quotes_at_a_terminal() {
-        const SEND: CommandSpec = CommandSpec::plain("send", "").takes_text();
-        let of_line = |line: &str| of_line(line, true, &[&SEND]).unwrap();
-        assert_eq!(of_line("send it's  Bob's"), ["send", "it's", "Bob's"]);
-        assert_eq!(
-            of_line("send 'two words' \"and two\" don't 'open"),
-            ["send", "two words", "and two", "don't", "'open"]
-        );
-        assert_eq!(of_line(r"send C:\dir '' ' é'é"), ["send", r"C:\dir", "", "'", "é'é"]);
-        assert_eq!(of_line("delete 'a b'"), ["del", "a b"]);
-        assert_eq!(of_line(r#"["send","two\nlines"]"#), ["send", "two\nlines"]);
-    }
-
-    #[test]
-    fn a_line_that_begins_with_a_number_sign_is_a_comment() {
-        assert!(of_line("  # don't run this", false, &[]).unwrap().is_empty());
-        assert_eq!(of_line("send #1", false, &[]).unwrap(), ["send", "#1"]);
-    }
-
-    #[test]
-    fn words_are_counted_while_a_line_is_split() {
-        let array = format!("[{}\"\"]", "\"\",".repeat(MAX_WORDS));
-        for line in ["a ".repeat(MAX_WORDS + 2), array] {
-            assert!(of_line(&line, false, &[]).unwrap_err().to_string().contains("500000 words"));
-        }
-    }
-
-    #[test]
     fn the_entries_of_a_delta_can_have_any_name() {
         assert_eq!(entries(r#"{"bin":"00"}"#).unwrap(), [("bin".into(), "00".into())]);
-    }
-
-    proptest::proptest! {
-        #[test]
-        fn any_words_come_back_from_both_forms_of_a_line(
-            words in proptest::collection::vec("[ '\"\\\\$`#\t\na\u{a0}]{0,6}", 0..4),
-        ) {
-            let words = [vec!["set".to_owned()], words].concat();
-            for line in [join(&words), serde_json::json!(words).to_string()] {
-                assert_eq!(of_line(&line, false, &[]).unwrap(), words, "{line}");
-            }
-        }
     }
 
     #[test]

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use rs2p_base::net::fit_memory;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use super::host::Host;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::replies::{Affiliation, Readiness};
 
@@ -15,7 +14,7 @@ pub(crate) struct Calls {
     commands: Places,
     /// Apart, so that locks and their waiters keep no command out.
     holders: Places,
-    readiness: watch::Sender<(Readiness, Affiliation)>,
+    pub(super) readiness: watch::Sender<(Readiness, Affiliation)>,
 }
 
 struct Places {
@@ -63,43 +62,7 @@ impl Places {
     }
 }
 
-impl Host {
-    /// Whether the node can serve now, and with whose data.
-    pub(crate) fn standing(&self) -> (Readiness, Affiliation) {
-        let health = self.health();
-        (health.readiness(), Affiliation { network: Some(self.network.clone()), ring: health.ring })
-    }
-
-    /// The same, and each later change of that.
-    pub(crate) fn readiness(&self) -> watch::Receiver<(Readiness, Affiliation)> {
-        self.update_readiness();
-        self.calls.readiness.subscribe()
-    }
-
-    /// Keeps the readiness up to date while it has readers, until the node ends.
-    pub(super) async fn report_readiness(&self) {
-        while !self.is_ending() {
-            tokio::select! {
-                () = sleep(LOOK_EVERY) => {}
-                () = self.ending() => {}
-            }
-            if self.calls.readiness.receiver_count() > 0 {
-                self.update_readiness();
-            }
-        }
-    }
-
-    fn update_readiness(&self) {
-        self.calls.readiness.send_if_modified(|known| {
-            let now = self.standing();
-            std::mem::replace(known, now) != *known
-        });
-    }
-}
-
 const MAX_CALLS: usize = 16_384;
-
-const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// How long calls can delay the end of the node.
 const LAST_CALLS: Duration = Duration::from_secs(2);

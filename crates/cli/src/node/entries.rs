@@ -5,17 +5,10 @@ use rs2p_base::Time;
 use rs2p_wire::Value;
 use serde_json::{Value as Json, json};
 
-use crate::model::command::Command;
+use crate::cost;
 use crate::model::output::{Output, Span, Style};
-use crate::model::parameter::PREFIX;
-use crate::model::spec::CommandSpec;
-use crate::model::{cost, json, key};
-use crate::node::dictionary::{duration, on_key, remark};
-
-pub(crate) const COMMAND: CommandSpec =
-    on_key("entries", &[PREFIX.optional()], "show up to 50 keys with their values and leases")
-        .parses(|it| Ok(Command::Entries(it.key()?)))
-        .reads();
+use crate::model::{json, key};
+use crate::node::render::{duration, remark};
 
 /// The keys of one reply.
 pub(crate) const MAX_KEYS: usize = 50;
@@ -68,7 +61,7 @@ impl Listing {
         let (entries, lines): (Vec<_>, Vec<_>) =
             self.rows.into_iter().map(|(_, fields, line)| (fields, line)).unzip();
         let is_empty = entries.is_empty();
-        let output = Output::reply(COMMAND.name)
+        let output = Output::reply("entries")
             .field("entries", entries)
             .field("more", self.has_more)
             .field("now", self.now.as_secs());

@@ -1,28 +1,20 @@
 //! The one way in which a node runs a command, wherever that comes from.
 
-use std::path::PathBuf;
-
 use futures_util::FutureExt as _;
 
-use super::host::Host;
+use super::host::{Host, HttpAccess};
 use crate::model::command::{Command, LockStep};
 use crate::model::error::{Error, ErrorKind};
+use crate::model::help;
 use crate::model::operation::{FileOperation, Operation};
 use crate::model::output::{Output, row};
 use crate::model::replies::status::Program;
 use crate::model::spec::CommandSpec;
-use crate::node::dictionary::{self, Dictionary, Reply};
-use crate::node::help;
+use crate::node::dictionary::{Dictionary, Reply};
 use crate::node::monitor::members;
 use crate::node::monitor::metrics::Timed;
-use crate::term::progress::Progress;
-
-/// What a client needs to reach a node over HTTP.
-#[derive(Clone, Debug)]
-pub(crate) struct HttpAccess {
-    pub(crate) url: String,
-    pub(crate) token_file: PathBuf,
-}
+use crate::node::{keys, operands};
+use crate::streams::progress::Progress;
 
 impl Host {
     pub(crate) fn spec(&self, name: &str) -> Option<&'static CommandSpec> {
@@ -34,7 +26,12 @@ impl Host {
         if name == "help" {
             return Ok(Command::Help(words.first().cloned()));
         }
-        self.spec(name).ok_or_else(|| help::unknown(name, &self.commands))?.parse(words)
+        let spec = self.spec(name).ok_or_else(|| help::unknown(name, &self.commands))?;
+        let command = spec.parse(words)?;
+        if let Command::Layer(operation) = &command {
+            operands::check(operation)?;
+        }
+        Ok(command)
     }
 
     /// Runs a command, and measures it. Rare commands have their state in a box, so that reads move little memory.
@@ -75,9 +72,9 @@ impl Host {
             }
             Command::Clear(ref prefix, _) => {
                 self.check_unlocked(prefix).await?;
-                return dictionary::run(self.dictionary()?, command, self.cut_off()).await;
+                return keys::run(self.dictionary()?, command, self.cut_off()).await;
             }
-            _ => return dictionary::run(self.dictionary()?, command, self.cut_off()).await,
+            _ => return keys::run(self.dictionary()?, command, self.cut_off()).await,
         };
         if matches!(operation, Operation::Files(FileOperation::Share { .. })) {
             self.require_member()?;

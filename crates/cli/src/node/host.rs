@@ -17,12 +17,12 @@ use crate::model::names::STOP_FAILED;
 use crate::model::output::{Output, Style};
 use crate::model::replies::StopFailure;
 use crate::model::spec::CommandSpec;
+use crate::model::tables::commands_of;
 use crate::node::calls::Calls;
-use crate::node::execute::HttpAccess;
-use crate::node::locks::{Grants, Issued};
-use crate::node::watch::events::Events;
-use crate::node::watch::watchers::Watchers;
-use crate::term::printer::Printer;
+use crate::node::grants::{Grants, Issued};
+use crate::node::watchers::Watchers;
+use crate::node::watchers::events::Events;
+use crate::streams::printer::Printer;
 
 /// A running node.
 pub(crate) struct Host {
@@ -61,6 +61,13 @@ pub(crate) struct Host {
     phase: watch::Sender<Phase>,
 }
 
+/// What a client needs to reach a node over HTTP.
+#[derive(Clone, Debug)]
+pub(crate) struct HttpAccess {
+    pub(crate) url: String,
+    pub(crate) token_file: PathBuf,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     Running,
@@ -90,7 +97,7 @@ impl Host {
         watchers: Watchers,
     ) -> Self {
         Self {
-            commands: layer.commands(),
+            commands: commands_of(layer.name()),
             network: String::new(),
             calls: Calls::new(),
             layer,

@@ -6,13 +6,14 @@ use std::time::Duration;
 use rs2p_wire::Value;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::dictionary::{Dictionary, on};
+use super::dictionary::Dictionary;
 use super::host::Host;
 use crate::model::command::Write;
 use crate::model::condition::Condition;
 use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::names::KEEP;
 use crate::model::stream::Keep;
+use crate::node::render::on;
 
 /// A key that is set. Dropping it lets the key expire.
 pub(crate) struct Kept<'a> {

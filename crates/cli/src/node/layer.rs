@@ -14,10 +14,9 @@ use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::Operation;
 use crate::model::output::{Answer, Output};
 use crate::model::parameter::Completes;
-use crate::model::spec::CommandSpec;
 use crate::node::dictionary::Dictionary;
 use crate::node::monitor::Monitored;
-use crate::term::progress::Progress;
+use crate::streams::progress::Progress;
 
 /// A node of some layer. A layer that owns another passes on the commands it does not know.
 ///
@@ -45,9 +44,6 @@ pub(crate) trait Layer: Monitored + Send + Sync + 'static {
         );
         Err(Error::new(ErrorKind::Unsupported, text))
     }
-
-    /// The table of commands, in the order in which they are listed.
-    fn commands(&self) -> Vec<&'static CommandSpec>;
 
     /// Its dictionary, if it has one.
     fn dictionary(&self) -> Option<&dyn Dictionary> {

@@ -13,9 +13,11 @@ use rs2p_base::net::resolve;
 use rs2p_mesh::MeshSocket;
 use tokio::time::timeout;
 
-use crate::config::home::{Places, update};
+use crate::classify::classify;
+use crate::config::home::update;
 use crate::config::options::{MeshOptions, default_listen};
 use crate::model::error::Error;
+use crate::model::places::Places;
 
 /// The addresses of a node over a mesh that is about to start.
 pub(crate) struct Listening {
@@ -65,7 +67,8 @@ impl Listening {
             let address = Some(SocketAddr::new(ip, bound.port()).into());
             socket
                 .node()
-                .call(|node, now| node.with_mesh(now, |mesh| mesh.set_advertised(now, address)))?;
+                .call(|node, now| node.with_mesh(now, |mesh| mesh.set_advertised(now, address)))
+                .map_err(classify)?;
         }
         let node = socket.node().clone();
         self.port.save(bound.port(), async move {

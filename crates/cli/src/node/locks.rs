@@ -3,81 +3,22 @@
 //! Any member of a ring renews or releases a lock by its token, so a node keeps no guard for a
 //! client that renews its lock itself. Only the granting node of a dictionary can do that.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures_util::future::join_all;
 use rs2p_mesh::LockGuard;
-use tokio::sync::OwnedRwLockReadGuard;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::grants::{Granted, Held, Id, Issued, not_held, renewal};
+use crate::classify::classify;
 use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::key;
 use crate::model::names::{LOCK_ACQUIRE, LOCK_RELEASE, LOCK_RENEW};
-use crate::model::output::{Answer, Output, Style};
-use crate::model::replies::Renewal;
+use crate::model::output::{Answer, Style};
 use crate::model::values::Lease;
-use crate::node::dictionary::on;
 use crate::node::host::Host;
-
-/// The locks of a network in which every node can act for a holder.
-#[async_trait]
-pub(crate) trait SharedLocks: Sync {
-    /// The new deadline; nothing if the token does not hold the lock.
-    async fn renew(&self, key: &[u8], token: u64) -> Result<Option<Instant>, Error>;
-
-    /// Whether the token has held the lock until now.
-    async fn release(&self, key: &[u8], token: u64) -> Result<bool, Error>;
-}
-
-/// A lock in use. Dropping it lets the lease run out.
-pub(crate) struct Held {
-    pub(crate) guard: Option<LockGuard>,
-    /// Why the node may not know of other holders.
-    pub(crate) warning: Option<String>,
-    _local: OwnedRwLockReadGuard<()>,
-}
-
-impl Drop for Held {
-    fn drop(&mut self) {
-        if let Some(guard) = self.guard.take() {
-            guard.abandon();
-        }
-    }
-}
-
-impl Held {
-    pub(crate) async fn release(mut self) {
-        if let Some(guard) = self.guard.take() {
-            guard.release().await;
-        }
-    }
-}
-
-/// The locks of clients without a lasting connection. Each is released unless its client renews it.
-#[derive(Clone, Default)]
-pub(super) struct Grants(Arc<Mutex<BTreeMap<Id, Granted>>>);
-
-/// The shared locks that this node has granted to such clients. They only count towards the limit.
-#[derive(Default)]
-pub(super) struct Issued {
-    tokens: BTreeMap<Vec<u8>, u64>,
-    /// When a check has last found all of them held.
-    full_since: Option<Instant>,
-}
-
-/// A key and a fencing token.
-pub(crate) type Id = (Vec<u8>, u64);
-
-struct Granted {
-    held: Held,
-    lease: Duration,
-    until: Instant,
-    timer: JoinSet<()>,
-}
+use crate::node::render::on;
 
 impl Host {
     /// Waits for a lock. The `wait` counts from this call.
@@ -222,7 +163,7 @@ impl Host {
         self.make_room(&mut *self.issued.lock().await).await?;
         let mut held = self.take_lock(&key, lease, Some(wait)).await?;
         // Until the end, a failure or a cancellation drops the guard, which releases the lock.
-        let guard = held.guard.take().ok_or(rs2p_mesh::Stopped)?;
+        let guard = held.guard.take().ok_or(rs2p_mesh::Stopped).map_err(classify)?;
         let mut issued = self.issued.lock().await;
         self.make_room(&mut issued).await?;
         let id = (key, guard.token());
@@ -249,46 +190,6 @@ impl Host {
     }
 }
 
-impl Grants {
-    fn renew(&self, command: &str, id: &Id) -> Answer {
-        let (mut table, now) = (self.table(), Instant::now());
-        let granted = table.get_mut(id).filter(|it| now < it.until).ok_or_else(|| not_held(id))?;
-        let guard = granted.held.guard.as_ref().filter(|guard| guard.is_held());
-        let Some(confirmed) = guard.and_then(LockGuard::deadline) else {
-            table.remove(id);
-            return Err(not_held(id));
-        };
-        granted.until = now + granted.lease;
-        granted.timer = JoinSet::new();
-        granted.timer.spawn(self.clone().expire(id.clone(), granted.until));
-        // If this node fails now, the lock lasts only as long as the network has confirmed.
-        Ok(renewal(command, id, granted.until.min(confirmed.into())))
-    }
-
-    /// Lets all leases run out, because their holders may still be at work.
-    pub(super) fn abandon(&self) {
-        self.table().clear();
-    }
-
-    async fn expire(self, id: Id, until: Instant) {
-        sleep_until(until).await;
-        let mut table = self.table();
-        if table.get(&id).is_some_and(|it| it.until == until) {
-            // Dropping the guard itself releases the lock.
-            drop(table.remove(&id).and_then(|mut it| it.held.guard.take()));
-        }
-    }
-
-    fn table(&self) -> MutexGuard<'_, BTreeMap<Id, Granted>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-fn renewal(command: &str, (key, token): &Id, deadline: Instant) -> Output {
-    let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis() as u64;
-    on(command, key).with(Renewal { token: token.to_string(), left_ms })
-}
-
 fn ended((key, token): &Id) -> Error {
     let text = format!(
         "the token {token} does not hold the lock {}: it has ended. Stop the work, and acquire it again",
@@ -303,15 +204,6 @@ fn check_room(count: usize) -> Result<(), Error> {
     }
     let text = format!("this node holds {MAX_GRANTS} locks: release some, or use another node");
     Err(Error::new(ErrorKind::Full, text))
-}
-
-fn not_held((key, token): &Id) -> Error {
-    let text = format!(
-        "this node does not hold the lock {} with the token {token}: it has ended, or another node \
-         has granted it. Stop the work, and acquire it again",
-        key::to_word(key)
-    );
-    Error::new(ErrorKind::Conflict, text)
 }
 
 /// How long even a single attempt waits for the ring. The lock's range may have a majority although

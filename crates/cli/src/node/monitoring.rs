@@ -71,7 +71,10 @@ impl Host {
             tracing::warn!("{warning}");
         }
         #[cfg(unix)]
-        monitor::systemd::start(self);
+        {
+            let host = self.clone();
+            monitor::systemd::start(move || host.health());
+        }
         let host = self.clone();
         tokio::spawn(async move { host.report_readiness().await });
         let host = self.clone();

@@ -1,11 +1,5 @@
 //! The command `watch` of another process: sends it the changes of some keys, or all events.
 
-mod barrier;
-pub(super) mod events;
-mod feed;
-mod forward;
-pub(crate) mod watchers;
-
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,12 +12,13 @@ use tokio::time::{Sleep, sleep, timeout};
 
 use super::host::Host;
 use super::layer::Changes;
+use super::sources::CHECK_EVERY;
 use crate::model::error::Error;
 use crate::model::export::with_exact;
-use crate::model::names::{RESUMED, STALE};
 use crate::model::output::{Output, Style, name};
 use crate::model::stream::Subject;
 use crate::model::{json, key};
+use crate::node::render::{deleted, resumed, stale};
 
 /// The events that a watcher has asked for, until the node ends. Each gap is an event `missed`.
 pub(crate) type Subscription = BoxStream<'static, Output>;
@@ -152,15 +147,6 @@ impl KeyWatch {
     }
 }
 
-pub(crate) fn resumed() -> Output {
-    Output::event(RESUMED).line([(Style::Good, "changes arrive again".to_owned())])
-}
-
-pub(crate) fn stale(reason: &str) -> Output {
-    let text = format!("changes may be delayed: {reason}");
-    Output::event(STALE).field("reason", reason).line([(Style::Bad, text)])
-}
-
 fn changed(change: &Change, author: Option<Author>) -> Output {
     let Some(value) = &change.value else { return deleted(&change.key) };
     let output = with_exact(Output::event("update"), [value])
@@ -175,14 +161,5 @@ fn changed(change: &Change, author: Option<Author>) -> Output {
     output.field("owner", id).field("timestamp", timestamp).line(line)
 }
 
-/// The event of a key that is gone.
-pub(crate) fn deleted(key: &[u8]) -> Output {
-    Output::event("delete")
-        .field("key", key::to_json(key))
-        .line([(Style::Bold, key::to_word(key)), (Style::Plain, " deleted".to_owned())])
-}
-
-/// How often a watch checks that changes can reach its node.
-const CHECK_EVERY: Duration = Duration::from_secs(2);
 /// How long a watch of all events waits for the members of a ring.
 const SUBSCRIBING: Duration = Duration::from_secs(2);

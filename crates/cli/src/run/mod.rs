@@ -1,73 +1,33 @@
 //! A node from its start to its end: [`layers`] starts it, and [`entry`] connects it to its network.
 
-mod entry;
 pub(crate) mod layers;
-mod revocations;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, OptionFuture};
 use futures_util::{FutureExt as _, TryFutureExt as _};
-use rs2p_base::{Endpoint, NetworkKey};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
-use crate::config::home::{Home, Keep, Request, Start};
-use crate::config::network;
-use crate::config::options::NodeOptions;
+use crate::config::home::Home;
 use crate::http;
 use crate::model::error::Error;
-use crate::node::host::{Entry, Host};
+use crate::node::host::Host;
 use crate::node::layer::Layer;
-use crate::node::watch::watchers::Watchers;
 use crate::serve::LAST_WORDS;
 use crate::serve::server::serve;
 use crate::serve::session::{Client, End, Kind};
+use crate::start::entry;
+use crate::start::settings::Settings;
+use crate::streams::input::Input;
+use crate::streams::printer::{Format, Printer};
+use crate::streams::signals::Signals;
 use crate::term::editor::{Editor, Terminal};
-use crate::term::input::{Input, is_batch, is_interactive, read_input, read_input_then};
 use crate::term::logs;
-use crate::term::printer::{Format, Printer, shows_colours};
-use crate::term::signals::Signals;
-
-/// What a session needs to know beside its node.
-#[derive(Clone, Debug)]
-pub(crate) struct Settings<'a> {
-    pub(crate) node: &'a NodeOptions,
-    /// Nodes to connect to at the start.
-    pub(crate) connect: &'a [Endpoint],
-    /// Seeds of the bootstrap network.
-    pub(crate) bootstrap: &'a [Endpoint],
-    /// The network's name.
-    pub(crate) network: &'a str,
-    /// The network's key.
-    pub(crate) key: Option<NetworkKey>,
-    pub(crate) key_file: Option<&'a Path>,
-    /// Whether the node accepts a store that was used with another key.
-    pub(crate) adopts: bool,
-    /// The kind of data that the node keeps: no kind opens the file of another.
-    pub(crate) kind: &'a str,
-    /// The file that was chosen for it.
-    pub(crate) store: Option<&'a Path>,
-}
-
-impl Settings<'_> {
-    fn request(&self) -> Request<'_> {
-        let Self { node, connect, bootstrap, network, ref key, adopts, kind, store, .. } = *self;
-        let keep = match store {
-            Some(path) => Keep::File(path.to_owned()),
-            None if node.memory => Keep::Nothing,
-            None => Keep::Folder,
-        };
-        // Folders record this text, so its form has to stay.
-        let addresses = format!("{} {connect:?} {bootstrap:?}", node.listen);
-        let arguments =
-            std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()).collect();
-        let start = Start { network, key: key.as_ref(), adopts, kind, addresses, arguments };
-        Request { name: node.name.as_deref(), start, keep }
-    }
-}
+use crate::term::screen::{self, shows_colours};
+use crate::term::stdin::{is_batch, is_interactive, read_input, read_input_then};
 
 /// Runs a node from its start to its end. `start` makes it, within the runtime, with the file that
 /// keeps its identity and data.
@@ -100,7 +60,7 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Error
             (false, true) => Format::Terminal { coloured: shows_colours(&std::io::stdout()) },
             (false, false) => Format::Data { events: !options.quiet },
         };
-        let printer = Printer::start(format, above);
+        let printer = screen::printer(format, above);
         logs::start(options.log(), editor.is_some().then(|| printer.clone()));
         #[cfg(unix)]
         let opening = crate::node::monitor::systemd::opening();
@@ -114,21 +74,9 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Error
         let _interest = (format != Format::Data { events: false } && !options.no_events)
             .then(|| layer.subscribe());
         let access = listener.as_ref().map(http::Listener::access);
-        let watchers = Watchers::new(options.http.http_max_connections.get());
-        let mut host = Host::new(layer, home.name.clone(), home.store.clone(), access, watchers);
-        host.socket = home.presence.as_ref().and_then(|it| it.socket());
-        host.network = network::identity(settings.kind, settings.network, settings.key.as_ref());
-        host.lacks_store = home.store.is_none() && !options.memory;
-        let host = Arc::new(host);
-        // Before the first request, which has to wait for the network.
-        if !(settings.connect.is_empty() && settings.bootstrap.is_empty()) {
-            host.set_entry(Entry::First);
-        }
+        let host = crate::start::host(settings, layer, &home, access);
         let http = listener.map(|listener| listener.serve(host.clone()));
-        host.start_reports();
-        if let (Some(path), Some(key)) = (settings.key_file, &settings.key) {
-            tokio::spawn(revocations::follow(host.clone(), path.to_owned(), key.clone()));
-        }
+        crate::start::reports(settings, &host);
         // A node without one runs all the same.
         let control = home.presence.take().map(|presence| serve(presence, host.clone()));
         let session = Session { host, printer, settings, http: http.as_ref() };
@@ -188,7 +136,7 @@ impl Session<'_> {
             Some(editor) => {
                 let host = self.host.clone();
                 editor
-                    .read(host.layer.commands(), move |of, begun| host.layer.candidates(of, begun))
+                    .read(host.commands.clone(), move |of, begun| host.layer.candidates(of, begun))
             }
             None if self.settings.node.end_with_input => {
                 read_input_then(|| Input::Line("stop".into()))
@@ -206,7 +154,7 @@ impl Session<'_> {
             !self.settings.node.json && !std::io::IsTerminal::is_terminal(&std::io::stdin());
         let script = (is_script && matches!(end, Ok(End::Quit))).then(|| self.printer.clone());
         if self.settings.node.json && matches!(end, Ok(End::Quit)) && is_batch() {
-            self.printer.warn_of_failure();
+            screen::warn_of_failure(&self.printer);
         }
         let limit = match end {
             Ok(End::Quit) if self.settings.node.json => Some(LAST_ANSWERS),

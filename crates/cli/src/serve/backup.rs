@@ -12,8 +12,8 @@ use crate::model::names::BACKUP_STREAM;
 use crate::model::output::{Answer, Output};
 use crate::model::replies::{BackupPart, BackupSize};
 use crate::node::host::Host;
-use crate::term::printer::Printer;
-use crate::term::progress::Progress;
+use crate::streams::printer::Printer;
+use crate::streams::progress::Progress;
 
 pub(super) async fn send(host: &Host, printer: &Printer) -> Answer {
     let store = host.store.lock().await;

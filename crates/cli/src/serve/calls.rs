@@ -20,15 +20,16 @@ use tokio::time::{Instant, timeout};
 
 use super::lines::Lines;
 use super::{LAST_WORDS, heartbeat};
-use crate::model::budget::Turn;
+use crate::budget::Turn;
 use crate::model::calls::{Failure, Hello, Request};
 use crate::model::error::Error;
+use crate::model::line::words_of;
 use crate::model::names::{HEALTH, HELLO};
 use crate::model::output::Output;
 use crate::model::replies::{Affiliation, Readiness};
-use crate::model::words::{self, Words};
+use crate::model::words::Words;
 use crate::node::host::Host;
-use crate::term::input::{Input, Typed};
+use crate::streams::input::{Input, Typed};
 use call::{Call, Order};
 use outbox::{Frame, Outbox};
 
@@ -67,7 +68,7 @@ pub(crate) fn greeting(first: &Typed) -> Option<Greeting> {
     if line.len() > LONGEST_GREETING {
         return None;
     }
-    match &*words::of_line(line, false, &[]).ok()? {
+    match &*words_of(line, false, &[]).ok()? {
         [name] if name == HELLO => Some(Greeting { heartbeat: None }),
         [name, interval] if name == HELLO => {
             Some(Greeting { heartbeat: Some(Duration::from_millis(interval.parse().ok()?)) })

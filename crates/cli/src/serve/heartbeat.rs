@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::model::names::HEARTBEAT;
 use crate::model::output::Output;
 use crate::node::host::Host;
-use crate::term::printer::Printer;
+use crate::streams::printer::Printer;
 
 /// Sends a heartbeat after each interval, given in milliseconds, until the connection ends.
 pub(crate) async fn send(host: Arc<Host>, printer: Printer, interval: String) {

@@ -11,15 +11,15 @@ use tokio::time::Instant;
 
 use crate::model::error::{Error, ErrorKind};
 use crate::model::key;
+use crate::model::line::words_of;
 use crate::model::names::{HOLD, LOCK_LOST, LOCK_RENEWED, UNLOCK};
 use crate::model::output::Output;
 use crate::model::replies::{Grant, LockDeadline};
 use crate::model::stream::{Claim, Hold};
-use crate::model::words;
+use crate::node::grants::Held;
 use crate::node::host::Host;
-use crate::node::locks::Held;
-use crate::term::input::{Input, Inputs};
-use crate::term::printer::Printer;
+use crate::streams::input::{Input, Inputs};
+use crate::streams::printer::Printer;
 
 /// Answers `hold`, and all commands up to `unlock`. Breaks if the connection has to end.
 pub(crate) async fn serve(
@@ -119,8 +119,7 @@ pub(super) fn with_deadline(output: Output, deadline: std::time::Instant) -> Out
 async fn next_input(inputs: &mut Inputs) -> Input {
     loop {
         match inputs.recv().await.input {
-            Input::Line(line)
-                if words::of_line(&line, false, &[]).is_ok_and(|it| it.is_empty()) => {}
+            Input::Line(line) if words_of(&line, false, &[]).is_ok_and(|it| it.is_empty()) => {}
             input => return input,
         }
     }
@@ -140,7 +139,7 @@ fn refusal(input: Input) -> ControlFlow<(), Option<Output>> {
 }
 
 fn is_unlock(line: &str) -> bool {
-    words::of_line(line, false, &[]).is_ok_and(|words| words == [UNLOCK])
+    words_of(line, false, &[]).is_ok_and(|words| words == [UNLOCK])
 }
 
 async fn ending(host: &Host) {

@@ -9,9 +9,10 @@ use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::model::budget::{LONG_LINES, Turn};
+use crate::budget::{LONG_LINES, Turn};
 use crate::model::json::MAX_VALUE;
-use crate::term::input::{Input, Inputs, MAX_LINE, Typed};
+use crate::model::line::MAX_LINE;
+use crate::streams::input::{Input, Inputs, Typed};
 
 pub(crate) struct Lines(BufReader<Box<dyn AsyncRead + Send + Unpin>>);
 

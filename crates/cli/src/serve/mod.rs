@@ -12,8 +12,8 @@ use tokio::time::timeout;
 use crate::model::error::Error;
 use crate::node::host::Host;
 use crate::serve::session::{Client, End, Kind};
-use crate::term::input::Inputs;
-use crate::term::printer::{Format, Printer};
+use crate::streams::input::Inputs;
+use crate::streams::printer::{Format, Printer};
 
 pub(crate) mod background;
 mod backup;

@@ -14,8 +14,8 @@ use super::lines::Lines;
 use super::socket::SocketFile;
 use super::{calls, serve_process};
 use crate::config::descriptors;
-use crate::config::home::Presence;
 use crate::model::error::{Error, ErrorKind};
+use crate::model::presence::Presence;
 use crate::node::host::Host;
 
 /// Takes commands until it is dropped.

@@ -13,10 +13,12 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 use super::background::{Background, LAST_WAIT};
 use super::hold;
-use crate::model::budget::Share;
+use crate::budget::Share;
+use crate::cost;
 use crate::model::command::{Command, LockStep};
 use crate::model::error::{Error, ErrorKind};
-use crate::model::key;
+use crate::model::help::{self, Built};
+use crate::model::line::words_of;
 use crate::model::names::{
     BACKUP_STREAM, CANCEL, CANDIDATES, HOLD, IDENTIFY, LOCK_ACQUIRE, RECORDS, WAIT, WATCH,
 };
@@ -25,14 +27,13 @@ use crate::model::parameter::Completes;
 use crate::model::replies::files::Identity;
 use crate::model::replies::{Candidates, Grant, Records};
 use crate::model::stream::Subject;
-use crate::model::{cost, words};
+use crate::model::{key, words};
 use crate::node::dictionary::Reply;
-use crate::node::help::{self, Built};
 use crate::node::host::Host;
-use crate::term::input::{Input, Inputs, Typed};
-use crate::term::printer::{Format, Printer};
-use crate::term::progress::Progress;
-use crate::term::signals::{Signal, Signals};
+use crate::streams::input::{Input, Inputs, Typed};
+use crate::streams::printer::{Format, Printer};
+use crate::streams::progress::Progress;
+use crate::streams::signals::{Signal, Signals};
 
 /// Runs commands one after the other: the next line is looked at when the one before has been
 /// answered, so replies come in the order of commands, one each.
@@ -182,7 +183,7 @@ impl Client {
 
     async fn run_line(&mut self, mut line: String, inputs: &mut Inputs) -> Flow {
         let is_terminal = matches!(self.kind, Kind::Terminal(_));
-        let words = words::of_line(&line, is_terminal, &self.host.commands);
+        let words = words_of(&line, is_terminal, &self.host.commands);
         // Errors repeat only its beginning, and a long line would double the memory of the command.
         line.truncate(line.floor_char_boundary(KEPT));
         line.shrink_to_fit();
@@ -498,7 +499,7 @@ impl Client {
                 }
                 typed = inputs.recv(), if !stopped => {
                     if let Input::Line(line) = typed.input
-                        && words::of_line(&line, false, &[]).is_ok_and(|words| help::built_in(&words).is_some())
+                        && words_of(&line, false, &[]).is_ok_and(|words| help::built_in(&words).is_some())
                     {
                         stopped = true;
                         self.background.cancel();

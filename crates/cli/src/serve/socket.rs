@@ -8,7 +8,7 @@ use std::{fs, io};
 use interprocess::local_socket::tokio::Listener;
 use interprocess::local_socket::{GenericFilePath, ListenerOptions, ToFsName as _};
 
-use crate::config::home::{Presence, ShortPath, file_id};
+use crate::model::presence::{Presence, ShortPath, file_id};
 
 /// Holds the node's name, and removes its socket when it is dropped.
 pub(crate) struct SocketFile {

@@ -15,11 +15,11 @@ use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, ExternalPrinter};
 use tokio::sync::mpsc;
 
-use super::input::{Input, Inputs, Typed};
-use super::printer::shows_colours;
 use crate::model::parameter::Completes;
 use crate::model::spec::CommandSpec;
 use crate::model::words::has_link;
+use crate::streams::input::{Input, Inputs, Typed};
+use crate::term::screen::shows_colours;
 
 /// An editor that does not read yet.
 pub(crate) struct Editor {

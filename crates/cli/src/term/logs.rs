@@ -6,7 +6,8 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt as _;
 
-use super::printer::{Printer, shows_colours};
+use crate::streams::printer::Printer;
+use crate::term::screen::shows_colours;
 
 /// Logs from `level` on. With a printer, it writes the lines.
 pub(crate) fn start(level: LevelFilter, above: Option<Printer>) {

@@ -1,10 +1,7 @@
-//! The terminal, the standard streams and signals.
+//! The terminal and the standard streams.
 
 pub(crate) mod editor;
-pub(crate) mod input;
 pub(crate) mod logs;
-pub(crate) mod printer;
-pub(crate) mod progress;
-pub(crate) mod signals;
+pub(crate) mod screen;
+pub(crate) mod stdin;
 pub(crate) mod stdout;
-pub(crate) mod text;

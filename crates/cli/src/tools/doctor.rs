@@ -13,10 +13,10 @@ use serde_json::json;
 use crate::client::target::Deadline;
 use crate::config::key_file::{exposure, read_key};
 use crate::config::options::TransportName;
+use crate::config::values::dial_address;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Output, Style};
-use crate::model::values::dial_address;
-use crate::term::printer::shows_colours;
+use crate::term::screen::shows_colours;
 
 /// What to examine.
 #[derive(clap::Args, Debug)]

@@ -84,7 +84,7 @@ fn positions(key: &[u8]) -> Json {
 }
 
 fn read_standard_input() -> Result<String, Error> {
-    let read = crate::term::text::read(io::stdin(), MAX_INPUT);
+    let read = crate::streams::text::read(io::stdin(), MAX_INPUT);
     Ok(read.map_err(|error| Error::failed(format!("standard input: {error}")))?.text)
 }
 

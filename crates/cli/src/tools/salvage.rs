@@ -12,7 +12,7 @@ use crate::model::error::{Error, ErrorKind};
 use crate::model::export::{Line, Record};
 use crate::model::key;
 use crate::model::output::{printable, printable_json};
-use crate::node::dictionary::count_of_keys;
+use crate::node::render::count_of_keys;
 use crate::term::stdout;
 
 pub(crate) fn run(path: &Path) -> Result<(), Error> {

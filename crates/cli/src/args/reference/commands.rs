@@ -9,7 +9,7 @@ use crate::client::prompt::Prompted;
 use crate::client::target::Target;
 use crate::client::verbs::Verb;
 use crate::model::spec::Right;
-use crate::node::{LAYERS, by_url, commands_of, forms_of, page_of};
+use crate::model::tables::{LAYERS, by_url, commands_of, forms_of, page_of};
 
 pub(super) fn page(program: &Command) -> String {
     let mut common = Target::augment_args(Command::new("common"));

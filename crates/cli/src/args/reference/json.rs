@@ -9,8 +9,7 @@ use super::table;
 use crate::model::replies::nodes::ListedMember;
 use crate::model::replies::status::{ChordStatus, KadStatus, Status, SyncStatus};
 use crate::model::stream;
-use crate::node::help::BUILT_IN;
-use crate::node::{LAYERS, commands_of};
+use crate::model::tables::{BUILT_IN, LAYERS, commands_of};
 
 pub(super) fn page() -> String {
     let (schemas, mut page) = (schemas(), INTRODUCTION.to_owned());

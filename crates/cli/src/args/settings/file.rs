@@ -10,7 +10,7 @@ use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
 use super::{CONFIG, Setting, Source, wrong};
-use crate::term::text::{self, Text};
+use crate::streams::text::{self, Text};
 
 /// What the file sets for the command `name`: in its own table, and at the top. All else in the file
 /// is checked, too.

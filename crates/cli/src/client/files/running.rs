@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use super::notices::{before_publishing, secrets_in, warnings_of};
 use crate::client::ask::{answer_of, finish};
-use crate::client::connection::Connection;
 use crate::client::pipes::{self, is_dash};
 use crate::client::target::Target;
 use crate::client::temporary::{Request, remark, unfinished};
 use crate::client::value::path_word;
+use crate::model::connection::Connection;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::names::IDENTIFY;
 use crate::model::operation::{FetchMode, Sharing};
 use crate::model::output::{Answer, Output};
 use crate::model::replies::files::{FetchedCopy, Identity, PrivateShare, SharedPaths};
 use crate::node::files::{MEMBERS, PIPE_IT, identity};
-use crate::term::signals::Signals;
+use crate::streams::signals::Signals;
 use crate::term::stdout;
 
 pub(super) async fn share(target: &Target, request: &Request<'_>) -> Result<(), Error> {

@@ -7,9 +7,9 @@ use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, OptionFuture};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::client::connection::{Connection, Protocol};
 use crate::client::target::Target;
 use crate::client::{ask, call};
+use crate::model::connection::{Connection, Protocol};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::key::{self, parse_key};
 use crate::model::names::{END, LOCK_LOST, LOCK_RELEASE, LOCK_RENEWED, UNLOCK};

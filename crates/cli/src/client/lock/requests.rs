@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::TICK;
 use super::wrapper::FORWARDED;
-use crate::term::signals::ignored_signals;
+use crate::streams::signals::ignored_signals;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Request {

@@ -8,7 +8,7 @@ use std::process::{Child, Command};
 
 use win32job::ExtendedLimitInfo;
 
-use crate::term::signals::{Signal, Signals};
+use crate::streams::signals::{Signal, Signals};
 
 pub(super) struct Job {
     /// This process belongs to it, and would end if it were closed.

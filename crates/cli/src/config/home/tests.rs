@@ -1,5 +1,7 @@
 //! Nodes get their own folder back, and never that of another network.
 
+use std::fs;
+
 use rs2p_base::NetworkKey;
 
 use super::*;
@@ -19,7 +21,7 @@ impl Machine {
         let runtime = self.0.path().join("run");
         fs::create_dir_all(self.data()).unwrap();
         fs::create_dir_all(&runtime).unwrap();
-        let home = Places { data: Some(self.data()), runtime }.claim(request).unwrap()?;
+        let home = claim(&Places { data: Some(self.data()), runtime }, request).unwrap()?;
         home.record(&request.start);
         Some(home)
     }
@@ -158,37 +160,4 @@ fn any_network_has_a_name_that_a_file_can_have() {
         assert_eq!(crate::model::values::node_name(&name), Ok(name.clone()), "{odd}");
     }
     assert_ne!(file_name("a/b"), file_name("a:b"));
-}
-
-#[test]
-fn a_declared_data_directory_wins_unless_only_the_native_one_has_nodes() {
-    let machine = Machine::new();
-    let [declared, native] = ["declared", "native"].map(|name| machine.0.path().join(name));
-    let chosen = || data_directory(Some(declared.clone()), Some(native.clone())).unwrap();
-    assert_eq!(chosen(), declared.join("rs2p"));
-    fs::create_dir_all(native.join("rs2p")).unwrap();
-    assert_eq!(chosen(), native.join("rs2p"));
-    fs::create_dir_all(declared.join("rs2p")).unwrap();
-    assert_eq!(chosen(), declared.join("rs2p"));
-    assert_eq!(data_directory(Some("relative".into()), None), None);
-}
-
-#[test]
-fn each_declared_runtime_directory_has_pipes_of_its_own() {
-    let [usual, one, two] =
-        ["data/rs2p/run", "one/rs2p", "two/rs2p"].map(|it| presence::pipe(Path::new(it), "sync"));
-    assert_eq!(usual, r"\\.\pipe\rs2p-sync");
-    assert!(one != usual && one != two, "{one}");
-}
-
-#[test]
-fn a_node_leaves_the_usual_pipe_to_the_user_who_has_it() {
-    let data = tempfile::tempdir().unwrap();
-    let directory = data.path().join(RUN);
-    make_private(&directory).unwrap();
-    let is_usual = [false, true, true, false].map(|is_taken| {
-        presence::choose_pipe(&directory, "sync", is_taken).unwrap();
-        presence::pipe(&directory, "sync") == r"\\.\pipe\rs2p-sync"
-    });
-    assert_eq!(is_usual, [true, false, false, true]);
 }

@@ -1,15 +1,18 @@
 //! Values as bodies, and back. No media type of a client is stored, so none is served as HTML.
 
+use std::sync::Arc;
+
 use axum::http::header::{ACCEPT, CONTENT_ENCODING, CONTENT_RANGE, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use rs2p_wire::Value;
 
+use crate::budget::Share;
+use crate::cost;
 use crate::http::reply::{self, Problem};
-use crate::model::budget::Share;
-use crate::model::cost;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::json::{self, Dialect, Reader};
+use crate::model::output::Reservation as _;
 
 /// The memory that a write of this body needs.
 pub(super) fn cost(body: &[u8], headers: &HeaderMap, is_verbatim: bool) -> usize {
@@ -61,7 +64,7 @@ pub(super) fn encode(
         value => (JSON, json::from_value(&value).to_string().into_bytes()),
     };
     share.shrink_to(body.capacity());
-    let body = reply::body(body, Some(share.into()));
+    let body = reply::body(body, Some(Arc::new(share)));
     ([(CONTENT_TYPE, HeaderValue::from_static(media_type))], body).into_response()
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::config::secret::{Role, TOKEN_LABEL};
 use crate::http::guard::Access;
 use crate::model::error::Error;
-use crate::term::text;
+use crate::streams::text;
 
 /// Reads the tokens of a file that has at least one, and no invalid line.
 pub(in crate::http) fn read(path: &Path) -> Result<Vec<Entry>, Error> {

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::http::Api;
+use crate::http::api::Api;
 use crate::http::body::Reservation;
 use crate::http::reply::Problem;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rs2p_wire::Value;
+use rmpv::Value;
 
 use super::{BIN, Dialect, EXT, F32, F64, MAP, key_text};
 
@@ -109,7 +109,7 @@ fn extension(fields: &Value) -> Option<Value> {
 }
 
 fn text(key: &Value) -> Option<&str> {
-    std::str::from_utf8(rs2p_wire::text_bytes(key)?).ok()
+    std::str::from_utf8(key.as_slice()?).ok()
 }
 
 fn bits<const N: usize>(digits: &str) -> Result<[u8; N], String> {

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use rs2p_wire::{Limits, Value};
+use rmpv::Value;
 use serde::de::{self, DeserializeSeed, Error as _, MapAccess, SeqAccess, Visitor};
 
-use super::{BIN, Dialect, MAX_VALUE, escapes};
+use super::{BIN, Dialect, MAX_DEPTH, MAX_ITEMS, MAX_VALUE, escapes};
 
 /// Reads the values of one command, which share the limit of items.
 pub(crate) struct Reader {
@@ -71,7 +71,7 @@ pub(crate) fn reason(error: &serde_json::Error) -> String {
 
 /// Checks depth and integers. serde_json would turn a large integer into a float.
 fn check(text: &str) -> Result<(), String> {
-    let max_depth = Limits::default().depth;
+    let max_depth = MAX_DEPTH;
     let (bytes, mut at, mut depth) = (text.as_bytes(), 0, 0_u16);
     while let Some(byte) = bytes.get(at) {
         let start = at;
@@ -142,7 +142,7 @@ impl<'de> DeserializeSeed<'de> for Item<'_> {
     type Value = Value;
 
     fn deserialize<D: de::Deserializer<'de>>(self, parser: D) -> Result<Value, D::Error> {
-        let limit = Limits::default().items as usize;
+        let limit = MAX_ITEMS;
         // As a list of pairs, a map has three items for each two.
         let pairs = if self.reader.dialect == Dialect::Export { limit / 2 } else { 0 };
         self.reader.items += 1;

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use rs2p_members::{AbsentMember, MemberRange, MemberRole};
 use serde::{Deserialize, Serialize};
 
 use super::Tolerance;
-use super::status::Versions;
+use super::status::{RingLease, Versions};
 
 /// Of `peers`.
 #[derive(Default, Deserialize, Serialize)]
@@ -57,8 +56,24 @@ pub(crate) struct ListedMember {
     pub(crate) records: Option<usize>,
     pub(crate) bytes: Option<u64>,
     pub(crate) other_ring: bool,
-    pub(crate) lease: Option<MemberRange>,
+    pub(crate) lease: Option<RingLease>,
     pub(crate) replicas: Option<Vec<String>>,
     pub(crate) spare_replicas: Option<usize>,
     pub(crate) has_store: Option<bool>,
+}
+
+/// A node that has been part of the network.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct AbsentMember {
+    pub(crate) id: String,
+    pub(crate) addr: Option<String>,
+    pub(crate) name: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum MemberRole {
+    Member,
+    /// The node uses a ring, and stores nothing.
+    Client,
 }

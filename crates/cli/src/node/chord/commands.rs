@@ -16,110 +16,35 @@ use tokio::time::{Instant, timeout};
 
 use super::ChordNode;
 use super::place::standing;
-use crate::model::budget::Share;
+use crate::budget::Share;
+use crate::classify::classify;
+use crate::cost;
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::Condition;
-use crate::model::cost;
 use crate::model::error::{Error, ErrorKind, Outcome};
-use crate::model::key::parse_key;
 use crate::model::names::INCR;
-use crate::model::operation::{Decision, RingOperation};
+use crate::model::operation::Decision;
 use crate::model::output::{Answer, Output, Style};
-use crate::model::parameter::{AMOUNT, EXPIRY, KEY, NODE, VALUE, word};
-use crate::model::spec::CommandSpec;
-use crate::node::dictionary::withheld;
-use crate::node::dictionary::{
-    Conditional, Dictionary, Item, Replicas, Reply, absent, duration, on, on_key, read, written,
-};
-use crate::node::locks::SharedLocks;
-
-pub(super) const SET: CommandSpec =
-    on_key("set", &[KEY, VALUE, EXPIRY], "set a key").parses(Command::parse_set).writes().page(
-        "Set a key",
-        "\
-Examples:
-  rs2p set colour green
-  rs2p set limits 'json:{\"cpu\":2}'
-  rs2p set photo @photo.jpg
-  date | rs2p set today -
-
-Exit status: 0 set, 3 no node runs, 7 another node has the key's lease.",
-    );
-
-/// Commands that other dictionaries do not have.
-pub(super) const COMMANDS: &[CommandSpec] = &[
-    on_key(
-        "cas",
-        &[
-            KEY,
-            VALUE.named("OLD").meaning(
-                "The expected value, in the same forms as for `set`; json:null for an absent key",
-            ),
-            VALUE.named("NEW").meaning("The new value; json:null deletes the key"),
-        ],
-        "set a key only if its value is OLD",
-    )
-    .parses(Command::parse_cas)
-    .writes()
-    .page(
-        "Set a key only if it has an expected value: compare-and-set (`rs2p chord`)",
-        "\
-Examples:
-  rs2p cas leader json:null ada       # only if the key is absent
-  rs2p cas leader ada json:null       # delete it only if it is still ada
-
-Exit status: 0 set, 3 no node runs, 7 the key has another value.",
-    ),
-    on_key(INCR, &[KEY, AMOUNT.optional(), EXPIRY], "add to a counter, and print its value")
-        .parses(Command::parse_incr)
-        .writes(),
-    on_key("setdefault", &[KEY, VALUE], "set a key unless it has a value, and print its value")
-        .parses(|it| Ok(Command::SetDefault(it.key()?, it.value(1)?)))
-        .writes(),
-    on_key(
-        "set_signed",
-        &[KEY.named("NAME"), word("SEQ"), VALUE],
-        "publish a value that only this node can change; SEQ must rise",
-    )
-    .parses(|it| {
-        let (name, value) = (it.key()?, it.value(2)?);
-        let sequence = it.word(1).parse().map_err(|_| it.expected(1, "a sequence number"))?;
-        Ok(RingOperation::SetSigned { name, value, sequence }.into())
-    }),
-    CommandSpec::new(
-        "get_signed",
-        &[NODE, KEY.named("NAME")],
-        "read and verify a value that the node ID has published",
-    )
-    .parses(|it| {
-        Ok(RingOperation::GetSigned { author: it.node()?, name: parse_key(it.word(1))? }.into())
-    })
-    .reads()
-    .needs_network(),
-    CommandSpec::plain("join", "store data for the network")
-        .parses(|_| Ok(RingOperation::Join.into())),
-    CommandSpec::plain("unjoin", "stop storing, and hand the data to other nodes")
-        .parses(|_| Ok(RingOperation::Unjoin.into())),
-    super::recover::COMMAND,
-    withheld::COMMAND,
-    on_key("explain", &[KEY], "show the route to the five positions of a key")
-        .parses(|it| Ok(RingOperation::Explain(it.key()?).into()))
-        .reads(),
-    CommandSpec::plain("ring", "show this node's position on the ring, and its neighbours")
-        .parses(|_| Ok(RingOperation::Position.into()))
-        .reads(),
-];
+use crate::model::tables::RING_SET;
+use crate::node::dictionary::{Conditional, Dictionary, Item, Reply, SharedLocks};
+use crate::node::render::{Replicas, absent, duration, on, read, written};
+use crate::node::withheld;
 
 impl ChordNode {
     /// `withheld [drop|offer]`
     pub(super) async fn withheld(&self, decision: Option<Decision>) -> Answer {
         let Some(decision) = decision else {
-            return Ok(withheld::list(&self.socket.withheld(usize::MAX)?));
+            return Ok(withheld::list(&self.socket.withheld(usize::MAX).map_err(classify)?));
         };
-        Ok(decision.done(match decision {
-            Decision::Drop => self.socket.drop_withheld()?,
-            Decision::Offer => self.socket.offer_withheld().await.map_err(|it| self.refused(it))?,
-        }))
+        Ok(withheld::done(
+            decision,
+            match decision {
+                Decision::Drop => self.socket.drop_withheld().map_err(classify)?,
+                Decision::Offer => {
+                    self.socket.offer_withheld().await.map_err(|it| self.refused(it))?
+                }
+            },
+        ))
     }
 
     pub(super) async fn set_signed(&self, name: &[u8], sequence: u64, value: Value) -> Answer {
@@ -141,23 +66,24 @@ impl ChordNode {
     pub(super) async fn join(&self) -> Answer {
         self.set_member(true);
         let Ok(joined) = timeout(JOINING, self.socket.join()).await else {
-            let (waited, reason) = (JOINING.as_secs(), standing(&self.socket.status()?));
+            let (waited, reason) =
+                (JOINING.as_secs(), standing(&self.socket.status().map_err(classify)?));
             let text = format!("still joining after {waited} s: {reason}");
             return Err(Error::new(ErrorKind::Timeout, text));
         };
-        joined?;
+        joined.map_err(classify)?;
         Ok(Output::reply("join").line([done("this node stores for the network")]))
     }
 
     pub(super) async fn unjoin(&self) -> Answer {
-        let lost = self.socket.unjoin().await?;
+        let lost = self.socket.unjoin().await.map_err(classify)?;
         let output = Output::reply("unjoin").field("lost", lost);
         if lost == 0 {
             self.set_member(false);
             return Ok(output.line([done("all records are handed over")]));
         }
         self.has_unjoin_failed.store(true, Ordering::Relaxed);
-        let cause = match self.socket.status()?.records {
+        let cause = match self.socket.status().map_err(classify)?.records {
             0 => "the ring still needs this node for a majority".to_owned(),
             _ => format!("{lost} records were not handed over"),
         };
@@ -198,7 +124,7 @@ impl Dictionary for ChordNode {
 
     async fn ttl(&self, key: &[u8]) -> Result<Option<Duration>, Error> {
         let entry = self.socket.entry(key).await.map_err(|it| self.refused(it))?;
-        let now = self.socket.network_time()?;
+        let now = self.socket.network_time().map_err(classify)?;
         Ok(entry.ok_or_else(|| absent(key))?.expiry.map(|end| end.since(now)))
     }
 
@@ -322,7 +248,7 @@ impl Dictionary for ChordNode {
     }
 
     async fn keys_with(&self, prefix: &[u8], share: &Share) -> Result<Vec<Bytes>, Error> {
-        let mut keys = self.lister()?.keys_with(prefix);
+        let mut keys = self.lister().map_err(classify)?.keys_with(prefix);
         let (mut all, mut total) = (Vec::new(), 0);
         while let Some(key) = keys.next().await {
             let key = key.map_err(|it| self.refused(it))?;
@@ -341,7 +267,11 @@ impl Dictionary for ChordNode {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Bytes>, Error> {
-        self.lister()?.keys_from(prefix, after, limit).await.map_err(|it| self.refused(it))
+        self.lister()
+            .map_err(classify)?
+            .keys_from(prefix, after, limit)
+            .await
+            .map_err(|it| self.refused(it))
     }
 
     async fn item_page(
@@ -349,7 +279,8 @@ impl Dictionary for ChordNode {
         Range { prefix, after, limit }: &Range,
     ) -> Result<(Vec<Item>, Option<Bytes>), Error> {
         let page = self
-            .lister()?
+            .lister()
+            .map_err(classify)?
             .sorted_page(prefix, after.as_deref(), *limit)
             .await
             .map_err(|it| self.refused(it))?;
@@ -367,11 +298,12 @@ impl Dictionary for ChordNode {
     }
 
     async fn count(&self) -> Result<usize, Error> {
-        self.lister()?.len().await.map_err(|it| self.refused(it))
+        self.lister().map_err(classify)?.len().await.map_err(|it| self.refused(it))
     }
 
     async fn items(&self, share: &Share) -> Result<Vec<Item>, Error> {
-        let (mut items, mut all, mut total) = (self.lister()?.items(), BTreeMap::new(), 0);
+        let (mut items, mut all, mut total) =
+            (self.lister().map_err(classify)?.items(), BTreeMap::new(), 0);
         while let Some((key, value)) =
             items.next().await.transpose().map_err(|it| self.refused(it))?
         {
@@ -389,11 +321,11 @@ impl Dictionary for ChordNode {
 
     fn lack(&self) -> Result<Option<String>, Error> {
         let text = "this node has lost all other members and their records (if that is for good, run `recover`)";
-        Ok(self.socket.status()?.lacks_records.then(|| text.to_owned()))
+        Ok(self.socket.status().map_err(classify)?.lacks_records.then(|| text.to_owned()))
     }
 
     async fn gap(&self) -> Result<Option<String>, Error> {
-        Ok(self.gap_of(&self.socket.status()?))
+        Ok(self.gap_of(&self.socket.status().map_err(classify)?))
     }
 }
 
@@ -419,8 +351,8 @@ impl ChordNode {
             {
                 let status = self.socket.status().ok();
                 match status.and_then(|it| Some(self.remedy(it.serves.as_ref().err()?, &it))) {
-                    Some(remedy) => Error::from(error).map_text(|it| format!("{it} ({remedy})")),
-                    None => error.into(),
+                    Some(remedy) => classify(error).map_text(|it| format!("{it} ({remedy})")),
+                    None => classify(error),
                 }
             }
             ChordError::Read(ReadError::Unavailable { reason, .. })
@@ -429,7 +361,7 @@ impl ChordNode {
             ) if reason == Unavailable::StoresAway => {
                 Error::new(ErrorKind::Incomplete, format!("keys may be missing: {reason}"))
             }
-            _ => error.into(),
+            _ => classify(error),
         }
     }
 }
@@ -439,7 +371,7 @@ fn options(Write { lease, expiry, force }: Write) -> Result<WriteOptions, Error>
         return Err(Error::usage(format!(
             "a lease or --force is not an option of a write in a chord network, whose keys have no \
              leases: leave it out. usage: {}",
-            SET.usage()
+            RING_SET.usage()
         )));
     }
     Ok(expiry.into_iter().fold(WriteOptions::new(), WriteOptions::expire_after))

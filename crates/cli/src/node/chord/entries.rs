@@ -7,6 +7,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::ChordNode;
+use crate::classify::classify;
 use crate::model::error::Error;
 use crate::model::output::Answer;
 use crate::node::dictionary;
@@ -15,7 +16,7 @@ use crate::node::entries::Listing;
 impl ChordNode {
     pub(super) async fn entries(&self, prefix: &[u8], cut_off: Option<&'static str>) -> Answer {
         let chord = self.chord().ok_or_else(|| Error::failed("the node has stopped"))?;
-        let mut listing = Listing::new(chord.with(|_, cx| cx.network_time())?);
+        let mut listing = Listing::new(chord.with(|_, cx| cx.network_time()).map_err(classify)?);
         let gap = match timeout(LISTING, self.collect(prefix, &mut listing)).await {
             Ok(result) => {
                 result.map_err(|it| self.refused(it))?;

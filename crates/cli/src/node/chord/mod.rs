@@ -26,17 +26,19 @@ use rs2p_store::StoreError;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::classify::classify;
 use crate::config::options::ChordOptions;
 use crate::model::error::Error;
 use crate::model::operation::{Operation, RingOperation};
 use crate::model::output::{Answer, Output, Style};
 use crate::model::parameter::Completes;
-use crate::model::spec::CommandSpec;
-use crate::node::dictionary::{self, Dictionary};
+use crate::node::dictionary::Dictionary;
 use crate::node::layer::{Changes, Interest, Layer};
 use crate::node::listen::Listening;
-use crate::node::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
-use crate::term::progress::Progress;
+use crate::node::mesh::{MeshPart, mesh_builder, start_failure, store_failure};
+use crate::node::operands;
+use crate::node::render::offered;
+use crate::streams::progress::Progress;
 
 /// A node of a ring, with the mesh that it stands on.
 pub(crate) struct ChordNode {
@@ -98,7 +100,7 @@ impl ChordNode {
         let socket = builder.start().await.map_err(failure)?;
         listening.settle(socket.mesh())?;
         let is_risky = *create && !no_join && *partition == Partition::Consistency;
-        let status = socket.status()?;
+        let status = socket.status().map_err(classify)?;
         if is_risky && status.ring.id.is_some() {
             tracing::warn!(
                 "this node's ring exists, so remove the option `create`: if the node ever loses its store, it \
@@ -128,7 +130,7 @@ impl ChordNode {
         if self.discovery.creates_after_bootstrap(found)
             && let Some(chord) = self.chord()
         {
-            chord.with(|chord, _| chord.allow_creation())?;
+            chord.with(|chord, _| chord.allow_creation()).map_err(classify)?;
         }
         Ok(output)
     }
@@ -150,13 +152,6 @@ fn ring_flags(partition: Partition, replicas: u8, no_mirrors: bool) -> String {
     flags.into_iter().flatten().collect()
 }
 
-/// All commands of such a node.
-pub(crate) fn commands() -> Vec<&'static CommandSpec> {
-    let set = std::iter::once(&commands::SET);
-    let own = set.chain(dictionary::COMMANDS).chain(commands::COMMANDS);
-    own.chain(crate::node::transfer::COMMANDS).chain(mesh::commands()).collect()
-}
-
 #[async_trait]
 impl Layer for ChordNode {
     fn name(&self) -> &'static str {
@@ -170,10 +165,6 @@ impl Layer for ChordNode {
     fn note(&self) -> &'static str {
         "A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a \
          leading json: any JSON value."
-    }
-
-    fn commands(&self) -> Vec<&'static CommandSpec> {
-        commands()
     }
 
     fn dictionary(&self) -> Option<&dyn Dictionary> {
@@ -228,14 +219,16 @@ impl Layer for ChordNode {
                 RingOperation::SetSigned { name, value, sequence } => {
                     self.set_signed(&name, sequence, value).await
                 }
-                RingOperation::GetSigned { author, name } => self.get_signed(author, &name).await,
+                RingOperation::GetSigned { author, name } => {
+                    self.get_signed(operands::node(&author)?, &name).await
+                }
                 RingOperation::Join => self.join().await,
                 RingOperation::Unjoin => self.unjoin().await,
                 RingOperation::Recover { accepts_loss } => self.recover(accepts_loss).await,
                 RingOperation::Explain(key) => self.explain(&key).await,
                 RingOperation::Position => self.ring(),
             },
-            Operation::Bootstrap(seeds) => self.bootstrap(seeds).await,
+            Operation::Bootstrap(seeds) => self.bootstrap(operands::addresses(&seeds)?).await,
             Operation::Withheld(decision) => self.withheld(decision).await,
             Operation::Status => self.status().await,
             Operation::Backup(path) => super::transfer::backup(self, path.as_ref()).await,
@@ -295,7 +288,7 @@ impl Layer for ChordNode {
             chord.stored_keys().take(MAX_SCANNED).cloned().collect()
         };
         let keys = self.chord().and_then(|chord| chord.read(stored).ok());
-        dictionary::offered(keys.unwrap_or_default(), begun)
+        offered(keys.unwrap_or_default(), begun)
     }
 
     async fn stopped(&self) {

@@ -11,10 +11,10 @@ use super::ChordNode;
 use super::place::{REJOIN, cause, ids, place};
 use crate::model::output::name;
 use crate::model::replies::Tolerance;
-use crate::node::dictionary::withheld;
 use crate::node::listen::is_loopback;
 use crate::node::monitor::metrics::{events, set};
 use crate::node::monitor::{Health, Monitored, State};
+use crate::node::withheld;
 
 #[async_trait]
 impl Monitored for ChordNode {

@@ -7,17 +7,19 @@ use rs2p_chord::{
 use serde_json::{Value as Json, json};
 
 use super::ChordNode;
+use crate::classify::classify;
 use crate::model::error::Error;
 use crate::model::output::{Answer, Output, Span, Style, name, row};
 use crate::model::replies::status as reply;
-use crate::node::dictionary::{self, withheld};
+use crate::node::render::{on, store_text};
+use crate::node::withheld;
 
 pub(super) const REJOIN: &str =
     "run `join`: `unjoin` has failed, so the ring still needs this node";
 
 impl ChordNode {
     pub(super) async fn explain(&self, key: &[u8]) -> Answer {
-        let paths = self.socket.explain(key).await?;
+        let paths = self.socket.explain(key).await.map_err(classify)?;
         let list: Json = paths
             .iter()
             .map(|path| {
@@ -29,12 +31,12 @@ impl ChordNode {
                 })
             })
             .collect();
-        let output = dictionary::on("explain", key).field("paths", list);
+        let output = on("explain", key).field("paths", list);
         Ok(paths.iter().fold(output, |output, path| output.line(self.way(path))))
     }
 
     pub(super) fn ring(&self) -> Answer {
-        let status = self.socket.status()?;
+        let status = self.socket.status().map_err(classify)?;
         let id = self.socket.id();
         let owned = share(&status, id);
         let output = Output::reply("ring")
@@ -64,7 +66,7 @@ impl ChordNode {
         let unsaved = self.socket.store_problems().borrow().as_ref().map(ToString::to_string);
         // The status contains the result.
         let _ = self.socket.serves().await;
-        let status = self.socket.status()?;
+        let status = self.socket.status().map_err(classify)?;
         let counts = status.counts;
         let partition = mode(status.partition);
         let fields = self.fields(&status, unsaved.clone())?;
@@ -86,9 +88,7 @@ impl ChordNode {
             ),
         };
         let store = match &self.store {
-            Some(path) => {
-                dictionary::store_text(path, self.socket.store_size(), unsaved.as_deref())
-            }
+            Some(path) => store_text(path, self.socket.store_size(), unsaved.as_deref()),
             None => "none: records live in memory".to_owned(),
         };
         self.mesh.status(reply::Status { chord: Some(fields), ..Default::default() }, |output| {
@@ -152,7 +152,11 @@ impl ChordNode {
             cached_bytes: status.cached_bytes,
             operations: status.operations,
             // Two fields of earlier releases.
-            keys: self.chord().map(|it| it.read(Chord::announced_keys)).transpose()?,
+            keys: self
+                .chord()
+                .map(|it| it.read(Chord::announced_keys))
+                .transpose()
+                .map_err(classify)?,
             silent_peers: status.suspect_peers,
             store: self.store.as_ref().map(|path| path.to_string_lossy().into_owned()),
             store_bytes: self.socket.store_size(),

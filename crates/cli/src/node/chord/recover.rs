@@ -7,22 +7,11 @@ use rs2p_chord::{ChordError, RecoverError, Recovered};
 use tokio::time::timeout;
 
 use super::ChordNode;
+use crate::classify::classify;
 use crate::model::error::{Error, ErrorKind};
-use crate::model::operation::RingOperation;
 use crate::model::output::{Answer, Output, Style};
-use crate::model::parameter::switch;
 use crate::model::replies::Recovery;
-use crate::model::spec::CommandSpec;
 use crate::node::monitor::Monitored as _;
-
-const ACCEPT_LOSS: &str = "--accept-loss";
-
-pub(super) const COMMAND: CommandSpec = CommandSpec::new(
-    "recover",
-    &[switch(ACCEPT_LOSS)],
-    "give up all unreachable members for good; writes can be lost",
-)
-.parses(|it| Ok(RingOperation::Recover { accepts_loss: it.words == [ACCEPT_LOSS] }.into()));
 
 impl ChordNode {
     pub(super) async fn recover(&self, accepts_loss: bool) -> Answer {
@@ -37,17 +26,18 @@ impl ChordNode {
             );
             return Err(Error::new(ErrorKind::Timeout, text));
         };
-        let status = self.socket.status()?;
+        let status = self.socket.status().map_err(classify)?;
         let (members, forced, emptied) = match recovered {
             Ok(Recovered { members, forced, emptied, .. }) => (members, forced, emptied),
             // The last member has taken everything over by itself, and only lacks the operator's consent.
             Err(ChordError::Recover(RecoverError::NotNeeded)) if self.gap_of(&status).is_some() => {
                 (1, 1, 0)
             }
-            Err(error) => return Err(error.into()),
+            Err(error) => return Err(classify(error)),
         };
         self.accepted.store(status.counts.forced, Ordering::Relaxed);
-        rs2p_members::forget_absent(self.socket.mesh(), &*self.members(self.describe()).await?)?;
+        rs2p_members::forget_absent(self.socket.mesh(), &*self.members(self.describe()).await?)
+            .map_err(classify)?;
         let fields = Recovery { members, forced, emptied: Some(emptied).filter(|it| *it > 0) };
         let mut text = format!("remaining members: {members}");
         if forced > 0 {

@@ -9,10 +9,11 @@ use rs2p_base::Time;
 use rs2p_chord::WriteOptions;
 
 use super::ChordNode;
+use crate::classify::classify;
 use crate::model::command::Flags;
 use crate::model::error::Error;
 use crate::model::export::Record;
-use crate::node::transfer::{Outcome, Page, Transfer};
+use crate::node::dictionary::{Outcome, Page, Transfer};
 
 #[async_trait]
 impl Transfer for ChordNode {
@@ -33,7 +34,7 @@ impl Transfer for ChordNode {
         flags: Flags,
     ) -> Result<Vec<Result<Outcome, Error>>, Error> {
         let chord = self.chord().ok_or_else(|| Error::failed("the node has stopped"))?;
-        let now = chord.with(|_, cx| cx.network_time())?;
+        let now = chord.with(|_, cx| cx.network_time()).map_err(classify)?;
         let has_failed = &AtomicBool::new(false);
         // Writes that have begun are waited for, so that the outcomes are complete.
         let begun = records.iter().take_while(|_| !has_failed.load(Ordering::Relaxed));
@@ -46,7 +47,7 @@ impl Transfer for ChordNode {
     }
 
     async fn backup(&self, path: &Path) -> Result<u64, Error> {
-        Ok(self.socket.backup(path).await?)
+        self.socket.backup(path).await.map_err(classify)
     }
 }
 

@@ -12,56 +12,20 @@ use rs2p_files::{FetchError, Files, FilesEvent, FilesSocket, Held, Link, Tempora
 use rs2p_mesh::MeshSocket;
 use serde_json::{Value as Json, json};
 
-use crate::model::classify::Classify as _;
+use crate::classify::{Classify as _, classify};
 use crate::model::error::{Error, ErrorKind};
-use crate::model::names::{CANCEL, WAIT};
 use crate::model::operation::{FetchMode, FileOperation, Sharing};
 use crate::model::output::{Answer, Output, Style, name};
-use crate::model::parameter::{Completes, PATH, word};
 use crate::model::replies::files::SharedPaths;
-use crate::model::spec::CommandSpec;
-use crate::term::progress::Progress;
+use crate::streams::progress::Progress;
 use arguments::place;
 use progress_bar::{Hashing, StageProgress, Step};
-pub(crate) use transfer::{
-    IS_FOLDER, NO_PUBLIC_UPDATE, PIPE_IT, STAGED, identity, refuse_nested, selection, share_failure,
-};
 use transfer::{answer, destination};
 use update::Warnings;
 
-/// The commands for files of all nodes over a mesh.
-pub(crate) const COMMANDS: &[CommandSpec] = &[
-    CommandSpec::new(
-        "share",
-        &[PATH.repeated()],
-        "share privately, and print the link; takes --exclude PATTERN and --once",
-    )
-    .parses(|it| FileOperation::parse_share(it).map(Into::into))
-    .in_background(),
-    UNSHARE,
-    SHARED,
-    CommandSpec::new(
-        "fetch",
-        &[word("LINK"), PATH.optional()],
-        "fetch into this directory, or to a path; takes --update and --force",
-    )
-    .with_arity(1, Some(4))
-    .parses(|it| FileOperation::parse_fetch(it).map(Into::into))
-    .in_background(),
-    CommandSpec::plain(WAIT, "wait until share and fetch are done").no_subcommand(),
-    CommandSpec::plain(CANCEL, "stop them").no_subcommand(),
-];
-
-pub(crate) const UNSHARE: CommandSpec = CommandSpec::new(
-    "unshare",
-    &[PATH.completing(Completes::Shared)],
-    "stop sharing a file or directory",
-)
-.parses(|it| Ok(FileOperation::Unshare(it.word(0).to_owned()).into()));
-
-pub(crate) const SHARED: CommandSpec =
-    CommandSpec::plain("shared", "list the shared files, and their links")
-        .parses(|_| Ok(FileOperation::Shared.into()));
+pub(crate) use transfer::{
+    IS_FOLDER, NO_PUBLIC_UPDATE, PIPE_IT, STAGED, identity, refuse_nested, selection, share_failure,
+};
 
 /// The files of a node over a mesh.
 pub(crate) struct FilesPart {
@@ -76,7 +40,6 @@ impl FilesPart {
         Self { socket, relay }
     }
 
-    /// Runs a command of [`COMMANDS`].
     pub(crate) async fn run(&self, operation: FileOperation, progress: &Progress) -> Answer {
         match operation {
             FileOperation::Share { paths, sharing } => self.share(&paths, &sharing, progress).await,
@@ -125,7 +88,7 @@ impl FilesPart {
     }
 
     async fn unshare(&self, path: &str) -> Answer {
-        let was_shared = self.socket()?.unshare(place(path)).await?;
+        let was_shared = self.socket()?.unshare(place(path)).await.map_err(classify)?;
         replies::unshared(path, was_shared, "nodes that have fetched it keep their copies")
     }
 
@@ -137,7 +100,9 @@ impl FilesPart {
                 held.clone()
             })
         };
-        let all = Vec::from_iter(self.socket()?.shared()?.into_iter().flat_map(each_path));
+        let all = Vec::from_iter(
+            self.socket()?.shared().map_err(classify)?.into_iter().flat_map(each_path),
+        );
         let to_json = |Held { link, path, size, files, .. }: &Held| {
             let (link, path) = (link.to_string(), path.to_string_lossy());
             json!({ "path": path, "size": size, "files": files, "link": link })
@@ -160,7 +125,9 @@ impl FilesPart {
             .fetch_into(&link, destination(&to, mode, &warnings), fetching(progress, &to))
             .await
         {
-            Err(FetchError::NotFound { .. }) if socket.mesh().peers()?.is_empty() => {
+            Err(FetchError::NotFound { .. })
+                if socket.mesh().peers().map_err(classify)?.is_empty() =>
+            {
                 let text = "this node has no peers: connect it to the network in which the link was shared";
                 Err(Error::new(ErrorKind::NoPeers, text))
             }

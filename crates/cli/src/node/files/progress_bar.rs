@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::model::output::{Output, printable};
 use crate::model::replies::files::Advance;
-use crate::term::progress::Progress;
+use crate::streams::progress::Progress;
 
 /// One stage of a command.
 pub(crate) struct StageProgress {

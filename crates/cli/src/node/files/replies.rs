@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use crate::model::error::Error;
 use crate::model::output::{Answer, Output, Style};
 use crate::model::replies::files::{FetchedCopy, Mistakes, OUTDATED, PrivateShare};
-use crate::node::dictionary::bytes;
+use crate::node::render::bytes;
 
 /// The reply to a private `share` of `paths`.
 pub(crate) fn shared(paths: &[String], shared: &Shared) -> Output {

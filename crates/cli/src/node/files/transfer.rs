@@ -10,6 +10,7 @@ use rs2p_files::{Destination, EntryKind, FetchError, Fetched, Manifest, Opened, 
 
 use super::replies;
 use super::update::{Update, Warnings};
+use crate::classify::classify;
 use crate::config::secret::Secret;
 use crate::model::error::Error;
 use crate::model::operation::FetchMode;
@@ -41,7 +42,7 @@ pub(crate) fn share_failure(error: ShareError) -> Error {
         ShareError::Io { source, .. } if source.kind() == io::ErrorKind::NotSeekable => {
             Error::failed(format!("{error}. {PIPE_IT}"))
         }
-        _ => error.into(),
+        _ => classify(error),
     }
 }
 
@@ -66,9 +67,8 @@ pub(super) fn answer(
     warnings: &Warnings,
 ) -> Answer {
     let is_file = mode == FetchMode::File;
-    let with = |error: FetchError, remedy| {
-        Err(Error::from(error).map_text(|it| format!("{it}. {remedy}")))
-    };
+    let with =
+        |error: FetchError, remedy| Err(classify(error).map_text(|it| format!("{it}. {remedy}")));
     let warned = |reply: Output| match warnings.get() {
         Some(all) if !all.is_empty() && reply.get("replaced").is_some() => {
             let lines = all.iter().map(|it| [(Style::Faint, format!("warning: {it}"))]);
@@ -93,7 +93,7 @@ pub(super) fn answer(
                 _ => "a file, where the share has a directory",
             };
             let remedy = "An update deletes nothing: move it away, and fetch again";
-            Err(Error::from(error.clone())
+            Err(classify(error.clone())
                 .map_text(|_| format!("{path:?} exists already as {kinds}. {remedy}")))
         }
         Err(error @ FetchError::Unrelated { .. }) => {
@@ -104,7 +104,7 @@ pub(super) fn answer(
         {
             with(error, STAGED)
         }
-        Err(error) => Err(error.into()),
+        Err(error) => Err(classify(error)),
     }
 }
 

@@ -9,15 +9,16 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::nodes::explained;
 use super::{KadNode, notice};
+use crate::classify::classify;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::{FetchMode, Sharing};
 use crate::model::output::{Answer, Output, Style};
 use crate::model::replies::files::{PublicShare, SharedPaths};
-use crate::node::dictionary::bytes;
 use crate::node::files::arguments::{self, place};
 use crate::node::files::progress_bar::{Hashing, StageProgress, Step};
 use crate::node::files::replies::{self, Skipped, files};
-use crate::term::progress::Progress;
+use crate::node::render::bytes;
+use crate::streams::progress::Progress;
 
 impl KadNode {
     pub(super) async fn share(
@@ -34,7 +35,8 @@ impl KadNode {
                 ));
             }
         };
-        let preview = self.node.preview(ScanRoot { path: place(path), hidden }).await?;
+        let preview =
+            self.node.preview(ScanRoot { path: place(path), hidden }).await.map_err(classify)?;
         let before = skipped(&preview.found.notes, preview.found.notes_left_out);
         if preview.found.files > 0 {
             let found =
@@ -54,7 +56,7 @@ impl KadNode {
                 bytes: (at.bytes_done, at.bytes),
             })
         });
-        let shared = shared.await?;
+        let shared = shared.await.map_err(classify)?;
         drop(hashing);
         let size: u64 = shared.files.iter().map(|(file, _)| file.size()).sum();
         let magnet = shared.magnet.to_string();
@@ -93,13 +95,13 @@ impl KadNode {
         progress: &Progress,
     ) -> Result<usize, Error> {
         let mut progress_bar = StageProgress::new(progress, "share", "publishing");
-        let first = self.node.status()?.unpublished;
+        let first = self.node.status().map_err(classify)?.unpublished;
         let (mut least, mut moved) = (first, Instant::now());
         let mut ticks = interval(GLANCE);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let status = self.node.status()?;
+            let status = self.node.status().map_err(classify)?;
             let left = status.unpublished;
             if left < least {
                 (least, moved) = (left, Instant::now());
@@ -113,7 +115,7 @@ impl KadNode {
     }
 
     pub(super) async fn unshare(&self, path: &str) -> Answer {
-        let was_shared = self.node.unshare(place(path)).await?;
+        let was_shared = self.node.unshare(place(path)).await.map_err(classify)?;
         let output =
             replies::unshared(path, was_shared, "other nodes delete their copies within a day")?;
         let real = std::fs::canonicalize(place(path)).unwrap_or_else(|_| place(path));
@@ -178,7 +180,7 @@ impl KadNode {
         });
         let fetched = fetched.await.map_err(|error| match error {
             FetchError::Node(error) => explained(error),
-            error => Error::from(error),
+            error => classify(error),
         })?;
         Ok(replies::fetched(&fetched.path, fetched.size, fetched.files.len() as u64))
     }

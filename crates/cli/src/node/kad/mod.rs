@@ -1,6 +1,5 @@
 //! `rs2p kad`: a node of a Kademlia DHT in a session.
 
-mod commands;
 mod files;
 mod monitor;
 mod nodes;
@@ -29,12 +28,12 @@ use crate::model::operation::{FileOperation, KadOperation, Operation};
 use crate::model::output::{Answer, Output, Style, name};
 use crate::model::parameter::Completes;
 use crate::model::replies::OwnId;
-use crate::model::spec::CommandSpec;
 use crate::node::files::arguments;
 use crate::node::layer::{self, Layer};
 use crate::node::listen::{KeptPort, dialable, is_loopback, warn_of_a_local_name};
 use crate::node::mesh::listen_failure;
-use crate::term::progress::Progress;
+use crate::node::operands;
+use crate::streams::progress::Progress;
 
 /// Waits for the first one. `false` if the node stops before.
 async fn has_contact(node: DhtNode) -> bool {
@@ -133,11 +132,6 @@ impl KadNode {
     }
 }
 
-/// All commands of such a node.
-pub(crate) fn commands() -> Vec<&'static CommandSpec> {
-    commands::COMMANDS.iter().collect()
-}
-
 #[async_trait]
 impl Layer for KadNode {
     fn name(&self) -> &'static str {
@@ -151,10 +145,6 @@ impl Layer for KadNode {
     fn note(&self) -> &'static str {
         "A KEY is 20 bytes in hexadecimal, base32 or base64. put, get, share and \
          fetch go on while you type."
-    }
-
-    fn commands(&self) -> Vec<&'static CommandSpec> {
-        commands()
     }
 
     fn ready(&self) -> Output {
@@ -188,12 +178,16 @@ impl Layer for KadNode {
     async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
         match operation {
             Operation::Kad(operation) => match operation {
-                KadOperation::Ping(node) => self.ping(&node).await,
+                KadOperation::Ping(node) => self.ping(&operands::address(&node)?).await,
                 KadOperation::Put(value) => self.put(&value).await,
-                KadOperation::Get(key, index) => self.get(key, index).await,
-                KadOperation::Find(key) => self.find(key).await,
-                KadOperation::Values(key) => self.values(key).await,
-                KadOperation::Withdraw(key, index) => self.withdraw(key, index),
+                KadOperation::Get(key, index) => {
+                    self.get(operands::key(&key)?, operands::optional_key(&index)?).await
+                }
+                KadOperation::Find(key) => self.find(operands::key(&key)?).await,
+                KadOperation::Values(key) => self.values(operands::optional_key(&key)?).await,
+                KadOperation::Withdraw(key, index) => {
+                    self.withdraw(operands::key(&key)?, operands::optional_key(&index)?)
+                }
                 KadOperation::Table => self.table(),
             },
             Operation::Files(operation) => match operation {
@@ -206,7 +200,7 @@ impl Layer for KadNode {
                     self.fetch(&link, &to, mode, progress).await
                 }
             },
-            Operation::Connect(nodes) => self.join(nodes).await,
+            Operation::Connect(nodes) => self.join(operands::addresses(&nodes)?).await,
             Operation::Backup(path) => self.backup(&path).await,
             Operation::Status => self.status(),
             Operation::Id => {

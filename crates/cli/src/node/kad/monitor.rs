@@ -13,6 +13,7 @@ use rs2p_mesh::MeshSocket;
 use tokio::time::{Instant, timeout_at};
 
 use super::{KadNode, NAME};
+use crate::classify::classify;
 use crate::model::error::Error;
 use crate::node::monitor::metrics::{events, set};
 use crate::node::monitor::{Health, Monitored};
@@ -48,9 +49,11 @@ impl Monitored for KadNode {
 
     async fn members(&self, own: MemberInfo) -> Result<Arc<Members>, Error> {
         let find = |key| async move { self.node.find(key).await.map(|found| found.nodes) };
-        let (found, is_truncated) = enumerate(self.node.id(), find).await?;
-        let contacts: BTreeSet<_> = self.node.table()?.iter().flatten().map(|it| it.id).collect();
-        let versions: BTreeMap<_, _> = self.node.other_versions()?.into_iter().collect();
+        let (found, is_truncated) = enumerate(self.node.id(), find).await.map_err(classify)?;
+        let contacts: BTreeSet<_> =
+            self.node.table().map_err(classify)?.iter().flatten().map(|it| it.id).collect();
+        let versions: BTreeMap<_, _> =
+            self.node.other_versions().map_err(classify)?.into_iter().collect();
         let describe = |node: &Contact| reachable(node.address, versions.get(node).copied());
         let mut all: BTreeMap<_, _> = found.values().map(|it| (it.id, describe(it))).collect();
         all.insert(self.node.id(), own);

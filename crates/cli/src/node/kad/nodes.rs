@@ -8,17 +8,18 @@ use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
 use super::KadNode;
+use crate::classify::classify;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Span, Style, row};
 use crate::model::replies::status::{KadCounts, KadStatus, OtherVersion, Versions};
-use crate::node::dictionary::bytes;
 use crate::node::files::arguments::place;
+use crate::node::render::bytes;
 
 impl KadNode {
     pub(super) async fn ping(&self, node: &Endpoint) -> Answer {
         let address = address(node).await?;
         let sent = Instant::now();
-        let contact = self.node.ping(address).await?;
+        let contact = self.node.ping(address).await.map_err(classify)?;
         let ms = (sent.elapsed().as_secs_f64() * 1e6).round() / 1e3;
         let id = contact.id.to_string();
         Ok(Output::reply("ping")
@@ -28,13 +29,13 @@ impl KadNode {
     }
 
     pub(super) async fn join(&self, addresses: Vec<Endpoint>) -> Answer {
-        let contacts = self.node.join(addresses).await?;
+        let contacts = self.node.join(addresses).await.map_err(classify)?;
         let text = format!("joined; {} known", nodes(contacts));
         Ok(Output::reply("join").field("contacts", contacts).line([(Style::Good, text)]))
     }
 
     pub(super) async fn find(&self, key: Key) -> Answer {
-        let found = self.node.find(key).await?;
+        let found = self.node.find(key).await.map_err(classify)?;
         let output =
             Output::reply("find").field("nodes", found.nodes.iter().map(to_json).collect::<Json>());
         if found.nodes.is_empty() {
@@ -44,7 +45,7 @@ impl KadNode {
     }
 
     pub(super) fn table(&self) -> Answer {
-        let table = self.node.table()?;
+        let table = self.node.table().map_err(classify)?;
         let filled = || table.iter().enumerate().filter(|(_, nodes)| !nodes.is_empty());
         let buckets: Json = filled()
             .map(|(bucket, nodes)| {
@@ -62,23 +63,24 @@ impl KadNode {
     }
 
     pub(super) async fn backup(&self, path: &str) -> Answer {
-        let size = self.node.backup(place(path)).await?;
+        let size = self.node.backup(place(path)).await.map_err(classify)?;
         let text = format!("copied the store to {path}: {}", bytes(size));
         let output = Output::reply("backup").field("path", path).field("size", size);
         Ok(output.line([(Style::Good, text)]))
     }
 
     pub(super) fn status(&self) -> Answer {
-        let status = self.node.status()?;
-        let now = self.node.machine().call(|_, now| now)?;
-        let limits = self.node.limits()?;
+        let status = self.node.status().map_err(classify)?;
+        let now = self.node.machine().call(|_, now| now).map_err(classify)?;
+        let limits = self.node.limits().map_err(classify)?;
         let mut problems: Vec<_> = limits.iter().map(ToString::to_string).collect();
         problems.extend(self.node.machine().problems().borrow().iter().map(ToString::to_string));
         let (id, listen) = (self.node.id().to_string(), self.node.address().to_string());
         let counts = status.counts;
         let shared = self.node.shared().len();
         let unsaved = self.node.store_problems().borrow().as_ref().map(ToString::to_string);
-        let (store_bytes, others) = (self.node.store_size(), self.node.other_versions()?);
+        let (store_bytes, others) =
+            (self.node.store_size(), self.node.other_versions().map_err(classify)?);
         let other_version = |(node, version): &(Contact, u64)| OtherVersion {
             id: node.id.to_string(),
             addr: node.address.to_string(),
@@ -208,6 +210,6 @@ pub(super) fn explained(error: DhtError) -> Error {
         DhtError::Get(rs2p_bytestag::GetError::Alone) => {
             Error::new(ErrorKind::NoPeers, "no node is known: `join HOST:PORT` joins a network")
         }
-        error => Error::from(error),
+        error => classify(error),
     }
 }

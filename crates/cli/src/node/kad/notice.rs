@@ -8,8 +8,8 @@ use serde_json::{Value as Json, json};
 
 use crate::config::options::NodeOptions;
 use crate::model::output::{Output, Style};
-use crate::node::dictionary::bytes;
 use crate::node::files::replies::files;
+use crate::node::render::bytes;
 
 /// Adds to the event `ready` that the node is public, and what it shares from earlier runs.
 pub(super) fn at_start(ready: Output, shares: &[ShareSummary]) -> Output {

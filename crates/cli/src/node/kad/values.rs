@@ -8,10 +8,11 @@ use serde_json::{Value as Json, json};
 
 use super::KadNode;
 use super::nodes::{explained, nodes};
+use crate::classify::classify;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Style};
 use crate::model::replies::Published;
-use crate::node::dictionary::bytes;
+use crate::node::render::bytes;
 
 impl KadNode {
     pub(super) async fn put(&self, word: &str) -> Answer {
@@ -30,10 +31,10 @@ impl KadNode {
             Err(DhtError::Put(PutError::Nowhere { refused, silent })) => {
                 Copies { refused, silent, ..Copies::default() }
             }
-            Err(error) => return Err(Error::from(error)),
+            Err(error) => return Err(classify(error)),
         };
         let count = copies.stored + copies.had;
-        let reason = self.node.why_unpublished(id)?.filter(|_| count == 0);
+        let reason = self.node.why_unpublished(id).map_err(classify)?.filter(|_| count == 0);
         let output = Output::reply("put").with(Published {
             key: id.key.to_string(),
             index: id.index.to_string(),
@@ -89,7 +90,7 @@ impl KadNode {
             let some: Vec<_> = all.by_ref().take(LISTED).collect();
             (some, all.count())
         };
-        let (values, more) = self.node.machine().call(here)?;
+        let (values, more) = self.node.machine().call(here).map_err(classify)?;
         let list: Json = values
             .iter()
             .map(|id| json!({ "key": id.key.to_string(), "index": id.index.to_string() }))
@@ -108,7 +109,7 @@ impl KadNode {
 
     pub(super) fn withdraw(&self, key: Key, index: Option<Key>) -> Answer {
         let id = ValueId { key, index: index.unwrap_or(key) };
-        if !self.node.withdraw(id)? {
+        if !self.node.withdraw(id).map_err(classify)? {
             let text = format!("no value of {key} with the index {} is here", id.index);
             return Err(Error::new(ErrorKind::NotFound, text));
         }

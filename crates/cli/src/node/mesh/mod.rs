@@ -1,6 +1,5 @@
 //! `rs2p mesh`: a mesh node in a session.
 
-mod commands;
 mod errors;
 mod invitation;
 mod monitor;
@@ -24,11 +23,9 @@ use crate::model::error::Error;
 use crate::model::operation::Operation;
 use crate::model::output::{Answer, Output};
 use crate::model::parameter::Completes;
-use crate::model::spec::CommandSpec;
 use crate::node::layer::Layer;
 use crate::node::listen::Listening;
-use crate::term::progress::Progress;
-use commands::COMMANDS;
+use crate::streams::progress::Progress;
 
 pub(crate) use part::MeshPart;
 pub(crate) use start::{listen_failure, mesh_builder, start_failure};
@@ -53,11 +50,6 @@ impl PlainMesh {
     }
 }
 
-/// All commands of such a node.
-pub(crate) fn commands() -> Vec<&'static CommandSpec> {
-    COMMANDS.iter().chain(crate::node::files::COMMANDS).collect()
-}
-
 #[async_trait]
 impl Layer for PlainMesh {
     fn name(&self) -> &'static str {
@@ -70,10 +62,6 @@ impl Layer for PlainMesh {
 
     fn note(&self) -> &'static str {
         "TEXT is one or more words, or with a leading json: any JSON value."
-    }
-
-    fn commands(&self) -> Vec<&'static CommandSpec> {
-        commands()
     }
 
     fn ready(&self) -> Output {

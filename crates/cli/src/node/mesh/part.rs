@@ -21,6 +21,7 @@ use super::render::{message, place, sent};
 use super::status::{
     access, mismatch_fields, status_fields, status_lines, versions_json, versions_text,
 };
+use crate::classify::classify;
 use crate::config::key_file::read_key;
 use crate::config::network;
 use crate::config::options::MeshOptions;
@@ -34,7 +35,8 @@ use crate::model::replies::status::Status;
 use crate::node::files::{self, FilesPart};
 use crate::node::layer::{self, unsupported};
 use crate::node::monitor::clock::MachineClock;
-use crate::term::progress::Progress;
+use crate::node::operands;
+use crate::streams::progress::Progress;
 
 /// The mesh of a node of any layer.
 pub(crate) struct MeshPart {
@@ -168,11 +170,15 @@ impl MeshPart {
         self.socket.node().read(|node| node.mesh().peer_count()).unwrap_or(0)
     }
 
-    /// Runs a command of [`COMMANDS`](super::commands::COMMANDS), or one for files.
+    /// Runs a command of the mesh, or one for files.
     pub(crate) async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
         match operation {
-            Operation::Connect(to) => self.connect(to.first().ok_or_else(unsupported)?).await,
-            Operation::Bootstrap(seeds) => self.bootstrap(seeds).await.map(|(output, _)| output),
+            Operation::Connect(to) => {
+                self.connect(&operands::address(to.first().ok_or_else(unsupported)?)?).await
+            }
+            Operation::Bootstrap(seeds) => {
+                self.bootstrap(operands::addresses(&seeds)?).await.map(|(output, _)| output)
+            }
             Operation::Status => self.status(Status::default(), |output| output),
             Operation::Id => {
                 let id = self.socket.id().to_string();
@@ -181,20 +187,26 @@ impl MeshPart {
             Operation::Files(operation) => self.files.run(operation, progress).await,
             Operation::Mesh(operation) => match operation {
                 MeshOperation::Peers => self.peers(),
-                MeshOperation::Send(packets) => Ok(sent("send", self.socket.send(packets).await?)),
+                MeshOperation::Send(packets) => {
+                    Ok(sent("send", self.socket.send(packets).await.map_err(classify)?))
+                }
                 MeshOperation::Whisper(packets) => {
-                    Ok(sent("whisper", self.socket.whisper(packets).await?))
+                    Ok(sent("whisper", self.socket.whisper(packets).await.map_err(classify)?))
                 }
                 MeshOperation::Reply(packets) => self.reply(packets).await,
                 MeshOperation::SendTo(node, packets) => {
-                    let id = self.socket.send_to(node, packets).await?;
+                    let id = self
+                        .socket
+                        .send_to(operands::node(&node)?, packets)
+                        .await
+                        .map_err(classify)?;
                     Ok(Output::reply("send_to")
                         .field("id", id.to_string())
                         .line([(Style::Faint, "sent".to_owned())]))
                 }
                 MeshOperation::Disconnect(peer) => self.disconnect(&peer),
                 MeshOperation::RequestPeers => {
-                    self.socket.request_peers()?;
+                    self.socket.request_peers().map_err(classify)?;
                     let output = Output::reply("request_peers");
                     Ok(output.line([(Style::Faint, "asked all peers whom they know".to_owned())]))
                 }
@@ -336,9 +348,13 @@ impl MeshPart {
     }
 
     fn peers(&self) -> Answer {
-        let peers: Vec<_> = self.socket.node().read(|node| {
-            node.mesh().peers().map(|peer| (node.mesh().peer_versions(peer.id), peer)).collect()
-        })?;
+        let peers: Vec<_> = self
+            .socket
+            .node()
+            .read(|node| {
+                node.mesh().peers().map(|peer| (node.mesh().peer_versions(peer.id), peer)).collect()
+            })
+            .map_err(classify)?;
         let list = peers.iter().map(|(versions, peer)| Peer {
             id: peer.id.to_string(),
             addr: peer.address.to_string(),
@@ -362,14 +378,14 @@ impl MeshPart {
         let last = self.memory().last.clone();
         let last =
             last.ok_or_else(|| Error::failed("no message has come yet that could be answered"))?;
-        let id = self.socket.reply(&last, packets).await?;
+        let id = self.socket.reply(&last, packets).await.map_err(classify)?;
         let output = Output::reply("reply").field("id", id.to_string());
         let to = String::from_utf8_lossy(last.sender()).into_owned();
         Ok(output.line([(Style::Faint, "answered ".to_owned()), name(&to)]))
     }
 
     fn disconnect(&self, word: &str) -> Answer {
-        let peers = self.socket.peers()?;
+        let peers = self.socket.peers().map_err(classify)?;
         let is_meant = |peer: &&PeerInfo| {
             peer.address.to_string() == word || peer.id.to_string().starts_with(word)
         };
@@ -384,15 +400,15 @@ impl MeshPart {
                 )));
             }
         };
-        self.socket.disconnect(peer)?;
+        self.socket.disconnect(peer).map_err(classify)?;
         let output = Output::reply("disconnect").field("peer", peer.to_string());
         Ok(output.line([(Style::Faint, "disconnected ".to_owned()), name(&peer.to_string())]))
     }
 
     /// How the node is doing; `layer` has the fields of the layer above, and `own` adds its lines.
     pub(crate) fn status(&self, layer: Status, own: impl FnOnce(Output) -> Output) -> Answer {
-        let (mut status, traffic) = self.socket.status()?;
-        let now = self.socket.node().call(|_, now| now)?;
+        let (mut status, traffic) = self.socket.status().map_err(classify)?;
+        let now = self.socket.node().call(|_, now| now).map_err(classify)?;
         status.clock_offset = MachineClock::of(&self.socket, &status).offset();
         status.recent_errors.extend(status.limits.iter().map(|it| (it.last, it.to_string())));
         status.recent_errors.sort_by_key(|(time, _)| *time);
@@ -408,7 +424,11 @@ impl MeshPart {
             encryption: self.encryption.to_owned(),
             websocket: self.websocket(),
             uptime: uptime.as_secs_f64(),
-            advertised: self.socket.advertised()?.map(|address| address.to_string()),
+            advertised: self
+                .socket
+                .advertised()
+                .map_err(classify)?
+                .map(|address| address.to_string()),
             key: key.iter().flat_map(|key| key.fingerprints()).map(|it| it.to_string()).collect(),
             signed: key.is_some_and(NetworkKey::signs),
             excluded: status.revoked.contains(&id),

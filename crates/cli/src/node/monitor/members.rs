@@ -1,17 +1,18 @@
 //! The reply of `members`, for every kind of network.
 
-use rs2p_members::{AbsentMember, Member, MemberRole, Members};
+use rs2p_members::{AbsentMember, Member, MemberRange, MemberRole, Members};
 
 use super::ring;
 use crate::model::output::{Output, Style, name};
-use crate::model::replies::nodes::{ListedMember, MemberList};
+use crate::model::replies::nodes::{self, ListedMember, MemberList};
+use crate::model::replies::status::RingLease;
 
 pub(crate) fn to_output(listing: &Members) -> Output {
     let (tolerance, warnings) = (ring::tolerance(listing), ring::warnings(listing));
     let output = Output::reply("members").with(MemberList {
         members: listing.members.iter().map(|it| listed(it, listing)).collect(),
         links: listing.links.clone(),
-        absent: listing.absent.clone(),
+        absent: listing.absent.iter().cloned().map(listed_as_absent).collect(),
         tolerance,
         warnings: warnings.clone(),
     });
@@ -58,6 +59,10 @@ pub(crate) fn to_output(listing: &Members) -> Output {
     ))
 }
 
+fn listed_as_absent(AbsentMember { id, addr, name, .. }: AbsentMember) -> nodes::AbsentMember {
+    nodes::AbsentMember { id, addr, name }
+}
+
 fn as_member(absent: &AbsentMember) -> Member {
     let mut member = Member::default();
     member.id.clone_from(&absent.id);
@@ -75,7 +80,10 @@ fn listed(member: &Member, all: &Members) -> ListedMember {
         name: it.name.clone().filter(|_| namesakes.count() == 1),
         is_self: member.is_self,
         is_peer: member.is_peer,
-        role: it.role,
+        role: it.role.map(|role| match role {
+            MemberRole::Client => nodes::MemberRole::Client,
+            _ => nodes::MemberRole::Member,
+        }),
         version: it.version.clone(),
         protocols: it.protocols.clone(),
         state: it.state.clone(),
@@ -83,7 +91,11 @@ fn listed(member: &Member, all: &Members) -> ListedMember {
         records: it.records,
         bytes: it.bytes,
         other_ring: all.is_in_other_ring(member),
-        lease: it.lease.clone(),
+        lease: it.lease.clone().map(|MemberRange { from, to, epoch, .. }| RingLease {
+            from,
+            to,
+            epoch,
+        }),
         replicas: it.replicas.clone(),
         spare_replicas: it.spare_replicas,
         has_store: it.has_store,

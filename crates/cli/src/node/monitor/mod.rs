@@ -19,9 +19,8 @@ use async_trait::async_trait;
 use rs2p_members::{MemberInfo, Members};
 use rs2p_mesh::MeshSocket;
 
-use crate::model::command::Command;
+use crate::classify::classify;
 use crate::model::error::Error;
-use crate::model::spec::CommandSpec;
 
 pub(crate) use health::{Health, State};
 
@@ -49,21 +48,9 @@ pub(crate) trait Monitored: Sync {
     /// The members of the network. `own` describes this node.
     async fn members(&self, own: MemberInfo) -> Result<Arc<Members>, Error> {
         let mesh = self.mesh().ok_or_else(|| Error::failed("this node cannot list members"))?;
-        Ok(rs2p_members::list(mesh, own).await?)
+        rs2p_members::list(mesh, own).await.map_err(classify)
     }
 
     /// Sets the metrics of the protocol to their current values.
     fn measure(&self);
 }
-
-pub(crate) const HEALTH: CommandSpec =
-    CommandSpec::plain("health", "show whether the node can serve now")
-        .parses(|_| Ok(Command::Health))
-        .reads();
-
-pub(crate) const MEMBERS: CommandSpec = CommandSpec::plain(
-    "members",
-    "list the nodes of the network, with their state and share of the data",
-)
-.parses(|_| Ok(Command::Members))
-.reads();

@@ -1,18 +1,17 @@
 //! Reports a node's health to systemd, for units with `Type=notify`.
 
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 use std::time::Duration;
 
 use sd_notify::NotifyState;
 
-use super::health::State;
+use super::health::{Health, State};
 use crate::model::output::printable;
-use crate::node::host::Host;
 
 /// Starts the reports, if a service manager expects them.
-pub(crate) fn start(host: &Arc<Host>) {
+pub(crate) fn start(health: impl Fn() -> Health + Send + 'static) {
     if std::env::var_os("NOTIFY_SOCKET").is_some() {
-        tokio::spawn(report(host.clone()));
+        tokio::spawn(report(health));
     }
 }
 
@@ -35,11 +34,11 @@ pub(crate) fn stopping() {
     let _ = sd_notify::notify(&[NotifyState::Stopping]);
 }
 
-async fn report(host: Arc<Host>) {
+async fn report(current: impl Fn() -> Health) {
     let watchdog = sd_notify::watchdog_enabled();
     let (mut has_started, mut has_failed, mut sent) = (false, false, String::new());
     loop {
-        let health = host.health();
+        let health = current();
         let status = match (health.reason(), health.warnings().first()) {
             (Some(reason), _) => format!("not ready: {reason}"),
             (None, Some(warning)) => format!("ready; {warning}"),

@@ -12,53 +12,20 @@ use serde_json::Value as Json;
 
 use super::render::{seconds, time};
 use super::{SyncNode, replicas};
-use crate::model::budget::Share;
+use crate::budget::Share;
+use crate::classify::classify;
+use crate::cost;
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::{Condition, etag};
 use crate::model::error::{Cause, Error, ErrorKind};
-use crate::model::names::FORCE;
 use crate::model::output::{Answer, Output, row};
-use crate::model::parameter::{EXPIRY, KEY, LEASE, LEASE_OF_WRITE, VALUE, switch};
 use crate::model::replies::status::{Status, SyncCounts, SyncStatus};
-use crate::model::spec::CommandSpec;
 use crate::model::values::Lease;
-use crate::model::{cost, json, key};
-use crate::node::dictionary::{
-    self, Conditional, Dictionary, Item, Replicas, Reply, absent, duration, no_such_key, on,
-    on_key, remark, value_text,
+use crate::model::{json, key};
+use crate::node::dictionary::{Conditional, Dictionary, Item, Reply};
+use crate::node::render::{
+    Replicas, absent, duration, no_such_key, on, remark, store_text, value_text,
 };
-
-/// Commands that other dictionaries do not have.
-pub(super) const COMMANDS: &[CommandSpec] = &[
-    on_key(
-        "set",
-        &[
-            KEY,
-            VALUE,
-            LEASE_OF_WRITE,
-            EXPIRY,
-            switch(FORCE).meaning("Set the key even if another node has its lease"),
-        ],
-        "set a key, and lock it for other nodes",
-    )
-    .parses(Command::parse_set),
-    on_key(
-        "del",
-        &[KEY, switch(FORCE).meaning("Delete the key even if another node has its lease")],
-        "delete a key (also: delete)",
-    )
-    .parses(Command::parse_del),
-    on_key("entry", &[KEY], "show a key's value, owner, age and lease")
-        .parses(|it| Ok(Command::Entry(it.key()?)))
-        .reads(),
-    on_key("renew", &[KEY, LEASE.optional()], "start the lease of a key anew")
-        .parses(Command::parse_renew)
-        .writes(),
-    on_key("release", &[KEY], "let other nodes write a key")
-        .parses(|it| Ok(Command::Release(it.key()?)))
-        .writes(),
-    crate::node::dictionary::withheld::COMMAND,
-];
 
 impl SyncNode {
     fn options(&self, Write { lease, expiry, force }: Write) -> Result<WriteOptions, Error> {
@@ -74,7 +41,7 @@ impl SyncNode {
     }
 
     fn entry(&self, key: &[u8]) -> Answer {
-        let entry = self.socket.entry(key)?;
+        let entry = self.socket.entry(key).map_err(classify)?;
         let (value, meta) = entry.map(|entry| (entry.value, entry.meta)).unzip();
         let lease_end = meta.as_ref().and_then(|meta| meta.lease_end);
         let output = on("entry", key)
@@ -110,7 +77,7 @@ impl SyncNode {
 
     pub(super) async fn status(&self) -> Answer {
         let unsaved = self.socket.store_problems().borrow().as_ref().map(ToString::to_string);
-        let status = self.socket.status()?;
+        let status = self.socket.status().map_err(classify)?;
         let now = self.network_time()?;
         let counts = status.counts;
         let fields = SyncStatus {
@@ -160,9 +127,7 @@ impl SyncNode {
             None => "not compared with a peer yet".to_owned(),
         };
         let store = match &self.store {
-            Some(path) => {
-                dictionary::store_text(path, self.socket.store_size(), unsaved.as_deref())
-            }
+            Some(path) => store_text(path, self.socket.store_size(), unsaved.as_deref()),
             None => "none: the dictionary lives in memory".to_owned(),
         };
         self.mesh.status(Status { sync: Some(fields), ..Status::default() }, |output| {
@@ -189,7 +154,7 @@ impl SyncNode {
     }
 
     fn network_time(&self) -> Result<Time, Error> {
-        Ok(self.socket.network_time()?)
+        self.socket.network_time().map_err(classify)
     }
 
     /// Why a write was refused, in terms of clocks and command lines.
@@ -227,23 +192,24 @@ impl SyncNode {
             SyncError::Write(WriteError::ValueTooLarge { .. }) => with_flag(error, "--max-value"),
             SyncError::Write(WriteError::TooManyKeys { .. }) => with_flag(error, "--max-keys"),
             SyncError::Write(WriteError::Full { .. }) => with_flag(error, "--max-bytes"),
-            _ => Error::from(error),
+            _ => classify(error),
         }
     }
 }
 
 fn with_flag(error: SyncError, flag: &str) -> Error {
-    Error::from(error).map_text(|it| format!("{it} (here: {flag})"))
+    classify(error).map_text(|it| format!("{it} (here: {flag})"))
 }
 
 #[async_trait]
 impl Dictionary for SyncNode {
     async fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Value>>, Error> {
-        Ok(self.socket.get_many(keys)?)
+        self.socket.get_many(keys).map_err(classify)
     }
 
     async fn ttl(&self, key: &[u8]) -> Result<Option<Duration>, Error> {
-        let expiry = self.socket.entry(key)?.ok_or_else(|| absent(key))?.meta.expiry;
+        let expiry =
+            self.socket.entry(key).map_err(classify)?.ok_or_else(|| absent(key))?.meta.expiry;
         let now = self.network_time()?;
         Ok(expiry.map(|end| end.since(now)))
     }
@@ -268,7 +234,7 @@ impl Dictionary for SyncNode {
     }
 
     async fn get(&self, key: &[u8]) -> Result<Option<Value>, Error> {
-        Ok(self.socket.get(key)?)
+        self.socket.get(key).map_err(classify)
     }
 
     async fn write(
@@ -286,7 +252,10 @@ impl Dictionary for SyncNode {
         }
         let saved = self.socket.set_later(key, value, self.options(options)?).await;
         let saved = saved.map_err(|error| self.refused_without_force(error))?;
-        Ok(Reply::Saving(reply.line([remark(done)]), async { Ok(saved.wait().await?) }.boxed()))
+        Ok(Reply::Saving(
+            reply.line([remark(done)]),
+            async { Ok(saved.wait().await.map_err(classify)?) }.boxed(),
+        ))
     }
 
     async fn run_own(&self, command: Command, cut_off: Option<&'static str>) -> Answer {
@@ -351,7 +320,7 @@ impl Dictionary for SyncNode {
     }
 
     async fn keys_with(&self, prefix: &[u8], share: &Share) -> Result<Vec<Bytes>, Error> {
-        let keys = self.socket.keys_from(prefix, None, usize::MAX)?;
+        let keys = self.socket.keys_from(prefix, None, usize::MAX).map_err(classify)?;
         share.cover(keys.iter().map(|key| cost::of_key(key)).sum()).await?;
         Ok(keys)
     }
@@ -362,7 +331,7 @@ impl Dictionary for SyncNode {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Bytes>, Error> {
-        Ok(self.socket.keys_from(prefix, after, limit)?)
+        self.socket.keys_from(prefix, after, limit).map_err(classify)
     }
 
     async fn item_page(
@@ -370,14 +339,18 @@ impl Dictionary for SyncNode {
         Range { prefix, after, limit }: &Range,
     ) -> Result<(Vec<Item>, Option<Bytes>), Error> {
         let (mut items, mut bytes, mut last) = (Vec::new(), 0, None);
-        for (index, key) in
-            self.socket.keys_from(prefix, after.as_deref(), limit + 1)?.into_iter().enumerate()
+        for (index, key) in self
+            .socket
+            .keys_from(prefix, after.as_deref(), limit + 1)
+            .map_err(classify)?
+            .into_iter()
+            .enumerate()
         {
             if index == *limit || bytes >= PAGE_BYTES {
                 return Ok((items, last));
             }
             last = Some(key.clone());
-            if let Some(value) = self.socket.get(&key)? {
+            if let Some(value) = self.socket.get(&key).map_err(classify)? {
                 bytes += key.len() + cost::decoded(&value);
                 items.push((key, value));
             }
@@ -392,9 +365,11 @@ impl Dictionary for SyncNode {
 
     /// A lock rests on the lease of its key, which every replica knows.
     async fn holder(&self, key: &[u8]) -> Result<Option<(Option<String>, Option<u64>)>, Error> {
-        let replica = self.socket.mesh().protocol::<Replica>().ok_or(rs2p_mesh::Stopped)?;
-        let (entry, now) = (replica.read(|it| it.entry(key))?, self.network_time()?);
-        let revoked = self.socket.mesh().status()?.0.revoked;
+        let replica =
+            self.socket.mesh().protocol::<Replica>().ok_or(rs2p_mesh::Stopped).map_err(classify)?;
+        let (entry, now) =
+            (replica.read(|it| it.entry(key)).map_err(classify)?, self.network_time()?);
+        let revoked = self.socket.mesh().status().map_err(classify)?.0.revoked;
         Ok(entry
             .filter(|it| it.meta.lease_end > Some(now))
             .filter(|it| it.meta.owner.node_id().is_none_or(|id| !revoked.contains(&id)))
@@ -402,17 +377,21 @@ impl Dictionary for SyncNode {
     }
 
     async fn count(&self) -> Result<usize, Error> {
-        Ok(self.socket.len()?)
+        self.socket.len().map_err(classify)
     }
 
     async fn items(&self, share: &Share) -> Result<Vec<Item>, Error> {
         // The answer is a snapshot, which decodes all values at once. So they are measured first.
         let mut total = 0;
-        for key in self.socket.keys_from(b"", None, usize::MAX)? {
-            total += self.socket.get(&key)?.map_or(0, |value| cost::of_item(&key, &value));
+        for key in self.socket.keys_from(b"", None, usize::MAX).map_err(classify)? {
+            total += self
+                .socket
+                .get(&key)
+                .map_err(classify)?
+                .map_or(0, |value| cost::of_item(&key, &value));
             share.cover(total).await?;
         }
-        Ok(self.socket.items()?)
+        self.socket.items().map_err(classify)
     }
 
     fn outage(&self) -> Option<String> {
@@ -448,8 +427,8 @@ impl Dictionary for SyncNode {
     }
 
     fn lack(&self) -> Result<Option<String>, Error> {
-        Ok(match self.socket.gap()? {
-            Some(Gap::NotCaughtUp) if self.socket.serves()? => None,
+        Ok(match self.socket.gap().map_err(classify)? {
+            Some(Gap::NotCaughtUp) if self.socket.serves().map_err(classify)? => None,
             Some(gap @ Gap::OverLimit) => {
                 Some(format!("{gap}: raise --max-value, --max-keys or --max-bytes"))
             }

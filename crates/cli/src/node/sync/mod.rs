@@ -17,18 +17,19 @@ use rs2p_store::StoreError;
 use rs2p_sync::{LockError, LockGuard, Replica, SyncSocket, SyncStartError, Watch};
 use tokio::sync::watch;
 
+use crate::classify::classify;
 use crate::config::options::SyncOptions;
 use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::operation::Operation;
 use crate::model::output::{Answer, Output};
 use crate::model::parameter::Completes;
-use crate::model::spec::CommandSpec;
 use crate::model::values::Lease;
-use crate::node::dictionary::{self, Dictionary};
+use crate::node::dictionary::Dictionary;
 use crate::node::layer::{Changes, Layer};
 use crate::node::listen::Listening;
-use crate::node::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
-use crate::term::progress::Progress;
+use crate::node::mesh::{MeshPart, mesh_builder, start_failure, store_failure};
+use crate::node::render::offered;
+use crate::streams::progress::Progress;
 
 /// A node of a replicated dictionary, with the mesh that it stands on.
 pub(crate) struct SyncNode {
@@ -66,19 +67,6 @@ impl SyncNode {
     }
 }
 
-/// All commands of such a node.
-pub(crate) fn commands() -> Vec<&'static CommandSpec> {
-    let shared = dictionary::COMMANDS.iter();
-    let shared =
-        shared.filter(|shared| commands::COMMANDS.iter().all(|own| own.name != shared.name));
-    commands::COMMANDS
-        .iter()
-        .chain(shared)
-        .chain(crate::node::transfer::COMMANDS)
-        .chain(mesh::commands())
-        .collect()
-}
-
 #[async_trait]
 impl Layer for SyncNode {
     fn name(&self) -> &'static str {
@@ -92,10 +80,6 @@ impl Layer for SyncNode {
     fn note(&self) -> &'static str {
         "A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a \
          leading json: any JSON value. A LEASE is a time such as 90s, 10m, 2h."
-    }
-
-    fn commands(&self) -> Vec<&'static CommandSpec> {
-        commands()
     }
 
     fn dictionary(&self) -> Option<&dyn Dictionary> {
@@ -148,7 +132,7 @@ impl Layer for SyncNode {
             | LockError::NoPeers { .. }
             | LockError::TimedOut { .. }
             | LockError::Stopped(_) => Error::new(ErrorKind::Unreachable, error.to_string()),
-            LockError::Write(error) => Error::from(error),
+            LockError::Write(error) => classify(error),
             LockError::TooManyWaiters => Error::new(ErrorKind::Full, error.to_string()),
             error => Error::failed(error),
         })
@@ -164,7 +148,10 @@ impl Layer for SyncNode {
 
     async fn watch(&self, prefix: &[u8], _: bool) -> Result<Changes, Error> {
         let next = |mut watch: Watch| async { Some((watch.recv_event().await?, watch)) };
-        Ok(Box::pin(futures_util::stream::unfold(self.socket.watch(prefix)?, next)))
+        Ok(Box::pin(futures_util::stream::unfold(
+            self.socket.watch(prefix).map_err(classify)?,
+            next,
+        )))
     }
 
     async fn next_event(&self) -> Option<Output> {
@@ -184,7 +171,7 @@ impl Layer for SyncNode {
         let prefix = crate::model::key::parse(begun).ok().or_else(whole_bytes).unwrap_or_default();
         let page = |after: Option<&[u8]>| self.socket.keys_from(&prefix, after, PAGE).ok();
         let pages = std::iter::successors(page(None), |keys| page(Some(keys.last()?)));
-        dictionary::offered(pages.flatten(), begun)
+        offered(pages.flatten(), begun)
     }
 
     async fn stopped(&self) {

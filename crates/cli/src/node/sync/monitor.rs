@@ -4,9 +4,9 @@ use rs2p_members::MemberInfo;
 use rs2p_mesh::MeshSocket;
 
 use super::SyncNode;
-use crate::node::dictionary::withheld;
 use crate::node::monitor::metrics::{events, set};
 use crate::node::monitor::{Health, Monitored, State};
+use crate::node::withheld;
 
 impl Monitored for SyncNode {
     fn mesh(&self) -> Option<&MeshSocket> {

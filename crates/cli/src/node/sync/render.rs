@@ -8,7 +8,7 @@ use rs2p_sync::SyncEvent;
 use crate::model::export::with_exact;
 use crate::model::output::{Output, Style, name};
 use crate::model::{json, key};
-use crate::node::watch::deleted;
+use crate::node::render::deleted;
 
 /// The output for an event of the dictionary, if it has one. A terminal omits this node's writes, which have a reply.
 pub(super) fn event(event: &SyncEvent, me: NodeId) -> Option<Output> {
@@ -61,7 +61,7 @@ const LAST_SECOND: u64 = 253_402_300_799;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::dictionary::duration;
+    use crate::node::render::duration;
 
     #[test]
     fn a_time_that_no_calendar_has_is_told_all_the_same() {

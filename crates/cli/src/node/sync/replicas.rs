@@ -3,22 +3,23 @@
 use rs2p_sync::SyncStatus;
 
 use super::SyncNode;
+use crate::classify::classify;
 use crate::model::operation::Decision;
 use crate::model::output::{Answer, Output, row};
 use crate::model::replies::status::{Advice, Difference};
-use crate::node::dictionary::withheld;
+use crate::node::withheld;
 
 impl SyncNode {
     /// `withheld [drop|offer]`
     pub(super) async fn withheld(&self, decision: Option<Decision>) -> Answer {
         let Some(decision) = decision else {
-            return Ok(withheld::list(&self.socket.withheld(usize::MAX)?));
+            return Ok(withheld::list(&self.socket.withheld(usize::MAX).map_err(classify)?));
         };
         let result = match decision {
             Decision::Drop => self.socket.drop_withheld().await,
             Decision::Offer => self.socket.offer_withheld().await,
         };
-        Ok(decision.done(result.map_err(|error| self.refused(error))?))
+        Ok(withheld::done(decision, result.map_err(|error| self.refused(error))?))
     }
 }
 

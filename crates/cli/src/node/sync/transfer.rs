@@ -6,22 +6,27 @@ use async_trait::async_trait;
 use rs2p_sync::{Imported, SyncSocket};
 
 use super::SyncNode;
+use crate::classify::classify;
 use crate::model::command::Flags;
 use crate::model::error::Error;
 use crate::model::export::Record;
 use crate::model::names::FORCE;
-use crate::node::transfer::{Outcome, Page, Transfer};
+use crate::node::dictionary::{Outcome, Page, Transfer};
 
 #[async_trait]
 impl Transfer for SyncNode {
     async fn page(&self, after: Option<&[u8]>, _force: bool) -> Result<Page, Error> {
-        let page = self.socket.page(after)?;
+        let page = self.socket.page(after).map_err(classify)?;
         let records = page.entries.into_iter().map(|(key, entry)| Record {
             key,
             value: entry.value,
             expiry: entry.meta.expiry,
         });
-        Ok(Page { records: records.collect(), next: page.next, total: Some(self.socket.len()?) })
+        Ok(Page {
+            records: records.collect(),
+            next: page.next,
+            total: Some(self.socket.len().map_err(classify)?),
+        })
     }
 
     async fn import(
@@ -39,7 +44,7 @@ impl Transfer for SyncNode {
         let mut outcomes = Vec::new();
         for Record { key, value, expiry } in records {
             // A record that has expired stays so, with or without the flag.
-            let now = socket.network_time()?;
+            let now = socket.network_time().map_err(classify)?;
             let expiry = expiry.filter(|expiry| !flags.drop_expiry || *expiry <= now);
             outcomes.push(match socket.import(key, value, expiry).await {
                 Ok(Imported::Unchanged) => Ok(Outcome::Unchanged),
@@ -56,6 +61,6 @@ impl Transfer for SyncNode {
     }
 
     async fn backup(&self, path: &Path) -> Result<u64, Error> {
-        Ok(self.socket.backup(path).await?)
+        self.socket.backup(path).await.map_err(classify)
     }
 }

@@ -10,18 +10,20 @@ use tokio::time::{Instant, sleep_until};
 use super::Connection;
 use super::outbox::Frame;
 use super::streams::Open;
-use crate::model::budget::{Share, Turn};
+use crate::budget::{Share, Turn};
+use crate::cost;
 use crate::model::calls::Failure;
 use crate::model::command::Command;
-use crate::model::cost;
 use crate::model::error::{Error, ErrorKind, Outcome};
+use crate::model::help;
 use crate::model::names::{END, HOLD, KEEP, LOCK_ACQUIRE};
 use crate::model::output::Output;
 use crate::model::spec::Right;
 use crate::model::stream::{self, Stream};
-use crate::node::dictionary::{Reply, on};
-use crate::node::{by_url, help};
-use crate::term::progress::Progress;
+use crate::model::tables::by_url;
+use crate::node::dictionary::Reply;
+use crate::node::render::on;
+use crate::streams::progress::Progress;
 
 pub(super) struct Call {
     pub(super) id: u64,

@@ -7,9 +7,8 @@ use rs2p_base::net::fit_memory;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use crate::model::budget::Share;
 use crate::model::json;
-use crate::model::output::Output;
+use crate::model::output::{Output, Reservation};
 
 pub(super) struct Outbox {
     queue: mpsc::UnboundedSender<(Frame, OwnedSemaphorePermit)>,
@@ -21,7 +20,7 @@ pub(super) struct Outbox {
 pub(super) struct Frame {
     line: Vec<u8>,
     value: Vec<u8>,
-    _share: Option<Arc<Share>>,
+    _share: Option<Arc<dyn Reservation>>,
     _place: Option<OwnedSemaphorePermit>,
 }
 

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Connection;
 use super::outbox::Frame;
+use crate::classify::classify;
 use crate::model::calls::End;
 use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::key;
@@ -21,10 +22,10 @@ use crate::model::names::{
 use crate::model::output::Output;
 use crate::model::replies::Grant;
 use crate::model::stream::{Claim, Hold, Stream, Subject};
-use crate::node::dictionary::on;
+use crate::node::grants::{Held, Id};
 use crate::node::host::Host;
 use crate::node::keep::Kept;
-use crate::node::locks::{Held, Id};
+use crate::node::render::on;
 use crate::node::watch::Subscription;
 use crate::serve::hold::with_deadline;
 
@@ -195,7 +196,7 @@ impl Lock {
         match claim {
             Claim::Wait(wait) => {
                 let held = host.take_lock(&key, lease, wait).await?;
-                let guard = held.guard.as_ref().ok_or(rs2p_mesh::Stopped)?;
+                let guard = held.guard.as_ref().ok_or(rs2p_mesh::Stopped).map_err(classify)?;
                 let deadline = guard.deadline().map_or_else(Instant::now, Instant::from_std);
                 Ok(Self { id: (key, guard.token()), lease, deadline, held: Some(held) })
             }

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rs2p_base::{NetworkKey, NodeId};
-use rs2p_members::MemberRole;
 use tempfile::{NamedTempFile, TempDir};
 use tokio::time::{sleep, timeout};
 
@@ -15,7 +14,7 @@ use super::{Kind, Options};
 use crate::config::secret::key_text;
 use crate::model::error::Error;
 use crate::model::output::Answer;
-use crate::model::replies::nodes::{ListedMember, MemberList};
+use crate::model::replies::nodes::{ListedMember, MemberList, MemberRole};
 use crate::model::replies::status::{Program, Status};
 
 /// Dropping it kills all nodes, and then removes their files.

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::time::Duration;
 
-use crate::client::connection::Connection;
-use crate::config::home::Places;
+use crate::model::connection::Connection;
 use crate::model::error::{Error, ErrorKind};
+use crate::model::places::Places;
 
 /// Begins the name of the directory that holds all files of a demo.
 pub(super) const DIRECTORY: &str = "rs2p-demo-";

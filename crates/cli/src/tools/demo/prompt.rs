@@ -9,14 +9,16 @@ use tokio::time::{Instant, sleep, timeout};
 use super::cluster::{Cluster, name};
 use super::{Kind, Options};
 use crate::model::error::{Error, ErrorKind};
+use crate::model::line::words_of;
 use crate::model::output::{Answer, Output, Style};
 use crate::model::parameter::{Parameter, word};
 use crate::model::spec::CommandSpec;
-use crate::model::words;
+use crate::streams::input::{Input, Inputs};
+use crate::streams::printer::{Format, Printer};
+use crate::streams::signals::Signals;
 use crate::term::editor::{Editor, Terminal};
-use crate::term::input::{Input, Inputs, is_interactive, read_input};
-use crate::term::printer::{Format, Printer, shows_colours};
-use crate::term::signals::Signals;
+use crate::term::screen::{self, shows_colours};
+use crate::term::stdin::{is_interactive, read_input};
 
 /// Runs a demo until the user or a signal ends it.
 pub(super) async fn run(options: &Options) -> Result<(), Error> {
@@ -25,7 +27,7 @@ pub(super) async fn run(options: &Options) -> Result<(), Error> {
         if !options.json && is_interactive() { Editor::open() } else { None }.unzip();
     let coloured = shows_colours(&io::stdout());
     let format = if options.json { Format::Json } else { Format::Terminal { coloured } };
-    let printer = Printer::start(format, above);
+    let printer = screen::printer(format, above);
     let _terminal = editor.as_ref().map(|_| Terminal::remember());
     let demo = async {
         let mut demo = Demo { cluster: Cluster::new(options)?, changed: None };
@@ -86,7 +88,7 @@ impl Demo<'_> {
                 // As a node does, it goes on until a signal comes.
                 Input::End => continue,
             };
-            let answer = match words::of_line(line, false, &[]).as_deref() {
+            let answer = match words_of(line, false, &[]).as_deref() {
                 Ok([]) => continue,
                 Ok([name]) if matches!(&**name, "quit" | "exit" | "stop") => {
                     printer.print(Output::reply("quit")).await;

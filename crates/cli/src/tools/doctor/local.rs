@@ -10,15 +10,16 @@ use rs2p_base::{CloseReason, IpScope};
 
 use super::remote::UPGRADE;
 use super::{Finding, Report};
-use crate::client::connection::Connection;
-use crate::config::home::Places;
+use crate::model::connection::Connection;
 use crate::model::error::Error;
 use crate::model::output::Output;
+use crate::model::places::Places;
 use crate::model::replies::Readiness;
 use crate::model::replies::nodes::{MemberList, PeerList};
 use crate::model::replies::status::{Advice, KadStatus, Problem, Status};
-use crate::node::dictionary::{bytes, withheld};
 use crate::node::monitor::ring;
+use crate::node::render::bytes;
+use crate::node::withheld;
 
 pub(super) async fn check(report: &mut Report, limit: Duration) {
     let places = Places::of_this_machine();

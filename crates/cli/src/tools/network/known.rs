@@ -6,9 +6,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rs2p_base::{NetworkKey, NodeId};
 
-use crate::client::connection::Connection;
-use crate::config::home::Places;
+use crate::model::connection::Connection;
 use crate::model::error::Error;
+use crate::model::places::Places;
 use crate::model::replies::nodes::{MemberList, PeerList};
 use crate::model::replies::status::Status;
 

@@ -3,18 +3,19 @@
 use crate::model::command::{Command, Listing, LockStep, Range};
 use crate::model::key::parse_key;
 use crate::model::names::{
-    ALL, EXPIRE, FORCE, GET_MANY, ITEMS_PAGE, LOCK_ACQUIRE, LOCK_HOLDER, LOCK_RELEASE, LOCK_RENEW,
-    LS_PAGE, SET_IF, TTL,
+    ALL, EXPIRE, EXPORT_PAGE, FORCE, GET_MANY, IMPORT_LINES, ITEMS_PAGE, LOCK_ACQUIRE, LOCK_HOLDER,
+    LOCK_RELEASE, LOCK_RENEW, LS_PAGE, SET_IF, TTL,
 };
+use crate::model::operation::{Decision, Operation};
 use crate::model::parameter::{
-    EXPIRY, KEY, LEASE, OBJECT, PREFIX, Parameter, TIME, VALUE, switch, word,
+    EXPIRY, FILE, KEY, LEASE, OBJECT, PREFIX, Parameter, TIME, VALUE, switch, word,
 };
 use crate::model::spec::CommandSpec;
 use crate::model::values::lock_token;
 use crate::model::words;
 
 /// Commands of every dictionary.
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(super) const COMMANDS: &[CommandSpec] = &[
     on_key("get", &[KEY], "print the value of a key")
         .parses(|it| Ok(Command::Get(it.key()?)))
         .reads()
@@ -63,7 +64,9 @@ Exit status: 0 deleted, 3 no node runs, 4 there is no such key, 7 another node h
     on_key("items", &[PREFIX.optional()], "list all keys and values, or those of a prefix")
         .parses(|it| Ok(Command::List(Listing::Items, it.key()?)))
         .reads(),
-    crate::node::entries::COMMAND,
+    on_key("entries", &[PREFIX.optional()], "show up to 50 keys with their values and leases")
+        .parses(|it| Ok(Command::Entries(it.key()?)))
+        .reads(),
     plain("copy", "print the whole dictionary as one object")
         .parses(|it| Ok(Command::List(Listing::Copy, it.key()?)))
         .reads(),
@@ -134,13 +137,46 @@ Exit status: 0 deleted, 3 no node runs, 4 there is no such key, 7 another node h
     .reads(),
 ];
 
+/// Backups, exports and imports.
+pub(super) const TRANSFER: &[CommandSpec] = &[
+    CommandSpec::new("backup", &[FILE], "copy this node's store to a new file")
+        .parses(|it| Ok(Operation::Backup(it.word(0).to_owned()).into())),
+    CommandSpec::new(
+        EXPORT_PAGE,
+        &[word("AFTER").optional(), switch(FORCE)],
+        "one step of `rs2p export`, for programs",
+    )
+    .no_subcommand()
+    .parses(Command::parse_export)
+    .reads()
+    .needs_network(),
+    CommandSpec::new(
+        IMPORT_LINES,
+        &[word("LINE").repeated()],
+        "one step of `rs2p import`, for programs",
+    )
+    .with_arity(0, None)
+    .no_subcommand()
+    .parses(Command::parse_import)
+    .writes()
+    .needs_network(),
+];
+
+pub(super) const WITHHELD: CommandSpec = CommandSpec::new(
+    "withheld",
+    &[word("drop|offer").optional()],
+    "list, drop or offer old keys that may have been deleted",
+)
+.parses(|it| Ok(Operation::Withheld(it.optional(0, Decision::parse)?).into()))
+.needs_network();
+
 /// A command without arguments.
-pub(crate) const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
+pub(super) const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
     CommandSpec::plain(name, help).needs_network()
 }
 
 /// A command whose first argument is a key.
-pub(crate) const fn on_key(
+pub(super) const fn on_key(
     name: &'static str,
     parameters: &'static [Parameter],
     help: &'static str,

@@ -5,9 +5,10 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use futures_util::{Stream, stream};
 use rs2p_base::net::fit_memory;
-use tokio::sync::broadcast::{self, error::RecvError};
+use tokio::sync::broadcast;
+use tokio::sync::broadcast::error::RecvError;
 
-use crate::model::cost;
+use crate::cost;
 use crate::model::output::Output;
 
 pub(crate) struct Events {
@@ -35,7 +36,7 @@ impl Events {
         }
     }
 
-    pub(super) fn has_subscribers(&self) -> bool {
+    pub(crate) fn has_subscribers(&self) -> bool {
         self.sender.receiver_count() > 0
     }
 
@@ -61,7 +62,7 @@ impl Events {
     }
 
     /// Everything that happens from now on. Each gap is an event `missed`.
-    pub(super) fn subscribe(&self) -> impl Stream<Item = Output> + use<> {
+    pub(crate) fn subscribe(&self) -> impl Stream<Item = Output> + use<> {
         stream::unfold(self.sender.subscribe(), |mut events| async move {
             let output = match events.recv().await {
                 Ok(slot) => slot

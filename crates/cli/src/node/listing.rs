@@ -3,13 +3,15 @@
 use bytes::Bytes;
 use serde_json::{Value as Json, json};
 
-use super::{Dictionary, Done, Item, gap, pair, plain_line, remark, value_text};
-use crate::model::budget::{self, LISTINGS, READS, Share};
+use crate::budget::{self, LISTINGS, READS, Share};
+use crate::cost;
 use crate::model::command::{Listing, Range};
 use crate::model::export::with_exact;
 use crate::model::names::{GET_MANY, ITEMS_PAGE, LS_PAGE};
 use crate::model::output::{Answer, Output, Style};
-use crate::model::{cost, json, key};
+use crate::model::{json, key};
+use crate::node::dictionary::{Dictionary, Done, Item, gap};
+use crate::node::render::{pair, plain_line, remark, value_text};
 
 /// Reads many keys. The reply counts as a failure if some may be missing.
 pub(super) async fn listing(

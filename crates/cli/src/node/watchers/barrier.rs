@@ -17,20 +17,20 @@ use crate::model::condition::etag;
 use crate::model::error::Error;
 use crate::node::layer::Changes;
 
-pub(super) struct Barrier {
-    pub(super) feed: Arc<Feed>,
+pub(crate) struct Barrier {
+    pub(crate) feed: Arc<Feed>,
     /// When the last listing began, and why it has failed. Watchers that have joined before share it.
     last: Mutex<(Instant, Result<(), String>)>,
 }
 
 impl Barrier {
     /// `listed` is a time before the feed's own watch began.
-    pub(super) fn new(feed: Arc<Feed>, listed: Instant) -> Self {
+    pub(crate) fn new(feed: Arc<Feed>, listed: Instant) -> Self {
         Self { feed, last: Mutex::new((listed, Ok(()))) }
     }
 
     /// Waits until the feed is as recent as `joined`. `open` starts a new watch of its keys.
-    pub(super) async fn pass(
+    pub(crate) async fn pass(
         &self,
         joined: Instant,
         open: impl Future<Output = Result<Changes, Error>>,

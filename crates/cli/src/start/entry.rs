@@ -7,18 +7,18 @@ use futures_util::stream::FuturesUnordered;
 use rs2p_base::Endpoint;
 use tokio::time::Instant;
 
-use super::Settings;
+use super::settings::Settings;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::Operation;
 use crate::model::output::{Output, Span, Style};
 use crate::node::host::{Entry, Host};
-use crate::term::printer::Printer;
-use crate::term::progress::Progress;
+use crate::streams::printer::Printer;
+use crate::streams::progress::Progress;
 
 /// Connects to the nodes given at the start; one will do. While none is reached it tries again, with
 /// growing waits. It returns only if the node has to end: with `--fail-fast`, or if every node
 /// belongs to another network.
-pub(super) async fn enter(
+pub(crate) async fn enter(
     host: &Host,
     printer: &Printer,
     settings: &Settings<'_>,
@@ -91,8 +91,8 @@ async fn attempt(
     let attempts = targets.iter().map(|(name, nodes)| async move {
         let progress = Progress::new(printer.clone(), 0);
         let operation = if *name == BOOTSTRAP { Operation::Bootstrap } else { Operation::Connect };
-        let result = host.layer.run(operation(nodes.clone()), &progress).await;
         let words: Vec<_> = nodes.iter().map(ToString::to_string).collect();
+        let result = host.layer.run(operation(words.clone()), &progress).await;
         result.map(drop).map_err(|error| (format!("--{name} {}", words.join(",")), error))
     });
     let mut attempts: FuturesUnordered<_> = attempts.collect();
@@ -128,7 +128,7 @@ async fn attempt(
 
 impl Host {
     /// What a script has to know at the end: none of the nodes that it named was ever reached.
-    pub(super) fn never_entered(&self) -> Option<Error> {
+    pub(crate) fn never_entered(&self) -> Option<Error> {
         let is_alone = self.entry() == Entry::Retrying && self.layer.peer_count() == 0;
         let text = "none of the nodes given at the start was reached";
         is_alone.then(|| match &*self.refusal.borrow() {
@@ -160,7 +160,7 @@ fn failure(failures: Vec<(String, Error)>) -> Error {
 }
 
 /// What to type in a second terminal, or on another machine.
-pub(super) fn invitation(host: &Host) -> Vec<Span> {
+pub(crate) fn invitation(host: &Host) -> Vec<Span> {
     let command = host.layer.invitation();
     vec![(Style::Faint, "connect another node with  ".to_owned()), (Style::Bold, command)]
 }

@@ -2,8 +2,8 @@
 
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Style};
-use crate::model::parameter::word;
 use crate::model::spec::CommandSpec;
+use crate::model::tables::{BUILT_IN, LAYERS, commands_of};
 
 /// A command that ends something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,12 +11,6 @@ pub(crate) enum Built {
     Quit,
     Stop,
 }
-
-/// Commands that are not the layer's.
-pub(crate) const BUILT_IN: &[CommandSpec] = &[
-    CommandSpec::new("help", &[word("COMMAND").optional()], "list the commands").reads(),
-    CommandSpec::plain("quit", "end the node (also: exit, Ctrl-D)"),
-];
 
 pub(crate) fn built_in(words: &[String]) -> Option<Built> {
     let [word] = words else { return None };
@@ -63,9 +57,8 @@ pub(crate) fn unknown(name: &str, commands: &[&CommandSpec]) -> Error {
         .filter(|(distance, known)| *distance <= 1 + known.len() / 4)
         .min();
     let meant = synonym.map(|(_, meant)| *meant).or(similar.map(|(_, known)| known));
-    let has_it =
-        |layer: &&str| crate::node::commands_of(layer).iter().any(|spec| spec.name == name);
-    let layers: Vec<_> = crate::node::LAYERS.into_iter().filter(has_it).collect();
+    let has_it = |layer: &&str| commands_of(layer).iter().any(|spec| spec.name == name);
+    let layers: Vec<_> = LAYERS.into_iter().filter(has_it).collect();
     if !layers.is_empty() {
         let layers = layers.join("` or `rs2p ");
         let hint =

@@ -1,23 +1,22 @@
-//! The table of commands.
+//! The commands of a `kad` node.
 
-use crate::model::error::Error;
+use super::dictionary::on_key;
 use crate::model::names::{CANCEL, HIDDEN, WAIT};
 use crate::model::operation::{FileOperation, KadOperation, Operation};
 use crate::model::parameter::{ADDRESS, FILE, KEY, PATH, TEXT_OR_FILE, switch, word};
 use crate::model::spec::CommandSpec;
-use crate::node::dictionary::on_key;
 
 pub(super) const COMMANDS: &[CommandSpec] = &[
     CommandSpec::new("ping", &[ADDRESS], "show the id and the response time of a node")
-        .parses(|it| Ok(KadOperation::Ping(it.address()?).into())),
+        .parses(|it| Ok(KadOperation::Ping(it.text(0)).into())),
     CommandSpec::new("join", &[ADDRESS.list()], "join the network through these nodes")
-        .parses(|it| Ok(Operation::Connect(it.addresses()?).into())),
+        .parses(|it| Ok(Operation::Connect(it.words.to_vec()).into())),
     CommandSpec::new(
         "put",
         &[TEXT_OR_FILE],
         "store a value of up to 1 MiB on the nodes nearest to it",
     )
-    .parses(|it| Ok(KadOperation::Put(it.word(0).to_owned()).into()))
+    .parses(|it| Ok(KadOperation::Put(it.text(0)).into()))
     .needs_network()
     .in_background(),
     on_key(
@@ -25,14 +24,14 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         &[KEY, word("INDEX").optional().meaning("On a node of `rs2p kad`: which value of the key")],
         "a value under a key",
     )
-    .parses(|it| Ok(KadOperation::Get(key(it.word(0))?, it.optional(1, key)?).into()))
+    .parses(|it| Ok(KadOperation::Get(it.text(0), it.words.get(1).cloned()).into()))
     .in_background(),
     on_key("find", &[KEY], "list the nodes nearest to a key")
-        .parses(|it| Ok(KadOperation::Find(key(it.word(0))?).into())),
+        .parses(|it| Ok(KadOperation::Find(it.text(0)).into())),
     on_key("values", &[KEY.optional()], "list the values of a key, or of this node")
-        .parses(|it| Ok(KadOperation::Values(it.optional(0, key)?).into())),
+        .parses(|it| Ok(KadOperation::Values(it.words.first().cloned()).into())),
     on_key("withdraw", &[KEY, word("INDEX").optional()], "stop publishing a value")
-        .parses(|it| Ok(KadOperation::Withdraw(key(it.word(0))?, it.optional(1, key)?).into())),
+        .parses(|it| Ok(KadOperation::Withdraw(it.text(0), it.words.get(1).cloned()).into())),
     CommandSpec::new(
         "share",
         &[switch(HIDDEN), PATH],
@@ -40,8 +39,8 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     )
     .parses(|it| FileOperation::parse_share(it).map(Into::into))
     .in_background(),
-    crate::node::files::UNSHARE,
-    crate::node::files::SHARED,
+    super::files::UNSHARE,
+    super::files::SHARED,
     CommandSpec::new(
         "fetch",
         &[word("MAGNET"), PATH.optional()],
@@ -60,13 +59,9 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         &[FILE],
         "write a consistent copy of the node's store to a new file",
     )
-    .parses(|it| Ok(Operation::Backup(it.word(0).to_owned()).into())),
+    .parses(|it| Ok(Operation::Backup(it.text(0)).into())),
     CommandSpec::plain("status", "how the node is doing").parses(|_| Ok(Operation::Status.into())),
-    crate::node::monitor::HEALTH,
-    crate::node::monitor::MEMBERS,
+    super::mesh::HEALTH,
+    super::mesh::MEMBERS,
     CommandSpec::plain("id", "print the node's id").parses(|_| Ok(Operation::Id.into())),
 ];
-
-fn key(word: &str) -> Result<rs2p_bytestag::Key, Error> {
-    word.parse().map_err(|error| Error::failed(format!("`{word}` is {error}")))
-}

@@ -1,8 +1,6 @@
 //! Where output goes: standard output, the terminal above the editor's line, or the connection of
 //! another process.
 
-use std::collections::BTreeMap;
-use std::io::{self, Write};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -10,10 +8,8 @@ use rs2p_base::net::fit_memory;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
-use super::editor::Above;
-use crate::model::budget::Share;
 use crate::model::error::{Error, ErrorKind};
-use crate::model::output::Output;
+use crate::model::output::{Output, Reservation};
 
 /// A handle to the one who writes; clones are cheap.
 ///
@@ -32,7 +28,7 @@ pub(crate) struct Printer {
     /// The first answer that reported a failure.
     failure: Arc<OnceLock<Error>>,
     /// Why standard output has failed.
-    write_error: Arc<OnceLock<io::Error>>,
+    write_error: Arc<OnceLock<Error>>,
 }
 
 /// How output is written.
@@ -49,7 +45,7 @@ pub(crate) enum Format {
 }
 
 /// What is written.
-enum Line {
+pub(crate) enum Line {
     Text(String),
     /// For a pipe: data, and what goes to standard error.
     Data(Vec<u8>, String),
@@ -60,83 +56,23 @@ enum Line {
     /// The memory of the line before it.
     Memory {
         _room: Option<OwnedSemaphorePermit>,
-        _share: Option<Arc<Share>>,
+        _share: Option<Arc<dyn Reservation>>,
     },
     /// Answered when all earlier lines are written to another process.
     Mark(oneshot::Sender<()>),
 }
 
-/// The bars directly above the line that is edited, each on a row.
-#[derive(Default)]
-struct Bars {
-    bars: BTreeMap<u64, String>,
-    /// Rows that are drawn.
-    rows: usize,
-}
-
-impl Bars {
-    /// What has to be written for a line; nothing if it changes nothing.
-    fn take(&mut self, line: Line) -> Option<String> {
-        let text = match line {
-            Line::Text(text) => text,
-            Line::Data(..) | Line::Mark(_) | Line::Memory { .. } => return None,
-            Line::Bar(number, Some(bar)) => {
-                self.bars.insert(number, bar);
-                String::new()
-            }
-            Line::Bar(number, None) => {
-                self.bars.remove(&number)?;
-                String::new()
-            }
-            Line::Typed => {
-                self.rows = 0;
-                return None;
-            }
-        };
-        let mut drawn = String::new();
-        if self.rows > 0 {
-            // Up to the first of them, and away with all below.
-            drawn = format!("\x1b[{}A\x1b[J", self.rows);
-        }
-        drawn += &text;
-        for bar in self.bars.values() {
-            drawn += bar;
-            drawn.push('\n');
-        }
-        self.rows = self.bars.len();
-        Some(drawn).filter(|drawn| !drawn.is_empty())
-    }
-}
-
 impl Printer {
-    /// Writes to the terminal above the editor's line, where there is an editor, or to standard
-    /// output.
-    pub(crate) fn start(format: Format, mut above: Option<Above>) -> Self {
-        let columns = above.as_ref().map(Above::columns);
+    /// Passes the lines to `write`, in a thread of its own. With `columns`, progress bars are among them.
+    pub(crate) fn to_thread(
+        format: Format,
+        columns: Option<u16>,
+        write: impl FnOnce(&mut mpsc::Receiver<Line>) -> Result<(), Error> + Send + 'static,
+    ) -> Self {
         let (printer, mut lines, end) = Self::new(format, columns, fit_memory(1 << 28, 16));
         let write_error = printer.write_error.clone();
         std::thread::spawn(move || {
-            let mut out = io::BufWriter::new(io::stdout());
-            let mut bars = Bars::default();
-            while let Some(line) = lines.blocking_recv() {
-                let written = match (&mut above, line) {
-                    (Some(above), line) => bars.take(line).map_or(Ok(()), |it| above.print(it)),
-                    (None, Line::Text(line)) => write(&mut out, line.as_bytes(), lines.is_empty()),
-                    (None, Line::Data(data, remarks)) => {
-                        if !remarks.is_empty() {
-                            // Nobody may read remarks.
-                            let _ = io::stderr().write_all(remarks.as_bytes());
-                        }
-                        write(&mut out, &data, lines.is_empty())
-                    }
-                    (None, _) => write(&mut out, &[], lines.is_empty()),
-                };
-                if let Err(error) = written {
-                    write_error.get_or_init(|| error);
-                    break;
-                }
-            }
-            if let Err(error) = out.flush() {
+            if let Err(error) = write(&mut lines) {
                 write_error.get_or_init(|| error);
             }
             // There may be no receiver left.
@@ -233,16 +169,6 @@ impl Printer {
         self.failure.get().cloned()
     }
 
-    /// For a script with `--json`, whose exit status does not show a [failure](Self::failure).
-    pub(crate) fn warn_of_failure(&self) {
-        if self.failure.get().is_some() {
-            super::stdout::warn(
-                "a command has failed, or events were dropped. With --json, only the output shows \
-                 that, and not the exit status",
-            );
-        }
-    }
-
     /// Queues progress for programs, or drops it when too much waits.
     pub(crate) fn try_print(&self, output: &Output) {
         if matches!(self.format, Format::Json | Format::Records)
@@ -324,7 +250,7 @@ impl Printer {
             let text = "the last output is lost, because standard output was not read in time";
             return Err(Error::new(ErrorKind::Output, text));
         }
-        self.write_error.get().map_or(Ok(()), |error| Err(crate::term::stdout::lost(error)))
+        self.write_error.get().cloned().map_or(Ok(()), Err)
     }
 
     fn queue(&self) -> Option<mpsc::Sender<Line>> {
@@ -332,40 +258,8 @@ impl Printer {
     }
 }
 
-fn write(out: &mut impl Write, data: &[u8], is_last: bool) -> io::Result<()> {
-    out.write_all(&super::stdout::shown(data))?;
-    if is_last { out.flush() } else { Ok(()) }
-}
-
-/// Whether colours are wanted there (<https://no-color.org>).
-pub(crate) fn shows_colours(stream: &impl io::IsTerminal) -> bool {
-    let says_no = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
-    stream.is_terminal() && !says_no("NO_COLOR") && !is_dumb
-}
-
 /// Bytes that may wait before a paced event, if all lines are as long as it is.
 const PACED_BYTES: usize = 32 << 10;
 
 /// Lines that may wait to be written.
 const QUEUE: usize = 1_024;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn bars_stay_above_the_line_and_texts_above_them() {
-        let mut bars = Bars::default();
-        let bar = |number, text: &str| Line::Bar(number, Some(text.to_owned()));
-        let text = |text: &str| Line::Text(text.to_owned());
-        assert_eq!(bars.take(text("a\n")).unwrap(), "a\n");
-        assert_eq!(bars.take(bar(1, "one")).unwrap(), "one\n");
-        assert_eq!(bars.take(bar(2, "two")).unwrap(), "\x1b[1A\x1b[Jone\ntwo\n");
-        assert_eq!(bars.take(text("b\n")).unwrap(), "\x1b[2A\x1b[Jb\none\ntwo\n");
-        assert!(bars.take(Line::Typed).is_none());
-        assert_eq!(bars.take(bar(2, "2")).unwrap(), "one\n2\n", "what was typed stays");
-        assert_eq!(bars.take(Line::Bar(1, None)).unwrap(), "\x1b[2A\x1b[J2\n");
-        assert!(bars.take(Line::Bar(1, None)).is_none());
-    }
-}

@@ -14,11 +14,11 @@ use rs2p_wire::Value;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 
+use crate::cost;
 use crate::model::condition::etag;
-use crate::model::cost;
 use crate::node::layer::Changes;
 
-pub(super) struct Feed {
+pub(crate) struct Feed {
     log: watch::Receiver<Log>,
     _writer: JoinSet<()>,
 }
@@ -57,7 +57,7 @@ enum Content {
     Deleted,
 }
 
-pub(super) struct Reader {
+pub(crate) struct Reader {
     _feed: Arc<Feed>,
     log: watch::Receiver<Log>,
     next: u64,
@@ -75,7 +75,7 @@ enum Step {
 
 impl Feed {
     /// `memory` has a permit for each byte of recent changes, and all feeds share it.
-    pub(super) fn start(mut changes: Changes, lists: bool, memory: Arc<Semaphore>) -> Arc<Self> {
+    pub(crate) fn start(mut changes: Changes, lists: bool, memory: Arc<Semaphore>) -> Arc<Self> {
         let ((sender, log), mut writer) = (watch::channel(Log::default()), JoinSet::new());
         writer.spawn(async move {
             while let Some(event) = changes.next().await {
@@ -94,16 +94,16 @@ impl Feed {
         Arc::new(Self { log, _writer: writer })
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.log.has_changed().is_err()
     }
 
-    pub(super) fn has_caught_up(&self) -> bool {
+    pub(crate) fn has_caught_up(&self) -> bool {
         self.log.borrow().state == Some(WatchEvent::CaughtUp { gap: None })
     }
 
     /// The entity tag of a key's last value.
-    pub(super) fn tag(&self, key: &[u8]) -> Option<String> {
+    pub(crate) fn tag(&self, key: &[u8]) -> Option<String> {
         let log = self.log.borrow();
         match &log.entries.get(log.latest.get(key)?)?.content {
             Content::Value(value) => Some(etag(value)),
@@ -113,13 +113,13 @@ impl Feed {
     }
 
     /// The other keys of the log, deleted ones included.
-    pub(super) fn keys_except(&self, known: &BTreeSet<Vec<u8>>) -> Vec<Vec<u8>> {
+    pub(crate) fn keys_except(&self, known: &BTreeSet<Vec<u8>>) -> Vec<Vec<u8>> {
         let log = self.log.borrow();
         log.latest.keys().filter(|key| !known.contains(&key[..])).map(|key| key.to_vec()).collect()
     }
 
     /// Completes at the first change after this call.
-    pub(super) fn changed(&self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn changed(&self) -> impl Future<Output = ()> + use<> {
         let mut log = self.log.clone();
         log.mark_unchanged();
         async move {
@@ -129,7 +129,7 @@ impl Feed {
         }
     }
 
-    pub(super) fn reader(self: Arc<Self>, lists: bool) -> Reader {
+    pub(crate) fn reader(self: Arc<Self>, lists: bool) -> Reader {
         let start = self.log.borrow().end;
         Reader {
             log: self.log.clone(),
@@ -194,7 +194,7 @@ impl Log {
 
 impl Reader {
     /// The next event; `None` once the source has ended. `get` reads a value of the dictionary.
-    pub(super) async fn next<F: Future<Output = Option<Value>>>(
+    pub(crate) async fn next<F: Future<Output = Option<Value>>>(
         &mut self,
         get: impl Fn(Bytes) -> F,
     ) -> Option<WatchEvent> {
@@ -226,12 +226,12 @@ impl Reader {
     }
 
     /// Ends the reader, and returns its last event.
-    pub(super) fn miss(&mut self, reason: String) -> WatchEvent {
+    pub(crate) fn miss(&mut self, reason: String) -> WatchEvent {
         self.state.insert(WatchEvent::Missed { reason }).clone()
     }
 
     /// Reports the state of the feed again, after the changes that have arrived meanwhile.
-    pub(super) fn repeat_state(&mut self) {
+    pub(crate) fn repeat_state(&mut self) {
         self.state = None;
     }
 

@@ -31,15 +31,12 @@ fn outcome_of(error: &impl Retryable) -> Outcome {
     }
 }
 
-impl<T: Classify> From<T> for Error {
-    fn from(error: T) -> Self {
-        Self::new(error.kind(), &error).with_outcome(error.outcome())
-    }
+/// The error of a command that has failed with that of a library.
+pub(crate) fn classify(error: impl Classify) -> Error {
+    Error::new(error.kind(), &error).with_outcome(error.outcome())
 }
 
 impl Classify for rs2p_mesh::Stopped {}
-
-impl Classify for std::io::Error {}
 
 impl Classify for rs2p_bytestag::ShareError {}
 

@@ -11,7 +11,7 @@ use crate::config::key_file::{read_key, read_text};
 use crate::node::host::Host;
 
 /// Runs until the node ends. It has started with the key `in_use`.
-pub(super) async fn follow(host: Arc<Host>, path: PathBuf, in_use: NetworkKey) {
+pub(crate) async fn follow(host: Arc<Host>, path: PathBuf, in_use: NetworkKey) {
     let Some(mesh) = host.layer.mesh().filter(|_| path.is_file()) else { return };
     let mut file = Followed { path, applied: None };
     loop {

@@ -4,21 +4,23 @@
 //! for the time limit is a failure.
 
 use std::io;
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::BytesMut;
+use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
 use super::search;
-use crate::config::home::Places;
-use crate::config::url::{Access, is_url};
 use crate::model::calls::Hello;
 use crate::model::error::{Error, ErrorKind};
+use crate::model::line::MAX_LINE;
 use crate::model::names::{HEALTH, HEARTBEAT, HELLO, RECORDS, STOP_FAILED};
 use crate::model::output::{Answer, Output};
+use crate::model::places::Places;
 use crate::model::replies::{Affiliation, Readiness, Records, StopFailure};
-use crate::term::input::MAX_LINE;
+use crate::model::values::is_url;
 
 /// Commands go out, output comes in.
 pub(crate) struct Connection {
@@ -35,22 +37,31 @@ pub(crate) struct Connection {
     has_heartbeat: bool,
     unanswered: usize,
     /// What opens another connection, if the node is at a URL.
-    access: Option<Access>,
+    dialer: Option<Dialer>,
     /// The layer of the node; empty until it has answered.
     pub(crate) layer: String,
     /// The node's name or URL.
     pub(crate) node: String,
-    pub(super) protocol: Protocol,
+    pub(crate) protocol: Protocol,
     /// Whether the node could serve when it last reported that.
-    pub(super) is_ready: bool,
-    pub(super) affiliation: Affiliation,
+    pub(crate) is_ready: bool,
+    pub(crate) affiliation: Affiliation,
     /// The most that the node's clock can be ahead of this one, in milliseconds. Known after `hello`.
-    pub(super) clock_lead: i64,
+    pub(crate) clock_lead: i64,
 }
+
+/// Opens a stream to the node at a URL, with the caller's token and certificate authorities.
+pub(crate) type Dialer =
+    Arc<dyn Fn(String) -> BoxFuture<'static, Result<Box<dyn Duplex>, Error>> + Send + Sync>;
+
+/// A stream of bytes in both directions.
+pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 /// How a connection begins.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Protocol {
+pub(crate) enum Protocol {
     /// Commands in their order, whose answers have texts for people. All releases have it.
     Records,
     /// Calls, which can be cancelled, and which hold locks and keys by URL too.
@@ -63,7 +74,7 @@ impl Connection {
         Self::open_with(name, limit, Protocol::Records).await
     }
 
-    pub(super) async fn open_with(
+    pub(crate) async fn open_with(
         name: Option<&str>,
         limit: Duration,
         protocol: Protocol,
@@ -73,7 +84,8 @@ impl Connection {
             Some(name) => name.to_owned(),
             None => search::only_node(&places)?,
         };
-        Self::over(search::connect(&places, &node, limit).await?, &node, limit, protocol).await
+        Self::over(Box::new(search::connect(&places, &node, limit).await?), &node, limit, protocol)
+            .await
     }
 
     /// Connects to a node that has other directories than this process.
@@ -82,26 +94,31 @@ impl Connection {
         name: &str,
         limit: Duration,
     ) -> Result<Self, Error> {
-        Self::over(search::connect(places, name, limit).await?, name, limit, Protocol::Records)
-            .await
+        Self::over(
+            Box::new(search::connect(places, name, limit).await?),
+            name,
+            limit,
+            Protocol::Records,
+        )
+        .await
     }
 
     /// Connects to the node at a URL, which takes one command on each connection, or calls.
-    pub(super) async fn open_url(
+    pub(crate) async fn open_url(
         url: &str,
-        access: &Access,
+        dialer: &Dialer,
         limit: Duration,
         protocol: Protocol,
     ) -> Result<Self, Error> {
-        let stream = until(Instant::now() + limit, crate::http::connect(url, access)).await;
+        let stream = until(Instant::now() + limit, dialer(url.to_owned())).await;
         let new =
             Self::over(stream.ok_or_else(|| silence(url, limit, false))??, url, limit, protocol)
                 .await?;
-        Ok(Self { access: Some(access.clone()), ..new })
+        Ok(Self { dialer: Some(dialer.clone()), ..new })
     }
 
     async fn over(
-        stream: impl AsyncRead + AsyncWrite + Send + 'static,
+        stream: Box<dyn Duplex>,
         node: &str,
         limit: Duration,
         protocol: Protocol,
@@ -116,7 +133,7 @@ impl Connection {
             silent_since: Instant::now(),
             has_heartbeat: false,
             unanswered: 0,
-            access: None,
+            dialer: None,
             layer: String::new(),
             node: node.to_owned(),
             protocol,
@@ -171,7 +188,7 @@ impl Connection {
     }
 
     /// Sends a line that gets an answer.
-    pub(super) async fn request(&mut self, line: String) -> Result<(), Error> {
+    pub(crate) async fn request(&mut self, line: String) -> Result<(), Error> {
         let line = line + "\n";
         if line.len() > MAX_LINE {
             let text = format!("the command is over the limit of {MAX_LINE} bytes");
@@ -185,7 +202,7 @@ impl Connection {
     }
 
     /// Sends whole lines.
-    pub(super) async fn write(&mut self, line: &str) -> Result<(), Error> {
+    pub(crate) async fn write(&mut self, line: &str) -> Result<(), Error> {
         let mut rest = line.as_bytes();
         while !rest.is_empty() {
             let deadline = self.silent_since + self.limit;
@@ -281,9 +298,9 @@ impl Connection {
     }
 
     /// Runs one more command, which at a URL needs a new connection.
-    pub(super) async fn ask_again(&mut self, words: &[&str]) -> Answer {
-        if let Some(access) = &self.access {
-            *self = Self::open_url(&self.node, access, self.limit, self.protocol).await?;
+    pub(crate) async fn ask_again(&mut self, words: &[&str]) -> Answer {
+        if let Some(dialer) = &self.dialer {
+            *self = Self::open_url(&self.node, dialer, self.limit, self.protocol).await?;
         }
         self.ask(words, |_| {}).await
     }
@@ -302,7 +319,7 @@ impl Connection {
     }
 
     /// Waits until the node has ended, and its process has released its files.
-    pub(super) async fn wait_for_end(mut self) -> Result<(), Error> {
+    pub(crate) async fn wait_for_end(mut self) -> Result<(), Error> {
         let mut result = Ok(());
         loop {
             match self.next().await {
@@ -335,7 +352,7 @@ impl Connection {
         Error::unreachable(format!("the node `{}` has ended{or}", self.node))
     }
 
-    pub(super) fn outdated(&self) -> Error {
+    pub(crate) fn outdated(&self) -> Error {
         let text = format!("the node `{}` runs an older rs2p: restart it with this one", self.node);
         Error::new(ErrorKind::Unsupported, text)
     }

@@ -1,61 +1,18 @@
-//! What the watchers of a node share: their places, their sources, and the state of the network.
+//! The source of a watcher: a watch of the library, or a feed that it shares with others.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use rs2p_base::net::fit_memory;
 use rs2p_mesh::WatchEvent;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-use super::barrier::Barrier;
-use super::feed::{Feed, Reader};
-use crate::config::descriptors;
 use crate::model::error::{Error, ErrorKind};
 use crate::node::host::Host;
 use crate::node::layer::Changes;
-
-pub(crate) struct Watchers {
-    limit: usize,
-    places: Arc<Semaphore>,
-    memory: Arc<Semaphore>,
-
-    sources: Mutex<BTreeMap<Subject, Weak<Source>>>,
-    outage: Mutex<Option<(Instant, Option<String>)>>,
-}
-
-/// A prefix, and whether its current values are wanted.
-type Subject = (Vec<u8>, bool);
-
-/// Each watcher of a prefix holds it.
-type Source = tokio::sync::Mutex<Weak<Barrier>>;
-
-impl Watchers {
-    /// Watchers get four times as many places as requests, but leave a quarter of the connections to those.
-    pub(crate) fn new(requests: usize) -> Self {
-        let limit = requests.saturating_mul(4).min(descriptors::for_clients() / 4 * 3);
-        Self {
-            limit,
-            places: Semaphore::new(limit).into(),
-            memory: Semaphore::new(fit_memory(RECENT_BYTES, 32)).into(),
-            sources: Mutex::default(),
-            outage: Mutex::default(),
-        }
-    }
-
-    pub(super) fn admit(&self) -> Result<OwnedSemaphorePermit, Error> {
-        self.places.clone().try_acquire_owned().map_err(|_| {
-            let limit = self.limit;
-            let text = format!(
-                "this node has {limit} watchers: use another one, or raise --http-max-connections \
-                 and the limit of open files"
-            );
-            Error::new(ErrorKind::Full, text)
-        })
-    }
-}
+use crate::node::watchers::Source;
+use crate::node::watchers::barrier::Barrier;
+use crate::node::watchers::feed::{Feed, Reader};
 
 impl Host {
     /// The first watcher of a prefix reads a watch of the library at its own pace. Each such watch holds all its keys, so
@@ -116,7 +73,7 @@ impl Host {
     /// Why changes do not reach this node. It asks the node once for all watchers.
     pub(super) fn outage(&self) -> Option<String> {
         let mut last = self.watchers.outage.lock().unwrap_or_else(PoisonError::into_inner);
-        last.take_if(|(time, _)| time.elapsed() >= super::CHECK_EVERY / 2);
+        last.take_if(|(time, _)| time.elapsed() >= CHECK_EVERY / 2);
         let look = || {
             if let Some(why) = self.cut_off() {
                 Some(why.to_owned())
@@ -160,8 +117,8 @@ impl Shared {
     }
 }
 
-/// Bytes of the changes that shared watches keep with their values.
-const RECENT_BYTES: usize = 32 << 20;
-
 /// How long a watcher waits for others that try to start the same watch.
 const OPENING: Duration = Duration::from_secs(10);
+
+/// How often a watch checks that changes can reach its node.
+pub(super) const CHECK_EVERY: Duration = Duration::from_secs(2);

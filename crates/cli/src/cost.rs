@@ -2,6 +2,8 @@
 
 use rs2p_wire::{Limits, Value};
 
+use crate::model::words::JSON;
+
 /// The memory of a decoded value alone.
 pub(crate) fn decoded(value: &Value) -> usize {
     size_of::<Value>()
@@ -63,7 +65,7 @@ pub(crate) fn of_json(text: &[u8]) -> usize {
 /// The words of a command line.
 pub(crate) fn of_words(words: &[String]) -> usize {
     let of_word = |word: &String| {
-        if word.starts_with(super::words::JSON) || word.trim_start().starts_with(['{', '[']) {
+        if word.starts_with(JSON) || word.trim_start().starts_with(['{', '[']) {
             of_json(word.as_bytes())
         } else {
             ITEM + of_bytes(word.len())

@@ -6,51 +6,9 @@ use std::sync::mpsc as blocking;
 
 use tokio::sync::mpsc;
 
-use crate::model::budget::Turn;
-use crate::term::text::{Lines, TextError};
-
-/// Something that was typed.
-pub(crate) struct Typed {
-    pub(crate) input: Input,
-    /// Dropped once it has been dealt with; the editor waits for that before it reads on.
-    pub(crate) done: Option<blocking::Sender<()>>,
-    /// What a long line of another process holds until then.
-    pub(crate) turn: Option<Turn>,
-}
-
-impl From<Input> for Typed {
-    fn from(input: Input) -> Self {
-        Self { input, done: None, turn: None }
-    }
-}
-
-pub(crate) enum Input {
-    /// A line, without its end.
-    Line(String),
-    /// A line that is none.
-    Wrong(String),
-    /// Ctrl-C on an empty line of the editor.
-    Interrupt,
-    /// There is no more.
-    End,
-}
-
-/// What is typed, as it comes. After the end nothing comes, ever.
-pub(crate) struct Inputs(mpsc::Receiver<Typed>);
-
-impl Inputs {
-    pub(crate) fn new(typed: mpsc::Receiver<Typed>) -> Self {
-        Self(typed)
-    }
-
-    /// Cancel safe.
-    pub(crate) async fn recv(&mut self) -> Typed {
-        match self.0.recv().await {
-            Some(typed) => typed,
-            None => std::future::pending().await,
-        }
-    }
-}
+use crate::model::line::MAX_LINE;
+use crate::streams::input::{Input, Inputs, Typed};
+use crate::streams::text::{Lines, TextError};
 
 /// Whether a person sits at both ends.
 pub(crate) fn is_interactive() -> bool {
@@ -100,7 +58,7 @@ pub(crate) fn read_input_then(last: fn() -> Input) -> Inputs {
             }
         }
     });
-    Inputs(typed)
+    Inputs::new(typed)
 }
 
 /// Queues a line; `false` if nobody takes any more. It waits until a long one has been dealt with,
@@ -120,6 +78,3 @@ fn pass_on(queue: &mpsc::Sender<Typed>, input: Input) -> bool {
 const QUEUE: usize = 16;
 
 const LONG_LINE: usize = 1 << 20;
-
-/// Bytes of a line: a message of 16 MiB in hexadecimal, with room to spare.
-pub(crate) const MAX_LINE: usize = 34 << 20;

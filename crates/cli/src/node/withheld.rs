@@ -3,30 +3,18 @@
 use bytes::Bytes;
 use serde_json::Value as Json;
 
-use super::remark;
 use crate::model::key;
-use crate::model::operation::{Decision, Operation};
+use crate::model::operation::Decision;
 use crate::model::output::{Output, Style};
-use crate::model::parameter::word;
-use crate::model::spec::CommandSpec;
+use crate::node::render::remark;
 
-pub(crate) const COMMAND: CommandSpec = CommandSpec::new(
-    "withheld",
-    &[word("drop|offer").optional()],
-    "list, drop or offer old keys that may have been deleted",
-)
-.parses(|it| Ok(Operation::Withheld(it.optional(0, Decision::parse)?).into()))
-.needs_network();
-
-impl Decision {
-    pub(crate) fn done(self, count: usize) -> Output {
-        let (field, done) = match self {
-            Self::Drop => ("dropped", "deleted on this node"),
-            Self::Offer => ("offered", "sent to all nodes"),
-        };
-        let output = Output::reply("withheld").field(field, count);
-        output.line([remark(format!("withheld keys {done}: {count}"))])
-    }
+pub(crate) fn done(decision: Decision, count: usize) -> Output {
+    let (field, done) = match decision {
+        Decision::Drop => ("dropped", "deleted on this node"),
+        Decision::Offer => ("offered", "sent to all nodes"),
+    };
+    let output = Output::reply("withheld").field(field, count);
+    output.line([remark(format!("withheld keys {done}: {count}"))])
 }
 
 pub(crate) fn list(keys: &[Bytes]) -> Output {

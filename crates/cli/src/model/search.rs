@@ -9,11 +9,12 @@ use interprocess::local_socket::traits::tokio::Stream as _;
 use interprocess::local_socket::{GenericFilePath, ToFsName as _};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::config::home::{Places, ShortPath, names_in, socket_in};
 use crate::model::error::{Error, ErrorKind};
+use crate::model::places::Places;
+use crate::model::presence::{ShortPath, names_in, socket_in};
 
 /// The name of the only node of this login, or else of this user.
-pub(super) fn only_node(places: &Places) -> Result<String, Error> {
+pub(crate) fn only_node(places: &Places) -> Result<String, Error> {
     let mut unreadable = None;
     for directory in places.socket_directories() {
         match names_in(&directory).as_deref() {
@@ -38,7 +39,7 @@ pub(super) fn only_node(places: &Places) -> Result<String, Error> {
 }
 
 /// Connects to a node. One that runs without a socket is starting, or is about to open it again.
-pub(super) async fn connect(places: &Places, name: &str, limit: Duration) -> Result<Stream, Error> {
+pub(crate) async fn connect(places: &Places, name: &str, limit: Duration) -> Result<Stream, Error> {
     let deadline = Instant::now() + limit;
     loop {
         let mut errors = Vec::new();
@@ -94,4 +95,4 @@ fn not_running(name: &str, running: &[String]) -> Error {
 }
 
 /// How often a client checks whether a node has opened its socket, or has ended.
-pub(super) const POLL: Duration = Duration::from_millis(20);
+pub(crate) const POLL: Duration = Duration::from_millis(20);

@@ -7,10 +7,10 @@ use std::time::Duration;
 use rs2p_base::net::fit_memory;
 use tokio::time::sleep;
 
-use crate::model::cost;
+use crate::cost;
 use crate::model::output::Output;
 use crate::node::host::Host;
-use crate::term::printer::Printer;
+use crate::streams::printer::Printer;
 
 /// The events that subscribers have got, and the output has not.
 #[derive(Default)]

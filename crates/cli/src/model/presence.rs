@@ -1,6 +1,6 @@
 //! How other processes see that a node runs, and where its socket is.
 //!
-//! A running node locks `NAME.lock` in each [socket directory](super::Places::socket_directories).
+//! A running node locks `NAME.lock` in each [socket directory](super::places::Places::socket_directories).
 //! Only the holder of that lock touches `NAME.sock` beside it.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
@@ -8,8 +8,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest as _, Sha256};
-
-use super::{PROGRAM, RUN, make_private};
 
 /// The locks on the name of a running node.
 #[derive(Debug)]
@@ -20,7 +18,7 @@ pub(crate) struct Presence {
 
 impl Presence {
     /// Locks a name; nothing if a running node has it. Only the first directory has to be usable.
-    pub(super) fn claim(name: &str, directories: Vec<PathBuf>) -> io::Result<Option<Self>> {
+    pub(crate) fn claim(name: &str, directories: Vec<PathBuf>) -> io::Result<Option<Self>> {
         let mut held = Vec::new();
         for directory in directories {
             match make_private(&directory).and_then(|()| lock(&lock_in(&directory, name))) {
@@ -105,7 +103,7 @@ pub(crate) fn socket_in(directory: &Path, name: &str) -> PathBuf {
 
 /// The named pipes of Windows are in no directory. So that becomes a part of the name, unless it is the usual one and
 /// no other user's node has the pipe.
-pub(super) fn pipe(directory: &Path, name: &str) -> String {
+fn pipe(directory: &Path, name: &str) -> String {
     if directory.ends_with(RUN) && !mark_in(directory, name).exists() {
         return usual_pipe(name);
     }
@@ -118,7 +116,7 @@ fn usual_pipe(name: &str) -> String {
 }
 
 /// Tells the clients of a starting node whether another node has the usual pipe.
-pub(super) fn choose_pipe(directory: &Path, name: &str, is_taken: bool) -> io::Result<()> {
+fn choose_pipe(directory: &Path, name: &str, is_taken: bool) -> io::Result<()> {
     let mark = mark_in(directory, name);
     match (is_taken, mark.exists()) {
         (true, false) => fs::write(mark, ""),
@@ -137,7 +135,7 @@ fn lock_in(directory: &Path, name: &str) -> PathBuf {
 
 /// An exclusive lock on a file, which ends with the process at the latest; nothing if another
 /// node has it.
-pub(super) fn lock(path: &Path) -> io::Result<Option<File>> {
+pub(crate) fn lock(path: &Path) -> io::Result<Option<File>> {
     let file = OpenOptions::new().create(true).read(true).write(true).truncate(false).open(path);
     let file =
         file.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))?;
@@ -155,6 +153,17 @@ pub(super) fn lock(path: &Path) -> io::Result<Option<File>> {
         std::thread::sleep(std::time::Duration::from_millis(1));
     }
     Ok(None)
+}
+
+/// Makes a directory that no other user can read.
+pub(crate) fn make_private(directory: &Path) -> io::Result<()> {
+    let mut builder = fs::DirBuilder::new();
+    builder.recursive(true);
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder
+        .create(directory)
+        .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", directory.display())))
 }
 
 /// Distinguishes a file from another one that has replaced it, where the system allows that.
@@ -211,3 +220,34 @@ const LOCK: &str = ".lock";
 
 /// How often a starting node tries a lock that clients are looking at.
 const ATTEMPTS: usize = 1_000;
+
+/// Names this program's directories.
+pub(super) const PROGRAM: &str = "rs2p";
+
+/// The socket directory within the data directory.
+pub(super) const RUN: &str = "run";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_declared_runtime_directory_has_pipes_of_its_own() {
+        let [usual, one, two] =
+            ["data/rs2p/run", "one/rs2p", "two/rs2p"].map(|it| pipe(Path::new(it), "sync"));
+        assert_eq!(usual, r"\\.\pipe\rs2p-sync");
+        assert!(one != usual && one != two, "{one}");
+    }
+
+    #[test]
+    fn a_node_leaves_the_usual_pipe_to_the_user_who_has_it() {
+        let data = tempfile::tempdir().unwrap();
+        let directory = data.path().join(RUN);
+        make_private(&directory).unwrap();
+        let is_usual = [false, true, true, false].map(|is_taken| {
+            choose_pipe(&directory, "sync", is_taken).unwrap();
+            pipe(&directory, "sync") == r"\\.\pipe\rs2p-sync"
+        });
+        assert_eq!(is_usual, [true, false, false, true]);
+    }
+}

@@ -11,6 +11,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 use crate::model::error::{Cause, Error, ErrorKind, Outcome};
+use crate::model::output::Reservation;
 
 /// A part of the budget, until it is dropped.
 #[derive(Debug, Default)]
@@ -62,17 +63,18 @@ impl Share {
                 })
     }
 
-    /// Frees all but the bytes of the serialized answer.
-    pub(crate) fn shrink_to(&self, bytes: usize) {
+    fn with<R>(&self, act: impl FnOnce(&mut Option<SemaphorePermit<'static>>) -> R) -> R {
+        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl Reservation for Share {
+    fn shrink_to(&self, bytes: usize) {
         self.with(|held| {
             if let Some(held) = held {
                 drop(held.split(held.num_permits().saturating_sub(bytes)));
             }
         });
-    }
-
-    fn with<R>(&self, act: impl FnOnce(&mut Option<SemaphorePermit<'static>>) -> R) -> R {
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
