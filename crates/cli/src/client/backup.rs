@@ -13,7 +13,7 @@ use crate::model::connection::Connection;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::names::BACKUP_STREAM;
 use crate::model::output::{Answer, Output};
-use crate::model::replies::{BackupPart, BackupSize};
+use crate::model::replies::{Backup, BackupPart, BackupSize};
 use crate::model::values::is_url;
 use crate::node::render::{bytes, remark};
 use crate::streams::signals::Signals;
@@ -40,7 +40,7 @@ pub(super) async fn run(target: &Target, path: &Path) -> Result<(), Error> {
     let text = format!("copied the store to {name} ({})", bytes(size));
     finish(
         target,
-        &Output::reply("backup").field("path", name).with(BackupSize { size }).line([remark(text)]),
+        &Output::reply("backup").with(Backup { path: name.to_string(), size }).line([remark(text)]),
     )
 }
 

@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::path::Path;
 
+use serde::Serialize;
+
 use super::ask::report;
 use super::progress::meter;
 use super::target::Target;
@@ -29,7 +31,11 @@ pub(super) async fn run(target: &Target, path: Option<&Path>, force: bool) -> Re
     };
     let count = export.save(path).await?;
     let text = format!("exported {} to {}", count_of_keys(count as usize), path.display());
-    report(target, &Output::reply("export").field("records", count).line([remark(text)]), false)
+    report(
+        target,
+        &Output::reply("export").with(Exported { records: count }).line([remark(text)]),
+        false,
+    )
 }
 
 struct Export {
@@ -135,4 +141,10 @@ pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
 fn unwritable(name: &str, error: &io::Error) -> Error {
     let text = format!("the export is incomplete: cannot write to {name}: {error}");
     Error::new(ErrorKind::Output, text)
+}
+
+/// The reply to an export into a file.
+#[derive(Serialize)]
+struct Exported {
+    records: u64,
 }

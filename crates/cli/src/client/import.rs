@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek as _};
 use std::path::Path;
 
+use serde::Serialize;
 use tokio::sync::mpsc;
 
 use super::ask::report;
@@ -65,13 +66,13 @@ pub(super) async fn run(target: &Target, path: &Path, options: Options) -> Resul
     }
     if options.skip_leased {
         text += &format!(", skipped {leased} as leased");
-        output = output.field("leased", leased);
+        output = output.with(Count::Leased(leased));
     }
     let announced = announced.filter(|announced| *announced != import.records);
     if let Some(announced) = announced {
         let records = import.records;
         warn(&format!("{name} was edited: it has {records} records, its export had {announced}"));
-        output = output.field("announced", announced);
+        output = output.with(Count::Announced(announced));
     }
     let is_notable = import.counts.expired > 0 || leased > 0 || announced.is_some();
     report(target, &output.line([remark(text)]), is_notable)
@@ -209,3 +210,13 @@ impl ImportCounts {
 
 /// Bytes from which a value may be over the limit of a node.
 const LARGE: usize = 1_000;
+
+/// The fields that only some imports report.
+#[derive(Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Count {
+    /// Keys that were skipped for their leases.
+    Leased(u64),
+    /// The records of the export, before the file was edited.
+    Announced(u64),
+}

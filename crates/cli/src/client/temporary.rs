@@ -24,6 +24,7 @@ use crate::config::values::{dial_address, listen_address};
 use crate::model::error::Error;
 use crate::model::operation::Sharing;
 use crate::model::output::{Answer, Output, name};
+use crate::model::replies::files::Audience;
 use crate::node::files::progress_bar::{BYTES, Hashing};
 use crate::node::files::{self, replies};
 use crate::node::mesh;
@@ -186,8 +187,8 @@ fn announce(target: &Target, request: &Request<'_>, path: &Path, shared: &Shared
         _ => ("machine", "Anyone on this machine"),
     };
     let paths = Vec::from_iter(request.paths.iter().map(|it| it.to_string_lossy().into_owned()));
-    let reply =
-        replies::shared(&paths, shared).field("reach", reach).field("addresses", names.clone());
+    let reply = replies::shared(&paths, shared)
+        .with(Audience { reach: reach.to_owned(), addresses: names.clone() });
     if target.json {
         return stdout::write(reply.to_json()).map(|()| reply);
     }

@@ -265,10 +265,12 @@ const RETRY: Duration = Duration::from_millis(100);
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn listed(key: &str, value: u8) -> Output {
-        Output::event("update").field("key", key).field("value", value).field("current", true)
+        Output::event("update").with(json!({ "key": key, "value": value, "current": true }))
     }
 
     fn printed(view: &mut View, events: impl IntoIterator<Item = Output>) -> String {
@@ -285,7 +287,7 @@ mod tests {
         let end = || Output::event("caught_up");
         assert_eq!(printed(&mut view, [listed("a", 1), listed("b", 1), listed("c", 1), end()]), "");
         view.restart();
-        let incomplete = end().field("incomplete", "keys may be missing");
+        let incomplete = end().with(json!({ "incomplete": "keys may be missing" }));
         assert_eq!(printed(&mut view, [listed("b", 2), incomplete]), "set\tb\t2\n");
         view.restart();
         assert_eq!(printed(&mut view, [listed("a", 1), listed("b", 2), end()]), "del\tc\n");
@@ -323,14 +325,14 @@ mod tests {
     fn missed_changes_and_incomplete_lists_are_failures() {
         let gap = |event: &Output| gap(&event.read().unwrap());
         assert!(gap(&Output::missed(3)).unwrap().contains("missed"));
-        let incomplete = Output::event("caught_up").field("incomplete", "why");
+        let incomplete = Output::event("caught_up").with(json!({ "incomplete": "why" }));
         assert_eq!(gap(&incomplete).unwrap(), "why");
         assert_eq!(gap(&listed("a", 1)), None);
     }
 
     #[test]
     fn tabs_and_line_endings_never_break_a_line() {
-        let output = Output::event("update").field("key", "a\tb").field("value", "c\nd");
+        let output = Output::event("update").with(json!({ "key": "a\tb", "value": "c\nd" }));
         assert_eq!(to_line(&output), "set\thex:610962\t\"c\\nd\"\n");
     }
 }

@@ -18,6 +18,7 @@ use super::query::Query;
 use super::reply::Problem;
 use crate::http::api::{Api, Routes};
 use crate::model::output::Output;
+use crate::model::replies::events::Reason;
 use crate::model::stream::Subject;
 use crate::node::watch::Subscription;
 
@@ -56,12 +57,12 @@ fn respond(api: &Api, caller: &Caller, outputs: Subscription, headers: &HeaderMa
     let mut first = vec![event(&Output::event("watching")).id("0")];
     if headers.contains_key("last-event-id") {
         let reason = "the node does not keep the events between two connections";
-        first.push(event(&Output::event("missed").field("count", 0).field("reason", reason)));
+        first.push(event(&Output::missed_changes(reason.to_owned())));
     }
     let host = api.host.clone();
     let last = async move {
         let reason = if host.is_ending() { "the node stops" } else { "the watch has ended" };
-        event(&Output::event("end").field("reason", reason))
+        event(&Output::event("end").with(Reason { reason: reason.to_owned() }))
     };
     let events = stream::iter(first)
         .chain(

@@ -11,6 +11,7 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use rs2p_wire::Value;
+use serde::Serialize;
 
 use super::query::{self, Query};
 use super::reply::{self, Problem};
@@ -85,7 +86,7 @@ async fn write(
         None => Command::Set(key, value, options),
     };
     let response = match api.execute(command).await? {
-        Reply::Rejected(text, held) => return Err(precondition::failed(&text, held.into())),
+        Reply::Rejected(text, held) => return Err(precondition::failed(&text, held)),
         reply => reply::json(StatusCode::OK, &reply.finish().await?),
     };
     Ok(match tag {
@@ -114,10 +115,11 @@ async fn list(State(api): State<Api>, uri: Uri) -> Response {
             Range::parse(prefix, query.text("limit")?.unwrap_or(PAGE), query.text("after")?)?;
         let page = if query.switch("values")? { Command::ItemPage } else { Command::KeyPage };
         let output = api.execute(page(range)).await?.finish().await?;
-        Ok(match output.get("incomplete").cloned() {
-            Some(gap) => {
-                reply::large_json(StatusCode::SERVICE_UNAVAILABLE, output.field("error", gap))
-            }
+        Ok(match output.get("incomplete").and_then(|gap| gap.as_str()).map(str::to_owned) {
+            Some(gap) => reply::large_json(
+                StatusCode::SERVICE_UNAVAILABLE,
+                output.with(Failed { error: gap }),
+            ),
             None => reply::large_json(StatusCode::OK, output),
         })
     };
@@ -148,3 +150,9 @@ async fn clear(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Response
 
 /// Keys of a page, unless the client asks for another number.
 const PAGE: &str = "1000";
+
+/// Marks a listing as an error, beside the keys that it has.
+#[derive(Serialize)]
+struct Failed {
+    error: String,
+}

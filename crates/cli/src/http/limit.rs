@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 use axum::http::StatusCode;
+use serde::Serialize;
 
 use super::reply::Problem;
 use crate::model::error::ErrorKind;
@@ -73,7 +74,7 @@ impl Limit {
     /// Counts a refusal, and returns the error for the client.
     pub(super) fn refuse(self, text: impl Into<String>) -> Problem {
         self.count();
-        Problem::new(self.status, self.kind, text).field("limit", self.name)
+        Problem::new(self.status, self.kind, text).with(Exceeded { limit: self.name })
     }
 
     /// Counts a refusal for which the client cannot receive an error object.
@@ -84,13 +85,25 @@ impl Limit {
     }
 
     /// The refusals so far, by limit.
-    pub(super) fn counts() -> serde_json::Value {
-        serde_json::json!(COUNTS)
+    pub(super) fn counts() -> Refusals {
+        Refusals { http_refusals: COUNTS.lock().unwrap_or_else(PoisonError::into_inner).clone() }
     }
 
     fn add(self, count: u64) {
         metrics::counter!(REFUSALS, "limit" => self.name).increment(count);
     }
+}
+
+/// Of `/v1/status`.
+#[derive(Serialize)]
+pub(super) struct Refusals {
+    http_refusals: BTreeMap<&'static str, u64>,
+}
+
+/// Of a refusal.
+#[derive(Serialize)]
+struct Exceeded {
+    limit: &'static str,
 }
 
 static COUNTS: Mutex<BTreeMap<&str, u64>> = Mutex::new(BTreeMap::new());

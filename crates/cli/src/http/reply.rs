@@ -6,10 +6,12 @@ use axum::http::header::{self, HeaderValue};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use super::limit::Limit;
 use crate::model::error::{Cause, Error, ErrorKind};
+use crate::model::fields::{Fields, Object};
 use crate::model::output::{Output, Reservation};
 
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -55,12 +57,19 @@ pub(super) fn protect(headers: &mut HeaderMap) {
 #[derive(Debug)]
 pub(super) struct Problem {
     status: StatusCode,
-    body: Json,
+    body: Object,
+}
+
+/// The fields of each problem.
+#[derive(Serialize)]
+struct Body {
+    error: String,
+    kind: ErrorKind,
 }
 
 impl Problem {
     pub(super) fn new(status: StatusCode, kind: ErrorKind, text: impl Into<String>) -> Self {
-        Self { status, body: json!({ "error": text.into(), "kind": kind }) }
+        Self { status, body: Object::new() }.with(Body { error: text.into(), kind })
     }
 
     /// The request is malformed.
@@ -68,18 +77,18 @@ impl Problem {
         Error::usage(text.into()).into()
     }
 
-    pub(super) fn field(mut self, name: &str, value: impl Into<Json>) -> Self {
-        self.body[name] = value.into();
+    pub(super) fn with(mut self, fields: impl Fields) -> Self {
+        fields.add_to(&mut self.body);
         self
     }
 
     pub(super) fn text(&self) -> &str {
-        self.body["error"].as_str().unwrap_or_default()
+        self.body.get("error").and_then(Json::as_str).unwrap_or_default()
     }
 
     /// The whole response, for a connection on which no request could be read.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
-        let (status, body) = (self.status, format!("{}\n", self.body));
+        let (status, body) = (self.status, format!("{}\n", json!(self.body)));
         let length = body.len();
         let headers = "content-type: application/json\r\nconnection: close";
         format!("HTTP/1.1 {status}\r\n{headers}\r\ncontent-length: {length}\r\n\r\n{body}").into()
@@ -116,7 +125,7 @@ impl From<Error> for Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let body = format!("{}\n", self.body);
+        let body = format!("{}\n", json!(self.body));
         let mut response = (self.status, [(header::CONTENT_TYPE, JSON)], body).into_response();
         if self.status == StatusCode::UNAUTHORIZED {
             let challenge = HeaderValue::from_static("Bearer realm=\"rs2p\"");

@@ -38,10 +38,7 @@ fn all() -> Routes {
 }
 
 async fn status(State(api): State<Api>) -> Result<Response, Problem> {
-    Ok(reply::json(
-        StatusCode::OK,
-        &api.run("status", &[]).await?.field("http_refusals", Limit::counts()),
-    ))
+    Ok(reply::json(StatusCode::OK, &api.run("status", &[]).await?.with(Limit::counts())))
 }
 
 async fn unknown_path(uri: Uri) -> Problem {

@@ -30,7 +30,7 @@ async fn on_key(State(api): State<Api>, method: Method, uri: Uri, headers: Heade
             Query::parse(&uri, &[]).map(|_| Command::Ttl(key))?
         };
         match api.execute(command).await? {
-            Reply::Rejected(text, held) => Err(precondition::failed(&text, held.into())),
+            Reply::Rejected(text, held) => Err(precondition::failed(&text, held)),
             reply => Ok(reply::json(StatusCode::OK, &reply.finish().await?)),
         }
     };

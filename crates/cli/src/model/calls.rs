@@ -77,3 +77,21 @@ impl End {
         Self { reason: Some(reason.to_string()), warning: None }
     }
 }
+
+/// Of a heartbeat: the node's clock, from 1970.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Clock {
+    pub(crate) now_ms: u64,
+}
+
+/// Of a line that a binary value of this length follows.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Attachment {
+    pub(crate) bytes: usize,
+}
+
+/// Of the event `progress`, in place of `bytes`, which would announce an [`Attachment`].
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Total {
+    pub(crate) bytes_total: u64,
+}

@@ -19,7 +19,8 @@ use crate::model::line::MAX_LINE;
 use crate::model::names::{HEALTH, HEARTBEAT, HELLO, RECORDS, STOP_FAILED};
 use crate::model::output::{Answer, Output};
 use crate::model::places::Places;
-use crate::model::replies::{Affiliation, Readiness, Records, StopFailure};
+use crate::model::replies::events::Reason;
+use crate::model::replies::{Affiliation, Readiness, Records};
 use crate::model::values::is_url;
 
 /// Commands go out, output comes in.
@@ -324,7 +325,7 @@ impl Connection {
         loop {
             match self.next().await {
                 Ok(Some(output)) if output.is(STOP_FAILED) => {
-                    let StopFailure { reason } = output.read()?;
+                    let Reason { reason } = output.read()?;
                     let text =
                         format!("the node `{}` has ended with an error: {reason}", self.node);
                     result = Err(Error::failed(text));

@@ -6,6 +6,7 @@ use rmpv::Value;
 use rs2p_machine::Time;
 use serde_json::{Value as Json, json};
 
+use crate::model::fields::{Fields, Object};
 use crate::model::json::{self, BIN, Dialect, EXT, F32, F64, MAP, Reader};
 use crate::model::key;
 use crate::model::output::Output;
@@ -131,7 +132,15 @@ pub(crate) fn with_exact<'a>(
     if !values.clone().into_iter().any(is_changed) {
         return output;
     }
-    output.field("exact", values.into_iter().map(encode).collect::<Json>())
+    output.with(Exact(values.into_iter().map(encode).collect()))
+}
+
+struct Exact(Vec<Json>);
+
+impl Fields for Exact {
+    fn add_to(self, object: &mut Object) {
+        object.insert("exact".to_owned(), self.0.into());
+    }
 }
 
 fn encode(value: &Value) -> Json {

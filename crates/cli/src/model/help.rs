@@ -2,6 +2,7 @@
 
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Style};
+use crate::model::replies::{CommandHelp, Help};
 use crate::model::spec::CommandSpec;
 use crate::model::tables::{BUILT_IN, LAYERS, commands_of};
 
@@ -27,13 +28,7 @@ pub(crate) fn help(commands: &[&CommandSpec], note: &str, name: Option<&str>) ->
     if chosen.is_empty() {
         return Err(unknown(name.unwrap_or_default(), commands));
     }
-    let list: serde_json::Value = chosen
-        .iter()
-        .map(|spec| {
-            serde_json::json!({ "command": spec.name, "usage": spec.usage(), "help": spec.help })
-        })
-        .collect();
-    let mut output = Output::reply("help").field("commands", list);
+    let mut output = listed(chosen.iter().copied());
     let width = chosen.iter().map(|spec| spec.usage().len()).max().unwrap_or(0);
     for spec in chosen {
         let usage = format!("{:width$}", spec.usage());
@@ -44,6 +39,16 @@ pub(crate) fn help(commands: &[&CommandSpec], note: &str, name: Option<&str>) ->
         output = output.line([(Style::Faint, text)]);
     }
     Ok(output)
+}
+
+/// The reply to `help`, without its text.
+pub(crate) fn listed<'a>(commands: impl IntoIterator<Item = &'a CommandSpec>) -> Output {
+    let describe = |spec: &CommandSpec| CommandHelp {
+        command: spec.name.to_owned(),
+        usage: spec.usage(),
+        help: spec.help.to_owned(),
+    };
+    Output::reply("help").with(Help { commands: commands.into_iter().map(describe).collect() })
 }
 
 /// Says what may have been meant.

@@ -2,6 +2,7 @@
 
 pub(crate) mod arguments;
 pub(crate) mod connection;
+pub(crate) mod fields;
 pub(crate) mod help;
 pub(crate) mod line;
 pub(crate) mod places;

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
 use crate::model::error::{Error, ErrorKind};
+use crate::model::fields::Fields;
+use crate::model::replies::events::{Gap, Missed};
 use crate::model::replies::files::{FetchedCopy, PrivateShare, PublicShare};
 use crate::model::replies::{OwnId, Published, Recovery};
 use crate::model::{json, key};
@@ -33,6 +35,14 @@ pub(crate) trait Reservation: std::fmt::Debug + Send + Sync {
 
 /// The lines that the fields of an output stand for.
 type Describe = fn(&Output) -> Vec<Vec<Span>>;
+
+/// The fields of an error.
+#[derive(Serialize)]
+struct Refusal<'a> {
+    error: &'a str,
+    command: String,
+    kind: ErrorKind,
+}
 
 /// The result of a command.
 pub(crate) type Answer = Result<Output, Error>;
@@ -89,23 +99,31 @@ impl Output {
         if shown.len() < command.len() {
             shown.push('…');
         }
-        let output = Self::of("error", reason).field("command", shown).fails(kind).with_kind();
+        let output =
+            Self::default().with(Refusal { error: reason, command: shown, kind }).fails(kind);
         output.line([(Style::Bad, "error: ".to_owned()), (Style::Plain, reason.to_owned())])
     }
 
     /// Events that were dropped since they came faster than they were read.
     pub(crate) fn missed(count: u64) -> Self {
         let text = format!("{count} events were dropped: they came faster than they were read");
-        Self::event("missed").field("count", count).line([(Style::Bad, text)])
+        Self::event("missed")
+            .with(Missed { count, broadcasts: None, reason: None })
+            .line([(Style::Bad, text)])
     }
 
     /// Broadcasts that were lost on their way to this node. Its events have no gap.
     pub(crate) fn missed_broadcasts(count: u64) -> Self {
         let text = format!("{count} or more broadcasts may not have reached this node");
         Self::event("missed")
-            .field("count", count)
-            .field("broadcasts", true)
+            .with(Missed { count, broadcasts: Some(true), reason: None })
             .line([(Style::Bad, text)])
+    }
+
+    /// Changes of an unknown number that a watcher has not received.
+    pub(crate) fn missed_changes(reason: String) -> Self {
+        let fields = Missed { count: 0, broadcasts: None, reason: Some(reason.clone()) };
+        Self::event("missed").with(fields).line([(Style::Bad, reason)])
     }
 
     /// For people only.
@@ -114,7 +132,9 @@ impl Output {
     }
 
     fn of(key: &str, name: &str) -> Self {
-        Self::default().field(key, name)
+        let mut output = Self::default();
+        output.json.insert(key.to_owned(), name.into());
+        output
     }
 
     /// Keeps a share of the budget until the answer has been sent.
@@ -130,12 +150,6 @@ impl Output {
         Some(share)
     }
 
-    /// For programs: one more field.
-    pub(crate) fn field(mut self, key: &str, value: impl Into<Json>) -> Self {
-        self.json.insert(key.to_owned(), value.into());
-        self
-    }
-
     /// An event as the node's own output has it: scripts compare a whole event.
     pub(crate) fn brief(mut self) -> Self {
         if self.get("event").is_some_and(|it| it == "message" || it == "update") {
@@ -145,10 +159,8 @@ impl Output {
     }
 
     /// For programs: the fields of one of the [`replies`](super::replies).
-    pub(crate) fn with(mut self, reply: impl Serialize) -> Self {
-        if let Json::Object(fields) = serde_json::json!(reply) {
-            self.json.extend(fields);
-        }
+    pub(crate) fn with(mut self, fields: impl Fields) -> Self {
+        fields.add_to(&mut self.json);
         self
     }
 
@@ -192,13 +204,16 @@ impl Output {
 
     /// The reply has only a part of the data, for this reason.
     pub(crate) fn incomplete(self, reason: &str) -> Self {
-        let output = self.field("incomplete", reason).fails(ErrorKind::Incomplete).with_kind();
+        let output = self
+            .with(Gap { incomplete: reason.to_owned() })
+            .fails(ErrorKind::Incomplete)
+            .with_kind();
         output.line([(Style::Faint, reason.to_owned())])
     }
 
-    fn with_kind(self) -> Self {
-        let kind = serde_json::json!(self.kind);
-        self.field(KIND, kind)
+    fn with_kind(mut self) -> Self {
+        self.json.insert(KIND.to_owned(), serde_json::json!(self.kind));
+        self
     }
 
     /// Why the command did not do what it is for, if it did not.
@@ -468,7 +483,7 @@ mod tests {
 
     #[test]
     fn programs_get_one_object_on_a_line_with_the_fields_in_order() {
-        let output = Output::reply("x").field("b", 1).field("a", "two\nlines");
+        let output = Output::reply("x").with(json!({ "b": 1, "a": "two\nlines" }));
         assert_eq!(output.to_json(), "{\"reply\":\"x\",\"b\":1,\"a\":\"two\\nlines\"}\n");
         assert_eq!(Output::note("x").to_json(), "");
     }
@@ -490,7 +505,7 @@ mod tests {
 
     #[test]
     fn a_pipe_gets_bare_data_and_remarks_go_elsewhere() {
-        let get = |value: Json| Output::reply("get").field("key", "k").field("value", value);
+        let get = |value: Json| Output::reply("get").with(json!({ "key": "k", "value": value }));
         let data = |output: &Output| output.to_data().0;
         assert_eq!(data(&get("green".into())), b"green\n");
         assert_eq!(data(&get("two\nlines\n".into())), b"two\nlines\n");
@@ -498,7 +513,7 @@ mod tests {
         assert_eq!(data(&get(json!({ "a": [1] }))), b"{\"a\":[1]}\n");
         let absent = get(Json::Null).line([(Style::Faint, "no such key".to_owned())]);
         assert_eq!(absent.to_data(), (Vec::new(), "no such key\n".to_owned()));
-        let keys = Output::reply("keys").field("keys", json!(["a b", { "bin": "ff" }]));
+        let keys = Output::reply("keys").with(json!({ "keys": ["a b", { "bin": "ff" }] }));
         assert_eq!(data(&keys), b"a b\nhex:ff\n");
         let set = Output::reply("set").line([(Style::Faint, "set".to_owned())]);
         assert_eq!(set.to_data(), (Vec::new(), "set\n".to_owned()));

@@ -1,9 +1,16 @@
-//! The fields of the replies that the program reads itself. Other releases send and read them, too.
+//! The fields of all replies and events. Other releases send and read them, too.
 //!
-//! Keys and values are not among them: a struct would copy each value once more.
+//! An [`Output`](crate::model::output::Output) consists of one or more of these structs. The schemas in the HTTP
+//! interface's `openapi.json` describe the fields for users.
 
+pub(crate) mod data;
+pub(crate) mod dictionary;
+pub(crate) mod events;
 pub(crate) mod files;
+pub(crate) mod kad;
+pub(crate) mod mesh;
 pub(crate) mod nodes;
+pub(crate) mod ring;
 pub(crate) mod status;
 
 use serde::{Deserialize, Serialize};
@@ -75,7 +82,7 @@ pub(crate) struct BackupPart {
     pub(crate) base64: String,
 }
 
-/// Of `backup_stream` and `backup`.
+/// Of `backup_stream`.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct BackupSize {
     pub(crate) size: u64,
@@ -138,12 +145,6 @@ pub(crate) struct Candidates {
     pub(crate) words: Vec<String>,
 }
 
-/// Of the event `stop_failed`.
-#[derive(Deserialize, Serialize)]
-pub(crate) struct StopFailure {
-    pub(crate) reason: String,
-}
-
 /// Of `health`, of the event of that name, and of `hello`.
 #[derive(Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Readiness {
@@ -166,4 +167,37 @@ pub(crate) struct Tolerance {
     pub(crate) whole_ring: bool,
     /// The lowest number of a range's replicas that are on a disk.
     pub(crate) durable_replicas: Option<usize>,
+}
+
+/// Of `help`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Help {
+    pub(crate) commands: Vec<CommandHelp>,
+}
+
+/// One command in `help`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct CommandHelp {
+    pub(crate) command: String,
+    pub(crate) usage: String,
+    pub(crate) help: String,
+}
+
+/// Of `cancel`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Cancelled {
+    pub(crate) cancelled: usize,
+}
+
+/// Of `backup`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Backup {
+    pub(crate) path: String,
+    pub(crate) size: u64,
+}
+
+/// Of any reply or event that needs one.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Warning {
+    pub(crate) warning: String,
 }

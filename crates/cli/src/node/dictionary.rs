@@ -16,6 +16,7 @@ use crate::model::error::{Error, ErrorKind};
 use crate::model::export::Record;
 use crate::model::names::SET_IF;
 use crate::model::output::{Answer, Output};
+use crate::model::replies::dictionary::Tagged;
 use crate::node::render::{Replicas, on, read};
 
 /// A key with its value.
@@ -42,7 +43,7 @@ impl Reply {
             Self::Saving(output, saved) => saved.await.map(|()| output)?,
             Self::Value(key, value, share) => read(on("get", &key), value.as_ref()).holding(share),
             Self::Rejected(text, etag) => {
-                Output::error(&text, ErrorKind::Conflict, SET_IF).field("etag", etag)
+                Output::error(&text, ErrorKind::Conflict, SET_IF).with(Tagged { etag })
             }
         })
     }

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use rs2p_base::Time;
 use rs2p_wire::Value;
-use serde_json::{Value as Json, json};
 
 use crate::cost;
 use crate::model::output::{Output, Span, Style};
+use crate::model::replies::dictionary::{Entries, Origin, Preview};
 use crate::model::{json, key};
 use crate::node::render::{duration, remark};
 
@@ -17,7 +17,7 @@ pub(crate) const MAX_KEYS: usize = 50;
 pub(crate) struct Listing {
     /// The time of the network.
     now: Time,
-    rows: Vec<(Bytes, Json, Vec<Span>)>,
+    rows: Vec<(Bytes, Preview, Vec<Span>)>,
     /// Of the keys and values that were read.
     bytes: usize,
     has_more: bool,
@@ -34,13 +34,13 @@ impl Listing {
         !self.has_more
     }
 
-    /// Adds a key. `fields` is an object with those of the layer, and `lease` their text.
+    /// Adds a key. `lease` describes its `origin` to people.
     pub(crate) fn push(
         &mut self,
         key: Bytes,
         value: &Value,
         expiry: Option<Time>,
-        mut fields: Json,
+        origin: Origin,
         lease: Option<String>,
     ) {
         self.bytes += key.len() + cost::decoded(value);
@@ -49,9 +49,8 @@ impl Listing {
         let mut line =
             vec![(Style::Bold, key::to_word(&key)), (Style::Plain, format!(" = {preview}"))];
         line.extend(lease.into_iter().chain(expires).map(|it| remark(format!("  ({it})"))));
-        fields["key"] = key::to_json(&key);
-        fields["preview"] = preview.into();
-        fields["expiry"] = json!(expiry.map(Time::as_secs));
+        let fields =
+            Preview { origin, key: key::to_json(&key), preview, expiry: expiry.map(Time::as_secs) };
         self.rows.push((key, fields, line));
     }
 
@@ -61,10 +60,11 @@ impl Listing {
         let (entries, lines): (Vec<_>, Vec<_>) =
             self.rows.into_iter().map(|(_, fields, line)| (fields, line)).unzip();
         let is_empty = entries.is_empty();
-        let output = Output::reply("entries")
-            .field("entries", entries)
-            .field("more", self.has_more)
-            .field("now", self.now.as_secs());
+        let output = Output::reply("entries").with(Entries {
+            entries,
+            more: self.has_more,
+            now: self.now.as_secs(),
+        });
         let output = lines.into_iter().fold(output, Output::line);
         let text = match gap {
             Some(gap) => return output.incomplete(&format!("keys may be missing: {gap}")),

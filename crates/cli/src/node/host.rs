@@ -15,7 +15,7 @@ use super::layer::Layer;
 use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::names::STOP_FAILED;
 use crate::model::output::{Output, Style};
-use crate::model::replies::StopFailure;
+use crate::model::replies::events::{NetworkState, Reason, StoreState};
 use crate::model::spec::CommandSpec;
 use crate::model::tables::commands_of;
 use crate::node::calls::Calls;
@@ -208,7 +208,7 @@ impl Host {
                     Some(problem) => (Style::Bad, format!("data is not saved: {problem}")),
                     None => (Style::Good, "all data is saved again".to_owned()),
                 };
-                let output = Output::event("store").field("problem", now.clone());
+                let output = Output::event("store").with(StoreState { problem: now.clone() });
                 self.publish(output.line([(style, text)]), printer).await;
                 reason = now;
             }
@@ -228,11 +228,11 @@ impl Host {
             let has = |all: &[NetProblem], fault| all.iter().any(|it| it.fault == fault);
             for over in before.iter().filter(|it| !has(&now, it.fault.clone())) {
                 let text = format!("solved: {}", over.fault);
-                let output = network_event(&over.fault).field("problem", None::<String>);
+                let output = network_event(&over.fault, None);
                 self.publish(output.line([(Style::Good, text)]), printer).await;
             }
             for new in now.iter().filter(|it| !has(&before, it.fault.clone())) {
-                let output = network_event(&new.fault).field("problem", new.to_string());
+                let output = network_event(&new.fault, Some(new.to_string()));
                 self.publish(output.line([(Style::Bad, new.to_string())]), printer).await;
             }
             before = now;
@@ -258,7 +258,7 @@ impl Host {
     pub(crate) async fn report_failed_stop(&self, reason: &str) {
         if let Some(client) = self.stopper.get() {
             client
-                .print(Output::event(STOP_FAILED).with(StopFailure { reason: reason.to_owned() }))
+                .print(Output::event(STOP_FAILED).with(Reason { reason: reason.to_owned() }))
                 .await;
             client.flush().await;
         }
@@ -328,12 +328,12 @@ impl Host {
     }
 }
 
-fn network_event(fault: &NetFault) -> Output {
+fn network_event(fault: &NetFault, problem: Option<String>) -> Output {
     let host = match fault {
         NetFault::Name(name) => Some(name.to_string()),
         _ => None,
     };
-    Output::event("network").field("fault", fault.code()).field("host", host)
+    Output::event("network").with(NetworkState { fault: fault.code().to_owned(), host, problem })
 }
 
 /// How long a command waits for the first connection.

@@ -10,6 +10,7 @@ use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::key;
 use crate::model::names::{EXPIRE, LOCK_HOLDER, SET_IF, TTL};
 use crate::model::output::{Output, row};
+use crate::model::replies::dictionary::{Cleared, LockHolder, Tagged, TimeToLive};
 use crate::node::dictionary::{Conditional, Dictionary, Done, Reply};
 use crate::node::listing::{self, item_page, list, listing, page};
 use crate::node::render::{
@@ -95,7 +96,7 @@ async fn apply(
             let done = if value.is_nil() { "deleted" } else { "set" };
             match node.set_if(&key, &condition, value, options).await? {
                 Conditional::Written(replicas) => {
-                    written(on(SET_IF, &key).field("etag", tag), done, replicas)
+                    written(on(SET_IF, &key).with(Tagged { etag: tag }), done, replicas)
                 }
                 Conditional::Rejected(held) => return Ok(rejected(&key, held.as_ref())),
             }
@@ -105,7 +106,7 @@ async fn apply(
             let ttl = node.ttl(&key).await?;
             let text = ttl.map_or_else(|| "never".to_owned(), |it| it.as_secs().to_string());
             on(TTL, &key)
-                .field("ttl_ms", ttl.map(|it| it.as_millis() as u64))
+                .with(TimeToLive { ttl_ms: ttl.map(|it| it.as_millis() as u64) })
                 .line([plain_line(text)])
         }
         Command::Expire(key, condition, options) => {
@@ -144,7 +145,7 @@ async fn apply(
                     .with_outcome(Outcome::Unknown),
             })?;
             let text = format!("{} deleted", count_of_keys(count));
-            Output::reply("clear").field("deleted", count).line([remark(text)])
+            Output::reply("clear").with(Cleared { deleted: count }).line([remark(text)])
         }
         Command::Lock(key, LockStep::Holder) => {
             let (id, token) = node.holder(&key).await?.ok_or_else(|| {
@@ -158,7 +159,7 @@ async fn apply(
             let output = on(LOCK_HOLDER, &key)
                 .line(row("node", shown(&id)))
                 .line(row("token", shown(&token)));
-            output.field("node", id).field("token", token)
+            output.with(LockHolder { node: id, token })
         }
         Command::Export(after, flags) => transfer::export(node, after, flags, cut_off).await?,
         Command::Import(records, flags) => transfer::import(node, &records, flags, cut_off).await?,

@@ -1,15 +1,17 @@
 //! The commands that read many keys, within the budget of their answers.
 
 use bytes::Bytes;
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 
 use crate::budget::{self, LISTINGS, READS, Share};
 use crate::cost;
 use crate::model::command::{Listing, Range};
 use crate::model::export::with_exact;
+use crate::model::key;
 use crate::model::names::{GET_MANY, ITEMS_PAGE, LS_PAGE};
 use crate::model::output::{Answer, Output, Style};
-use crate::model::{json, key};
+use crate::model::replies::data::{ItemList, ItemMap, KeyList, ValueList};
+use crate::model::replies::dictionary::{Length, NextPage};
 use crate::node::dictionary::{Dictionary, Done, Item, gap};
 use crate::node::render::{pair, plain_line, remark, value_text};
 
@@ -35,20 +37,18 @@ pub(super) async fn list(node: &dyn Dictionary, what: Listing, prefix: &[u8]) ->
         Listing::Keys => key_list("keys", &node.keys_with(prefix, &share).await?),
         Listing::Len => {
             let count = node.count().await?;
-            Output::reply("len").field("len", count).line([plain_line(count.to_string())])
+            Output::reply("len").with(Length { len: count }).line([plain_line(count.to_string())])
         }
         Listing::Items => item_list("items", &items(node, prefix, &share).await?),
         Listing::Values => {
             let items = items(node, prefix, &share).await?;
-            let list: Json = items.iter().map(|(_, value)| json::from_value(value)).collect();
             let line = |(_, value): &Item| [plain_line(value_text(value))];
-            lines(Output::reply("values").field("values", list), &items, line)
+            lines(Output::reply("values").with(ValueList(&items)), &items, line)
         }
         Listing::Copy => {
-            let field = |(key, value): &Item| (key::to_text(key), json::from_value(value));
-            let object: Json = items(node, prefix, &share).await?.iter().map(field).collect();
-            let text = object.to_string();
-            Output::reply("copy").field("copy", object).line([plain_line(text)])
+            let output = Output::reply("copy").with(ItemMap(&items(node, prefix, &share).await?));
+            let text = output.get("copy").map(Json::to_string).unwrap_or_default();
+            output.line([plain_line(text)])
         }
     };
     Ok(output.holding(share))
@@ -95,7 +95,7 @@ pub(super) async fn item_page(node: &dyn Dictionary, range: Range) -> Answer {
     }
     let share = Share::for_answer(cost).await?;
     Ok(item_list(ITEMS_PAGE, &items)
-        .field("next", next.map(|key| key::to_hex(&key)))
+        .with(NextPage { next: next.map(|key| key::to_hex(&key)) })
         .holding(share))
 }
 
@@ -118,21 +118,16 @@ pub(super) async fn page(node: &dyn Dictionary, Range { prefix, after, limit }: 
     let next = (keys.len() > count).then(|| key::to_hex(&keys[count - 1]));
     keys.truncate(count);
     let share = Share::for_answer(cost).await?;
-    Ok(key_list(LS_PAGE, &keys).field("next", next).holding(share))
+    Ok(key_list(LS_PAGE, &keys).with(NextPage { next }).holding(share))
 }
 
 fn item_list(command: &str, items: &[Item]) -> Output {
-    let item = |(key, value): &Item| json!([key::to_json(key), json::from_value(value)]);
     let output = lines(Output::reply(command), items, |(key, value)| pair(key, value));
-    with_exact(
-        output.field("items", items.iter().map(item).collect::<Json>()),
-        items.iter().map(|it| &it.1),
-    )
+    with_exact(output.with(ItemList(items)), items.iter().map(|it| &it.1))
 }
 
 fn key_list(command: &str, keys: &[Bytes]) -> Output {
-    let list: Json = keys.iter().map(|key| key::to_json(key)).collect();
-    let output = Output::reply(command).field("keys", list);
+    let output = Output::reply(command).with(KeyList(keys));
     if keys.is_empty() {
         return output.line([no_keys()]);
     }

@@ -4,12 +4,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use rs2p_wire::Value;
-use serde_json::Value as Json;
 
 use crate::model::error::{Error, ErrorKind};
 use crate::model::export::with_exact;
 use crate::model::names::{RESUMED, STALE};
 use crate::model::output::{Output, Style};
+use crate::model::replies::data::{OfKey, WithValue};
+use crate::model::replies::dictionary::Replicated;
+use crate::model::replies::events::Reason;
 use crate::model::{json, key};
 
 /// The number of nodes that have acknowledged a write, if the layer waits for them.
@@ -23,7 +25,9 @@ pub(crate) fn absent(key: &[u8]) -> Error {
 pub(crate) fn read(output: Output, value: Option<&Value>) -> Output {
     match value {
         Some(value) => with_value(output, value),
-        None => output.field("value", Json::Null).fails(ErrorKind::NotFound).line([no_such_key()]),
+        None => {
+            output.with(WithValue(&Value::Nil)).fails(ErrorKind::NotFound).line([no_such_key()])
+        }
     }
 }
 
@@ -31,7 +35,7 @@ pub(crate) fn read(output: Output, value: Option<&Value>) -> Output {
 pub(crate) fn written(output: Output, done: &str, replicas: Replicas) -> Output {
     let Some(count) = replicas else { return output.line([remark(done.to_owned())]) };
     let plural = if count == 1 { "" } else { "s" };
-    output.field("replicas", count).line([remark(format!("{done} on {count} replica{plural}"))])
+    with_replicas(output, replicas).line([remark(format!("{done} on {count} replica{plural}"))])
 }
 
 /// Keys to offer for completion, in their order.
@@ -49,7 +53,7 @@ pub(crate) fn offered(
 
 /// The reply to a command on a key, as far as programs read it.
 pub(crate) fn on(command: &str, key: &[u8]) -> Output {
-    Output::reply(command).field("key", key::to_json(key))
+    Output::reply(command).with(OfKey(key))
 }
 
 /// So many keys, in words.
@@ -88,21 +92,18 @@ pub(crate) fn store_text(path: &Path, size: Option<u64>, problem: Option<&str>) 
 }
 
 pub(crate) fn with_value(output: Output, value: &Value) -> Output {
-    let output = with_exact(output, [value]).field("value", json::from_value(value));
+    let output = with_exact(output, [value]).with(WithValue(value));
     output
         .described(|it| Vec::from_iter(it.get("value").map(|it| vec![plain_line(it.to_string())])))
 }
 
 pub(crate) fn with_item(output: Output, key: &[u8], value: &Value) -> Output {
-    with_exact(output.line(pair(key, value)), [value]).field("value", json::from_value(value))
+    with_exact(output.line(pair(key, value)), [value]).with(WithValue(value))
 }
 
 /// Adds no text, because scripts read the value from that.
 pub(crate) fn with_replicas(output: Output, replicas: Replicas) -> Output {
-    match replicas {
-        Some(count) => output.field("replicas", count),
-        None => output,
-    }
+    output.with(replicas.map(|replicas| Replicated { replicas }))
 }
 
 pub(crate) fn plain_line(text: String) -> (Style, String) {
@@ -120,12 +121,12 @@ pub(crate) fn resumed() -> Output {
 
 pub(crate) fn stale(reason: &str) -> Output {
     let text = format!("changes may be delayed: {reason}");
-    Output::event(STALE).field("reason", reason).line([(Style::Bad, text)])
+    Output::event(STALE).with(Reason { reason: reason.to_owned() }).line([(Style::Bad, text)])
 }
 
 /// The event of a key that is gone.
 pub(crate) fn deleted(key: &[u8]) -> Output {
     Output::event("delete")
-        .field("key", key::to_json(key))
+        .with(OfKey(key))
         .line([(Style::Bold, key::to_word(key)), (Style::Plain, " deleted".to_owned())])
 }

@@ -12,7 +12,7 @@ use crate::model::export::{Line, Record};
 use crate::model::key;
 use crate::model::names::{EXPORT_PAGE, FORCE, IMPORT_LINES};
 use crate::model::output::{Answer, Output, printable};
-use crate::model::replies::{ExportPage, ImportCounts};
+use crate::model::replies::{Backup, ExportPage, ImportCounts};
 use crate::node::dictionary::{self, Dictionary, Outcome, Page, Transfer};
 use crate::node::render::{bytes, count_of_keys, remark};
 
@@ -21,7 +21,8 @@ pub(super) async fn backup(node: &dyn Transfer, path: &Path) -> Answer {
     let size = node.backup(&path).await?;
     let text = format!("copied the store to {} ({})", path.display(), bytes(size));
     tracing::info!("backup: {}", printable(&text));
-    let output = Output::reply("backup").field("path", path.to_string_lossy()).field("size", size);
+    let output =
+        Output::reply("backup").with(Backup { path: path.to_string_lossy().into_owned(), size });
     Ok(output.line([remark(text)]))
 }
 

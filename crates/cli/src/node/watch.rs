@@ -16,6 +16,8 @@ use super::sources::CHECK_EVERY;
 use crate::model::error::Error;
 use crate::model::export::with_exact;
 use crate::model::output::{Output, Style, name};
+use crate::model::replies::data::{OfKey, OfPrefix, WithValue};
+use crate::model::replies::events::{Current, Gap, Writer};
 use crate::model::stream::Subject;
 use crate::model::{json, key};
 use crate::node::render::{deleted, resumed, stale};
@@ -108,7 +110,7 @@ impl KeyWatch {
         match event {
             WatchEvent::Changed(change, author) => Some(changed(&change, author)),
             WatchEvent::Current(change, author) if self.lists => {
-                Some(changed(&change, author).field("current", true))
+                Some(changed(&change, author).with(Current { current: true }))
             }
             // A node that has not reached its network yet is only caught up with itself.
             WatchEvent::CaughtUp { gap: None } if self.host.cut_off().is_some() => {
@@ -121,18 +123,18 @@ impl KeyWatch {
                     _ if !self.lists => None,
                     Some(gap) => {
                         self.is_stale = true;
-                        Some(stale(gap).field("incomplete", format!("keys may be missing: {gap}")))
+                        Some(
+                            stale(gap)
+                                .with(Gap { incomplete: format!("keys may be missing: {gap}") }),
+                        )
                     }
                     None => {
                         self.lists = false;
-                        Some(Output::event("caught_up").field("prefix", key::to_json(&self.prefix)))
+                        Some(Output::event("caught_up").with(OfPrefix(&self.prefix)))
                     }
                 }
             }
-            WatchEvent::Missed { reason } => {
-                let output = Output::event("missed").field("count", 0).field("reason", &*reason);
-                Some(output.line([(Style::Bad, reason)]))
-            }
+            WatchEvent::Missed { reason } => Some(Output::missed_changes(reason)),
             _ => None,
         }
     }
@@ -150,15 +152,15 @@ impl KeyWatch {
 fn changed(change: &Change, author: Option<Author>) -> Output {
     let Some(value) = &change.value else { return deleted(&change.key) };
     let output = with_exact(Output::event("update"), [value])
-        .field("key", key::to_json(&change.key))
-        .field("value", json::from_value(value));
+        .with(OfKey(&change.key))
+        .with(WithValue(value));
     let mut line = vec![
         (Style::Bold, key::to_word(&change.key)),
         (Style::Plain, format!(" = {}", json::to_short_text(value))),
     ];
     let Some(Author { id, timestamp, .. }) = author else { return output.line(line) };
     line.extend([(Style::Faint, "  by ".to_owned()), name(&id)]);
-    output.field("owner", id).field("timestamp", timestamp).line(line)
+    output.with(Writer { owner: id, timestamp }).line(line)
 }
 
 /// How long a watch of all events waits for the members of a ring.

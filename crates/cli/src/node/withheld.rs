@@ -1,25 +1,25 @@
 //! The operator's decision about withheld records.
 
 use bytes::Bytes;
-use serde_json::Value as Json;
 
 use crate::model::key;
 use crate::model::operation::Decision;
 use crate::model::output::{Output, Style};
+use crate::model::replies::data::KeyList;
+use crate::model::replies::dictionary::Decided;
 use crate::node::render::remark;
 
 pub(crate) fn done(decision: Decision, count: usize) -> Output {
-    let (field, done) = match decision {
-        Decision::Drop => ("dropped", "deleted on this node"),
-        Decision::Offer => ("offered", "sent to all nodes"),
+    let (decided, done) = match decision {
+        Decision::Drop => (Decided::Dropped(count), "deleted on this node"),
+        Decision::Offer => (Decided::Offered(count), "sent to all nodes"),
     };
-    let output = Output::reply("withheld").field(field, count);
+    let output = Output::reply("withheld").with(decided);
     output.line([remark(format!("withheld keys {done}: {count}"))])
 }
 
 pub(crate) fn list(keys: &[Bytes]) -> Output {
-    let list: Json = keys.iter().map(|it| key::to_json(it)).collect();
-    let output = Output::reply("withheld").field("keys", list);
+    let output = Output::reply("withheld").with(KeyList(keys));
     keys.iter().fold(output, |output, it| output.line([(Style::Plain, key::to_word(it))]))
 }
 

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use crate::config::home::Home;
 use crate::http;
 use crate::model::error::Error;
+use crate::model::replies::events::NodeName;
 use crate::node::host::Host;
 use crate::node::layer::Layer;
 use crate::serve::LAST_WORDS;
@@ -112,7 +113,7 @@ struct Session<'a> {
 
 impl Session<'_> {
     async fn run(self, signals: Signals, editor: Option<Editor>) -> Result<(), Error> {
-        let ready = self.host.layer.ready().field("name", &*self.host.name);
+        let ready = self.host.layer.ready().with(NodeName { name: self.host.name.clone() });
         let ready = self.host.with_program(ready, None);
         self.printer.print(ready.line(entry::invitation(&self.host))).await;
         let events = {

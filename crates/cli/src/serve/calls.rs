@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout};
 use super::lines::Lines;
 use super::{LAST_WORDS, heartbeat};
 use crate::budget::Turn;
-use crate::model::calls::{Failure, Hello, Request};
+use crate::model::calls::{Clock, Failure, Hello, Request};
 use crate::model::error::Error;
 use crate::model::line::words_of;
 use crate::model::names::{HEALTH, HELLO};
@@ -103,7 +103,8 @@ pub(crate) async fn serve(
     }));
     let Connection { host, outbox, .. } = &*reader.0;
     // A client with a full queue has enough to read.
-    let send = |event: Output| outbox.try_send(Frame::plain(&event.field("now_ms", now_ms())));
+    let send =
+        |event: Output| outbox.try_send(Frame::plain(&event.with(Clock { now_ms: now_ms() })));
     let beats = greeting.heartbeat.map(|interval| heartbeat::beat(host, interval, send));
     tokio::select! {
         biased;

@@ -10,10 +10,10 @@ use rs2p_mesh::LockGuard;
 use tokio::time::Instant;
 
 use crate::model::error::{Error, ErrorKind};
-use crate::model::key;
 use crate::model::line::words_of;
 use crate::model::names::{HOLD, LOCK_LOST, LOCK_RENEWED, UNLOCK};
 use crate::model::output::Output;
+use crate::model::replies::data::OfKey;
 use crate::model::replies::{Grant, LockDeadline};
 use crate::model::stream::{Claim, Hold};
 use crate::node::grants::Held;
@@ -72,9 +72,9 @@ async fn report(
     printer: &Printer,
     inputs: &mut Inputs,
 ) -> ControlFlow<()> {
-    let key = key::to_json(guard.key());
+    let key = guard.key().to_vec();
 
-    let reply = Output::reply(HOLD).field("key", key.clone());
+    let reply = Output::reply(HOLD).with(OfKey(&key));
     let reply = reply.with(Grant { token: guard.token().to_string(), warning });
     let first = guard.deadline().unwrap_or_else(|| Instant::now().into_std());
     let (mut output, mut deadline) = (with_deadline(reply, first), Some(first));
@@ -86,7 +86,7 @@ async fn report(
             input = next_input(inputs) => match refusal(input)? {
                 Some(refusal) => refusal,
                 None if deadline.is_some() && !guard.is_held() && !host.is_closing() => {
-                    printer.print(Output::event(LOCK_LOST).field("key", key)).await;
+                    printer.print(Output::event(LOCK_LOST).with(OfKey(&key))).await;
                     return ControlFlow::Continue(());
                 }
                 None => return ControlFlow::Continue(()),
@@ -96,10 +96,10 @@ async fn report(
                 // The network has ended the locks of an excluded node.
                 deadline = changed.filter(|_| !host.is_excluded());
                 match deadline {
-                    Some(at) => with_deadline(Output::event(LOCK_RENEWED).field("key", key.clone()), at),
+                    Some(at) => with_deadline(Output::event(LOCK_RENEWED).with(OfKey(&key)), at),
                     // The lease stays until its deadline, and the holder can use that time to end.
                     None if host.is_closing() => return ControlFlow::Break(()),
-                    None => Output::event(LOCK_LOST).field("key", key.clone()),
+                    None => Output::event(LOCK_LOST).with(OfKey(&key)),
                 }
             }
         };

@@ -24,8 +24,9 @@ use crate::model::names::{
 };
 use crate::model::output::{Answer, Output, Style};
 use crate::model::parameter::Completes;
+use crate::model::replies::data::OfKey;
 use crate::model::replies::files::Identity;
-use crate::model::replies::{Candidates, Grant, Records};
+use crate::model::replies::{Cancelled, Candidates, Grant, Records};
 use crate::model::stream::Subject;
 use crate::model::{key, words};
 use crate::node::dictionary::Reply;
@@ -362,7 +363,7 @@ impl Client {
             1 => "1 command stopped".to_owned(),
             count => format!("{count} commands stopped"),
         };
-        Output::reply(CANCEL).field("cancelled", count).line([(Style::Faint, text)])
+        Output::reply(CANCEL).with(Cancelled { cancelled: count }).line([(Style::Faint, text)])
     }
 
     /// Answers `watch`, and then sends another process what it has asked for.
@@ -424,7 +425,7 @@ impl Client {
             self.attend(async move { Ok(host.local_lock(&wanted).write_owned().await) }).await?;
         ControlFlow::Continue(lock.map(|lock| {
             self.locks.push(lock);
-            Output::reply(LOCK).field("key", key::to_json(&key))
+            Output::reply(LOCK).with(OfKey(&key))
         }))
     }
 

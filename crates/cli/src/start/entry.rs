@@ -11,6 +11,7 @@ use super::settings::Settings;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::Operation;
 use crate::model::output::{Output, Span, Style};
+use crate::model::replies::events::Unreachable;
 use crate::node::host::{Entry, Host};
 use crate::streams::printer::Printer;
 use crate::streams::progress::Progress;
@@ -114,8 +115,10 @@ async fn attempt(
                         error.to_output(&command)
                     } else {
                         // An error would look like the answer to a command.
-                        let event = Output::event("unreachable").field("command", &*command);
-                        event.field("reason", &*error.text)
+                        Output::event("unreachable").with(Unreachable {
+                            command: command.clone(),
+                            reason: error.text.clone(),
+                        })
                     };
                     printer.print(output).await;
                 }

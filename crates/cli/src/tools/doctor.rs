@@ -8,7 +8,7 @@ use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 
 use rs2p_base::Endpoint;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::client::target::Deadline;
 use crate::config::key_file::{exposure, read_key};
@@ -57,7 +57,8 @@ pub(crate) struct Args {
 }
 
 /// What a check has found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
 enum Finding {
     Good,
     /// It works, but perhaps not as wanted.
@@ -69,7 +70,7 @@ enum Finding {
 #[derive(Debug, Default)]
 struct Report(Vec<Check>);
 
-#[derive(Debug)]
+#[derive(Debug, Serialize)]
 struct Check {
     /// What was looked at, in a word or two.
     subject: String,
@@ -113,40 +114,28 @@ impl Report {
     }
 
     fn to_output(&self) -> Output {
-        let list: serde_json::Value = self
-            .0
-            .iter()
-            .map(|Check { subject, finding, text, advice }| {
-                json!({
-                    "subject": subject, "finding": finding.name(), "text": text, "advice": advice,
-                })
-            })
-            .collect();
-        self.0.iter().fold(Output::reply("doctor").field("checks", list), |output, check| {
-            let (style, mark) = match check.finding {
-                Finding::Good => (Style::Good, "ok     "),
-                Finding::Doubtful => (Style::Bold, "note   "),
-                Finding::Wrong => (Style::Bad, "wrong  "),
-            };
-            let text = format!("{:10} {}", check.subject, check.text);
-            let output = output.line([(style, mark.to_owned()), (Style::Plain, text)]);
-            match &check.advice {
-                Some(advice) => {
-                    output.line([(Style::Plain, format!("                  {advice}"))])
-                }
-                None => output,
-            }
-        })
-    }
-}
-
-impl Finding {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Good => "good",
-            Self::Doubtful => "doubtful",
-            Self::Wrong => "wrong",
+        #[derive(Serialize)]
+        struct Checks<'a> {
+            checks: &'a [Check],
         }
+        self.0.iter().fold(
+            Output::reply("doctor").with(Checks { checks: &self.0 }),
+            |output, check| {
+                let (style, mark) = match check.finding {
+                    Finding::Good => (Style::Good, "ok     "),
+                    Finding::Doubtful => (Style::Bold, "note   "),
+                    Finding::Wrong => (Style::Bad, "wrong  "),
+                };
+                let text = format!("{:10} {}", check.subject, check.text);
+                let output = output.line([(style, mark.to_owned()), (Style::Plain, text)]);
+                match &check.advice {
+                    Some(advice) => {
+                        output.line([(Style::Plain, format!("                  {advice}"))])
+                    }
+                    None => output,
+                }
+            },
+        )
     }
 }
 

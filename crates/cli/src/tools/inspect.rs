@@ -6,6 +6,7 @@ use clap::Subcommand;
 use rs2p_base::NetworkId;
 use rs2p_chord::Table;
 use rs2p_wire::{Frame, FrameError, Limits, Message, MessageError};
+use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use crate::model::error::Error;
@@ -17,17 +18,40 @@ pub(crate) fn run(what: &Inspect) -> Result<(), Error> {
             let hex = hex.join(" ");
             frame(&if hex == "-" { read_standard_input()? } else { hex })
         }
-        Inspect::Protocol { subnet, encryption } => {
-            Ok(json!({ "id": NetworkId::new(subnet, *encryption).protocol_id().to_string() }))
+        Inspect::Protocol { subnet, encryption } => Ok(Found::Protocol {
+            id: NetworkId::new(subnet, *encryption).protocol_id().to_string(),
+        }),
+        Inspect::Key { key } => {
+            key::parse(key).map(|key| Found::Key { positions: positions(&key) })
         }
-        Inspect::Key { key } => key::parse(key).map(|key| json!({ "positions": positions(&key) })),
     };
     let found = found.map_err(Error::failed)?;
-    crate::term::stdout::write(format!("{found}\n"))
+    crate::term::stdout::write(format!("{}\n", json!(found)))
+}
+
+/// What `inspect` prints.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Found {
+    Frame {
+        kind: u64,
+        sender: String,
+        time: u64,
+        payload: Json,
+        id: String,
+        compression: Option<String>,
+        size: usize,
+    },
+    Protocol {
+        id: String,
+    },
+    Key {
+        positions: Json,
+    },
 }
 
 /// A frame within the limits that a node has by default: what a node would say to it.
-fn frame(hex: &str) -> Result<Json, String> {
+fn frame(hex: &str) -> Result<Found, String> {
     let bytes = key::from_hex(hex)?;
     let (size, limits) = (bytes.len(), Limits::default());
     let frame = Frame::decode(bytes.into(), &limits)
@@ -40,15 +64,15 @@ fn frame(hex: &str) -> Result<Json, String> {
     };
     let message = Message::parse(frame).map_err(in_message)?;
     let payload = message.payload(&limits).map_err(in_message)?;
-    Ok(json!({
-        "kind": u64::from(message.kind()),
-        "sender": String::from_utf8_lossy(message.sender()),
-        "time": message.time(),
-        "payload": json::from_values(&payload),
-        "id": message.id().to_string(),
-        "compression": compression.map(|method| method.to_string()),
-        "size": size,
-    }))
+    Ok(Found::Frame {
+        kind: message.kind().into(),
+        sender: String::from_utf8_lossy(message.sender()).into_owned(),
+        time: message.time(),
+        payload: json::from_values(&payload),
+        id: message.id().to_string(),
+        compression: compression.map(|method| method.to_string()),
+        size,
+    })
 }
 
 /// Where in a frame of `size` bytes the reason stands.

@@ -2,11 +2,11 @@
 
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
 use axum::http::{HeaderMap, StatusCode};
-use serde_json::Value as Json;
 
 use crate::http::reply::Problem;
 use crate::model::condition::{Condition, Tags};
 use crate::model::error::ErrorKind;
+use crate::model::replies::dictionary::Tagged;
 
 /// The condition of a request, if it has one.
 pub(in crate::http) fn parse(headers: &HeaderMap) -> Result<Option<Condition>, Problem> {
@@ -37,8 +37,8 @@ pub(in crate::http) fn parse(headers: &HeaderMap) -> Result<Option<Condition>, P
 }
 
 /// `etag` is that of the current value, or null for an absent key.
-pub(in crate::http) fn failed(text: &str, etag: Json) -> Problem {
-    Problem::new(StatusCode::PRECONDITION_FAILED, ErrorKind::Conflict, text).field("etag", etag)
+pub(in crate::http) fn failed(text: &str, etag: Option<String>) -> Problem {
+    Problem::new(StatusCode::PRECONDITION_FAILED, ErrorKind::Conflict, text).with(Tagged { etag })
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! The replies and events of `share` and `fetch`.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// Of a private `share`.
@@ -74,6 +76,70 @@ pub(crate) struct Advance {
     pub(crate) values: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) values_done: Option<u64>,
+}
+
+/// Of `shared`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct SharedFiles {
+    pub(crate) files: Vec<SharedFile>,
+}
+
+/// One entry of `shared`. A private one has `files` and `link`, a public one `magnet`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct SharedFile {
+    pub(crate) path: String,
+    pub(crate) size: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) files: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) link: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) magnet: Option<String>,
+}
+
+/// Of `unshare`, and of the events `sent` and `withdrawn`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct OfPath {
+    pub(crate) path: String,
+}
+
+/// Of the `share` of a temporary node.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Audience {
+    pub(crate) reach: String,
+    pub(crate) addresses: Vec<String>,
+}
+
+/// Of a private `share`: the first entries that it leaves out.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct SkippedPaths {
+    pub(crate) skipped_paths: Vec<String>,
+}
+
+/// Of `share`, and of the event `sharing`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct SkippedCounts {
+    pub(crate) skipped: u64,
+    /// The count for each kind of reason.
+    pub(crate) skipped_by: BTreeMap<String, u64>,
+}
+
+/// Of a private `fetch`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Arrival {
+    pub(crate) received: u64,
+    pub(crate) renamed: u64,
+}
+
+/// Of `fetch` and of the event `sent`: a number of entries, and the first of them.
+#[derive(Deserialize, Serialize)]
+#[serde(untagged)]
+pub(crate) enum Noted {
+    Replaced { replaced: u64, replaced_paths: Vec<String> },
+    Skipped { skipped: u64, skipped_paths: Vec<String> },
+    Outdated { outdated: u64, outdated_paths: Vec<String> },
+    Extra { extra: u64, extra_paths: Vec<String> },
+    Missing { missing: u64, missing_paths: Vec<String> },
 }
 
 /// The field of `fetch` that counts the entries which the sharer has changed since.

@@ -25,6 +25,7 @@ use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::names::INCR;
 use crate::model::operation::Decision;
 use crate::model::output::{Answer, Output, Style};
+use crate::model::replies::ring::{Counter, Sequence, Unjoined};
 use crate::model::tables::RING_SET;
 use crate::node::dictionary::{Conditional, Dictionary, Item, Reply, SharedLocks};
 use crate::node::render::{Replicas, absent, duration, on, read, written};
@@ -56,7 +57,7 @@ impl ChordNode {
     pub(super) async fn get_signed(&self, author: NodeId, name: &[u8]) -> Answer {
         let signed = self.socket.get_signed(author, name).await.map_err(|it| self.refused(it))?;
         let (sequence, value) = signed.map(|it| (it.sequence, it.value)).unzip();
-        let output = read(on("get_signed", name).field("sequence", sequence), value.as_ref());
+        let output = read(on("get_signed", name).with(Sequence { sequence }), value.as_ref());
         Ok(match sequence {
             Some(sequence) => output.line([done(&format!("sequence number {sequence}"))]),
             None => output,
@@ -77,7 +78,7 @@ impl ChordNode {
 
     pub(super) async fn unjoin(&self) -> Answer {
         let lost = self.socket.unjoin().await.map_err(classify)?;
-        let output = Output::reply("unjoin").field("lost", lost);
+        let output = Output::reply("unjoin").with(Unjoined { lost });
         if lost == 0 {
             self.set_member(false);
             return Ok(output.line([done("all records are handed over")]));
@@ -172,7 +173,7 @@ impl Dictionary for ChordNode {
                 let sum = self.socket.increment_with(&key, amount, options(write)?).await;
                 let sum = sum.map_err(|it| self.refused(it))?;
                 let output =
-                    on(INCR, &key).field("value", sum.value).field("replicas", sum.replicas);
+                    on(INCR, &key).with(Counter { value: sum.value, replicas: sum.replicas });
                 Ok(output.line([(Style::Plain, sum.value.to_string())]))
             }
             Command::SetDefault(key, default) => {

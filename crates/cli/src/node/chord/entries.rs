@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use rs2p_chord::{ChordError, Table};
-use serde_json::json;
 use tokio::time::timeout;
 
 use super::ChordNode;
 use crate::classify::classify;
 use crate::model::error::Error;
 use crate::model::output::Answer;
+use crate::model::replies::dictionary::Origin;
 use crate::node::dictionary;
 use crate::node::entries::Listing;
 
@@ -34,8 +34,8 @@ impl ChordNode {
                 break;
             }
             let Some(entry) = self.socket.entry(&key).await? else { continue };
-            let fields = json!({ "position": Table::HOME.position(&key).to_string() });
-            listing.push(key, &entry.value, entry.expiry, fields, None);
+            let origin = Origin::Ring { position: Table::HOME.position(&key).to_string() };
+            listing.push(key, &entry.value, entry.expiry, origin, None);
         }
         Ok(())
     }

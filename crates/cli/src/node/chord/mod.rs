@@ -32,6 +32,7 @@ use crate::model::error::Error;
 use crate::model::operation::{Operation, RingOperation};
 use crate::model::output::{Answer, Output, Style};
 use crate::model::parameter::Completes;
+use crate::model::replies::Warning;
 use crate::node::dictionary::Dictionary;
 use crate::node::layer::{Changes, Interest, Layer};
 use crate::node::listen::Listening;
@@ -176,7 +177,9 @@ impl Layer for ChordNode {
         if !self.creates_anew {
             return ready;
         }
-        ready.field("warning", SECOND_RING).line([(Style::Bad, format!("warning: {SECOND_RING}"))])
+        ready
+            .with(Warning { warning: SECOND_RING.to_owned() })
+            .line([(Style::Bad, format!("warning: {SECOND_RING}"))])
     }
 
     fn begun(&self) {

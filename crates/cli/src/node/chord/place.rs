@@ -4,12 +4,12 @@ use rs2p_base::NodeId;
 use rs2p_chord::{
     Chord, ChordStatus, Membership, NotServing, OtherRing, Partition, Path, distance,
 };
-use serde_json::{Value as Json, json};
 
 use super::ChordNode;
 use crate::classify::classify;
 use crate::model::error::Error;
 use crate::model::output::{Answer, Output, Span, Style, name, row};
+use crate::model::replies::ring::{Position, Route, Routes};
 use crate::model::replies::status as reply;
 use crate::node::render::{on, store_text};
 use crate::node::withheld;
@@ -20,18 +20,13 @@ pub(super) const REJOIN: &str =
 impl ChordNode {
     pub(super) async fn explain(&self, key: &[u8]) -> Answer {
         let paths = self.socket.explain(key).await.map_err(classify)?;
-        let list: Json = paths
-            .iter()
-            .map(|path| {
-                json!({
-                    "table": path.table.name(),
-                    "position": path.position.to_string(),
-                    "hops": path.hops.iter().map(ToString::to_string).collect::<Vec<_>>(),
-                    "addr": path.address.as_ref().map(ToString::to_string),
-                })
-            })
-            .collect();
-        let output = on("explain", key).field("paths", list);
+        let route = |path: &Path| Route {
+            table: path.table.name().to_owned(),
+            position: path.position.to_string(),
+            hops: ids(&path.hops),
+            addr: path.address.as_ref().map(ToString::to_string),
+        };
+        let output = on("explain", key).with(Routes { paths: paths.iter().map(route).collect() });
         Ok(paths.iter().fold(output, |output, path| output.line(self.way(path))))
     }
 
@@ -39,12 +34,13 @@ impl ChordNode {
         let status = self.socket.status().map_err(classify)?;
         let id = self.socket.id();
         let owned = share(&status, id);
-        let output = Output::reply("ring")
-            .field("position", self.socket.ring_position().to_string())
-            .field("membership", membership(status.membership))
-            .field("predecessor", status.predecessor.map(|id| id.to_string()))
-            .field("successors", ids(&status.successors))
-            .field("share", owned);
+        let output = Output::reply("ring").with(Position {
+            position: self.socket.ring_position().to_string(),
+            membership: membership(status.membership).to_owned(),
+            predecessor: status.predecessor.map(|id| id.to_string()),
+            successors: ids(&status.successors),
+            share: owned,
+        });
         let output = output.line(row("node", format!("{id}, at {}", percent(place(id)))));
         let output = output.line(row("ring", standing(&status)));
         if matches!(status.membership, Membership::Leeching | Membership::Joining) {

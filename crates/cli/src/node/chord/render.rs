@@ -4,12 +4,14 @@ use rs2p_chord::ChordEvent;
 
 use crate::model::key;
 use crate::model::output::{Output, Style};
+use crate::model::replies::data::OfKey;
+use crate::model::replies::events::Reason;
 
 /// The output for an event, if it has one.
 pub(super) fn event(event: &ChordEvent) -> Option<Output> {
     let of_key = |name: &str, key: &[u8], text: &str| {
         Output::event(name)
-            .field("key", key::to_json(key))
+            .with(OfKey(key))
             .line([(Style::Bold, key::to_word(key)), (Style::Faint, text.to_owned())])
     };
     match event {
@@ -18,7 +20,9 @@ pub(super) fn event(event: &ChordEvent) -> Option<Output> {
         ChordEvent::Unsubscribed { reason } => {
             let text = format!("new and deleted keys are not shown, because {reason}");
             Some(
-                Output::event("unsubscribed").field("reason", &**reason).line([(Style::Bad, text)]),
+                Output::event("unsubscribed")
+                    .with(Reason { reason: reason.to_string() })
+                    .line([(Style::Bad, text)]),
             )
         }
         ChordEvent::Joined => {

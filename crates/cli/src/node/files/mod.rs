@@ -10,13 +10,14 @@ use std::path::Path;
 
 use rs2p_files::{FetchError, Files, FilesEvent, FilesSocket, Held, Link, TemporaryNode};
 use rs2p_mesh::MeshSocket;
-use serde_json::{Value as Json, json};
 
 use crate::classify::{Classify as _, classify};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::{FetchMode, FileOperation, Sharing};
 use crate::model::output::{Answer, Output, Style, name};
-use crate::model::replies::files::SharedPaths;
+use crate::model::replies::events::Reason;
+use crate::model::replies::files::{OfPath, SharedFile, SharedFiles, SharedPaths};
+use crate::model::replies::mesh::OfPeer;
 use crate::streams::progress::Progress;
 use arguments::place;
 use progress_bar::{Hashing, StageProgress, Step};
@@ -103,14 +104,17 @@ impl FilesPart {
         let all = Vec::from_iter(
             self.socket()?.shared().map_err(classify)?.into_iter().flat_map(each_path),
         );
-        let to_json = |Held { link, path, size, files, .. }: &Held| {
-            let (link, path) = (link.to_string(), path.to_string_lossy());
-            json!({ "path": path, "size": size, "files": files, "link": link })
+        let listed = |held: &Held| SharedFile {
+            path: held.path.to_string_lossy().into_owned(),
+            size: held.size,
+            files: Some(held.files),
+            link: Some(held.link.to_string()),
+            magnet: None,
         };
         let paths = all.iter().map(|held| held.path.to_string_lossy().into_owned()).collect();
         let output = Output::reply("shared")
             .with(SharedPaths { paths })
-            .field("files", all.iter().map(to_json).collect::<Json>());
+            .with(SharedFiles { files: all.iter().map(listed).collect() });
         Ok(replies::listing(output, all.iter().map(|it| (&*it.path, it.size, it.link.to_string()))))
     }
 
@@ -185,17 +189,21 @@ pub(crate) fn event(event: &FilesEvent) -> Option<Output> {
             let (peer, path) = (peer.to_string(), path.to_string_lossy());
             let line =
                 [(Style::Good, "sent ".into()), (Style::Plain, format!("{path} to ")), name(&peer)];
-            let output = Output::event("sent").field("peer", peer).field("path", path).line(line);
-            Some(replies::with_paths(output, "missing", "without", missing))
+            let output = Output::event("sent")
+                .with(OfPeer { peer })
+                .with(OfPath { path: path.into_owned() })
+                .line(line);
+            Some(replies::with_paths(output, replies::MISSING, "without", missing))
         }
         FilesEvent::LeftOut { reason, .. } => {
-            let output = Output::event("left_out").field("reason", reason.to_string());
+            let output = Output::event("left_out").with(Reason { reason: reason.to_string() });
             Some(output.line([(Style::Bad, format!("not sent: {reason}"))]))
         }
         FilesEvent::Withdrawn { path, reason, .. } => {
             let text = format!("{} is no longer shared: {reason}", path.display());
-            let output = Output::event("withdrawn").field("path", path.to_string_lossy());
-            Some(output.field("reason", reason.to_string()).line([(Style::Bad, text)]))
+            let output = Output::event("withdrawn")
+                .with(OfPath { path: path.to_string_lossy().into_owned() });
+            Some(output.with(Reason { reason: reason.to_string() }).line([(Style::Bad, text)]))
         }
         _ => None,
     }

@@ -5,11 +5,12 @@ use std::fmt::Display;
 use std::path::Path;
 
 use rs2p_files::{Fetched, Paths, Shared};
-use serde_json::Value as Json;
 
 use crate::model::error::Error;
 use crate::model::output::{Answer, Output, Style};
-use crate::model::replies::files::{FetchedCopy, Mistakes, OUTDATED, PrivateShare};
+use crate::model::replies::files::{
+    Arrival, FetchedCopy, Mistakes, Noted, OfPath, PrivateShare, SkippedCounts, SkippedPaths,
+};
 use crate::node::render::bytes;
 
 /// The reply to a private `share` of `paths`.
@@ -38,8 +39,9 @@ pub(crate) fn shared(paths: &[String], shared: &Shared) -> Output {
         let first = shared.skipped.paths().find(|(_, it)| it.kind() == reason.kind());
         skipped.add(reason.kind(), count, first.map(|(path, _)| path), &reason);
     }
-    let paths: Json = shared.skipped.paths().map(|(path, _)| path.to_string_lossy()).collect();
-    let output = skipped.conclude(output.field("skipped_paths", paths), &Skipped::default());
+    let skipped_paths =
+        shared.skipped.paths().map(|(path, _)| path.to_string_lossy().into_owned()).collect();
+    let output = skipped.conclude(output.with(SkippedPaths { skipped_paths }), &Skipped::default());
     let failed = shared.skipped.paths().filter(|(_, it)| !ON_PURPOSE.contains(&it.kind()));
     failed.fold(output, |output, (path, _)| {
         output.line([(Style::Faint, format!("missing: {}", path.display()))])
@@ -52,7 +54,7 @@ pub(crate) fn unshared(path: &str, was_shared: bool, copies: &str) -> Answer {
         return Err(Error::failed(format!("{path} is not shared; `shared` lists what is")));
     }
     let text = format!("no longer shared; {copies}");
-    Ok(Output::reply("unshare").field("path", path).line([(Style::Faint, text)]))
+    Ok(Output::reply("unshare").with(OfPath { path: path.to_owned() }).line([(Style::Faint, text)]))
 }
 
 /// Adds the text of `shared`: paths, sizes and links.
@@ -88,9 +90,9 @@ pub(crate) fn fetched(path: &Path, size: u64, count: u64) -> Output {
 pub(super) fn received(copy: &Fetched) -> Output {
     let Fetched { path, size, files, received, renamed, missing, extra, .. } = copy;
     let output =
-        fetched(path, *size, *files).field("received", *received).field("renamed", *renamed);
+        fetched(path, *size, *files).with(Arrival { received: *received, renamed: *renamed });
     let output = with_notes(output, [&copy.replaced, &copy.skipped, &copy.outdated]);
-    let output = with_missing(with_paths(output, "extra", "only in this copy", extra), missing);
+    let output = with_missing(with_paths(output, EXTRA, "only in this copy", extra), missing);
     if *renamed == 0 {
         return output;
     }
@@ -110,10 +112,10 @@ pub(super) fn lacking(path: &Path, missing: &Paths, notes: [&Paths; 3]) -> Outpu
 
 /// Names the entries that a receiver should know about, although they fail no fetch.
 fn with_notes(output: Output, [replaced, skipped, outdated]: [&Paths; 3]) -> Output {
-    let output = with_paths(output, "replaced", "replaced", replaced);
+    let output = with_paths(output, REPLACED, "replaced", replaced);
     let output = with_paths(
         output,
-        "skipped",
+        SKIPPED,
         "not shared (a link that leads outside, or no ordinary file)",
         skipped,
     );
@@ -128,15 +130,14 @@ fn with_missing(output: Output, missing: &Paths) -> Output {
     let text = format!(
         "the copy lacks {count} of the entries, which have changed, or which the sharer had to leave out"
     );
-    with_paths(output, "missing", "missing", missing).incomplete(&text)
+    with_paths(output, MISSING, "missing", missing).incomplete(&text)
 }
 
-pub(super) fn with_paths(output: Output, field: &str, title: &str, paths: &Paths) -> Output {
+pub(super) fn with_paths(output: Output, note: Note, title: &str, paths: &Paths) -> Output {
     if paths.count == 0 {
         return output;
     }
-    let output =
-        output.field(field, paths.count).field(&format!("{field}_paths"), paths.first.clone());
+    let output = output.with(note(paths.count, paths.first.clone()));
     let more = Some(paths.count - paths.first.len() as u64).filter(|it| *it > 0);
     let lines = paths.first.iter().cloned().chain(more.map(|it| format!("{it} more")));
     lines.fold(output, |output, path| output.line([(Style::Faint, format!("{title}: {path}"))]))
@@ -181,8 +182,9 @@ impl Skipped {
 
     /// Adds the numbers, and a line for each kind that was not described before.
     pub(crate) fn describe(&self, output: Output, before: &Self) -> Output {
-        let kinds: Json = self.kinds.iter().map(|(kind, it)| (*kind, it.count)).collect();
-        let output = output.field("skipped", self.total).field("skipped_by", kinds);
+        let skipped_by =
+            self.kinds.iter().map(|(kind, it)| ((*kind).to_owned(), it.count)).collect();
+        let output = output.with(SkippedCounts { skipped: self.total, skipped_by });
         let new = self.kinds.iter().filter(|(kind, _)| !before.kinds.contains_key(*kind));
         new.fold(output, |output, (kind, Kind { count, name, reason })| {
             let entries = match (name, count) {
@@ -207,6 +209,15 @@ impl Skipped {
         }
     }
 }
+
+/// Names a number of entries, and the first of them.
+type Note = fn(u64, Vec<String>) -> Noted;
+
+const REPLACED: Note = |replaced, replaced_paths| Noted::Replaced { replaced, replaced_paths };
+const SKIPPED: Note = |skipped, skipped_paths| Noted::Skipped { skipped, skipped_paths };
+const OUTDATED: Note = |outdated, outdated_paths| Noted::Outdated { outdated, outdated_paths };
+const EXTRA: Note = |extra, extra_paths| Noted::Extra { extra, extra_paths };
+pub(super) const MISSING: Note = |missing, missing_paths| Noted::Missing { missing, missing_paths };
 
 /// The kinds of entries that no share contains.
 const ON_PURPOSE: [&str; 7] = [

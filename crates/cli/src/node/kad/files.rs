@@ -4,7 +4,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use rs2p_bytestag::{FetchError, Key, Magnet, ScanNote, ScanProgress, ScanRoot, Shared};
-use serde_json::{Value as Json, json};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::nodes::explained;
@@ -13,7 +12,8 @@ use crate::classify::classify;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::operation::{FetchMode, Sharing};
 use crate::model::output::{Answer, Output, Style};
-use crate::model::replies::files::{PublicShare, SharedPaths};
+use crate::model::replies::files::{PublicShare, SharedFile, SharedFiles, SharedPaths};
+use crate::model::replies::kad::Unpublished;
 use crate::node::files::arguments::{self, place};
 use crate::node::files::progress_bar::{Hashing, StageProgress, Step};
 use crate::node::files::replies::{self, Skipped, files};
@@ -73,7 +73,7 @@ impl KadNode {
         let event = Output::event("shared").with(&fields);
         progress.print(lines.into_iter().fold(event, Output::line)).await;
         let unpublished = self.publish(path, &shared, progress).await?;
-        let output = Output::reply("share").with(fields).field("unpublished", unpublished);
+        let output = Output::reply("share").with(fields).with(Unpublished { unpublished });
         let output = skipped(&shared.notes, shared.notes_left_out).conclude(output, &before);
         let line = match unpublished {
             0 => (Style::Good, "other nodes have a copy: this node can stop".to_owned()),
@@ -132,18 +132,17 @@ impl KadNode {
     pub(super) fn shared(&self) -> Answer {
         let roots = self.node.shared_roots();
         let all = self.node.shared();
-        let list: Json = all
-            .iter()
-            .map(|(file, magnet)| {
-                json!({
-                    "path": file.path().to_string_lossy(),
-                    "size": file.size(),
-                    "magnet": magnet.to_string(),
-                })
-            })
-            .collect();
+        let files = all.iter().map(|(file, magnet)| SharedFile {
+            path: file.path().to_string_lossy().into_owned(),
+            size: file.size(),
+            files: None,
+            link: None,
+            magnet: Some(magnet.to_string()),
+        });
         let paths = roots.iter().map(|path| path.to_string_lossy().into_owned()).collect();
-        let output = Output::reply("shared").with(SharedPaths { paths }).field("files", list);
+        let output = Output::reply("shared")
+            .with(SharedPaths { paths })
+            .with(SharedFiles { files: files.collect() });
         let all = all.iter().map(|(file, magnet)| (file.path(), file.size(), magnet.to_string()));
         Ok(replies::listing(output, all))
     }

@@ -28,6 +28,7 @@ use crate::model::operation::{FileOperation, KadOperation, Operation};
 use crate::model::output::{Answer, Output, Style, name};
 use crate::model::parameter::Completes;
 use crate::model::replies::OwnId;
+use crate::model::replies::events::Ready;
 use crate::node::files::arguments;
 use crate::node::layer::{self, Layer};
 use crate::node::listen::{KeptPort, dialable, is_loopback, warn_of_a_local_name};
@@ -149,7 +150,9 @@ impl Layer for KadNode {
 
     fn ready(&self) -> Output {
         let (id, listen) = (self.node.id().to_string(), self.node.address().to_string());
-        let ready = Output::event("ready").field("id", &*id).field("listen", &*listen).line([
+        let fields =
+            Ready { id: id.clone(), listen: listen.clone(), websocket: None, encryption: None };
+        let ready = Output::event("ready").with(fields).line([
             (Style::Plain, "node ".to_owned()),
             name(&id),
             (Style::Plain, " listens on ".to_owned()),

@@ -4,13 +4,14 @@ use std::io;
 
 use rs2p_base::{Endpoint, Time};
 use rs2p_bytestag::{Contact, DhtError, Key, PROTOCOL_VERSION};
-use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
 use super::KadNode;
 use crate::classify::classify;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Span, Style, row};
+use crate::model::replies::Backup;
+use crate::model::replies::kad::{Bucket, Joined, KnownNode, Nearest, Pong, RoutingTable};
 use crate::model::replies::status::{KadCounts, KadStatus, OtherVersion, Versions};
 use crate::node::files::arguments::place;
 use crate::node::render::bytes;
@@ -23,21 +24,20 @@ impl KadNode {
         let ms = (sent.elapsed().as_secs_f64() * 1e6).round() / 1e3;
         let id = contact.id.to_string();
         Ok(Output::reply("ping")
-            .field("id", &*id)
-            .field("ms", ms)
+            .with(Pong { id: id.clone(), ms })
             .line([(Style::Name, id), (Style::Plain, format!("  answers within {ms} ms"))]))
     }
 
     pub(super) async fn join(&self, addresses: Vec<Endpoint>) -> Answer {
         let contacts = self.node.join(addresses).await.map_err(classify)?;
         let text = format!("joined; {} known", nodes(contacts));
-        Ok(Output::reply("join").field("contacts", contacts).line([(Style::Good, text)]))
+        Ok(Output::reply("join").with(Joined { contacts }).line([(Style::Good, text)]))
     }
 
     pub(super) async fn find(&self, key: Key) -> Answer {
         let found = self.node.find(key).await.map_err(classify)?;
         let output =
-            Output::reply("find").field("nodes", found.nodes.iter().map(to_json).collect::<Json>());
+            Output::reply("find").with(Nearest { nodes: found.nodes.iter().map(listed).collect() });
         if found.nodes.is_empty() {
             return Ok(output.line([nobody()]));
         }
@@ -47,12 +47,10 @@ impl KadNode {
     pub(super) fn table(&self) -> Answer {
         let table = self.node.table().map_err(classify)?;
         let filled = || table.iter().enumerate().filter(|(_, nodes)| !nodes.is_empty());
-        let buckets: Json = filled()
-            .map(|(bucket, nodes)| {
-                json!({ "bucket": bucket, "nodes": nodes.iter().map(to_json).collect::<Json>() })
-            })
+        let buckets = filled()
+            .map(|(bucket, nodes)| Bucket { bucket, nodes: nodes.iter().map(listed).collect() })
             .collect();
-        let mut output = Output::reply("table").field("buckets", buckets);
+        let mut output = Output::reply("table").with(RoutingTable { buckets });
         for (bucket, nodes) in filled() {
             let bits = if bucket == 1 { "bit" } else { "bits" };
             let text = format!("bucket {bucket}: {bucket} {bits} in common with this node");
@@ -65,7 +63,7 @@ impl KadNode {
     pub(super) async fn backup(&self, path: &str) -> Answer {
         let size = self.node.backup(place(path)).await.map_err(classify)?;
         let text = format!("copied the store to {path}: {}", bytes(size));
-        let output = Output::reply("backup").field("path", path).field("size", size);
+        let output = Output::reply("backup").with(Backup { path: path.to_owned(), size });
         Ok(output.line([(Style::Good, text)]))
     }
 
@@ -188,8 +186,8 @@ async fn address(node: &Endpoint) -> Result<std::net::SocketAddr, Error> {
     ipv4.or(found.first()).copied().ok_or_else(|| failed(io::ErrorKind::NotFound.into()))
 }
 
-fn to_json(node: &Contact) -> Json {
-    json!({ "id": node.id.to_string(), "addr": node.address.to_string() })
+fn listed(node: &Contact) -> KnownNode {
+    KnownNode { id: node.id.to_string(), addr: node.address.to_string() }
 }
 
 fn line(node: &Contact) -> [Span; 2] {

@@ -4,28 +4,28 @@ use std::io::IsTerminal as _;
 use std::path::Path;
 
 use rs2p_bytestag::{SharePreview, ShareSummary};
-use serde_json::{Value as Json, json};
 
 use crate::config::options::NodeOptions;
 use crate::model::output::{Output, Style};
+use crate::model::replies::kad::{EarlierShare, PublicNode, UpcomingShare};
 use crate::node::files::replies::files;
 use crate::node::render::bytes;
 
 /// Adds to the event `ready` that the node is public, and what it shares from earlier runs.
 pub(super) fn at_start(ready: Output, shares: &[ShareSummary]) -> Output {
-    let to_json = |share: &ShareSummary| {
-        json!({
-            "path": share.path.to_string_lossy(),
-            "files": share.files,
-            "size": share.size,
-            "magnet": share.magnet.as_ref().map(ToString::to_string),
-            "lost": share.lost,
-        })
+    let listed = |share: &ShareSummary| EarlierShare {
+        path: share.path.to_string_lossy().into_owned(),
+        files: share.files,
+        size: share.size,
+        magnet: share.magnet.as_ref().map(ToString::to_string),
+        lost: share.lost,
     };
     let mut ready = ready
-        .field("public", true)
-        .field("notice", PUBLIC)
-        .field("shares", shares.iter().map(to_json).collect::<Json>())
+        .with(PublicNode {
+            public: true,
+            notice: PUBLIC.to_owned(),
+            shares: shares.iter().map(listed).collect(),
+        })
         .line([(Style::Bad, PUBLIC.to_owned())]);
     if !shares.is_empty() {
         let text = "still shared from an earlier run (`unshare PATH` ends that):";
@@ -56,11 +56,13 @@ pub(super) fn before_sharing(path: &str, preview: &SharePreview) -> Output {
     };
     let text = format!("{path}: {}, {}", files(found.paths.len() as u64), bytes(found.size));
     let mut output = Output::event("sharing")
-        .field("path", path)
-        .field("files", found.files)
-        .field("size", found.size)
-        .field("new", new.len())
-        .field("new_paths", new.iter().take(IN_JSON).map(|file| name(file)).collect::<Json>())
+        .with(UpcomingShare {
+            path: path.to_owned(),
+            files: found.files,
+            size: found.size,
+            new: new.len(),
+            new_paths: new.iter().take(IN_JSON).map(|file| name(file)).collect(),
+        })
         .line([(Style::Plain, text)]);
     for file in new.iter().take(IN_TEXT) {
         output = output.line([(Style::Plain, format!("  + {}", name(file)))]);

@@ -4,11 +4,15 @@ use rs2p_bytestag::{DhtEvent, PortMappingState, ValueId};
 
 use super::nodes::nodes;
 use crate::model::output::{Output, Style};
+use crate::model::replies::events::{DuplicateId, Reason};
+use crate::model::replies::kad::{
+    AddressChange, Forwarded, Isolated, Joined, OfValue, Publication, ValueSize,
+};
 
 /// The event that the node is in a network.
 pub(super) fn joined(contacts: usize) -> Output {
     let text = format!("in a network; {} known", nodes(contacts));
-    Output::event("joined").field("contacts", contacts).line([(Style::Good, text)])
+    Output::event("joined").with(Joined { contacts }).line([(Style::Good, text)])
 }
 
 /// Formats an event, if it is of interest. People see no line for each value that comes and
@@ -18,36 +22,47 @@ pub(super) fn event(event: &DhtEvent) -> Option<Output> {
         DhtEvent::Joined { result: Ok(contacts), .. } => Some(joined(*contacts)),
         DhtEvent::Isolated { tried } => {
             let text = "no other node answers; this node goes on trying".to_owned();
-            Some(Output::event("isolated").field("tried", *tried).line([(Style::Bad, text)]))
+            Some(
+                Output::event("isolated")
+                    .with(Isolated { tried: *tried })
+                    .line([(Style::Bad, text)]),
+            )
         }
         DhtEvent::SameId { address } => {
             let text = format!(
                 "another node runs under this node's id at {address}: was its store copied?"
             );
-            let output = Output::event("duplicate_id").field("addr", address.to_string());
+            let output =
+                Output::event("duplicate_id").with(DuplicateId { addr: Some(address.to_string()) });
             Some(output.line([(Style::Bad, text)]))
         }
         DhtEvent::AddressChanged { before, address } => {
             let text =
                 format!("other nodes see this node at {address} now, and before at {before}");
-            let output = Output::event("address_changed").field("before", before.to_string());
-            Some(output.field("addr", address.to_string()).line([(Style::Plain, text)]))
+            let output = Output::event("address_changed")
+                .with(AddressChange { before: before.to_string(), addr: address.to_string() });
+            Some(output.line([(Style::Plain, text)]))
         }
-        DhtEvent::Published { id, result: Ok(copies), .. } => Some(
-            of("published", id)
-                .field("stored", copies.stored)
-                .field("had", copies.had)
-                .field("refused", copies.refused)
-                .field("silent", copies.silent),
-        ),
+        DhtEvent::Published { id, result: Ok(copies), .. } => {
+            Some(of("published", id).with(Publication {
+                stored: copies.stored,
+                had: copies.had,
+                refused: copies.refused,
+                silent: copies.silent,
+            }))
+        }
         DhtEvent::Published { id, result: Err(error), .. } => {
-            Some(of("unpublished", id).field("reason", error.to_string()))
+            Some(of("unpublished", id).with(Reason { reason: error.to_string() }))
         }
-        DhtEvent::Stored { id, size } => Some(of("stored", id).field("size", *size)),
+        DhtEvent::Stored { id, size } => Some(of("stored", id).with(ValueSize { size: *size })),
         DhtEvent::Expired { id } => Some(of("expired", id)),
         DhtEvent::Failing { id, reason } => {
             let text = format!("{id} cannot be read or written: {reason}");
-            Some(of("failing", id).field("reason", &**reason).line([(Style::Bad, text)]))
+            Some(
+                of("failing", id)
+                    .with(Reason { reason: reason.to_string() })
+                    .line([(Style::Bad, text)]),
+            )
         }
         _ => None,
     }
@@ -62,12 +77,13 @@ pub(super) fn forwarding(state: &PortMappingState) -> Option<Output> {
                 Some(outside) => format!("the router forwards {outside} to this node"),
                 None => format!("the router forwards port {} to this node", mapped.port),
             };
-            let output = Output::event("forwarded").field("port", mapped.port);
-            Some(output.field("external", outside).line([(Style::Good, text)]))
+            let output =
+                Output::event("forwarded").with(Forwarded { port: mapped.port, external: outside });
+            Some(output.line([(Style::Good, text)]))
         }
         PortMappingState::Failed(error) => {
             let text = format!("no UDP port is forwarded: {error}");
-            let output = Output::event("unforwarded").field("reason", error.to_string());
+            let output = Output::event("unforwarded").with(Reason { reason: error.to_string() });
             Some(output.line([(Style::Bad, text)]))
         }
         _ => None,
@@ -75,5 +91,9 @@ pub(super) fn forwarding(state: &PortMappingState) -> Option<Output> {
 }
 
 fn of(name: &str, id: &ValueId) -> Output {
-    Output::event(name).field("key", id.key.to_string()).field("index", id.index.to_string())
+    Output::event(name).with(of_value(id))
+}
+
+pub(super) fn of_value(id: &ValueId) -> OfValue {
+    OfValue { key: id.key.to_string(), index: id.index.to_string() }
 }

@@ -4,14 +4,16 @@ use std::io::Read as _;
 
 use bytes::Bytes;
 use rs2p_bytestag::{Copies, DhtError, Key, MAX_VALUE, PutError, ValueId};
-use serde_json::{Value as Json, json};
 
 use super::KadNode;
 use super::nodes::{explained, nodes};
+use super::render::of_value;
 use crate::classify::classify;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Style};
 use crate::model::replies::Published;
+use crate::model::replies::data::WithValue;
+use crate::model::replies::kad::{FoundValue, FoundValues, StoredValues, ValueSize};
 use crate::node::render::bytes;
 
 impl KadNode {
@@ -54,24 +56,22 @@ impl KadNode {
     pub(super) async fn get(&self, key: Key, index: Option<Key>) -> Answer {
         let got = self.node.get(key, index).await.map_err(explained)?;
         let output = Output::reply("get")
-            .field("key", got.id.key.to_string())
-            .field("index", got.id.index.to_string())
-            .field("size", got.value.len())
-            .field("value", json!({ "bin": hex::encode(&got.value) }));
+            .with(of_value(&got.id))
+            .with(ValueSize { size: got.value.len() as u64 })
+            .with(WithValue(&got.value[..].into()));
         Ok(shown(output, &got.value))
     }
 
     pub(super) async fn values(&self, key: Option<Key>) -> Answer {
         let Some(key) = key else { return self.values_here() };
         let found = self.node.find_value(key, None).await.map_err(explained)?;
-        let list: Json = found
-            .values
-            .iter()
-            .map(|(entry, count)| {
-                json!({ "index": entry.id.index.to_string(), "size": entry.size, "nodes": count })
-            })
-            .collect();
-        let output = Output::reply("values").field("key", key.to_string()).field("values", list);
+        let values = found.values.iter().map(|(entry, count)| FoundValue {
+            index: entry.id.index.to_string(),
+            size: entry.size,
+            nodes: *count,
+        });
+        let output = Output::reply("values")
+            .with(FoundValues { key: key.to_string(), values: values.collect() });
         if found.values.is_empty() {
             let text = format!("none: {} were asked", nodes(found.asked));
             return Ok(output.line([(Style::Faint, text)]));
@@ -91,11 +91,8 @@ impl KadNode {
             (some, all.count())
         };
         let (values, more) = self.node.machine().call(here).map_err(classify)?;
-        let list: Json = values
-            .iter()
-            .map(|id| json!({ "key": id.key.to_string(), "index": id.index.to_string() }))
-            .collect();
-        let mut output = Output::reply("values").field("values", list).field("more", more);
+        let mut output = Output::reply("values")
+            .with(StoredValues { values: values.iter().map(of_value).collect(), more });
         for id in &values {
             let index = if id.key == id.index { String::new() } else { format!("  {}", id.index) };
             output = output.line([(Style::Bold, id.key.to_string()), (Style::Plain, index)]);
@@ -114,10 +111,7 @@ impl KadNode {
             return Err(Error::new(ErrorKind::NotFound, text));
         }
         let text = "kept here no longer; other nodes keep it until it expires, a day at the most";
-        Ok(Output::reply("withdraw")
-            .field("key", id.key.to_string())
-            .field("index", id.index.to_string())
-            .line([(Style::Faint, text.to_owned())]))
+        Ok(Output::reply("withdraw").with(of_value(&id)).line([(Style::Faint, text.to_owned())]))
     }
 
     /// Keys of values that are here, to be completed to.

@@ -30,6 +30,8 @@ use crate::model::operation::{MeshOperation, Operation};
 use crate::model::output::{Answer, Output, Style, name, row};
 use crate::model::parameter::Completes;
 use crate::model::replies::OwnId;
+use crate::model::replies::events::{DuplicateId, Ready};
+use crate::model::replies::mesh::{Bootstrapped, OfPeer, Reconnected, Sent};
 use crate::model::replies::nodes::{Peer, PeerList};
 use crate::model::replies::status::Status;
 use crate::node::files::{self, FilesPart};
@@ -142,11 +144,12 @@ impl MeshPart {
     pub(crate) fn ready(&self) -> Output {
         let (id, listen) = (self.socket.id().to_string(), self.listen());
         let websocket = self.websocket();
-        let output = Output::event("ready")
-            .field("id", &*id)
-            .field("listen", &*listen)
-            .field("websocket", &*websocket)
-            .field("encryption", self.encryption);
+        let output = Output::event("ready").with(Ready {
+            id: id.clone(),
+            listen: listen.clone(),
+            websocket: Some(websocket.clone()),
+            encryption: Some(self.encryption.to_owned()),
+        });
         let over = if websocket.is_empty() { websocket } else { format!(" and ws://{websocket}") };
         output.line([
             (Style::Plain, "node ".to_owned()),
@@ -201,7 +204,7 @@ impl MeshPart {
                         .await
                         .map_err(classify)?;
                     Ok(Output::reply("send_to")
-                        .field("id", id.to_string())
+                        .with(Sent { id: id.to_string() })
                         .line([(Style::Faint, "sent".to_owned())]))
                 }
                 MeshOperation::Disconnect(peer) => self.disconnect(&peer),
@@ -316,7 +319,7 @@ impl MeshPart {
     async fn connect(&self, to: &Endpoint) -> Answer {
         let peer = self.socket.connect(to.clone()).await;
         let peer = peer.map_err(|error| connect_error(to, &error, self.network))?;
-        Ok(Output::reply("connect").field("peer", peer.to_string()).line([
+        Ok(Output::reply("connect").with(OfPeer { peer: peer.to_string() }).line([
             (Style::Good, "connected".to_owned()),
             (Style::Plain, format!(" to {to}, which is ")),
             name(&peer.to_string()),
@@ -343,7 +346,7 @@ impl MeshPart {
                 format!("{found} others of this network found, connected to {connected} of them")
             }
         };
-        let output = Output::reply("bootstrap").field("found", found).field("connected", connected);
+        let output = Output::reply("bootstrap").with(Bootstrapped { found, connected });
         Ok((output.line([(Style::Faint, text)]), found))
     }
 
@@ -379,7 +382,7 @@ impl MeshPart {
         let last =
             last.ok_or_else(|| Error::failed("no message has come yet that could be answered"))?;
         let id = self.socket.reply(&last, packets).await.map_err(classify)?;
-        let output = Output::reply("reply").field("id", id.to_string());
+        let output = Output::reply("reply").with(Sent { id: id.to_string() });
         let to = String::from_utf8_lossy(last.sender()).into_owned();
         Ok(output.line([(Style::Faint, "answered ".to_owned()), name(&to)]))
     }
@@ -401,7 +404,7 @@ impl MeshPart {
             }
         };
         self.socket.disconnect(peer).map_err(classify)?;
-        let output = Output::reply("disconnect").field("peer", peer.to_string());
+        let output = Output::reply("disconnect").with(OfPeer { peer: peer.to_string() });
         Ok(output.line([(Style::Faint, "disconnected ".to_owned()), name(&peer.to_string())]))
     }
 
@@ -459,7 +462,7 @@ impl MeshPart {
                     return None;
                 }
                 let id = peer.id.to_string();
-                Some(Output::event("connect").field("peer", &*id).line([
+                Some(Output::event("connect").with(OfPeer { peer: id.clone() }).line([
                     (Style::Good, "+ ".to_owned()),
                     name(&id),
                     (Style::Faint, format!("  {}", place(peer))),
@@ -468,7 +471,7 @@ impl MeshPart {
             MeshEvent::Disconnected { peer, reason } => {
                 self.memory().connected.remove(peer);
                 let id = peer.to_string();
-                Some(Output::event("disconnect").field("peer", &*id).line([
+                Some(Output::event("disconnect").with(OfPeer { peer: id.clone() }).line([
                     (Style::Bad, "- ".to_owned()),
                     name(&id),
                     (Style::Faint, format!("  {reason}")),
@@ -488,7 +491,7 @@ impl MeshPart {
                     "another node{place} runs with this node's id: was its folder copied? Give one \
                      of them a new one"
                 );
-                let event = Output::event("duplicate_id").field("addr", address);
+                let event = Output::event("duplicate_id").with(DuplicateId { addr: address });
                 Some(event.line([(Style::Bad, text)]))
             }
             // People read it in the log.
@@ -502,7 +505,8 @@ impl MeshPart {
             }
             MeshEvent::Reconnected { after } => {
                 let text = format!("connected again after {} s", after.as_secs());
-                let event = Output::event("reconnected").field("after", after.as_secs());
+                let event =
+                    Output::event("reconnected").with(Reconnected { after: after.as_secs() });
                 Some(event.line([(Style::Good, text)]))
             }
             MeshEvent::Message(received) => {

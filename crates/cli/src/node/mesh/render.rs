@@ -6,10 +6,12 @@ use rs2p_wire::{MainFlag, Value};
 use crate::model::export::with_exact;
 use crate::model::json;
 use crate::model::output::{Output, Style, name};
+use crate::model::replies::data::Packets;
+use crate::model::replies::mesh::{MessageRoute, MessageSender, Sent};
 
 pub(super) fn sent(command: &str, Receipt { id, peers, skipped }: Receipt) -> Output {
     let peers = if peers == 1 { "1 peer".to_owned() } else { format!("{peers} peers") };
-    let output = Output::reply(command).field("id", id.to_string());
+    let output = Output::reply(command).with(Sent { id: id.to_string() });
     if skipped > 0 {
         return output
             .incomplete(&format!("sent to {peers}, not to {skipped} that read too slowly"));
@@ -21,12 +23,13 @@ pub(super) fn message(received: &Received) -> Output {
     let packets = received.packets();
     let sender = String::from_utf8_lossy(received.sender()).into_owned();
     let output = Output::event("message")
-        .field("sender", &*sender)
-        .field("time", received.time())
-        .field("packets", json::from_values(&packets))
-        .field("id", received.id().to_string())
-        .field("flag", received.sub_flag().map(u64::from))
-        .field("via", received.neighbour().to_string());
+        .with(MessageSender { sender: sender.clone(), time: received.time() })
+        .with(Packets(&packets))
+        .with(MessageRoute {
+            id: received.id().to_string(),
+            flag: received.sub_flag().map(u64::from),
+            via: received.neighbour().to_string(),
+        });
     let output = with_exact(output, &packets);
     let text = |packet: &Value| match packet {
         Value::String(text) => String::from_utf8_lossy(text.as_bytes()).into_owned(),

@@ -8,7 +8,6 @@ use futures_util::FutureExt as _;
 use rs2p_base::Time;
 use rs2p_sync::{Gap, Replica, SyncError, WriteError, WriteOptions};
 use rs2p_wire::{Limits, RawValue, Value};
-use serde_json::Value as Json;
 
 use super::render::{seconds, time};
 use super::{SyncNode, replicas};
@@ -18,10 +17,12 @@ use crate::cost;
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::{Condition, etag};
 use crate::model::error::{Cause, Error, ErrorKind};
+use crate::model::key;
 use crate::model::output::{Answer, Output, row};
+use crate::model::replies::data::WithValue;
+use crate::model::replies::dictionary::Metadata;
 use crate::model::replies::status::{Status, SyncCounts, SyncStatus};
 use crate::model::values::Lease;
-use crate::model::{json, key};
 use crate::node::dictionary::{Conditional, Dictionary, Item, Reply};
 use crate::node::render::{
     Replicas, absent, duration, no_such_key, on, remark, store_text, value_text,
@@ -44,12 +45,14 @@ impl SyncNode {
         let entry = self.socket.entry(key).map_err(classify)?;
         let (value, meta) = entry.map(|entry| (entry.value, entry.meta)).unzip();
         let lease_end = meta.as_ref().and_then(|meta| meta.lease_end);
-        let output = on("entry", key)
-            .field("value", value.as_ref().map_or(Json::Null, json::from_value))
-            .field("owner", meta.as_ref().map(|meta| meta.owner.to_string()))
-            .field("timestamp", meta.as_ref().map(|meta| meta.timestamp))
-            .field("lease_end", lease_end.map(Time::as_secs))
-            .field("expiry", meta.as_ref().and_then(|meta| meta.expiry).map(Time::as_secs));
+        let output = on("entry", key).with(WithValue(value.as_ref().unwrap_or(&Value::Nil))).with(
+            Metadata {
+                owner: meta.as_ref().map(|meta| meta.owner.to_string()),
+                timestamp: meta.as_ref().map(|meta| meta.timestamp),
+                lease_end: lease_end.map(Time::as_secs),
+                expiry: meta.as_ref().and_then(|meta| meta.expiry).map(Time::as_secs),
+            },
+        );
         let (Some(value), Some(meta)) = (value, meta) else {
             return Ok(output.line([no_such_key()]).fails(ErrorKind::NotFound));
         };

@@ -1,12 +1,12 @@
 //! The command `entries` of a replicated dictionary.
 
 use rs2p_base::Time;
-use serde_json::json;
 
 use super::SyncNode;
 use super::render::seconds;
 use crate::classify::classify;
 use crate::model::output::{Answer, name};
+use crate::model::replies::dictionary::Origin;
 use crate::node::dictionary;
 use crate::node::entries::{Listing, MAX_KEYS};
 use crate::node::render::duration;
@@ -25,8 +25,8 @@ impl SyncNode {
             let lease = end.filter(|end| *end > now).map(|end| {
                 format!("leased to {} for {}", name(&owner).1, duration(seconds(end, now)))
             });
-            let fields = json!({ "owner": owner, "lease_end": end.map(Time::as_secs) });
-            listing.push(key, &entry.value, entry.meta.expiry, fields, lease);
+            let origin = Origin::Replica { owner, lease_end: end.map(Time::as_secs) };
+            listing.push(key, &entry.value, entry.meta.expiry, origin, lease);
         }
         Ok(listing.finish(gap))
     }

@@ -7,6 +7,8 @@ use rs2p_sync::SyncEvent;
 
 use crate::model::export::with_exact;
 use crate::model::output::{Output, Style, name};
+use crate::model::replies::data::{OfKey, WithValue};
+use crate::model::replies::events::{WithheldCount, Writer};
 use crate::model::{json, key};
 use crate::node::render::deleted;
 
@@ -18,10 +20,9 @@ pub(super) fn event(event: &SyncEvent, me: NodeId) -> Option<Output> {
             let owner = meta.owner.to_string();
             let decoded = value.to_value();
             let output = with_exact(Output::event("update"), [&decoded])
-                .field("key", key::to_json(key))
-                .field("value", json::from_value(&decoded))
-                .field("owner", &*owner)
-                .field("timestamp", meta.timestamp);
+                .with(OfKey(key))
+                .with(WithValue(&decoded))
+                .with(Writer { owner: owner.clone(), timestamp: meta.timestamp });
             if meta.owner.node_id() == Some(me) {
                 return Some(output);
             }
@@ -35,7 +36,9 @@ pub(super) fn event(event: &SyncEvent, me: NodeId) -> Option<Output> {
         }
         SyncEvent::Delete { key, .. } => Some(deleted(key)),
         // People read it in the log.
-        SyncEvent::Withheld { keys } => Some(Output::event("withheld").field("keys", *keys)),
+        SyncEvent::Withheld { keys } => {
+            Some(Output::event("withheld").with(WithheldCount { keys: *keys }))
+        }
         _ => None,
     }
 }

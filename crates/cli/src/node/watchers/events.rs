@@ -92,7 +92,9 @@ mod tests {
         let events = Events { max_cost: 120_000, ..Events::new() };
         let subscriber = events.subscribe();
         for name in ["a", "b", "c"] {
-            events.send(&Output::event(name).field("value", "x".repeat(10_000)));
+            events.send(
+                &Output::event(name).with(serde_json::json!({ "value": "x".repeat(10_000) })),
+            );
         }
         drop(events);
         let names: Vec<_> = subscriber.map(|it| it.get("event").unwrap().clone()).collect().await;

@@ -18,6 +18,7 @@ use crate::model::error::{Error, ErrorKind, Outcome};
 use crate::model::help;
 use crate::model::names::{END, HOLD, KEEP, LOCK_ACQUIRE};
 use crate::model::output::Output;
+use crate::model::replies::Warning;
 use crate::model::spec::Right;
 use crate::model::stream::{self, Stream};
 use crate::model::tables::by_url;
@@ -158,7 +159,7 @@ async fn execute(
         Progress::unreported()
     };
     let warned =
-        |output| warning.into_iter().fold(output, |it: Output, text| it.field("warning", text));
+        |output: Output| output.with(warning.map(|text| Warning { warning: text.to_owned() }));
     let output = match connection.host.execute(command, &progress).await? {
         Reply::Value(key, Some(Value::Binary(bytes)), share) => {
             return Ok(Frame::with_bytes(id, warned(on("get", &key).holding(share)), bytes));

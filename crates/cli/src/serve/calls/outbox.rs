@@ -7,6 +7,7 @@ use rs2p_base::net::fit_memory;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
+use crate::model::calls::{Attachment, Total};
 use crate::model::json;
 use crate::model::output::{Output, Reservation};
 
@@ -35,15 +36,14 @@ impl Frame {
             output.take("value");
             return Self::with_bytes(call, output, value);
         }
-        // Events of progress have a field of this name, which would announce a value.
-        if let Some(total) = output.take(BYTES) {
-            output = output.field("bytes_total", total);
+        if let Some(bytes_total) = output.take("bytes").and_then(|total| total.as_u64()) {
+            output = output.with(Total { bytes_total });
         }
         Self::new(call, output, Vec::new())
     }
 
     pub(super) fn with_bytes(call: u64, output: Output, value: Vec<u8>) -> Self {
-        Self::new(call, output.field(BYTES, value.len()), value)
+        Self::new(call, output.with(Attachment { bytes: value.len() }), value)
     }
 
     /// The last line of a call keeps its place, so that clients that do not read stay within the limit.
@@ -122,8 +122,6 @@ async fn write(
     writer.write_all(&short).await?;
     writer.flush().await
 }
-
-const BYTES: &str = "bytes";
 
 /// Bytes that may wait to be written.
 const ROOM: usize = 256 << 10;

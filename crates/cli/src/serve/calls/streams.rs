@@ -15,12 +15,12 @@ use super::outbox::Frame;
 use crate::classify::classify;
 use crate::model::calls::End;
 use crate::model::error::{Error, ErrorKind, Outcome};
-use crate::model::key;
 use crate::model::names::{
     HOLD, KEEP, KEY_LOST, KEY_RENEWED, LOCK_LOST, LOCK_RENEWED, WATCH, WATCH_MESSAGES,
 };
 use crate::model::output::Output;
 use crate::model::replies::Grant;
+use crate::model::replies::data::OfKey;
 use crate::model::stream::{Claim, Hold, Stream, Subject};
 use crate::node::grants::{Held, Id};
 use crate::node::host::Host;
@@ -137,7 +137,7 @@ impl<'a> Open<'a> {
     }
 
     async fn step(&mut self, host: &Host) -> Step {
-        let event = |name, key| Output::event(name).field("key", key::to_json(key));
+        let event = |name, key| Output::event(name).with(OfKey(key));
         match self {
             Self::Watch(events) => match events.next().await {
                 Some(event) if event.is("missed") && event.get("reason").is_some() => {

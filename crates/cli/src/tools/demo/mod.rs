@@ -5,6 +5,7 @@
 mod cluster;
 mod process;
 mod prompt;
+mod replies;
 
 use std::ffi::OsString;
 

@@ -3,12 +3,13 @@
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
-use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{Cluster, name};
+use super::replies::{Access, Ended, Listed, Roster, Settled};
 use super::{Kind, Options};
 use crate::model::error::{Error, ErrorKind};
+use crate::model::help::listed;
 use crate::model::line::words_of;
 use crate::model::output::{Answer, Output, Style};
 use crate::model::parameter::{Parameter, word};
@@ -162,7 +163,7 @@ impl Demo<'_> {
             if let Some((index, reason)) = self.cluster.take_ended() {
                 self.changed = Some(Instant::now());
                 let event =
-                    Output::event("ended").field("node", index + 1).field("reason", &*reason);
+                    Output::event("ended").with(Ended { node: index + 1, reason: reason.clone() });
                 return self.change(event.line([(Style::Bad, reason)]), before.as_deref());
             }
             if let Some(changed) = self.changed
@@ -172,8 +173,7 @@ impl Demo<'_> {
                 let (count, seconds) =
                     (self.cluster.running().count(), changed.elapsed().as_secs_f64());
                 let text = format!("settled after {seconds:.1} s: {} ready", nodes(count));
-                let event =
-                    Output::event("settled").field("running", count).field("seconds", seconds);
+                let event = Output::event("settled").with(Settled { running: count, seconds });
                 return event.line([(Style::Good, text)]);
             }
         }
@@ -189,11 +189,11 @@ impl Demo<'_> {
 
     /// The nodes, the dashboard, and the commands to try.
     fn overview(&self, output: Output) -> Output {
-        let mut output = self
-            .fields(output)
-            .field("token_file", self.cluster.token_file().to_string_lossy())
-            .field("key_file", self.cluster.key_file().to_string_lossy())
-            .field("commands", self.commands());
+        let mut output = self.fields(output).with(Access {
+            token_file: self.cluster.token_file().to_string_lossy().into_owned(),
+            key_file: self.cluster.key_file().to_string_lossy().into_owned(),
+            commands: self.commands(),
+        });
         for (index, node) in self.cluster.nodes.iter().enumerate() {
             output = output.line([
                 (Style::Bold, format!("{:8}", name(index))),
@@ -229,18 +229,16 @@ impl Demo<'_> {
     }
 
     fn fields(&self, output: Output) -> Output {
-        let nodes = self.cluster.nodes.iter().enumerate().map(|(index, node)| {
-            json!({
-                "node": index + 1,
-                "name": name(index),
-                "id": node.id,
-                "pid": node.process.as_ref().map(|process| process.id()),
-                "addr": node.address,
-                "http": node.url,
-                "running": node.process.is_some(),
-            })
+        let nodes = self.cluster.nodes.iter().enumerate().map(|(index, node)| Listed {
+            node: index + 1,
+            name: name(index),
+            id: node.id.clone(),
+            pid: node.process.as_ref().map(|process| process.id()),
+            addr: node.address.clone(),
+            http: node.url.clone(),
+            running: node.process.is_some(),
         });
-        output.field("dashboard", self.dashboard()).field("nodes", nodes.collect::<Json>())
+        output.with(Roster { dashboard: self.dashboard(), nodes: nodes.collect() })
     }
 
     fn dashboard(&self) -> Option<String> {
@@ -260,10 +258,7 @@ impl Demo<'_> {
 }
 
 fn help() -> Output {
-    let list = COMMANDS
-        .iter()
-        .map(|it| json!({ "command": it.name, "usage": it.usage(), "help": it.help }));
-    let output = Output::reply("help").field("commands", list.collect::<Json>());
+    let output = listed(COMMANDS);
     let line = |it: &CommandSpec| {
         [(Style::Bold, format!("{:20}", it.usage())), (Style::Plain, it.help.to_owned())]
     };
