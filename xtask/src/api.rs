@@ -30,7 +30,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let mut packages: Vec<_> = workspace.facade().into_iter().chain(workspace.layers()).collect();
-    packages.retain(|package| package.name != TESTKIT);
+    packages.retain(|package| !INTERNAL.contains(&&*package.name));
     packages.retain(|package| package.targets.iter().any(|target| target.kind.ends_with("lib")));
     if let Some(name) = args.without.iter().find(|it| packages.iter().all(|p| &p.name != *it)) {
         return Err(format!("{name} is not a library crate of this workspace").into());
@@ -128,8 +128,8 @@ fn check(current: &Listing, without: &[String], root: &Path) -> Result<(), Box<d
     Ok(())
 }
 
-/// It is not published, and serves only our tests.
-const TESTKIT: &str = "rs2p-testkit";
+/// The libraries that serve only our tests and our program.
+const INTERNAL: [&str; 4] = ["rs2p-control", "rs2p-host", "rs2p-http", "rs2p-testkit"];
 const LISTINGS: &str = "xtask/api";
 const ACCEPTED: &str = "compatible.txt";
 const JSON_DIRECTORY: &str = "XTASK_RUSTDOC_JSON";

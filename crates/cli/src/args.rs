@@ -1,4 +1,4 @@
-//! The commands of `rs2p`. The options of a node are declared in [`crate::config::options`].
+//! The commands of `rs2p`. The options of a node are declared in [`rs2p_host::config::options`].
 
 mod groups;
 pub(crate) mod pages;
@@ -11,13 +11,13 @@ use std::path::PathBuf;
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use clap_complete::Shell;
 use rs2p_chord::Bootstrap;
+use rs2p_control::spec::CommandSpec;
+use rs2p_control::tables::commands_of;
+use rs2p_host::config::options::{ChordOptions, KadOptions, MeshOptions, SeedOptions, SyncOptions};
+use rs2p_host::config::url::name_or_url;
 
 use crate::client::prompt::Prompted;
 use crate::client::verbs::{Verb, hide_unusable};
-use crate::config::options::{ChordOptions, KadOptions, MeshOptions, SeedOptions, SyncOptions};
-use crate::config::url::name_or_url;
-use crate::model::spec::CommandSpec;
-use crate::model::tables::commands_of;
 use crate::tools::inspect::Inspect;
 use crate::tools::network::NetworkCommand;
 use crate::tools::{demo, doctor};

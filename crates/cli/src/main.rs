@@ -1,28 +1,19 @@
 //! `rs2p`: peer-to-peer nodes on the command line.
 //!
 //! Each module uses only those after it. [`args`] parses the command line. [`mod@run`] runs a node, and
-//! [`tools`] has the commands that need none. [`client`] commands a node of another process. [`http`]
-//! and [`serve`] turn requests and lines into commands, which [`node`] executes. [`config`] has options
-//! and their files, [`term`] the terminal, and [`model`] commands, replies and errors.
+//! [`tools`] has the commands that need none. [`client`] commands a node of another process, and [`term`]
+//! has the terminal. The node itself is in `rs2p-host`, its HTTP interface in `rs2p-http`, and its
+//! commands and replies are in `rs2p-control`.
 
 #![expect(clippy::print_stderr, reason = "a command talks to its user")]
-#![cfg_attr(not(feature = "http"), expect(dead_code, reason = "only the HTTP interface uses it"))]
 
 mod allocator;
 mod args;
-mod budget;
-mod classify;
 mod client;
-mod config;
-mod cost;
-#[cfg_attr(not(feature = "http"), path = "http/absent.rs")]
+#[cfg(not(feature = "http"))]
+#[path = "no_http.rs"]
 mod http;
-mod model;
-mod node;
 mod run;
-mod serve;
-mod start;
-mod streams;
 mod term;
 mod tools;
 
@@ -30,10 +21,15 @@ use std::env;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
+use rs2p_control::error::Error;
+use rs2p_control::output::printable;
+use rs2p_host::config::descriptors;
+use rs2p_host::start::layers;
+#[cfg(feature = "http")]
+use rs2p_http as http;
+
 use crate::args::{Cli, Command, pages, settings};
 use crate::client::verbs;
-use crate::model::error::Error;
-use crate::model::output::printable;
 use crate::term::stdout;
 use crate::tools::{demo, doctor, inspect, network, salvage};
 
@@ -65,14 +61,14 @@ fn run(Cli { node, of_demo, command }: Cli) -> Result<(), Error> {
     }
     // The command of `lock` would inherit the limit, and `select` fails above 1,024.
     if !matches!(command, Command::Node(verbs::Verb::Lock { .. })) {
-        config::descriptors::raise_limit();
+        descriptors::raise_limit();
     }
     match command {
-        Command::Mesh(options) => run::layers::mesh(&options),
-        Command::Sync(options) => run::layers::sync(&options),
-        Command::Chord(options) => run::layers::chord(&options),
-        Command::Kad(options) => run::layers::kad(&options),
-        Command::Seed(options) => run::layers::chord(&options.into()),
+        Command::Mesh(options) => run::run(layers::mesh(&options)?),
+        Command::Sync(options) => run::run(layers::sync(&options)?),
+        Command::Chord(options) => run::run(layers::chord(&options)?),
+        Command::Kad(options) => run::run(layers::kad(&options)?),
+        Command::Seed(options) => run::run(layers::chord(&options.into())?),
         Command::Demo(options) => demo::run(&options),
         Command::Node(verb) => verbs::run(verb, node),
         Command::Prompted(command) => verbs::run(verbs::Verb::Prompted(command), node),

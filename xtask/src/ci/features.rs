@@ -26,7 +26,7 @@ fn selections(features: &BTreeMap<String, Vec<String>>) -> Vec<String> {
         let is_repeated = name == "default" && enables.len() < 2;
         // Each selection with rs2p-nat compiles iroh again. That crate and the program are each
         // checked alone here, and together by the lints.
-        if !is_repeated && *enables != ["dep:rs2p-nat"] {
+        if !is_repeated && name != "nat" {
             selections.push(format!("--no-default-features --features {name}"));
         }
     }

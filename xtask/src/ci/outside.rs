@@ -12,7 +12,7 @@ use crate::test::cargo_test;
 use crate::tools;
 use crate::workspace::Workspace;
 
-const DASHBOARD: &str = "crates/cli/tests/dashboard";
+const DASHBOARD: &str = "crates/http/tests/dashboard";
 const NPM_INSTALL: &str = "ci --ignore-scripts --no-audit --no-fund";
 
 pub(super) fn deploy(workspace: &Workspace) -> Verdict {

@@ -57,8 +57,9 @@ impl User<'_> {
         self.run_program("crates", &["--path", &self.unpacked(program)])?;
 
         // The program has compiled the other libraries, except for `rs2p-nat`, which takes minutes.
-        let in_program =
-            |name: &str| program.dependencies.iter().any(|it| it.name == name && !it.dev);
+        let in_program = |name: &str| {
+            name == "rs2p-nat" || program.dependencies.iter().any(|it| it.name == name && !it.dev)
+        };
         let others =
             self.workspace.published().filter(|it| it.name != PROGRAM && !in_program(&it.name));
         let project = self.project("crates/libraries", "fn main() {}\n", others, version)?;

@@ -14,6 +14,7 @@
 //! - **portmap** knows no node, and needs tokio. mesh depends on it only with the feature `port-mapping`, and bytestag with `upnp`.
 //! - **nat** is no dependency of any default feature: its dependencies take longer to build than everything else.
 //!   `cargo xtask ci` compiles it, and `cargo xtask nat` tests it.
+//! - **control** depends on no layer and not on clap, so that a client of the program builds neither.
 //! - **The drivers** are interchangeable: no crate depends on their internals.
 
 use super::{Finding, line_of};
@@ -41,6 +42,24 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-scenarios", UNDER_TEST),
     ("rs2p", LAYERS),
     ("rs2p-benches", EVERYTHING),
+    ("rs2p-control", &["rs2p-machine"]),
+    (
+        "rs2p-host",
+        &[
+            "rs2p-wire",
+            "rs2p-base",
+            "rs2p-mesh",
+            "rs2p-sync",
+            "rs2p-chord",
+            "rs2p-files",
+            "rs2p-bytestag",
+            "rs2p-store",
+            "rs2p-members",
+            "rs2p-nat",
+            "rs2p-control",
+        ],
+    ),
+    ("rs2p-http", &["rs2p-wire", "rs2p-base", "rs2p-control", "rs2p-host"]),
     ("rs2p-cli", EVERYTHING),
     // Every command waits for its build, so it uses testkit without the scripted peers.
     ("xtask", &["rs2p-testkit"]),
@@ -88,12 +107,25 @@ const EVERYTHING: &[&str] = &[
     "rs2p-scenarios",
     "rs2p-members",
     "rs2p-nat",
+    "rs2p-control",
+    "rs2p-host",
+    "rs2p-http",
 ];
 
 /// Crates that may use tokio whatever their features. In all others it is optional and comes
 /// with one feature only: machines know no runtime.
-const RUN_ON_TOKIO: &[&str] =
-    &["rs2p", "rs2p-benches", "rs2p-cli", "rs2p-members", "rs2p-nat", "rs2p-portmap", "xtask"];
+const RUN_ON_TOKIO: &[&str] = &[
+    "rs2p",
+    "rs2p-benches",
+    "rs2p-cli",
+    "rs2p-control",
+    "rs2p-host",
+    "rs2p-http",
+    "rs2p-members",
+    "rs2p-nat",
+    "rs2p-portmap",
+    "xtask",
+];
 
 pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -235,6 +267,13 @@ mod tests {
         let mut ours = tree("xtask", "");
         ours.retain(|name| name.starts_with("rs2p"));
         assert_eq!(ours, ["rs2p-testkit"]);
+    }
+
+    #[test]
+    fn a_client_of_the_program_builds_no_layer_and_no_clap() {
+        let mut heavy = tree("rs2p-control", "");
+        heavy.retain(|name| name.starts_with("rs2p") || name.starts_with("clap") || name == "cc");
+        assert_eq!(heavy, ["rs2p-control", "rs2p-machine"]);
     }
 
     #[test]

@@ -19,6 +19,11 @@ const TREES: &[Tree] = &[
     ("crates/chord/src/", "crate::", CHORD),
     ("crates/cli/src/", "crate::", CLI),
     ("crates/cli/src/client/", "crate::client::", CLI_CLIENT),
+    ("crates/control/src/", "crate::", CONTROL),
+    ("crates/host/src/", "crate::", HOST),
+    ("crates/host/src/config/", "crate::config::", HOST_CONFIG),
+    ("crates/host/src/node/", "crate::node::", HOST_NODE),
+    ("crates/http/src/", "crate::", HTTP),
     ("crates/files/src/", "crate::", FILES),
     ("crates/mesh/src/", "crate::", MESH),
     ("crates/mesh/src/net/", "crate::net::", MESH_NET),
@@ -84,22 +89,61 @@ const CLI: Layers = &[
     &["args"],
     &["run", "tools"],
     &["client"],
-    &["http"],
-    &["serve"],
-    &["node"],
-    &["config"],
-    &["term"],
-    &["allocator", "model"],
+    &["allocator", "http", "no_http", "term"],
 ];
 
 const CLI_CLIENT: Layers = &[
     &["verbs"],
-    &["backup", "files", "health", "import", "keep", "lock", "prompt", "watch"],
-    &["attach", "export", "invocation", "temporary"],
-    &["ask", "call"],
-    &["target"],
+    &["backup"],
+    &["export", "files", "health", "import", "keep", "lock", "prompt", "watch"],
+    &["ask", "attach", "call", "invocation", "temporary"],
+    &["batches", "foreign", "pipes", "progress", "target", "value"],
+];
+
+const CONTROL: Layers = &[
+    &["help"],
+    &["connection", "tables"],
+    &["line", "stream"],
+    &["spec"],
+    &["command"],
+    &["export"],
+    &["operation", "output"],
+    &["arguments", "replies"],
+    &["calls", "key", "search"],
+    &["condition", "places", "words"],
+    &["error", "fields", "json", "names", "parameter", "presence", "values"],
+];
+
+const HOST: Layers =
+    &[&["serve", "start"], &["node"], &["config"], &["streams"], &["budget", "classify", "cost"]];
+
+const HOST_CONFIG: Layers = &[
+    &["network"],
+    &["options"],
+    &["http", "key_file"],
+    &["capacity", "descriptors", "home", "secret", "url", "values"],
+];
+
+const HOST_NODE: Layers = &[
+    &["watch"],
+    &["execute", "forward", "keep", "locks", "monitoring", "readiness", "sources"],
+    &["chord", "host", "kad", "sync"],
+    &["keys", "mesh", "watchers"],
+    &["layer", "listing", "transfer"],
+    &["dictionary", "entries", "files", "grants", "monitor", "withheld"],
+    &["calls", "limits", "listen", "operands", "render"],
+];
+
+const HTTP: Layers = &[
+    &["listener"],
     &["connection"],
-    &["batches", "foreign", "pipes", "progress", "search", "value"],
+    &["routes"],
+    &["client", "counters", "ttl"],
+    &["dashboard", "events", "kv", "locks", "metrics", "probes", "tunnel"],
+    &["api"],
+    &["body", "guard", "places", "query", "reload"],
+    &["caller", "reply", "tls"],
+    &["limit", "token", "trust", "x509"],
 ];
 
 const FILES: Layers = &[
@@ -277,8 +321,8 @@ mod tests {
 
     #[test]
     fn the_client_of_the_program_has_layers_of_its_own() {
-        let text = "use super::ask::finish;\nuse super::{search, value};\nuse crate::client::{pipes, verbs};";
-        let findings = check("crates/cli/src/client/connection.rs", text);
+        let text = "use super::ask::finish;\nuse super::{batches, value};\nuse crate::client::{pipes, verbs};";
+        let findings = check("crates/cli/src/client/call.rs", text);
         assert_eq!(findings.iter().map(|finding| finding.line).collect::<Vec<_>>(), [1, 3]);
     }
 

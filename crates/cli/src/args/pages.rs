@@ -4,9 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use clap_complete::Shell;
+use rs2p_control::error::Error;
 
 use crate::args;
-use crate::model::error::Error;
 
 /// Prints a completion script.
 pub(crate) fn completions(shell: Shell) -> Result<(), Error> {

@@ -2,16 +2,15 @@
 
 use std::io::{self, IsTerminal as _, Write as _};
 
+use rs2p_control::connection::{Connection, Protocol};
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::output::{Output, printable};
+use rs2p_control::tables::by_url;
 use serde_json::Value as Json;
 
 use super::progress::Bar;
 use super::target::Target;
-use crate::model::connection::{Connection, Protocol};
-use crate::model::error::{Error, ErrorKind};
-use crate::model::output::{Output, printable};
-use crate::model::tables::by_url;
-use crate::term::screen::shows_colours;
-use crate::term::stdout;
+use crate::term::stdout::{self, shows_colours};
 
 /// Runs a command and prints its answer: at a terminal for people, into a pipe the bare data.
 pub(super) async fn ask(target: &Target, words: &[String]) -> Result<(), Error> {

@@ -4,25 +4,26 @@ use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rs2p_control::connection::Connection;
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::line::words_of;
+use rs2p_control::names::{CANDIDATES, WATCH};
+use rs2p_control::output::Output;
+use rs2p_control::replies::Candidates;
+use rs2p_host::streams::input::{Input, Inputs};
+use rs2p_host::streams::printer::{Format, Printer};
 use tokio::sync::Mutex;
 
 use super::target::Target;
-use crate::model::connection::Connection;
-use crate::model::error::{Error, ErrorKind};
-use crate::model::line::words_of;
-use crate::model::names::{CANDIDATES, WATCH};
-use crate::model::output::Output;
-use crate::model::replies::Candidates;
-use crate::streams::input::{Input, Inputs};
-use crate::streams::printer::{Format, Printer};
 use crate::term::editor::{Editor, Terminal};
-use crate::term::screen::{self, shows_colours};
+use crate::term::screen;
 use crate::term::stdin::{is_interactive, read_input};
+use crate::term::stdout::shows_colours;
 
 /// Reads commands and prints answers and events until the input or the node ends.
 pub(super) async fn run(target: &Target) -> Result<(), Error> {
     let mut node = target.connect().await?;
-    let commands = crate::model::tables::commands_of(&node.layer);
+    let commands = rs2p_control::tables::commands_of(&node.layer);
     let (editor, above) =
         if !target.json && is_interactive() { Editor::open() } else { None }.unzip();
     let coloured = shows_colours(&io::stdout());
@@ -71,7 +72,7 @@ async fn converse(
     printer: &Printer,
     is_terminal: bool,
 ) -> Result<(), Error> {
-    let commands = crate::model::tables::commands_of(&node.layer);
+    let commands = rs2p_control::tables::commands_of(&node.layer);
     // The editor shows its prompt again once this is dropped.
     let mut waiting = None;
     let (mut unanswered, mut has_input, mut stops) = (0, true, false);

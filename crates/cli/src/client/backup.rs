@@ -4,19 +4,19 @@ use std::io::{self, IsTerminal as _, Write};
 use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use rs2p_control::connection::Connection;
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::names::BACKUP_STREAM;
+use rs2p_control::output::{Answer, Output};
+use rs2p_control::replies::{Backup, BackupPart, BackupSize};
+use rs2p_control::values::is_url;
+use rs2p_host::node::render::{bytes, remark};
+use rs2p_host::streams::signals::Signals;
 
 use super::ask::finish;
 use super::export::sync_directory;
 use super::target::Target;
 use super::value::path_word;
-use crate::model::connection::Connection;
-use crate::model::error::{Error, ErrorKind};
-use crate::model::names::BACKUP_STREAM;
-use crate::model::output::{Answer, Output};
-use crate::model::replies::{Backup, BackupPart, BackupSize};
-use crate::model::values::is_url;
-use crate::node::render::{bytes, remark};
-use crate::streams::signals::Signals;
 
 pub(super) async fn run(target: &Target, path: &Path) -> Result<(), Error> {
     let is_stdout = path == Path::new("-");

@@ -2,9 +2,9 @@
 
 use std::io::Read;
 
-use crate::model::export::Line;
-use crate::model::line::MAX_LINE;
-use crate::streams::text::Lines;
+use rs2p_control::export::Line;
+use rs2p_control::line::MAX_LINE;
+use rs2p_host::streams::text::Lines;
 
 /// The batches of a file. An error is the last item, and follows all records before it.
 pub(super) struct Batches<R> {

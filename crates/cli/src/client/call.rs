@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use rs2p_control::calls::{End, Failure, Request};
+use rs2p_control::connection::{Connection, Protocol};
+use rs2p_control::error::Error;
+use rs2p_control::names::END;
+use rs2p_control::output::Answer;
+use rs2p_control::words::Words;
 use tokio::time::{Instant, sleep};
 
 use super::target::Target;
-use crate::model::calls::{End, Failure, Request};
-use crate::model::connection::{Connection, Protocol};
-use crate::model::error::Error;
-use crate::model::names::END;
-use crate::model::output::Answer;
-use crate::model::words::Words;
 
 /// Makes a call that is safe to repeat, and returns its reply. With several URLs, `node` is replaced
 /// if it fails or is not ready. A refusal after `until` is final.

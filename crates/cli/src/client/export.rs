@@ -4,20 +4,20 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::path::Path;
 
+use rs2p_control::connection::Connection;
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::export::Line;
+use rs2p_control::names::{EXPORT_PAGE, FORCE};
+use rs2p_control::output::{Output, printable, printable_json};
+use rs2p_control::replies::ExportPage;
+use rs2p_host::config::secret::{Secret, is_in_use};
+use rs2p_host::node::render::{count_of_keys, remark};
+use rs2p_host::streams::signals::Signals;
 use serde::Serialize;
 
 use super::ask::report;
 use super::progress::meter;
 use super::target::Target;
-use crate::config::secret::{Secret, is_in_use};
-use crate::model::connection::Connection;
-use crate::model::error::{Error, ErrorKind};
-use crate::model::export::Line;
-use crate::model::names::{EXPORT_PAGE, FORCE};
-use crate::model::output::{Output, printable, printable_json};
-use crate::model::replies::ExportPage;
-use crate::node::render::{count_of_keys, remark};
-use crate::streams::signals::Signals;
 
 pub(super) async fn run(target: &Target, path: Option<&Path>, force: bool) -> Result<(), Error> {
     let mut node = target.connect().await?;

@@ -9,19 +9,19 @@ use std::io::{self, BufRead as _, Read as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::operation::{FetchMode, Sharing};
+use rs2p_control::output::Answer;
+use rs2p_control::places::Places;
+use rs2p_control::replies::files::OUTDATED;
 use rs2p_files::{Link, LinkError};
+use rs2p_host::node::files::{NO_PUBLIC_UPDATE, STAGED, arguments, fetch_directly, refuse_nested};
+use rs2p_host::streams::signals::Signals;
 
 use super::ask;
 use super::pipes::{self, is_dash};
 use super::target::Target;
 use super::temporary::{self, Request, TemporaryOptions};
-use crate::model::error::{Error, ErrorKind};
-use crate::model::operation::{FetchMode, Sharing};
-use crate::model::output::Answer;
-use crate::model::places::Places;
-use crate::model::replies::files::OUTDATED;
-use crate::node::files::{NO_PUBLIC_UPDATE, STAGED, arguments, fetch_directly, refuse_nested};
-use crate::streams::signals::Signals;
 
 // No doc comment: clap would show it as the description of the command.
 #[derive(Args, Clone, Debug)]

@@ -11,13 +11,13 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, Write as _};
 
+use rs2p_control::export::{Line, Record};
+use rs2p_control::key;
+use rs2p_control::line::MAX_LINE;
+use rs2p_host::streams::text::Decoded;
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use sha2::{Digest as _, Sha256};
 
-use crate::model::export::{Line, Record};
-use crate::model::key;
-use crate::model::line::MAX_LINE;
-use crate::streams::text::Decoded;
 use pages::{Page, Pages};
 use pair::{Number, Pair};
 

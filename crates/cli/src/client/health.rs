@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use rs2p_control::error::Error;
+use rs2p_control::output::Answer;
+use rs2p_control::replies::Readiness;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::ask;
 use super::target::Target;
-use crate::model::error::Error;
-use crate::model::output::Answer;
-use crate::model::replies::Readiness;
 
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub(crate) struct Options {

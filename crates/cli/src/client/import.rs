@@ -4,6 +4,14 @@ use std::fs::File;
 use std::io::{self, Read, Seek as _};
 use std::path::Path;
 
+use rs2p_control::connection::Connection;
+use rs2p_control::error::Error;
+use rs2p_control::export::Line;
+use rs2p_control::key;
+use rs2p_control::names::{DROP_EXPIRY, FORCE, IMPORT_LINES};
+use rs2p_control::output::{Output, printable};
+use rs2p_control::replies::ImportCounts;
+use rs2p_host::node::render::{count_of_keys, remark};
 use serde::Serialize;
 use tokio::sync::mpsc;
 
@@ -12,14 +20,6 @@ use super::batches::{Batch, Batches};
 use super::foreign;
 use super::progress::{Meter, meter};
 use super::target::Target;
-use crate::model::connection::Connection;
-use crate::model::error::Error;
-use crate::model::export::Line;
-use crate::model::key;
-use crate::model::names::{DROP_EXPIRY, FORCE, IMPORT_LINES};
-use crate::model::output::{Output, printable};
-use crate::model::replies::ImportCounts;
-use crate::node::render::{count_of_keys, remark};
 use crate::term::stdout::warn;
 
 // No doc comment: clap would show it as the description of the command.
@@ -51,7 +51,7 @@ pub(super) async fn run(target: &Target, path: &Path, options: Options) -> Resul
         import.all(input, size, &meter(!target.quiet, "importing", "bytes")).await
     };
     let result = result.await;
-    let mut text = import.counts.summary();
+    let mut text = summary(import.counts);
     let announced = result
         .map_err(|failure| failure.map_text(|why| printable(&format!("{name}: {why} ({text})"))))?;
     let mut output = Output::reply("import").with(import.counts);
@@ -196,16 +196,14 @@ impl Import {
     }
 }
 
-impl ImportCounts {
-    fn summary(self) -> String {
-        let mut text = format!("imported {}", count_of_keys(self.written as usize));
-        for (count, why) in [(self.unchanged, "up to date"), (self.expired, "expired")] {
-            if count > 0 {
-                text += &format!(", skipped {count} as {why}");
-            }
+fn summary(counts: ImportCounts) -> String {
+    let mut text = format!("imported {}", count_of_keys(counts.written as usize));
+    for (count, why) in [(counts.unchanged, "up to date"), (counts.expired, "expired")] {
+        if count > 0 {
+            text += &format!(", skipped {count} as {why}");
         }
-        text
     }
+    text
 }
 
 /// Bytes from which a value may be over the limit of a node.

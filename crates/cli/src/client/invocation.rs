@@ -1,10 +1,11 @@
 //! A subcommand that sends one command to a node.
 
+use rs2p_control::error::Error;
+use rs2p_control::key;
+use rs2p_control::parameter::{Parameter, Source};
+use rs2p_control::tables::forms_of;
+
 use super::value::{path_word, value_word};
-use crate::model::error::Error;
-use crate::model::key;
-use crate::model::parameter::{Parameter, Source};
-use crate::model::tables::forms_of;
 
 /// A command with its arguments in the order of its row.
 ///

@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
+use rs2p_control::connection::{Connection, Protocol};
+use rs2p_control::error::{Error, ErrorKind, Outcome};
+use rs2p_control::key::{self, parse_key};
+use rs2p_control::names::{END, KEEP, KEY_LOST, KEY_RENEWED};
+use rs2p_control::stream::Keep;
+use rs2p_control::values::expiry;
+use rs2p_host::node::render::{on, remark};
+use rs2p_host::streams::signals::Signals;
 use tokio::time::{sleep, timeout};
 
 use super::ask::finish;
 use super::call;
 use super::target::Target;
 use super::value::value_word;
-use crate::model::connection::{Connection, Protocol};
-use crate::model::error::{Error, ErrorKind, Outcome};
-use crate::model::key::{self, parse_key};
-use crate::model::names::{END, KEEP, KEY_LOST, KEY_RENEWED};
-use crate::model::stream::Keep;
-use crate::model::values::expiry;
-use crate::node::render::{on, remark};
-use crate::streams::signals::Signals;
 use crate::term::stdout::warn;
 
 /// The arguments of `rs2p keep`.

@@ -26,10 +26,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
+use rs2p_control::error::{Error, ErrorKind};
 use tokio::time::{Instant, sleep};
 
 use super::target::Target;
-use crate::model::error::{Error, ErrorKind};
 use job::Job;
 use lease::{Lease, Loss};
 
@@ -49,7 +49,7 @@ pub(crate) struct Options {
     wait: Option<Duration>,
     /// How long the key stays locked after a crash, from 1s to 1day
     #[arg(long, value_name = "DURATION", default_value = "30s")]
-    lease: crate::model::values::Lease,
+    lease: rs2p_control::values::Lease,
     /// How long the command has between SIGTERM and SIGKILL, as far as the lease allows
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
     kill_after: Duration,

@@ -5,12 +5,11 @@ use std::fs::File;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::output::printable;
+use rs2p_host::node::files::IS_FOLDER;
 use tempfile::TempDir;
 use tokio::sync::oneshot;
-
-use crate::model::error::{Error, ErrorKind};
-use crate::model::output::printable;
-use crate::node::files::IS_FOLDER;
 
 pub(super) fn is_dash(path: &Path) -> bool {
     path.as_os_str() == "-"

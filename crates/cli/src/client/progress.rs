@@ -5,11 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar};
+use rs2p_control::output::{Output, printable};
+use rs2p_control::replies::files::Advance;
+use rs2p_host::node::files::progress_bar::{BYTES, VALUES, advance, style};
 use serde_json::Value as Json;
-
-use crate::model::output::{Output, printable};
-use crate::model::replies::files::Advance;
-use crate::node::files::progress_bar::{BYTES, VALUES, advance, style};
 
 /// A bar, once there is something to show. It is invisible where no terminal is.
 #[derive(Default)]

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Args as _, Command, FromArgMatches, Subcommand};
+use rs2p_control::parameter::{Parameter, Role, Source};
+use rs2p_control::spec::Page;
+use rs2p_control::tables::{LAYERS, commands_of, forms_of, page_of};
+use rs2p_control::values::{Lease, expiry};
 
 use super::invocation::Invocation;
 use super::target::Target;
-use crate::model::parameter::{Parameter, Role, Source};
-use crate::model::spec::Page;
-use crate::model::tables::{LAYERS, commands_of, forms_of, page_of};
-use crate::model::values::{Lease, expiry};
 
 /// A command of a prompt, as it was typed in a shell.
 #[derive(Debug)]

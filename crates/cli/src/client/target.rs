@@ -6,14 +6,13 @@ use std::time::Duration;
 use clap::Args;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use rs2p_control::connection::{Connection, Protocol};
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::output::Output;
+use rs2p_control::replies::Affiliation;
+use rs2p_control::values::{is_url, timeout};
+use rs2p_host::config::url::{self, Access, LOCAL_ONLY, name_or_url};
 use tokio::time::sleep;
-
-use crate::config::url::{self, Access, LOCAL_ONLY, name_or_url};
-use crate::model::connection::{Connection, Protocol};
-use crate::model::error::{Error, ErrorKind};
-use crate::model::output::Output;
-use crate::model::replies::Affiliation;
-use crate::model::values::{is_url, timeout};
 
 /// Which node is meant, and how its answer is printed.
 #[derive(Args, Clone, Debug)]

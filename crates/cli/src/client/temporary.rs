@@ -10,27 +10,27 @@ use clap::Args;
 use indicatif::MultiProgress;
 use rs2p_base::net::{EventStream, RecvError};
 use rs2p_base::{Endpoint, NodeId};
+use rs2p_control::error::Error;
+use rs2p_control::operation::Sharing;
+use rs2p_control::output::{Answer, Output, name};
+use rs2p_control::replies::files::Audience;
 use rs2p_files::disk::Selection;
 use rs2p_files::{
     FilesEvent, Invitation, Reach, ShareError, Shared, TemporaryBuilder, TemporaryNode, Upload,
 };
+use rs2p_host::config::network;
+use rs2p_host::config::values::{dial_address, listen_address};
+use rs2p_host::node::files::progress_bar::{BYTES, Hashing};
+use rs2p_host::node::files::{self, replies};
+use rs2p_host::node::mesh;
+use rs2p_host::node::render::bytes;
+use rs2p_host::streams::progress::Progress;
+use rs2p_host::streams::signals::{Signal, Signals};
 use rs2p_mesh::PortMapping;
 
 use super::pipes;
 use super::progress::Bar;
 use super::target::Target;
-use crate::config::network;
-use crate::config::values::{dial_address, listen_address};
-use crate::model::error::Error;
-use crate::model::operation::Sharing;
-use crate::model::output::{Answer, Output, name};
-use crate::model::replies::files::Audience;
-use crate::node::files::progress_bar::{BYTES, Hashing};
-use crate::node::files::{self, replies};
-use crate::node::mesh;
-use crate::node::render::bytes;
-use crate::streams::progress::Progress;
-use crate::streams::signals::{Signal, Signals};
 use crate::term::logs::start_for_temporary_node;
 use crate::term::stdout;
 

@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use crate::model::error::{Error, ErrorKind};
-use crate::model::json::MAX_VALUE;
-use crate::model::line::MAX_LINE;
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::json::MAX_VALUE;
+use rs2p_control::line::MAX_LINE;
 
 /// A value as the node reads it: what a file or standard input holds, byte by byte.
 pub(super) fn value_word(word: String) -> Result<String, Error> {
@@ -71,7 +71,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::model::{json, words};
+    use rs2p_control::{json, words};
 
     proptest! {
         #[test]
@@ -80,7 +80,7 @@ mod tests {
             "(json:|hex:|@|-|\u{feff}|\\{\"bin\":\"00\"\\})?(?s:.){0,8}".prop_map(String::into_bytes),
         ]) {
             let line = serde_json::json!(["set", read(&bytes[..]).unwrap()]).to_string();
-            let value = words::value(&crate::model::line::words_of(&line, false, &[]).unwrap()[1]).unwrap();
+            let value = words::value(&rs2p_control::line::words_of(&line, false, &[]).unwrap()[1]).unwrap();
             let answer = json::from_value(&value);
             let raw = answer.as_str().map_or_else(|| json::to_bytes(&answer), Vec::from);
             prop_assert_eq!(raw, bytes);

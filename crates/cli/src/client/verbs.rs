@@ -5,14 +5,14 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use rs2p_control::error::Error;
+use rs2p_control::names::{BACKUP_STREAM, EXPORT_PAGE, HOLD, IMPORT_LINES};
+use rs2p_control::tables::by_url;
+use rs2p_host::config::url::hide_options;
 
 use super::prompt::Prompted;
 use super::target::Target;
 use super::{ask, attach, backup, export, files, health, import, keep, lock, watch};
-use crate::config::url::hide_options;
-use crate::model::error::Error;
-use crate::model::names::{BACKUP_STREAM, EXPORT_PAGE, HOLD, IMPORT_LINES};
-use crate::model::tables::by_url;
 
 /// A command to a running node.
 #[derive(Debug, Subcommand)]

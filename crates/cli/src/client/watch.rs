@@ -4,20 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
+use rs2p_control::connection::{Connection, Protocol};
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::names::{CURRENT, WATCH};
+use rs2p_control::output::Output;
+use rs2p_control::replies::{Watched, WatchedKind};
+use rs2p_control::values::is_url;
+use rs2p_control::{json, key};
+use rs2p_host::node::render::{deleted, resumed, stale};
 use sha2::{Digest as _, Sha256};
 
 use super::ask::finish;
 use super::target::Target;
-use crate::model::connection::{Connection, Protocol};
-use crate::model::error::{Error, ErrorKind};
-use crate::model::names::{CURRENT, WATCH};
-use crate::model::output::Output;
-use crate::model::replies::{Watched, WatchedKind};
-use crate::model::values::is_url;
-use crate::model::{json, key};
-use crate::node::render::{deleted, resumed, stale};
-use crate::term::screen::shows_colours;
-use crate::term::stdout;
+use crate::term::stdout::{self, shows_colours};
 
 /// The options of `rs2p watch`.
 #[derive(clap::Args, Clone, Copy, Debug)]

@@ -6,6 +6,10 @@ use std::path::PathBuf;
 use std::sync::mpsc as blocking;
 use std::{env, fs, io};
 
+use rs2p_control::parameter::Completes;
+use rs2p_control::spec::CommandSpec;
+use rs2p_control::words::has_link;
+use rs2p_host::streams::input::{Input, Inputs, Typed};
 use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;
 use rustyline::highlight::Highlighter;
@@ -15,11 +19,7 @@ use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, ExternalPrinter};
 use tokio::sync::mpsc;
 
-use crate::model::parameter::Completes;
-use crate::model::spec::CommandSpec;
-use crate::model::words::has_link;
-use crate::streams::input::{Input, Inputs, Typed};
-use crate::term::screen::shows_colours;
+use crate::term::stdout::shows_colours;
 
 /// An editor that does not read yet.
 pub(crate) struct Editor {

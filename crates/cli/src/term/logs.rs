@@ -2,12 +2,12 @@
 
 use std::io;
 
+use rs2p_host::streams::printer::Printer;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt as _;
 
-use crate::streams::printer::Printer;
-use crate::term::screen::shows_colours;
+use crate::term::stdout::shows_colours;
 
 /// Logs from `level` on. With a printer, it writes the lines.
 pub(crate) fn start(level: LevelFilter, above: Option<Printer>) {

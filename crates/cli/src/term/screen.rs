@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
+use rs2p_host::streams::printer::{Format, Line, Printer};
 use tokio::sync::mpsc;
 
-use crate::streams::printer::{Format, Line, Printer};
 use crate::term::editor::Above;
 
 /// A printer for the terminal above the editor's line, where there is an editor, or for standard output.
@@ -24,13 +24,6 @@ pub(crate) fn warn_of_failure(printer: &Printer) {
              that, and not the exit status",
         );
     }
-}
-
-/// Whether colours are wanted there (<https://no-color.org>).
-pub(crate) fn shows_colours(stream: &impl io::IsTerminal) -> bool {
-    let says_no = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
-    stream.is_terminal() && !says_no("NO_COLOR") && !is_dumb
 }
 
 fn write_all(lines: &mut mpsc::Receiver<Line>, mut above: Option<Above>) -> io::Result<()> {

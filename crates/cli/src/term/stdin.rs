@@ -4,11 +4,10 @@ use std::io::{self, IsTerminal as _};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc as blocking;
 
+use rs2p_control::line::MAX_LINE;
+use rs2p_host::streams::input::{Input, Inputs, Typed};
+use rs2p_host::streams::text::{Lines, TextError};
 use tokio::sync::mpsc;
-
-use crate::model::line::MAX_LINE;
-use crate::streams::input::{Input, Inputs, Typed};
-use crate::streams::text::{Lines, TextError};
 
 /// Whether a person sits at both ends.
 pub(crate) fn is_interactive() -> bool {

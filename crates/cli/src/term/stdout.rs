@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::LazyLock;
 
-use crate::model::error::{Error, ErrorKind};
-use crate::model::output::{printable, printable_json};
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::output::{printable, printable_json};
 
 /// Writes and flushes.
 pub(crate) fn write(data: impl AsRef<[u8]>) -> Result<(), Error> {
@@ -46,4 +46,11 @@ pub(crate) fn lost(error: &io::Error) -> Error {
         _ => format!("cannot write to standard output: {error}"),
     };
     Error::new(ErrorKind::Output, text)
+}
+
+/// Whether colours are wanted there (<https://no-color.org>).
+pub(crate) fn shows_colours(stream: &impl io::IsTerminal) -> bool {
+    let says_no = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
+    stream.is_terminal() && !says_no("NO_COLOR") && !is_dumb
 }

@@ -8,15 +8,15 @@ use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 
 use rs2p_base::Endpoint;
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::output::{Output, Style};
+use rs2p_host::config::key_file::{exposure, read_key};
+use rs2p_host::config::options::TransportName;
+use rs2p_host::config::values::dial_address;
 use serde::Serialize;
 
 use crate::client::target::Deadline;
-use crate::config::key_file::{exposure, read_key};
-use crate::config::options::TransportName;
-use crate::config::values::dial_address;
-use crate::model::error::{Error, ErrorKind};
-use crate::model::output::{Output, Style};
-use crate::term::screen::shows_colours;
+use crate::term::stdout::shows_colours;
 
 /// What to examine.
 #[derive(clap::Args, Debug)]

@@ -5,12 +5,11 @@ use std::io;
 use clap::Subcommand;
 use rs2p_base::NetworkId;
 use rs2p_chord::Table;
+use rs2p_control::error::Error;
+use rs2p_control::{json, key};
 use rs2p_wire::{Frame, FrameError, Limits, Message, MessageError};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
-
-use crate::model::error::Error;
-use crate::model::{json, key};
 
 pub(crate) fn run(what: &Inspect) -> Result<(), Error> {
     let found = match what {
@@ -108,7 +107,7 @@ fn positions(key: &[u8]) -> Json {
 }
 
 fn read_standard_input() -> Result<String, Error> {
-    let read = crate::streams::text::read(io::stdin(), MAX_INPUT);
+    let read = rs2p_host::streams::text::read(io::stdin(), MAX_INPUT);
     Ok(read.map_err(|error| Error::failed(format!("standard input: {error}")))?.text)
 }
 

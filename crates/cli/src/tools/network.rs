@@ -8,11 +8,10 @@ use std::{fs, io};
 
 use clap::Subcommand;
 use rs2p_base::{Identity, NetworkKey, NodeId};
-
-use crate::config::key_file::{KeyFile, admin_path, create, read_admin};
-use crate::config::secret::{admin_text, key_text};
-use crate::model::error::Error;
-use crate::model::words;
+use rs2p_control::error::Error;
+use rs2p_control::words;
+use rs2p_host::config::key_file::{KeyFile, admin_path, create, read_admin};
+use rs2p_host::config::secret::{admin_text, key_text};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NetworkCommand {

@@ -6,13 +6,13 @@ use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use rs2p_base::Time;
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::export::{Line, Record};
+use rs2p_control::key;
+use rs2p_control::output::{printable, printable_json};
+use rs2p_host::node::render::count_of_keys;
 use rs2p_store::{Omitted, Salvage, StoreError};
 
-use crate::model::error::{Error, ErrorKind};
-use crate::model::export::{Line, Record};
-use crate::model::key;
-use crate::model::output::{printable, printable_json};
-use crate::node::render::count_of_keys;
 use crate::term::stdout;
 
 pub(crate) fn run(path: &Path) -> Result<(), Error> {

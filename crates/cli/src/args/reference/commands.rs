@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use clap::{Arg, Args as _, Command, Subcommand as _};
+use rs2p_control::spec::Right;
+use rs2p_control::tables::{LAYERS, by_url, commands_of, forms_of, page_of};
 
 use super::{is_node, meaning, prose, syntax, table, variable, visible};
 use crate::client::prompt::Prompted;
 use crate::client::target::Target;
 use crate::client::verbs::Verb;
-use crate::model::spec::Right;
-use crate::model::tables::{LAYERS, by_url, commands_of, forms_of, page_of};
 
 pub(super) fn page(program: &Command) -> String {
     let mut common = Target::augment_args(Command::new("common"));

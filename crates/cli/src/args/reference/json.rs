@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use rs2p_control::replies::nodes::ListedMember;
+use rs2p_control::replies::status::{ChordStatus, KadStatus, Status, SyncStatus};
+use rs2p_control::stream;
+use rs2p_control::tables::{BUILT_IN, LAYERS, commands_of};
 use serde_json::{Value as Json, json};
 
 use super::table;
-use crate::model::replies::nodes::ListedMember;
-use crate::model::replies::status::{ChordStatus, KadStatus, Status, SyncStatus};
-use crate::model::stream;
-use crate::model::tables::{BUILT_IN, LAYERS, commands_of};
 
 pub(super) fn page() -> String {
     let (schemas, mut page) = (schemas(), INTRODUCTION.to_owned());
@@ -73,7 +73,8 @@ fn the_described_fields_are_those_of_the_structs() {
 }
 
 fn schemas() -> Json {
-    let mut document: Json = serde_json::from_str(include_str!("../../http/openapi.json")).unwrap();
+    let mut document: Json =
+        serde_json::from_str(include_str!("../../../../http/src/openapi.json")).unwrap();
     document["components"]["schemas"].take()
 }
 

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, Command, Error, value_parser};
+use rs2p_host::streams::text::{self, Text};
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
 use super::{CONFIG, Setting, Source, wrong};
-use crate::streams::text::{self, Text};
 
 /// What the file sets for the command `name`: in its own table, and at the top. All else in the file
 /// is checked, too.

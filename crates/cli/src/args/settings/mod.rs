@@ -18,9 +18,9 @@ use clap::builder::{BoolishValueParser, Resettable};
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, Error, FromArgMatches as _, Id};
+use rs2p_host::config::options;
 
 use crate::args::{self, Cli};
-use crate::config::options;
 
 /// Parses the command line. `environment` looks up a variable; an empty one counts as not set.
 ///

@@ -1,8 +1,7 @@
 //! Options of earlier releases that no longer mean what they did. A node starts with them, and warns.
 
 use clap::ArgMatches;
-
-use crate::model::values::Lease;
+use rs2p_control::values::Lease;
 
 /// Options that exclude each other as flags, but not in one file or in the environment. The first one
 /// has no effect beside the second.

@@ -2,9 +2,9 @@
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Error, Id};
+use rs2p_host::config::options::REFUSED_BY_KAD;
 
 use super::{Setting, Source, wrong};
-use crate::config::options::REFUSED_BY_KAD;
 
 /// Refuses a Kademlia node that is configured for a private network. `settings` are in the order of
 /// their precedence.

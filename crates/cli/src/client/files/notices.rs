@@ -4,12 +4,13 @@ use std::fs::File;
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 use std::path::Path;
 
+use rs2p_control::error::Error;
+use rs2p_control::output::{Output, printable};
+use rs2p_control::replies::files::Mistakes;
+use rs2p_host::config::secret::Secret;
+
 use crate::client::target::Target;
 use crate::client::temporary::remark;
-use crate::config::secret::Secret;
-use crate::model::error::Error;
-use crate::model::output::{Output, printable};
-use crate::model::replies::files::Mistakes;
 
 pub(super) fn is_attended() -> bool {
     io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal()

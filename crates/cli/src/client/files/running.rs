@@ -4,20 +4,21 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf, absolute};
 use std::time::Duration;
 
+use rs2p_control::connection::Connection;
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::names::IDENTIFY;
+use rs2p_control::operation::{FetchMode, Sharing};
+use rs2p_control::output::{Answer, Output};
+use rs2p_control::replies::files::{FetchedCopy, Identity, PrivateShare, SharedPaths};
+use rs2p_host::node::files::{MEMBERS, PIPE_IT, identity};
+use rs2p_host::streams::signals::Signals;
+
 use super::notices::{before_publishing, secrets_in, warnings_of};
 use crate::client::ask::{answer_of, finish};
 use crate::client::pipes::{self, is_dash};
 use crate::client::target::Target;
 use crate::client::temporary::{Request, remark, unfinished};
 use crate::client::value::path_word;
-use crate::model::connection::Connection;
-use crate::model::error::{Error, ErrorKind};
-use crate::model::names::IDENTIFY;
-use crate::model::operation::{FetchMode, Sharing};
-use crate::model::output::{Answer, Output};
-use crate::model::replies::files::{FetchedCopy, Identity, PrivateShare, SharedPaths};
-use crate::node::files::{MEMBERS, PIPE_IT, identity};
-use crate::streams::signals::Signals;
 use crate::term::stdout;
 
 pub(super) async fn share(target: &Target, request: &Request<'_>) -> Result<(), Error> {

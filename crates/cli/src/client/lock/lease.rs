@@ -5,17 +5,17 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, OptionFuture};
+use rs2p_control::connection::{Connection, Protocol};
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::key::{self, parse_key};
+use rs2p_control::names::{END, LOCK_LOST, LOCK_RELEASE, LOCK_RENEWED, UNLOCK};
+use rs2p_control::output::{Answer, Output};
+use rs2p_control::replies::{Grant, LockDeadline};
+use rs2p_control::stream::{Claim, Hold};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::target::Target;
 use crate::client::{ask, call};
-use crate::model::connection::{Connection, Protocol};
-use crate::model::error::{Error, ErrorKind};
-use crate::model::key::{self, parse_key};
-use crate::model::names::{END, LOCK_LOST, LOCK_RELEASE, LOCK_RENEWED, UNLOCK};
-use crate::model::output::{Answer, Output};
-use crate::model::replies::{Grant, LockDeadline};
-use crate::model::stream::{Claim, Hold};
 
 /// A lock that a node holds, or waits for, on behalf of this process. By URL, it moves to another
 /// member of a ring when its node fails.

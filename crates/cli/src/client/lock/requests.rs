@@ -6,12 +6,12 @@ use std::task::Poll;
 
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::{Pid, getpgid, getppid};
+use rs2p_host::streams::signals::ignored_signals;
 use tokio::signal::unix::{self, SignalKind};
 use tokio::time::timeout;
 
 use super::TICK;
 use super::wrapper::FORWARDED;
-use crate::streams::signals::ignored_signals;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Request {

@@ -6,9 +6,8 @@ use std::io;
 use std::mem::ManuallyDrop;
 use std::process::{Child, Command};
 
+use rs2p_host::streams::signals::{Signal, Signals};
 use win32job::ExtendedLimitInfo;
-
-use crate::streams::signals::{Signal, Signals};
 
 pub(super) struct Job {
     /// This process belongs to it, and would end if it were closed.

@@ -13,11 +13,11 @@ use nix::errno::Errno;
 use nix::sys::signal::{SigSet, Signal, kill, raise};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getpgrp, getpid};
+use rs2p_control::error::Error;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::descendants;
 use super::terminal::Terminal;
-use crate::model::error::Error;
 
 /// The variable by which a supervisor knows that it is one, and of which process.
 pub(super) const WRAPPER: &str = "RS2P_LOCK_WRAPPER";

@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rs2p_base::{NetworkKey, NodeId};
+use rs2p_control::error::Error;
+use rs2p_control::output::Answer;
+use rs2p_control::replies::nodes::{ListedMember, MemberList, MemberRole};
+use rs2p_control::replies::status::{Program, Status};
+use rs2p_host::config::secret::key_text;
 use tempfile::{NamedTempFile, TempDir};
 use tokio::time::{sleep, timeout};
 
 use super::process::{DIRECTORY, Process};
 use super::{Kind, Options};
-use crate::config::secret::key_text;
-use crate::model::error::Error;
-use crate::model::output::Answer;
-use crate::model::replies::nodes::{ListedMember, MemberList, MemberRole};
-use crate::model::replies::status::{Program, Status};
 
 /// Dropping it kills all nodes, and then removes their files.
 pub(super) struct Cluster<'a> {

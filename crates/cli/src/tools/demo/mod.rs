@@ -10,8 +10,7 @@ mod replies;
 use std::ffi::OsString;
 
 use clap::ValueEnum;
-
-use crate::model::error::Error;
+use rs2p_control::error::Error;
 
 pub(crate) use process::follow_demo;
 

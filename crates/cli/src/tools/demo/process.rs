@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::time::Duration;
 
-use crate::model::connection::Connection;
-use crate::model::error::{Error, ErrorKind};
-use crate::model::places::Places;
+use rs2p_control::connection::Connection;
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::places::Places;
 
 /// Begins the name of the directory that holds all files of a demo.
 pub(super) const DIRECTORY: &str = "rs2p-demo-";

@@ -3,23 +3,24 @@
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::help::listed;
+use rs2p_control::line::words_of;
+use rs2p_control::output::{Answer, Output, Style};
+use rs2p_control::parameter::{Parameter, word};
+use rs2p_control::spec::CommandSpec;
+use rs2p_host::streams::input::{Input, Inputs};
+use rs2p_host::streams::printer::{Format, Printer};
+use rs2p_host::streams::signals::Signals;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{Cluster, name};
 use super::replies::{Access, Ended, Listed, Roster, Settled};
 use super::{Kind, Options};
-use crate::model::error::{Error, ErrorKind};
-use crate::model::help::listed;
-use crate::model::line::words_of;
-use crate::model::output::{Answer, Output, Style};
-use crate::model::parameter::{Parameter, word};
-use crate::model::spec::CommandSpec;
-use crate::streams::input::{Input, Inputs};
-use crate::streams::printer::{Format, Printer};
-use crate::streams::signals::Signals;
 use crate::term::editor::{Editor, Terminal};
-use crate::term::screen::{self, shows_colours};
+use crate::term::screen;
 use crate::term::stdin::{is_interactive, read_input};
+use crate::term::stdout::shows_colours;
 
 /// Runs a demo until the user or a signal ends it.
 pub(super) async fn run(options: &Options) -> Result<(), Error> {

@@ -7,19 +7,20 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use rs2p_base::{CloseReason, IpScope};
+use rs2p_control::connection::Connection;
+use rs2p_control::error::Error;
+use rs2p_control::output::Output;
+use rs2p_control::places::Places;
+use rs2p_control::replies::Readiness;
+use rs2p_control::replies::nodes::{MemberList, PeerList};
+use rs2p_control::replies::status::{Advice, KadStatus, Problem, Status};
+use rs2p_host::node::monitor::ring;
+use rs2p_host::node::render::bytes;
+use rs2p_host::node::withheld;
 
+use super::recent::settles;
 use super::remote::UPGRADE;
 use super::{Finding, Report};
-use crate::model::connection::Connection;
-use crate::model::error::Error;
-use crate::model::output::Output;
-use crate::model::places::Places;
-use crate::model::replies::Readiness;
-use crate::model::replies::nodes::{MemberList, PeerList};
-use crate::model::replies::status::{Advice, KadStatus, Problem, Status};
-use crate::node::monitor::ring;
-use crate::node::render::bytes;
-use crate::node::withheld;
 
 pub(super) async fn check(report: &mut Report, limit: Duration) {
     let places = Places::of_this_machine();
@@ -59,7 +60,7 @@ pub(super) async fn check(report: &mut Report, limit: Duration) {
                 Ok(status) => {
                     check_node(report, name, &layer, &status);
                     let is_sound = health.as_ref().is_some_and(|it| is_sound(it, &findings));
-                    check_recent(report, name, &status.mesh, |it| peers.settles(it, is_sound));
+                    check_recent(report, name, &status.mesh, |it| settles(&peers, it, is_sound));
                     if let Some(health) = health {
                         check_health(report, name, &status, health, findings);
                     }

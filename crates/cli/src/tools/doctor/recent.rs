@@ -1,21 +1,19 @@
 //! Which of a node's recent errors still matter.
 
-use crate::model::replies::nodes::PeerList;
-use crate::model::replies::status::{Problem, ProblemKind};
+use rs2p_control::replies::nodes::PeerList;
+use rs2p_control::replies::status::{Problem, ProblemKind};
 
-impl PeerList {
-    /// Whether an error is harmless, or over. In a ring that `is_sound`, no lost connection is missed.
-    pub(super) fn settles(&self, error: &Problem, is_sound: bool) -> bool {
-        let Some((kind, address)) = error.kind.zip(error.addr.as_deref()) else { return false };
-        let mut connected = self.peers.iter().map(|it| it.addr.as_str());
-        match kind {
-            ProblemKind::Unreachable => is_sound || connected.any(|it| it == address),
-            // An incoming connection has a random port.
-            ProblemKind::Lost => is_sound || connected.any(|it| host(it) == host(address)),
-            // All members can have the same list of addresses.
-            ProblemKind::Itself => true,
-            ProblemKind::Other => false,
-        }
+/// Whether an error is harmless, or over. In a ring that `is_sound`, no lost connection is missed.
+pub(super) fn settles(list: &PeerList, error: &Problem, is_sound: bool) -> bool {
+    let Some((kind, address)) = error.kind.zip(error.addr.as_deref()) else { return false };
+    let mut connected = list.peers.iter().map(|it| it.addr.as_str());
+    match kind {
+        ProblemKind::Unreachable => is_sound || connected.any(|it| it == address),
+        // An incoming connection has a random port.
+        ProblemKind::Lost => is_sound || connected.any(|it| host(it) == host(address)),
+        // All members can have the same list of addresses.
+        ProblemKind::Itself => true,
+        ProblemKind::Other => false,
     }
 }
 
@@ -26,7 +24,7 @@ fn host(address: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::replies::nodes::Peer;
+    use rs2p_control::replies::nodes::Peer;
 
     #[test]
     fn only_errors_of_connections_that_are_back_or_not_needed_are_over() {
@@ -42,7 +40,7 @@ mod tests {
             (None, "a:1", [false, false]),
         ] {
             let error = Problem { kind, addr: Some(address.to_owned()), ..Problem::default() };
-            let settled = [false, true].map(|it| connected.settles(&error, it));
+            let settled = [false, true].map(|it| settles(&connected, &error, it));
             assert_eq!(settled, expected, "{kind:?} at {address}");
         }
     }

@@ -8,14 +8,14 @@ use rs2p_base::net::{Tcp, Tls, Transport, WebSocket};
 use rs2p_base::{CloseReason, Endpoint, NetworkId, NetworkKey, NodeId};
 use rs2p_bytestag::DhtNode;
 use rs2p_chord::{Chord, ChordConfig};
+use rs2p_control::error::Error;
+use rs2p_host::config::options::TransportName;
 use rs2p_mesh::{ConnectError, Mesh, MeshError, MeshSocket, Protocol as _};
 use rs2p_sync::{Replica, SyncConfig};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use super::{Args, Report};
-use crate::config::options::TransportName;
-use crate::model::error::Error;
 
 pub(super) async fn check(
     report: &mut Report,
@@ -190,7 +190,7 @@ fn transport(args: &Args) -> Result<Arc<dyn Transport>, Error> {
         TransportName::Ws => Arc::new(WebSocket::new(Tcp)),
         #[cfg(feature = "nat")]
         TransportName::Iroh => {
-            crate::config::network::iroh(args.relay.as_deref(), false)?.transport
+            rs2p_host::config::network::iroh(args.relay.as_deref(), false)?.transport
         }
     })
 }

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use rs2p_base::{NetworkKey, NodeId};
-
-use crate::model::connection::Connection;
-use crate::model::error::Error;
-use crate::model::places::Places;
-use crate::model::replies::nodes::{MemberList, PeerList};
-use crate::model::replies::status::Status;
+use rs2p_control::connection::Connection;
+use rs2p_control::error::Error;
+use rs2p_control::places::Places;
+use rs2p_control::replies::nodes::{MemberList, PeerList};
+use rs2p_control::replies::status::Status;
 
 /// A warning for each id that may belong to no node.
 pub(super) fn check(key: &NetworkKey, nodes: &[NodeId]) -> Vec<String> {

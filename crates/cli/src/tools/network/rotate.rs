@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use rs2p_base::{NetworkKey, RotationError, RotationStep};
-
-use crate::config::key_file::{KeyFile, admin_path};
-use crate::model::error::Error;
-use crate::model::words;
+use rs2p_control::error::Error;
+use rs2p_control::words;
+use rs2p_host::config::key_file::{KeyFile, admin_path};
 
 /// Which step to take.
 #[derive(clap::Args, Debug)]
@@ -77,7 +76,7 @@ fn instructions(path: &Path, key: &NetworkKey) -> String {
          2. Restart all nodes and seeds, one after the other.\n  \
          3. Check that `rs2p status` shows this key on each: {}\n{last}\n",
         path.display(),
-        crate::config::network::describe(key),
+        rs2p_host::config::network::describe(key),
     )
 }
 

@@ -1,0 +1,332 @@
+//! A command as one typed value. The [row](super::spec) of a command parses a line into it,
+//! and HTTP builds it directly.
+
+use std::time::Duration;
+
+use rmpv::Value;
+
+use crate::arguments::Arguments;
+use crate::condition::Condition;
+use crate::error::Error;
+use crate::export::{Line, Record};
+use crate::key::parse_key;
+use crate::names::{ALL, DROP_EXPIRY, FORCE, INCR};
+use crate::operation::{FileOperation, KadOperation, MeshOperation, Operation, RingOperation};
+use crate::parameter::EXPIRY;
+use crate::values::{Lease, amount, expiry, lock_wait, time_to_live};
+use crate::words;
+
+type Key = Vec<u8>;
+
+/// What a node is asked to do.
+pub enum Command {
+    Get(Key),
+    GetMany(Vec<Key>),
+    /// Nil deletes the key.
+    Set(Key, Value, Write),
+    Del(Key, Write),
+    SetIf(Key, Condition, Value, Write),
+    Cas {
+        key: Key,
+        old: Option<Value>,
+        new: Option<Value>,
+    },
+    SetDefault(Key, Value),
+    Update(Vec<(Key, Value)>, Write),
+    /// Adds to a counter. The expiry applies only to a key that has none.
+    Incr(Key, i64, Write),
+    Ttl(Key),
+    /// Gives a key the expiry of the options, or none, and keeps its value.
+    Expire(Key, Option<Condition>, Write),
+    Delta(Key, Vec<(Value, Value)>),
+    Pop(Key),
+    PopItem,
+    /// Deletes the keys with a prefix.
+    Clear(Key, Write),
+    Entry(Key),
+    Entries(Key),
+    Renew(Key, Option<Lease>),
+    Release(Key),
+    /// With a prefix.
+    List(Listing, Key),
+    KeyPage(Range),
+    ItemPage(Range),
+    Lock(Key, LockStep),
+    Export(Option<Key>, Flags),
+    Import(Vec<Record>, Flags),
+    Help(Option<String>),
+    Health,
+    Members,
+    Layer(Operation),
+}
+
+/// What a command reports of many keys.
+#[derive(Clone, Copy)]
+pub enum Listing {
+    Ls,
+    Keys,
+    Len,
+    Values,
+    Items,
+    Copy,
+}
+
+/// What a client without a lasting connection does with a lock. The numbers are fencing tokens.
+#[derive(Clone, Copy)]
+pub enum LockStep {
+    /// With the longest wait.
+    Acquire(Lease, Duration),
+    Renew(u64),
+    Release(u64),
+    Holder,
+}
+
+/// The options of a write.
+#[derive(Clone, Copy, Default)]
+pub struct Write {
+    pub lease: Option<Lease>,
+    pub expiry: Option<Duration>,
+    pub force: bool,
+}
+
+/// Up to `limit` keys that begin with a prefix, and follow a key.
+pub struct Range {
+    pub prefix: Key,
+    pub after: Option<Key>,
+    pub limit: usize,
+}
+
+/// Options of an export or import.
+#[derive(Clone, Copy, Debug)]
+pub struct Flags {
+    pub force: bool,
+    pub drop_expiry: bool,
+}
+
+impl Command {
+    pub fn parse_set(given: Arguments<'_>) -> Result<Self, Error> {
+        Ok(Self::Set(given.key()?, given.value(1)?, Write::parse("set", given.rest(2))?))
+    }
+
+    pub fn parse_del(given: Arguments<'_>) -> Result<Self, Error> {
+        Ok(Self::Del(given.key()?, Write::parse(given.name, given.rest(1))?))
+    }
+
+    pub fn parse_set_if(given: Arguments<'_>) -> Result<Self, Error> {
+        let key = given.key()?;
+        let condition = match given.word(1) {
+            old if old.starts_with(words::JSON) => Condition::equal_to(&words::value(old)?),
+            tags => Condition::parse(tags),
+        };
+        Ok(Self::SetIf(key, condition, given.value(2)?, Write::parse("set", given.rest(3))?))
+    }
+
+    pub fn parse_cas(given: Arguments<'_>) -> Result<Self, Error> {
+        let optional = |index| given.value(index).map(|it| Some(it).filter(|it| !it.is_nil()));
+        Ok(Self::Cas { key: given.key()?, old: optional(1)?, new: optional(2)? })
+    }
+
+    /// Only a word without a partner can be the option, because any word can be a key or a value.
+    pub fn parse_update(given: Arguments<'_>) -> Result<Self, Error> {
+        match given.words {
+            [rest @ .., option] | [option, rest @ ..]
+                if rest.len() % 2 == 0 && EXPIRY.value_in(option).is_some() =>
+            {
+                Ok(Self::Update(
+                    pairs(rest)?,
+                    Write::parse(given.name, std::slice::from_ref(option))?,
+                ))
+            }
+            words => Ok(Self::Update(pairs(words)?, Write::default())),
+        }
+    }
+
+    pub fn parse_incr(given: Arguments<'_>) -> Result<Self, Error> {
+        let (by, options) = match given.rest(1) {
+            [by, options @ ..] if !by.starts_with("--") => (given.read(1, amount)?, options),
+            options => (1, options),
+        };
+        Ok(Self::Incr(given.key()?, by, Write::parse(given.name, options)?))
+    }
+
+    pub fn parse_expire(given: Arguments<'_>) -> Result<Self, Error> {
+        let (expiry, options) =
+            (given.read(1, time_to_live)?, Write::parse(given.name, given.rest(2))?);
+        Ok(Self::Expire(given.key()?, None, Write { expiry, ..options }))
+    }
+
+    pub fn parse_clear(given: Arguments<'_>) -> Result<Self, Error> {
+        let has = |flag| given.words.iter().any(|word| word == flag);
+        let mut prefixes = given.words.iter().filter(|word| ![ALL, FORCE].contains(&word.as_str()));
+        let (prefix, None) = (prefixes.next(), prefixes.next()) else {
+            return Err(Error::usage("`clear` takes one prefix"));
+        };
+        Self::clear(parse_key(prefix.map_or("", String::as_str))?, has(ALL), has(FORCE))
+    }
+
+    pub fn parse_acquire(given: Arguments<'_>) -> Result<Self, Error> {
+        let wait = given.optional(2, |word| lock_wait(word).map_err(Error::usage))?;
+        let step = LockStep::Acquire(given.read(1, str::parse)?, wait.unwrap_or_default());
+        Ok(Self::Lock(given.key()?, step))
+    }
+
+    pub fn parse_renew(given: Arguments<'_>) -> Result<Self, Error> {
+        Ok(Self::Renew(given.key()?, given.optional(1, lease)?))
+    }
+
+    pub fn parse_export(given: Arguments<'_>) -> Result<Self, Error> {
+        let (flags, after) = split_flags(given.words);
+        Ok(Self::Export(after.first().map(|word| parse_key(word)).transpose()?, flags))
+    }
+
+    pub fn parse_import(given: Arguments<'_>) -> Result<Self, Error> {
+        let (flags, lines) = split_flags(given.words);
+        let record = |line| match Line::parse(line).map_err(Error::usage)? {
+            Line::Record(record) => Ok(record),
+            _ => Err(Error::usage("this line is not a record")),
+        };
+        Ok(Self::Import(lines.into_iter().map(record).collect::<Result<_, _>>()?, flags))
+    }
+
+    /// An unset variable of a script must not delete everything, so that needs `all`.
+    pub fn clear(prefix: Key, all: bool, force: bool) -> Result<Self, Error> {
+        match (prefix.is_empty(), all) {
+            (true, false) => Err(Error::usage(
+                "the prefix is empty: `clear --all`, or all=true, deletes all keys",
+            )),
+            (false, true) => Err(Error::usage("delete either a prefix or all keys")),
+            _ => Ok(Self::Clear(prefix, Write { force, ..Write::default() })),
+        }
+    }
+
+    pub fn get_many(keys: Vec<Key>) -> Result<Self, Error> {
+        if !(1..=MAX_PAGE).contains(&keys.len()) {
+            return Err(Error::usage(format!("one request reads 1 to {MAX_PAGE} keys")));
+        }
+        Ok(Self::GetMany(keys))
+    }
+
+    /// The value that it writes, if that is one as a whole.
+    pub fn value_mut(&mut self) -> Option<&mut Value> {
+        match self {
+            Self::Set(_, value, _) | Self::SetIf(_, _, value, _) | Self::SetDefault(_, value) => {
+                Some(value)
+            }
+            _ => None,
+        }
+    }
+
+    /// Its label in metrics.
+    pub fn class(&self) -> &'static str {
+        match self {
+            Self::Get(_) | Self::GetMany(_) | Self::Entry(_) | Self::Ttl(_) => "get",
+            Self::Set(..)
+            | Self::SetIf(..)
+            | Self::Cas { .. }
+            | Self::SetDefault(..)
+            | Self::Update(..)
+            | Self::Incr(..)
+            | Self::Expire(..)
+            | Self::Delta(..) => "set",
+            Self::Del(..) | Self::Pop(_) | Self::PopItem => "del",
+            Self::List(..) | Self::KeyPage(_) | Self::ItemPage(_) => "list",
+            Self::Layer(operation) => operation.class(),
+            _ => "other",
+        }
+    }
+}
+
+impl From<Operation> for Command {
+    fn from(operation: Operation) -> Self {
+        Self::Layer(operation)
+    }
+}
+
+impl From<MeshOperation> for Command {
+    fn from(operation: MeshOperation) -> Self {
+        Self::Layer(Operation::Mesh(operation))
+    }
+}
+
+impl From<FileOperation> for Command {
+    fn from(operation: FileOperation) -> Self {
+        Self::Layer(Operation::Files(operation))
+    }
+}
+
+impl From<RingOperation> for Command {
+    fn from(operation: RingOperation) -> Self {
+        Self::Layer(Operation::Ring(operation))
+    }
+}
+
+impl From<KadOperation> for Command {
+    fn from(operation: KadOperation) -> Self {
+        Self::Layer(Operation::Kad(operation))
+    }
+}
+
+impl Write {
+    fn parse(name: &str, words: &[String]) -> Result<Self, Error> {
+        let mut options = Self::default();
+        for word in words {
+            if word == FORCE {
+                options.force = true;
+            } else if let (Some(time), "set" | "update" | INCR) = (EXPIRY.value_in(word), name) {
+                options.expiry =
+                    Some(expiry(time).map_err(|it| Error::usage(format!("--expire: {it}")))?);
+            } else if name == "set" && options.lease.is_none() {
+                options.lease = Some(lease(word).map_err(|error| {
+                    error.map_text(|it| format!("{it}: set KEY VALUE [OPTION ...]"))
+                })?);
+            } else {
+                return Err(Error::usage(format!("`{word}` is not an option of `{name}`")));
+            }
+        }
+        Ok(options)
+    }
+}
+
+impl Range {
+    /// Reads `PREFIX COUNT [AFTER]`.
+    pub fn of(given: Arguments<'_>) -> Result<Self, Error> {
+        Self::parse(given.key()?, given.word(1), given.words.get(2).map(String::as_str))
+    }
+
+    pub fn parse(prefix: Key, limit: &str, after: Option<&str>) -> Result<Self, Error> {
+        let limit = limit.parse().ok().filter(|limit| (1..=MAX_PAGE).contains(limit));
+        let limit =
+            limit.ok_or_else(|| Error::usage(format!("a page has 1 to {MAX_PAGE} keys")))?;
+        Ok(Self { prefix, after: after.map(parse_key).transpose()?, limit })
+    }
+}
+
+fn lease(word: &str) -> Result<Lease, Error> {
+    let lease = word.parse().map_err(|reason| {
+        Error::usage(format!("{reason}; a VALUE of several words has to be quoted"))
+    })?;
+    if let Some(warning) = Lease::warning(word) {
+        tracing::warn!("{warning}");
+    }
+    Ok(lease)
+}
+
+fn pairs(words: &[String]) -> Result<Vec<(Key, Value)>, Error> {
+    let (pairs, rest) = words.as_chunks();
+    if let [key] = rest {
+        let text = format!("`{key:.64}` has no value: update KEY VALUE KEY VALUE ...");
+        return Err(Error::usage(text));
+    }
+    let values = words::values(pairs.iter().map(|[_, value]| value))?;
+    pairs.iter().zip(values).map(|([key, _], value)| Ok((parse_key(key)?, value))).collect()
+}
+
+/// The flags among some words, and the other words.
+fn split_flags(words: &[String]) -> (Flags, Vec<&str>) {
+    let (flags, rest): (Vec<_>, _) =
+        words.iter().map(String::as_str).partition(|word| [FORCE, DROP_EXPIRY].contains(word));
+    (Flags { force: flags.contains(&FORCE), drop_expiry: flags.contains(&DROP_EXPIRY) }, rest)
+}
+
+/// Keys of a page.
+const MAX_PAGE: usize = 10_000;

@@ -1,0 +1,92 @@
+//! The names of the commands, options and events that clients and nodes share.
+
+/// Waits for what goes on in the background, in layers that have it among their commands.
+pub const WAIT: &str = "wait";
+
+/// Stops it, likewise.
+pub const CANCEL: &str = "cancel";
+
+/// Sends changes as they happen.
+pub const WATCH: &str = "watch";
+
+/// Lists words that complete an argument.
+pub const CANDIDATES: &str = "candidates";
+
+/// Adds the text for people to each object, and with an interval starts heartbeats.
+pub const RECORDS: &str = "records";
+
+/// Takes a lock, and holds it for this connection.
+pub const HOLD: &str = "hold";
+
+/// Releases it, or ends the wait for it.
+pub const UNLOCK: &str = "unlock";
+
+/// The event that moves the deadline of the lock.
+pub const LOCK_RENEWED: &str = "lock_renewed";
+
+/// The event that ends the lock before its deadline.
+pub const LOCK_LOST: &str = "lock_lost";
+
+/// The event that shows a client that its node is not frozen.
+pub const HEARTBEAT: &str = "heartbeat";
+
+/// The event after `stop` if the node ends with a failure.
+pub const STOP_FAILED: &str = "stop_failed";
+
+/// The option with which a watch begins with the current values.
+pub const CURRENT: &str = "--current";
+
+pub const SET_IF: &str = "set_if";
+pub const LS_PAGE: &str = "ls_page";
+pub const EXPORT_PAGE: &str = "export_page";
+pub const IMPORT_LINES: &str = "import_lines";
+pub const ALL: &str = "--all";
+pub const FORCE: &str = "--force";
+pub const DROP_EXPIRY: &str = "--drop-expiry";
+
+/// The event of a watch that has lost its source.
+pub const STALE: &str = "stale";
+
+/// The event of a watch that has its source again.
+pub const RESUMED: &str = "resumed";
+
+pub const ITEMS_PAGE: &str = "items_page";
+
+/// Sends a copy of the store, as events of this name.
+pub const BACKUP_STREAM: &str = "backup_stream";
+
+/// Makes `share` of a `kad` node include hidden files.
+pub const HIDDEN: &str = "--hidden";
+
+/// Returns what identifies a path on the node's file system.
+pub const IDENTIFY: &str = "identify_path";
+
+/// As the first line of a connection, begins the protocol of calls.
+pub const HELLO: &str = "hello";
+
+/// The event that follows the last one of a stream.
+pub const END: &str = "end";
+
+/// The event that reports whether a node is ready.
+pub const HEALTH: &str = "health";
+
+/// Sends the messages that the node receives.
+pub const WATCH_MESSAGES: &str = "watch_messages";
+
+/// Sets a key that ends with its holder.
+pub const KEEP: &str = "keep";
+
+/// The event that gives that key another time to live.
+pub const KEY_RENEWED: &str = "key_renewed";
+
+/// The event of such a key that was replaced or deleted.
+pub const KEY_LOST: &str = "key_lost";
+
+pub const LOCK_ACQUIRE: &str = "lock_acquire";
+pub const LOCK_RENEW: &str = "lock_renew";
+pub const LOCK_RELEASE: &str = "lock_release";
+pub const LOCK_HOLDER: &str = "lock_holder";
+pub const INCR: &str = "incr";
+pub const TTL: &str = "ttl";
+pub const EXPIRE: &str = "expire";
+pub const GET_MANY: &str = "get_many";

@@ -1,0 +1,102 @@
+//! The arguments of `share` and `fetch`, for a running node and for a temporary one.
+
+use crate::error::Error;
+use crate::names::{FORCE, HIDDEN};
+
+/// How paths are shared.
+#[derive(Clone, Default)]
+pub struct Sharing {
+    pub exclude: Vec<String>,
+    pub once: bool,
+    /// Only `kad` leaves hidden files out without it.
+    pub hidden: bool,
+}
+
+impl Sharing {
+    /// Returns the paths, too; one at least.
+    pub(super) fn parse(usage: &str, words: &[String]) -> Result<(Vec<String>, Self), Error> {
+        let wrong = || Error::failed(format!("usage: {usage}"));
+        let (mut paths, mut sharing, mut words) = (Vec::new(), Self::default(), words.iter());
+        while let Some(word) = words.next() {
+            let patterns = match word.as_str() {
+                EXCLUDE => Some(words.next().ok_or_else(wrong)?.as_str()),
+                word => word.strip_prefix(EXCLUDE).and_then(|it| it.strip_prefix('=')),
+            };
+            match (word.as_str(), patterns) {
+                (_, Some(patterns)) => sharing.exclude.push(patterns.to_owned()),
+                (HIDDEN, _) => sharing.hidden = true,
+                (ONCE, _) => sharing.once = true,
+                // A running node always does.
+                ("--keep-going", _) => {}
+                _ => paths.push(word.clone()),
+            }
+        }
+        if paths.is_empty() { Err(wrong()) } else { Ok((paths, sharing)) }
+    }
+
+    pub fn to_words(&self) -> Vec<String> {
+        let flags = [self.hidden.then_some(HIDDEN), self.once.then_some(ONCE)];
+        let patterns = self.exclude.iter().flat_map(|it| [EXCLUDE, it]);
+        flags.into_iter().flatten().chain(patterns).map(str::to_owned).collect()
+    }
+
+    /// Whether it has only the options of `kad` nodes and of earlier releases.
+    pub fn is_basic(&self) -> bool {
+        self.exclude.is_empty() && !self.once
+    }
+}
+
+/// What a fetch does at its destination.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FetchMode {
+    New,
+    /// As `New`, but it refuses a folder before its transfer.
+    File,
+    Update,
+    /// As `Update`, but it refuses what that warns of.
+    Careful,
+    /// Also updates a folder that does not resemble the share.
+    Overwrite,
+}
+
+impl FetchMode {
+    /// Returns the link and the destination, too.
+    pub(super) fn parse(usage: &str, words: &[String]) -> Result<(String, String, Self), Error> {
+        let (mut flags, rest): (Vec<_>, Vec<_>) = words
+            .iter()
+            .map(String::as_str)
+            .partition(|it| [CAREFUL, FILE, FORCE, UPDATE].contains(it));
+        flags.sort_unstable();
+        let all = [Self::New, Self::File, Self::Update, Self::Careful, Self::Overwrite];
+        match (all.into_iter().find(|it| it.words() == flags), &rest[..]) {
+            (Some(mode @ (Self::New | Self::File)), &[link]) => Ok((link.into(), ".".into(), mode)),
+            (Some(mode), &[link, to]) => Ok((link.into(), to.into(), mode)),
+            _ => Err(Error::usage(format!("usage: {usage}; --update needs the PATH"))),
+        }
+    }
+
+    pub const fn is_update(self) -> bool {
+        matches!(self, Self::Update | Self::Careful | Self::Overwrite)
+    }
+
+    pub fn careful_if(self, is_attended: bool) -> Self {
+        if self == Self::Update && is_attended { Self::Careful } else { self }
+    }
+
+    /// In alphabetical order.
+    pub const fn words(self) -> &'static [&'static str] {
+        match self {
+            Self::New => &[],
+            Self::File => &[FILE],
+            Self::Update => &[UPDATE],
+            Self::Careful => &[CAREFUL, UPDATE],
+            Self::Overwrite => &[FORCE, UPDATE],
+        }
+    }
+}
+
+const CAREFUL: &str = "--careful";
+const EXCLUDE: &str = "--exclude";
+const FILE: &str = "--file";
+const ONCE: &str = "--once";
+const UPDATE: &str = "--update";

@@ -1,0 +1,203 @@
+//! The fields of all replies and events. Other releases send and read them, too.
+//!
+//! An [`Output`](crate::output::Output) consists of one or more of these structs. The schemas in the HTTP
+//! interface's `openapi.json` describe the fields for users.
+
+pub mod data;
+pub mod dictionary;
+pub mod events;
+pub mod files;
+pub mod kad;
+pub mod mesh;
+pub mod nodes;
+pub mod ring;
+pub mod status;
+
+use serde::{Deserialize, Serialize};
+
+/// Of `export_page`.
+#[derive(Deserialize, Serialize)]
+pub struct ExportPage {
+    pub lines: Vec<String>,
+    pub total: Option<u64>,
+    pub next: Option<String>,
+    /// Why an export with `--force` may lack keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+}
+
+/// Of `import_lines`, also when it fails.
+#[derive(Clone, Copy, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct ImportCounts {
+    /// The record that was refused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub index: Option<usize>,
+    pub written: u64,
+    pub unchanged: u64,
+    pub expired: u64,
+}
+
+/// Of `hold`.
+#[derive(Deserialize, Serialize)]
+pub struct Grant {
+    /// As text: not every reader of JSON has integers of this size.
+    pub token: String,
+    pub warning: Option<String>,
+}
+
+/// Of `hold` and `lock_renewed`.
+#[derive(Deserialize, Serialize)]
+pub struct LockDeadline {
+    pub left_ms: u64,
+    pub until_ms: u64,
+}
+
+/// Of `lock_acquire` and `lock_renew`.
+#[derive(Deserialize, Serialize)]
+pub struct Renewal {
+    pub token: String,
+    pub left_ms: u64,
+}
+
+/// Of `records`. Earlier releases lack fields.
+#[derive(Deserialize, Serialize)]
+pub struct Records {
+    pub layer: Option<String>,
+    pub ready: Option<bool>,
+}
+
+/// Of `records`, `hello` and the event `health`: whose data the node has. Earlier releases lack it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Affiliation {
+    /// Equal on all nodes of a network.
+    pub network: Option<String>,
+    /// The id of its consistent ring, once it has one. Two rings can have the same network.
+    pub ring: Option<String>,
+}
+
+/// Of the events of `backup_stream`.
+#[derive(Deserialize, Serialize)]
+pub struct BackupPart {
+    pub base64: String,
+}
+
+/// Of `backup_stream`.
+#[derive(Deserialize, Serialize)]
+pub struct BackupSize {
+    pub size: u64,
+}
+
+/// Of the events of `watch`, without their keys and values.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct Watched {
+    pub event: WatchedKind,
+    pub current: bool,
+    pub reason: Option<String>,
+    pub incomplete: Option<String>,
+}
+
+#[derive(Default, Deserialize, PartialEq)]
+#[serde(rename_all = "snake_case")]
+pub enum WatchedKind {
+    CaughtUp,
+    Missed,
+    Stale,
+    Resumed,
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+/// Of `id`.
+#[derive(Deserialize, Serialize)]
+pub struct OwnId {
+    pub id: String,
+}
+
+/// Of `recover`.
+#[derive(Deserialize, Serialize)]
+pub struct Recovery {
+    pub members: u64,
+    /// Ranges that had no majority.
+    pub forced: u64,
+    /// Ranges that have lost all replicas, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub emptied: Option<u64>,
+}
+
+/// Of `put`.
+#[derive(Deserialize, Serialize)]
+pub struct Published {
+    pub key: String,
+    pub index: String,
+    pub stored: usize,
+    pub had: usize,
+    /// Why no node has the value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+/// Of `candidates`.
+#[derive(Deserialize, Serialize)]
+pub struct Candidates {
+    pub words: Vec<String>,
+}
+
+/// Of `health`, of the event of that name, and of `hello`.
+#[derive(Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Readiness {
+    pub ready: bool,
+    pub state: String,
+    pub reason: Option<String>,
+    pub remedy: Option<String>,
+    #[serde(default)]
+    pub warnings: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tolerance: Option<Tolerance>,
+}
+
+/// What a ring can bear now. Of `health` and `members`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Tolerance {
+    /// Members that can fail at once.
+    pub failures: usize,
+    /// Otherwise it covers only the range of the node that answers.
+    pub whole_ring: bool,
+    /// The lowest number of a range's replicas that are on a disk.
+    pub durable_replicas: Option<usize>,
+}
+
+/// Of `help`.
+#[derive(Deserialize, Serialize)]
+pub struct Help {
+    pub commands: Vec<CommandHelp>,
+}
+
+/// One command in `help`.
+#[derive(Deserialize, Serialize)]
+pub struct CommandHelp {
+    pub command: String,
+    pub usage: String,
+    pub help: String,
+}
+
+/// Of `cancel`.
+#[derive(Deserialize, Serialize)]
+pub struct Cancelled {
+    pub cancelled: usize,
+}
+
+/// Of `backup`.
+#[derive(Deserialize, Serialize)]
+pub struct Backup {
+    pub path: String,
+    pub size: u64,
+}
+
+/// Of any reply or event that needs one.
+#[derive(Deserialize, Serialize)]
+pub struct Warning {
+    pub warning: String,
+}

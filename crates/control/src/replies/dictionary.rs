@@ -1,0 +1,96 @@
+//! The replies of the commands on keys. [`data`](super::data) has the keys and values themselves.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+/// Of a write in a ring.
+#[derive(Deserialize, Serialize)]
+pub struct Replicated {
+    /// The nodes that have acknowledged the write.
+    pub replicas: usize,
+}
+
+/// Of `set_if`, also when its condition does not hold.
+#[derive(Deserialize, Serialize)]
+pub struct Tagged {
+    /// Nothing for an absent key.
+    pub etag: Option<String>,
+}
+
+/// Of `ttl`.
+#[derive(Deserialize, Serialize)]
+pub struct TimeToLive {
+    /// Nothing for a key that never expires.
+    pub ttl_ms: Option<u64>,
+}
+
+/// Of `clear`.
+#[derive(Deserialize, Serialize)]
+pub struct Cleared {
+    pub deleted: usize,
+}
+
+/// Of `len`.
+#[derive(Deserialize, Serialize)]
+pub struct Length {
+    pub len: usize,
+}
+
+/// Of `ls_page` and `items_page`.
+#[derive(Deserialize, Serialize)]
+pub struct NextPage {
+    /// The key that the next page follows. Nothing after the last page.
+    pub next: Option<String>,
+}
+
+/// Of `lock_holder`, as far as the node knows the holder.
+#[derive(Deserialize, Serialize)]
+pub struct LockHolder {
+    pub node: Option<String>,
+    pub token: Option<String>,
+}
+
+/// Of `entry`. Times are in seconds since 1970.
+#[derive(Deserialize, Serialize)]
+pub struct Metadata {
+    pub owner: Option<String>,
+    pub timestamp: Option<u64>,
+    pub lease_end: Option<u64>,
+    pub expiry: Option<u64>,
+}
+
+/// Of `entries`.
+#[derive(Deserialize, Serialize)]
+pub struct Entries {
+    pub entries: Vec<Preview>,
+    pub more: bool,
+    /// The time of the network, in seconds since 1970.
+    pub now: u64,
+}
+
+/// One key in `entries`.
+#[derive(Deserialize, Serialize)]
+pub struct Preview {
+    #[serde(flatten)]
+    pub origin: Origin,
+    /// Text, or bytes as an object.
+    pub key: Json,
+    pub preview: String,
+    pub expiry: Option<u64>,
+}
+
+/// What each kind of dictionary adds to a [`Preview`].
+#[derive(Deserialize, Serialize)]
+#[serde(untagged)]
+pub enum Origin {
+    Replica { owner: String, lease_end: Option<u64> },
+    Ring { position: String },
+}
+
+/// Of `withheld drop` and `withheld offer`: the number of keys.
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Decided {
+    Dropped(usize),
+    Offered(usize),
+}

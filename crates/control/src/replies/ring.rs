@@ -1,0 +1,50 @@
+//! The replies that only a ring has.
+
+use serde::{Deserialize, Serialize};
+
+/// Of `incr`.
+#[derive(Deserialize, Serialize)]
+pub struct Counter {
+    pub value: i64,
+    pub replicas: usize,
+}
+
+/// Of `get_signed`.
+#[derive(Deserialize, Serialize)]
+pub struct Sequence {
+    pub sequence: Option<u64>,
+}
+
+/// Of `unjoin`.
+#[derive(Deserialize, Serialize)]
+pub struct Unjoined {
+    /// Records that no other member has taken.
+    pub lost: usize,
+}
+
+/// Of `explain`.
+#[derive(Deserialize, Serialize)]
+pub struct Routes {
+    pub paths: Vec<Route>,
+}
+
+/// The way to one position of a key.
+#[derive(Deserialize, Serialize)]
+pub struct Route {
+    pub table: String,
+    pub position: String,
+    pub hops: Vec<String>,
+    /// The address of the last hop.
+    pub addr: Option<String>,
+}
+
+/// Of `ring`.
+#[derive(Deserialize, Serialize)]
+pub struct Position {
+    pub position: String,
+    pub membership: String,
+    pub predecessor: Option<String>,
+    pub successors: Vec<String>,
+    /// From 0 to 1. Nothing if no other node stores.
+    pub share: Option<f64>,
+}

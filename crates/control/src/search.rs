@@ -1,0 +1,98 @@
+//! Finds a running node, or the reason why it cannot be reached.
+
+use std::io::{self, ErrorKind as Cause};
+use std::path::Path;
+use std::time::Duration;
+
+use interprocess::local_socket::tokio::Stream;
+use interprocess::local_socket::traits::tokio::Stream as _;
+use interprocess::local_socket::{GenericFilePath, ToFsName as _};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::error::{Error, ErrorKind};
+use crate::places::Places;
+use crate::presence::{ShortPath, names_in, socket_in};
+
+/// The name of the only node of this login, or else of this user.
+pub fn only_node(places: &Places) -> Result<String, Error> {
+    let mut unreadable = None;
+    for directory in places.socket_directories() {
+        match names_in(&directory).as_deref() {
+            Ok([]) => {}
+            Ok([name]) => return Ok(name.clone()),
+            Ok(names) => {
+                return Err(Error::usage(format!(
+                    "{} nodes are running here: choose one of {} with -n NAME, or with RS2P_NODE",
+                    names.len(),
+                    names.join(", ")
+                )));
+            }
+            Err(error) => {
+                let text = format!("cannot look for nodes in {}: {error}", directory.display());
+                unreadable.get_or_insert(text);
+            }
+        }
+    }
+    let none = "no node is running here. Start one in another terminal, for example a shared \
+                dictionary: rs2p sync";
+    Err(Error::unreachable(unreadable.unwrap_or_else(|| none.to_owned())))
+}
+
+/// Connects to a node. One that runs without a socket is starting, or is about to open it again.
+pub async fn connect(places: &Places, name: &str, limit: Duration) -> Result<Stream, Error> {
+    let deadline = Instant::now() + limit;
+    loop {
+        let mut errors = Vec::new();
+        for directory in places.socket_directories() {
+            let path = socket_in(&directory, name);
+            match timeout(limit, open(&path)).await.unwrap_or(Err(Cause::TimedOut.into())) {
+                Ok(stream) => return Ok(stream),
+                Err(error) => errors.push((error.kind(), format!("{}: {error}", path.display()))),
+            }
+        }
+        let is_running = places.is_running(name);
+        if is_running && Instant::now() < deadline {
+            sleep(POLL).await;
+            continue;
+        }
+        let is_absent = |it| matches!(it, Cause::NotFound | Cause::ConnectionRefused);
+        return Err(match errors.iter().find(|(cause, _)| !is_absent(*cause)) {
+            _ if is_running => {
+                let causes: Vec<_> = errors.into_iter().map(|(_, text)| text).collect();
+                let text = format!(
+                    "the node `{name}` runs, but has accepted no connection for {} ({}): it is still \
+                     starting, is suspended, or logs why it has no socket. --timeout raises the limit",
+                    humantime::format_duration(limit),
+                    causes.join("; ")
+                );
+                Error::new(ErrorKind::Unresponsive, text)
+            }
+            Some((Cause::PermissionDenied, text)) => Error::unreachable(format!(
+                "cannot reach the node `{name}`, which may belong to another user: {text}"
+            )),
+            Some((_, text)) => {
+                Error::unreachable(format!("cannot reach the node `{name}`: {text}"))
+            }
+            None => not_running(name, &places.running()),
+        });
+    }
+}
+
+async fn open(path: &Path) -> io::Result<Stream> {
+    let short = ShortPath::to(path)?;
+    Stream::connect(short.as_path().to_fs_name::<GenericFilePath>()?).await
+}
+
+fn not_running(name: &str, running: &[String]) -> Error {
+    let others = match running {
+        [] => String::new(),
+        names => format!(" (running: {})", names.join(", ")),
+    };
+    Error::unreachable(format!(
+        "no node named `{name}` is running here{others}. Start it with its former command, or a new \
+         one with, for example: rs2p sync --name {name}"
+    ))
+}
+
+/// How often a client checks whether a node has opened its socket, or has ended.
+pub const POLL: Duration = Duration::from_millis(20);

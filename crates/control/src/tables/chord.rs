@@ -1,0 +1,93 @@
+//! The commands of a ring.
+
+use crate::command::Command;
+use crate::key::parse_key;
+use crate::names::INCR;
+use crate::operation::RingOperation;
+use crate::parameter::{AMOUNT, EXPIRY, KEY, NODE, VALUE, switch, word};
+use crate::spec::CommandSpec;
+use crate::tables::dictionary::{WITHHELD, on_key};
+
+pub const SET: CommandSpec =
+    on_key("set", &[KEY, VALUE, EXPIRY], "set a key").parses(Command::parse_set).writes().page(
+        "Set a key",
+        "\
+Examples:
+  rs2p set colour green
+  rs2p set limits 'json:{\"cpu\":2}'
+  rs2p set photo @photo.jpg
+  date | rs2p set today -
+
+Exit status: 0 set, 3 no node runs, 7 another node has the key's lease.",
+    );
+
+/// Commands that other dictionaries do not have.
+pub(super) const COMMANDS: &[CommandSpec] = &[
+    on_key(
+        "cas",
+        &[
+            KEY,
+            VALUE.named("OLD").meaning(
+                "The expected value, in the same forms as for `set`; json:null for an absent key",
+            ),
+            VALUE.named("NEW").meaning("The new value; json:null deletes the key"),
+        ],
+        "set a key only if its value is OLD",
+    )
+    .parses(Command::parse_cas)
+    .writes()
+    .page(
+        "Set a key only if it has an expected value: compare-and-set (`rs2p chord`)",
+        "\
+Examples:
+  rs2p cas leader json:null ada       # only if the key is absent
+  rs2p cas leader ada json:null       # delete it only if it is still ada
+
+Exit status: 0 set, 3 no node runs, 7 the key has another value.",
+    ),
+    on_key(INCR, &[KEY, AMOUNT.optional(), EXPIRY], "add to a counter, and print its value")
+        .parses(Command::parse_incr)
+        .writes(),
+    on_key("setdefault", &[KEY, VALUE], "set a key unless it has a value, and print its value")
+        .parses(|it| Ok(Command::SetDefault(it.key()?, it.value(1)?)))
+        .writes(),
+    on_key(
+        "set_signed",
+        &[KEY.named("NAME"), word("SEQ"), VALUE],
+        "publish a value that only this node can change; SEQ must rise",
+    )
+    .parses(|it| {
+        let (name, value) = (it.key()?, it.value(2)?);
+        let sequence = it.word(1).parse().map_err(|_| it.expected(1, "a sequence number"))?;
+        Ok(RingOperation::SetSigned { name, value, sequence }.into())
+    }),
+    CommandSpec::new(
+        "get_signed",
+        &[NODE, KEY.named("NAME")],
+        "read and verify a value that the node ID has published",
+    )
+    .parses(|it| {
+        Ok(RingOperation::GetSigned { author: it.text(0), name: parse_key(it.word(1))? }.into())
+    })
+    .reads()
+    .needs_network(),
+    CommandSpec::plain("join", "store data for the network")
+        .parses(|_| Ok(RingOperation::Join.into())),
+    CommandSpec::plain("unjoin", "stop storing, and hand the data to other nodes")
+        .parses(|_| Ok(RingOperation::Unjoin.into())),
+    CommandSpec::new(
+        "recover",
+        &[switch(ACCEPT_LOSS)],
+        "give up all unreachable members for good; writes can be lost",
+    )
+    .parses(|it| Ok(RingOperation::Recover { accepts_loss: it.words == [ACCEPT_LOSS] }.into())),
+    WITHHELD,
+    on_key("explain", &[KEY], "show the route to the five positions of a key")
+        .parses(|it| Ok(RingOperation::Explain(it.key()?).into()))
+        .reads(),
+    CommandSpec::plain("ring", "show this node's position on the ring, and its neighbours")
+        .parses(|_| Ok(RingOperation::Position.into()))
+        .reads(),
+];
+
+const ACCEPT_LOSS: &str = "--accept-loss";

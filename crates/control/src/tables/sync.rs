@@ -1,0 +1,39 @@
+//! The commands of a replicated dictionary.
+
+use crate::command::Command;
+use crate::names::FORCE;
+use crate::parameter::{EXPIRY, KEY, LEASE, LEASE_OF_WRITE, VALUE, switch};
+use crate::spec::CommandSpec;
+use crate::tables::dictionary::{WITHHELD, on_key};
+
+/// Commands that other dictionaries do not have.
+pub(super) const COMMANDS: &[CommandSpec] = &[
+    on_key(
+        "set",
+        &[
+            KEY,
+            VALUE,
+            LEASE_OF_WRITE,
+            EXPIRY,
+            switch(FORCE).meaning("Set the key even if another node has its lease"),
+        ],
+        "set a key, and lock it for other nodes",
+    )
+    .parses(Command::parse_set),
+    on_key(
+        "del",
+        &[KEY, switch(FORCE).meaning("Delete the key even if another node has its lease")],
+        "delete a key (also: delete)",
+    )
+    .parses(Command::parse_del),
+    on_key("entry", &[KEY], "show a key's value, owner, age and lease")
+        .parses(|it| Ok(Command::Entry(it.key()?)))
+        .reads(),
+    on_key("renew", &[KEY, LEASE.optional()], "start the lease of a key anew")
+        .parses(Command::parse_renew)
+        .writes(),
+    on_key("release", &[KEY], "let other nodes write a key")
+        .parses(|it| Ok(Command::Release(it.key()?)))
+        .writes(),
+    WITHHELD,
+];

@@ -1,0 +1,179 @@
+//! The [kinds](ErrorKind) of the errors of the libraries.
+
+use std::fmt::Display;
+
+use rs2p_base::{Retry, Retryable};
+use rs2p_bytestag::{DhtError, FetchError, GetError, PutError};
+use rs2p_chord::{ChordError, LockError, ReadError, Refusal, Unavailable};
+use rs2p_control::error::{Error, ErrorKind, Outcome};
+use rs2p_files::ManifestError;
+use rs2p_mesh::{MeshError, SendError};
+use rs2p_sync::SyncError;
+
+/// An error of a library that a command can fail with.
+pub(crate) trait Classify: Display {
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::Failed
+    }
+
+    fn outcome(&self) -> Outcome {
+        self.kind().outcome()
+    }
+}
+
+/// For the errors that fail again only if they have changed nothing.
+fn outcome_of(error: &impl Retryable) -> Outcome {
+    match error.retry() {
+        Retry::Safe => Outcome::NotNow,
+        Retry::Never => Outcome::Refused,
+        _ => Outcome::Unknown,
+    }
+}
+
+/// The error of a command that has failed with that of a library.
+pub(crate) fn classify(error: impl Classify) -> Error {
+    Error::new(error.kind(), &error).with_outcome(error.outcome())
+}
+
+impl Classify for rs2p_mesh::Stopped {}
+
+impl Classify for rs2p_bytestag::ShareError {}
+
+impl Classify for SendError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NoPeers => ErrorKind::NoPeers,
+            Self::Message(_) | Self::BroadcastTooLarge { .. } => ErrorKind::TooLarge,
+            Self::QueueFull(_) | Self::TooManyDeferred { .. } => ErrorKind::Full,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for MeshError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Send(error) => error.kind(),
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for SyncError {
+    fn outcome(&self) -> Outcome {
+        match self {
+            Self::Write(rs2p_sync::WriteError::Leased { .. }) => Outcome::Refused,
+            Self::Write(error) => outcome_of(error),
+            _ => Outcome::Unknown,
+        }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        use rs2p_sync::WriteError as Write;
+        match self {
+            Self::Write(Write::Leased { .. }) => ErrorKind::Conflict,
+            Self::Write(Write::NoSuchKey { .. }) => ErrorKind::NotFound,
+            Self::Write(Write::KeyTooLong { .. } | Write::ValueTooLarge { .. }) => {
+                ErrorKind::TooLarge
+            }
+            Self::Write(Write::TooManyKeys { .. } | Write::Full { .. }) => ErrorKind::Full,
+            Self::Write(Write::NotCompared) => ErrorKind::NoPeers,
+            Self::Write(Write::Send(error)) => error.kind(),
+            Self::NotSaved(_) | Self::Unsaved(_) => ErrorKind::NotSaved,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for ChordError {
+    fn outcome(&self) -> Outcome {
+        match self {
+            Self::Write(rs2p_chord::WriteError::DuplicateId(_)) => Outcome::Unknown,
+            Self::Read(_) | Self::Write(_) | Self::Lock(_) | Self::NotServing(_) => {
+                outcome_of(self)
+            }
+            _ => Outcome::Unknown,
+        }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        use rs2p_chord::WriteError as Write;
+        match self {
+            Self::Lock(LockError::Unavailable { .. }) => ErrorKind::Timeout,
+            Self::Lock(LockError::Key(_)) => ErrorKind::TooLarge,
+            Self::Lock(LockError::TooManyWaiters | LockError::Refused(Refusal::Full)) => {
+                ErrorKind::Full
+            }
+            Self::Write(Write::Absent) => ErrorKind::NotFound,
+            Self::Write(Write::Conflict) => ErrorKind::Conflict,
+            Self::Read(ReadError::Unavailable { reason: Unavailable::Unsaved, .. }) => {
+                ErrorKind::NotSaved
+            }
+            Self::Write(Write::NotAcknowledged { .. } | Write::NotSent { .. })
+            | Self::Read(ReadError::Unavailable { .. }) => ErrorKind::Timeout,
+            Self::Write(
+                Write::Key(_) | Write::Value { .. } | Write::Refused(Refusal::TooLarge),
+            )
+            | Self::Read(ReadError::Key(_)) => ErrorKind::TooLarge,
+            Self::Write(Write::Busy(_) | Write::Refused(Refusal::Full))
+            | Self::Partial { cause: Write::Busy(_), .. }
+            | Self::Read(ReadError::Busy(_) | ReadError::TooManyWatches { .. }) => ErrorKind::Full,
+            Self::NotSaved(_)
+            | Self::Unsaved(_)
+            | Self::Write(Write::Refused(Refusal::Unsaved)) => ErrorKind::NotSaved,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for DhtError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Get(GetError::Absent { .. }) => ErrorKind::NotFound,
+            Self::Get(GetError::Alone) => ErrorKind::NoPeers,
+            Self::Get(GetError::Unavailable { .. }) => ErrorKind::Timeout,
+            Self::Get(GetError::Busy(_)) | Self::Put(PutError::Busy(_)) => ErrorKind::Full,
+            Self::Put(PutError::TooLong(_)) => ErrorKind::TooLarge,
+            Self::Unsaved(_) => ErrorKind::NotSaved,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for FetchError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Missing { .. } | Self::Changed { .. } => ErrorKind::Incomplete,
+            Self::TooLarge { .. } => ErrorKind::TooLarge,
+            Self::Io { .. } => ErrorKind::Output,
+            Self::Node(error) => error.kind(),
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for rs2p_files::ShareError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Manifest(ManifestError::Limit { .. }) => ErrorKind::TooLarge,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for rs2p_files::FetchError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NotFound { .. } => ErrorKind::NotFound,
+            Self::Unreachable { .. } => ErrorKind::Unreachable,
+            Self::HoldersLost { .. } | Self::Changed | Self::Ended | Self::Incomplete { .. } => {
+                ErrorKind::Incomplete
+            }
+            Self::Manifest(ManifestError::Limit { .. }) => ErrorKind::TooLarge,
+            Self::Manifest(ManifestError::Format(_)) => ErrorKind::OtherVersion,
+            Self::NoSpace { .. } => ErrorKind::Full,
+            Self::Io { .. } => ErrorKind::Output,
+            _ => ErrorKind::Failed,
+        }
+    }
+}

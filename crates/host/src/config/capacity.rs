@@ -1,0 +1,39 @@
+//! How much a member of a ring stores.
+
+use clap::Args;
+use rs2p_chord::ChordBuilder;
+use rs2p_control::values::byte_size;
+
+/// The limits of a member. Those that are not given have the library's defaults.
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct ChordCapacity {
+    /// Largest total of keys and values on this member, in bytes or with a unit such as 20G
+    /// [default: 40 % of the room on the disk; with --memory, what fits, up to 512M]
+    #[arg(long, env = "RS2P_MAX_BYTES", value_name = "SIZE", value_parser = byte_size, help_heading = "Ring")]
+    max_bytes: Option<u64>,
+
+    /// Largest number of records on this member, which keeps an index of them in memory
+    /// [default: as many as fit; 2000000 outside Linux]
+    #[arg(long, env = "RS2P_MAX_RECORDS", value_name = "COUNT", help_heading = "Ring")]
+    max_records: Option<usize>,
+
+    /// Memory for recently used values; others are read from the store [default: 32M, or less on a small machine]
+    #[arg(long, env = "RS2P_CACHE", value_name = "SIZE", value_parser = byte_size, help_heading = "Ring")]
+    cache: Option<u64>,
+}
+
+impl ChordCapacity {
+    pub(crate) fn apply(&self, mut builder: ChordBuilder) -> ChordBuilder {
+        let size = |bytes: u64| bytes.try_into().unwrap_or(usize::MAX);
+        if let Some(bytes) = self.max_bytes {
+            builder = builder.max_bytes(size(bytes));
+        }
+        if let Some(records) = self.max_records {
+            builder = builder.max_records(records);
+        }
+        if let Some(bytes) = self.cache {
+            builder = builder.cache_bytes(size(bytes));
+        }
+        builder
+    }
+}

@@ -1,0 +1,20 @@
+//! Runs a node of the program `rs2p`, and serves its commands.
+//!
+//! Each module uses only those after it. [`start`] makes a node of its options. [`serve`] turns lines into
+//! commands, which [`node`] executes. [`config`] has the options and their files, [`streams`] what a session
+//! reads and writes, and [`budget`] the memory that all clients share.
+//!
+//! The entry points return boxed futures: an `async fn` is compiled anew in each crate that awaits it.
+//!
+//! **This crate is not a public API.** It is a part of the program `rs2p`, and can change with each release.
+
+#![expect(missing_docs, reason = "only the program uses these items")]
+
+pub mod budget;
+mod classify;
+pub mod config;
+pub mod cost;
+pub mod node;
+pub mod serve;
+pub mod start;
+pub mod streams;

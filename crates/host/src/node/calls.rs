@@ -1,0 +1,82 @@
+//! What the calls of all connections share: their places, and the state of the node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rs2p_base::net::fit_memory;
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::replies::{Affiliation, Readiness};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::timeout;
+
+pub struct Calls {
+    commands: Places,
+    /// Apart, so that locks and their waiters keep no command out.
+    holders: Places,
+    pub(super) readiness: watch::Sender<(Readiness, Affiliation)>,
+}
+
+struct Places {
+    free: Arc<Semaphore>,
+    limit: u32,
+    what: &'static str,
+}
+
+impl Calls {
+    pub(super) fn new() -> Self {
+        Self {
+            commands: Places::new(128 << 10, "calls"),
+            holders: Places::new(64 << 10, "locks, waiters and kept keys"),
+            readiness: watch::Sender::default(),
+        }
+    }
+
+    /// Takes so many places, or fails at once.
+    pub fn admit(&self, is_holder: bool, count: u32) -> Result<OwnedSemaphorePermit, Error> {
+        let Places { free, limit, what } = if is_holder { &self.holders } else { &self.commands };
+        free.clone().try_acquire_many_owned(count.min(*limit)).map_err(|_| {
+            let text = format!(
+                "this node is at its limit of {limit} {what}: retry later, or use another node"
+            );
+            Error::new(ErrorKind::Full, text)
+        })
+    }
+
+    /// Gives running calls a moment to finish, and holders to release their locks.
+    pub async fn drain(&self) {
+        let drained = async {
+            for Places { free, limit, .. } in [&self.commands, &self.holders] {
+                drop(free.acquire_many(*limit).await);
+            }
+        };
+        // The others fail when the node closes.
+        let _ = timeout(LAST_CALLS, drained).await;
+    }
+}
+
+impl Places {
+    fn new(memory_for_each: usize, what: &'static str) -> Self {
+        let limit = fit_memory(MAX_CALLS, memory_for_each);
+        Self { free: Semaphore::new(limit).into(), limit: limit as u32, what }
+    }
+}
+
+const MAX_CALLS: usize = 16_384;
+
+/// How long calls can delay the end of the node.
+const LAST_CALLS: Duration = Duration::from_secs(2);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn holders_at_their_limit_are_refused_and_leave_room_for_commands() {
+        let calls = Calls::new();
+        let all = calls.admit(true, u32::MAX).unwrap();
+        assert_eq!(calls.admit(true, 1).unwrap_err().kind, ErrorKind::Full);
+        assert!(calls.admit(false, 1).is_ok());
+        drop(all);
+        assert!(calls.admit(true, 1).is_ok());
+    }
+}

@@ -1,0 +1,386 @@
+//! The commands of a ring: keys and values, and whether the node stores.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use rs2p_base::NodeId;
+use rs2p_chord::{
+    ChordError, ChordSocket, ChordStatus, LockError, NotServing, Partition, ReadError, Unavailable,
+    WriteError, WriteOptions,
+};
+use rs2p_control::command::{Command, Range, Write};
+use rs2p_control::condition::Condition;
+use rs2p_control::error::{Error, ErrorKind, Outcome};
+use rs2p_control::names::INCR;
+use rs2p_control::operation::Decision;
+use rs2p_control::output::{Answer, Output, Style};
+use rs2p_control::replies::ring::{Counter, Sequence, Unjoined};
+use rs2p_control::tables::RING_SET;
+use rs2p_wire::Value;
+use tokio::time::{Instant, timeout};
+
+use super::ChordNode;
+use super::place::standing;
+use crate::budget::Share;
+use crate::classify::classify;
+use crate::cost;
+use crate::node::dictionary::{Conditional, Dictionary, Item, Reply, SharedLocks};
+use crate::node::render::{Replicas, absent, duration, on, read, written};
+use crate::node::withheld;
+
+impl ChordNode {
+    /// `withheld [drop|offer]`
+    pub(super) async fn withheld(&self, decision: Option<Decision>) -> Answer {
+        let Some(decision) = decision else {
+            return Ok(withheld::list(&self.socket.withheld(usize::MAX).map_err(classify)?));
+        };
+        Ok(withheld::done(
+            decision,
+            match decision {
+                Decision::Drop => self.socket.drop_withheld().map_err(classify)?,
+                Decision::Offer => {
+                    self.socket.offer_withheld().await.map_err(|it| self.refused(it))?
+                }
+            },
+        ))
+    }
+
+    pub(super) async fn set_signed(&self, name: &[u8], sequence: u64, value: Value) -> Answer {
+        let ack =
+            self.socket.set_signed(name, sequence, value).await.map_err(|it| self.refused(it))?;
+        Ok(written(on("set_signed", name), "set", Some(ack.replicas)))
+    }
+
+    pub(super) async fn get_signed(&self, author: NodeId, name: &[u8]) -> Answer {
+        let signed = self.socket.get_signed(author, name).await.map_err(|it| self.refused(it))?;
+        let (sequence, value) = signed.map(|it| (it.sequence, it.value)).unzip();
+        let output = read(on("get_signed", name).with(Sequence { sequence }), value.as_ref());
+        Ok(match sequence {
+            Some(sequence) => output.line([done(&format!("sequence number {sequence}"))]),
+            None => output,
+        })
+    }
+
+    pub(super) async fn join(&self) -> Answer {
+        self.set_member(true);
+        let Ok(joined) = timeout(JOINING, self.socket.join()).await else {
+            let (waited, reason) =
+                (JOINING.as_secs(), standing(&self.socket.status().map_err(classify)?));
+            let text = format!("still joining after {waited} s: {reason}");
+            return Err(Error::new(ErrorKind::Timeout, text));
+        };
+        joined.map_err(classify)?;
+        Ok(Output::reply("join").line([done("this node stores for the network")]))
+    }
+
+    pub(super) async fn unjoin(&self) -> Answer {
+        let lost = self.socket.unjoin().await.map_err(classify)?;
+        let output = Output::reply("unjoin").with(Unjoined { lost });
+        if lost == 0 {
+            self.set_member(false);
+            return Ok(output.line([done("all records are handed over")]));
+        }
+        self.has_unjoin_failed.store(true, Ordering::Relaxed);
+        let cause = match self.socket.status().map_err(classify)?.records {
+            0 => "the ring still needs this node for a majority".to_owned(),
+            _ => format!("{lost} records were not handed over"),
+        };
+        Ok(output.incomplete(&format!(
+            "{cause}: keep this node and its store. Run `join` so that it serves again, start the \
+             missing members or a new one, and repeat `unjoin`"
+        )))
+    }
+
+    /// The last member lists what it has, and its reply names the [gap](Self::gap_of). For others, unknown keys are an error.
+    pub(super) fn lister(&self) -> Result<ChordSocket, ChordError> {
+        let is_last = self.gap_of(&self.socket.status()?).is_some();
+        Ok(if is_last { self.socket.known() } else { self.socket.clone() })
+    }
+}
+
+#[async_trait]
+impl SharedLocks for ChordNode {
+    async fn renew(&self, key: &[u8], token: u64) -> Result<Option<Instant>, Error> {
+        let deadline = self.socket.renew_lock(key, token).await.map_err(|it| self.refused(it))?;
+        Ok(deadline.map(Instant::from_std))
+    }
+
+    async fn release(&self, key: &[u8], token: u64) -> Result<bool, Error> {
+        self.socket.release_lock(key, token).await.map_err(|it| self.refused(it))
+    }
+}
+
+#[async_trait]
+impl Dictionary for ChordNode {
+    fn shared_locks(&self) -> Option<&dyn SharedLocks> {
+        Some(self)
+    }
+
+    async fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Value>>, Error> {
+        self.socket.get_many(keys).await.map_err(|it| self.refused(it))
+    }
+
+    async fn ttl(&self, key: &[u8]) -> Result<Option<Duration>, Error> {
+        let entry = self.socket.entry(key).await.map_err(|it| self.refused(it))?;
+        let now = self.socket.network_time().map_err(classify)?;
+        Ok(entry.ok_or_else(|| absent(key))?.expiry.map(|end| end.since(now)))
+    }
+
+    async fn expire(
+        &self,
+        key: &[u8],
+        expected: Option<Value>,
+        write: Write,
+    ) -> Result<bool, Error> {
+        let done = match expected {
+            Some(value) => self.socket.expire_if(key, value, options(write)?).await,
+            None => self.socket.expire(key, options(write)?).await,
+        };
+        done.map_err(|it| self.refused(it))
+    }
+
+    async fn get(&self, key: &[u8]) -> Result<Option<Value>, Error> {
+        self.socket.get(key).await.map_err(|it| self.refused(it))
+    }
+
+    async fn write(
+        &self,
+        reply: Output,
+        key: &[u8],
+        value: Option<Value>,
+        write: Write,
+    ) -> Result<Reply, Error> {
+        let options = options(write)?;
+        let done = match write.expiry {
+            _ if value.as_ref().is_none_or(Value::is_nil) => "deleted".to_owned(),
+            Some(time) => format!("set for {}", duration(time)),
+            None => "set".to_owned(),
+        };
+        let ack = match value {
+            Some(value) => self.socket.set_with(key, value, options).await,
+            None => self.socket.del(key).await,
+        };
+        Ok(Reply::Done(written(reply, &done, Some(ack.map_err(|it| self.refused(it))?.replicas))))
+    }
+
+    async fn run_own(&self, command: Command, cut_off: Option<&'static str>) -> Answer {
+        match command {
+            Command::Entries(prefix) => self.entries(&prefix, cut_off).await,
+            Command::Incr(key, amount, write) => {
+                let sum = self.socket.increment_with(&key, amount, options(write)?).await;
+                let sum = sum.map_err(|it| self.refused(it))?;
+                let output =
+                    on(INCR, &key).with(Counter { value: sum.value, replicas: sum.replicas });
+                Ok(output.line([(Style::Plain, sum.value.to_string())]))
+            }
+            Command::SetDefault(key, default) => {
+                let value =
+                    self.socket.setdefault(&key, default).await.map_err(|it| self.refused(it))?;
+                Ok(read(on("setdefault", &key), Some(&value)))
+            }
+            Command::Cas { key, old, new } => {
+                let done = if new.is_some() { "set" } else { "deleted" };
+                let ack = self
+                    .socket
+                    .compare_and_set(&key, old, new)
+                    .await
+                    .map_err(|it| self.refused(it))?;
+                let ack = ack.ok_or_else(|| self.refused(WriteError::Conflict.into()))?;
+                Ok(written(on("cas", &key), done, Some(ack.replicas)))
+            }
+            _ => Err(Error::new(ErrorKind::Unsupported, "this command needs `rs2p sync`")),
+        }
+    }
+
+    async fn set_if(
+        &self,
+        key: &[u8],
+        condition: &Condition,
+        value: Value,
+        write: Write,
+    ) -> Result<Conditional, Error> {
+        let mut rejected = None;
+        let check = |held: Option<&Value>| {
+            let holds = condition.holds(held);
+            rejected = held.filter(|_| !holds).cloned();
+            holds
+        };
+        let ack = self
+            .socket
+            .set_if(key, value, options(write)?, check)
+            .await
+            .map_err(|it| self.refused(it))?;
+        Ok(ack
+            .map_or(Conditional::Rejected(rejected), |it| Conditional::Written(Some(it.replicas))))
+    }
+
+    async fn update(&self, items: Vec<(Vec<u8>, Value)>, write: Write) -> Result<Replicas, Error> {
+        self.socket.update_with(items, options(write)?).await.map_err(|error| {
+            let mut error = self.refused(error);
+            error.text += " (others of these keys may be set)";
+            error.with_outcome(Outcome::Unknown)
+        })
+    }
+
+    async fn pop(&self, key: &[u8]) -> Result<Option<(Value, Replicas)>, Error> {
+        Ok(self
+            .socket
+            .pop(key)
+            .await
+            .map_err(|it| self.refused(it))?
+            .map(|ack| (ack.value, Some(ack.replicas))))
+    }
+
+    async fn popitem(&self) -> Result<Option<(Item, Replicas)>, Error> {
+        let popped = self.socket.popitem().await.map_err(|it| self.refused(it))?;
+        Ok(popped.map(|(key, ack)| ((key, ack.value), Some(ack.replicas))))
+    }
+
+    async fn merge(
+        &self,
+        key: &[u8],
+        delta: Vec<(Value, Value)>,
+    ) -> Result<(Value, Replicas), Error> {
+        let ack = self.socket.apply_delta(key, delta).await.map_err(|it| self.refused(it))?;
+        Ok((ack.value, Some(ack.replicas)))
+    }
+
+    async fn keys_with(&self, prefix: &[u8], share: &Share) -> Result<Vec<Bytes>, Error> {
+        let mut keys = self.lister().map_err(classify)?.keys_with(prefix);
+        let (mut all, mut total) = (Vec::new(), 0);
+        while let Some(key) = keys.next().await {
+            let key = key.map_err(|it| self.refused(it))?;
+            total += cost::of_key(&key);
+            share.cover(total).await?;
+            all.push(key);
+        }
+        all.sort_unstable();
+        all.dedup();
+        Ok(all)
+    }
+
+    async fn keys_from(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Bytes>, Error> {
+        self.lister()
+            .map_err(classify)?
+            .keys_from(prefix, after, limit)
+            .await
+            .map_err(|it| self.refused(it))
+    }
+
+    async fn item_page(
+        &self,
+        Range { prefix, after, limit }: &Range,
+    ) -> Result<(Vec<Item>, Option<Bytes>), Error> {
+        let page = self
+            .lister()
+            .map_err(classify)?
+            .sorted_page(prefix, after.as_deref(), *limit)
+            .await
+            .map_err(|it| self.refused(it))?;
+        Ok((page.items, page.next))
+    }
+
+    async fn clear(&self, prefix: &[u8], write: Write) -> Result<usize, Error> {
+        options(write)?;
+        self.socket.clear_prefix(prefix).await.map_err(|it| self.refused(it))
+    }
+
+    async fn holder(&self, key: &[u8]) -> Result<Option<(Option<String>, Option<u64>)>, Error> {
+        let holder = self.socket.lock_holder(key).await.map_err(|it| self.refused(it))?;
+        Ok(holder.map(|it| (it.node.map(|id| id.to_string()), Some(it.token))))
+    }
+
+    async fn count(&self) -> Result<usize, Error> {
+        self.lister().map_err(classify)?.len().await.map_err(|it| self.refused(it))
+    }
+
+    async fn items(&self, share: &Share) -> Result<Vec<Item>, Error> {
+        let (mut items, mut all, mut total) =
+            (self.lister().map_err(classify)?.items(), BTreeMap::new(), 0);
+        while let Some((key, value)) =
+            items.next().await.transpose().map_err(|it| self.refused(it))?
+        {
+            total += cost::of_item(&key, &value);
+            share.cover(total).await?;
+            all.insert(key, value);
+        }
+        Ok(all.into_iter().collect())
+    }
+
+    fn outage(&self) -> Option<String> {
+        let problem = self.socket.status().ok()?.serves.err()?;
+        matches!(problem, NotServing::NoMajority { .. }).then(|| problem.to_string())
+    }
+
+    fn lack(&self) -> Result<Option<String>, Error> {
+        let text = "this node has lost all other members and their records (if that is for good, run `recover`)";
+        Ok(self.socket.status().map_err(classify)?.lacks_records.then(|| text.to_owned()))
+    }
+
+    async fn gap(&self) -> Result<Option<String>, Error> {
+        Ok(self.gap_of(&self.socket.status().map_err(classify)?))
+    }
+}
+
+impl ChordNode {
+    /// Why a member may lack keys of its ring.
+    pub(super) fn gap_of(&self, status: &ChordStatus) -> Option<String> {
+        let text = "this node has lost all other members, and has taken over their ranges";
+        // With consistency, an operator has decided that this is all there is.
+        let is_alone = status.partition == Partition::Availability && status.storing_peers == 0;
+        let is_accepted = status.counts.forced <= self.accepted.load(Ordering::Relaxed);
+        (is_alone && !is_accepted).then(|| text.to_owned())
+    }
+
+    /// The error of a request, with the remedy that fits this node's state.
+    pub(super) fn refused(&self, error: ChordError) -> Error {
+        match error {
+            ChordError::Read(ReadError::Unavailable { reason, .. })
+            | ChordError::Write(
+                WriteError::NotAcknowledged { reason, .. } | WriteError::NotSent { reason },
+            )
+            | ChordError::Lock(LockError::Unavailable { reason, .. })
+                if reason == Unavailable::NoRoute =>
+            {
+                let status = self.socket.status().ok();
+                match status.and_then(|it| Some(self.remedy(it.serves.as_ref().err()?, &it))) {
+                    Some(remedy) => classify(error).map_text(|it| format!("{it} ({remedy})")),
+                    None => classify(error),
+                }
+            }
+            ChordError::Read(ReadError::Unavailable { reason, .. })
+            | ChordError::Write(
+                WriteError::NotAcknowledged { reason, .. } | WriteError::NotSent { reason },
+            ) if reason == Unavailable::StoresAway => {
+                Error::new(ErrorKind::Incomplete, format!("keys may be missing: {reason}"))
+            }
+            _ => classify(error),
+        }
+    }
+}
+
+fn options(Write { lease, expiry, force }: Write) -> Result<WriteOptions, Error> {
+    if lease.is_some() || force {
+        return Err(Error::usage(format!(
+            "a lease or --force is not an option of a write in a chord network, whose keys have no \
+             leases: leave it out. usage: {}",
+            RING_SET.usage()
+        )));
+    }
+    Ok(expiry.into_iter().fold(WriteOptions::new(), WriteOptions::expire_after))
+}
+
+fn done(text: &str) -> (Style, String) {
+    (Style::Faint, text.to_owned())
+}
+
+/// How long `join` waits.
+const JOINING: Duration = Duration::from_secs(30);

@@ -1,0 +1,45 @@
+//! The command `entries` of a ring.
+
+use std::time::Duration;
+
+use rs2p_chord::{ChordError, Table};
+use rs2p_control::error::Error;
+use rs2p_control::output::Answer;
+use rs2p_control::replies::dictionary::Origin;
+use tokio::time::timeout;
+
+use super::ChordNode;
+use crate::classify::classify;
+use crate::node::dictionary;
+use crate::node::entries::Listing;
+
+impl ChordNode {
+    pub(super) async fn entries(&self, prefix: &[u8], cut_off: Option<&'static str>) -> Answer {
+        let chord = self.chord().ok_or_else(|| Error::failed("the node has stopped"))?;
+        let mut listing = Listing::new(chord.with(|_, cx| cx.network_time()).map_err(classify)?);
+        let gap = match timeout(LISTING, self.collect(prefix, &mut listing)).await {
+            Ok(result) => {
+                result.map_err(|it| self.refused(it))?;
+                dictionary::gap(self, cut_off).await?
+            }
+            Err(_) => Some(format!("the ring has not answered within {} s", LISTING.as_secs())),
+        };
+        Ok(listing.finish(gap))
+    }
+
+    async fn collect(&self, prefix: &[u8], listing: &mut Listing) -> Result<(), ChordError> {
+        let mut keys = self.lister()?.keys_with(prefix);
+        while let Some(key) = keys.next().await.transpose()? {
+            if !listing.has_room() {
+                break;
+            }
+            let Some(entry) = self.socket.entry(&key).await? else { continue };
+            let origin = Origin::Ring { position: Table::HOME.position(&key).to_string() };
+            listing.push(key, &entry.value, entry.expiry, origin, None);
+        }
+        Ok(())
+    }
+}
+
+/// After this time, the reply has the keys that were read so far.
+const LISTING: Duration = Duration::from_secs(8);

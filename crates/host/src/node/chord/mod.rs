@@ -1,0 +1,364 @@
+//! `rs2p chord`: a node of a ring in a session; and `rs2p seed`, one of the bootstrap network.
+
+mod commands;
+mod entries;
+mod monitor;
+mod place;
+mod recover;
+mod render;
+mod transfer;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use rs2p_base::Endpoint;
+use rs2p_base::net::NetProblem;
+use rs2p_chord::{
+    Bootstrap, Chord, ChordConfig, ChordError, ChordSocket, ChordStartError, Discovery, Partition,
+    Watch,
+};
+use rs2p_control::error::Error;
+use rs2p_control::operation::{Operation, RingOperation};
+use rs2p_control::output::{Answer, Output, Style};
+use rs2p_control::parameter::Completes;
+use rs2p_control::replies::Warning;
+use rs2p_mesh::Handle;
+use rs2p_store::StoreError;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::classify::classify;
+use crate::config::options::ChordOptions;
+use crate::node::dictionary::Dictionary;
+use crate::node::layer::{Changes, Interest, Layer};
+use crate::node::listen::Listening;
+use crate::node::mesh::{MeshPart, mesh_builder, start_failure, store_failure};
+use crate::node::operands;
+use crate::node::render::offered;
+use crate::streams::progress::Progress;
+
+/// A node of a ring, with the mesh that it stands on.
+pub(crate) struct ChordNode {
+    socket: ChordSocket,
+    mesh: MeshPart,
+    is_seed: bool,
+    ring_flags: String,
+    /// Whether it stores from the start.
+    joins: bool,
+    /// Whether it is meant to store now, even if it has withdrawn or still joins.
+    is_member: AtomicBool,
+    /// Whether an `unjoin` has failed since it last joined.
+    has_unjoin_failed: AtomicBool,
+    /// Whether `--create` lets it begin a consistent ring, because its store has none.
+    creates_anew: bool,
+    /// The takeovers without a majority that an operator has accepted with `recover`.
+    accepted: AtomicU64,
+    discovery: Discovery,
+    /// Whether it has [caught up](ChordSocket::caught_up) since its start.
+    is_caught_up: Arc<AtomicBool>,
+    store: Option<PathBuf>,
+}
+
+impl ChordNode {
+    pub(crate) async fn start(
+        options: &ChordOptions,
+        store: Option<PathBuf>,
+    ) -> Result<Self, Error> {
+        let ChordOptions { mesh, no_join, create, partition, timeout, .. } = options;
+        let mut discovery = Discovery::default();
+        discovery.partition = *partition;
+        discovery.has_seeds = !mesh.connect.is_empty();
+        discovery.uses_bootstrap = !mesh.bootstrap.is_empty();
+        discovery.uses_lan = mesh.lan;
+        let creates = create.then_some(true).or(discovery.creates());
+        let config =
+            ChordConfig { creates, replicas: options.replicas.into(), ..ChordConfig::default() };
+        let mut chord_options = rs2p_chord::ChordOptions::default();
+        chord_options.extra_seeds.clone_from(&mesh.connect);
+        let listening = Listening::choose(mesh, store.as_deref(), *no_join).await;
+        // It joins after its first attempts to connect, so that --create prefers an existing ring.
+        let builder = ChordSocket::builder()
+            .mesh(mesh_builder(mesh, &listening).await?)
+            .subnet(&*mesh.subnet);
+        let mut builder = builder
+            .chord_config(config)
+            .chord_options(chord_options)
+            .joins(false)
+            .partition(*partition)
+            .timeout(*timeout);
+        builder = builder.mirrors(!options.no_mirrors).restored(options.restored);
+        if !no_join {
+            builder = builder.ask_for_place(mesh.connect.iter().cloned());
+        }
+        builder = options.capacity.apply(builder);
+        if let Some(path) = &store {
+            builder = builder.store(path).adopt_store(mesh.adopt_store);
+        }
+        let socket = builder.start().await.map_err(failure)?;
+        listening.settle(socket.mesh())?;
+        let is_risky = *create && !no_join && *partition == Partition::Consistency;
+        let status = socket.status().map_err(classify)?;
+        if is_risky && status.ring.id.is_some() {
+            tracing::warn!(
+                "this node's ring exists, so remove the option `create`: if the node ever loses its store, it \
+                 would begin a second, empty ring"
+            );
+        }
+        let command = if mesh.subnet == Bootstrap::SUBNET { "seed" } else { "chord" };
+        let mesh = MeshPart::new(command, mesh, socket.mesh().clone(), "--subnet")?;
+        Ok(Self {
+            socket,
+            mesh,
+            is_seed: command == "seed",
+            ring_flags: ring_flags(*partition, options.replicas, options.no_mirrors),
+            joins: !no_join,
+            is_member: AtomicBool::new(!no_join),
+            has_unjoin_failed: AtomicBool::new(false),
+            creates_anew: is_risky && status.ring.id.is_none(),
+            accepted: AtomicU64::new(0),
+            discovery,
+            is_caught_up: Arc::new(AtomicBool::new(*no_join)),
+            store,
+        })
+    }
+
+    async fn bootstrap(&self, seeds: Vec<Endpoint>) -> Answer {
+        let (output, found) = self.mesh.bootstrap(seeds).await?;
+        if self.discovery.creates_after_bootstrap(found)
+            && let Some(chord) = self.chord()
+        {
+            chord.with(|chord, _| chord.allow_creation()).map_err(classify)?;
+        }
+        Ok(output)
+    }
+
+    /// The protocol, for what the socket does not offer.
+    fn chord(&self) -> Option<Handle<Chord>> {
+        self.socket.mesh().protocol()
+    }
+}
+
+/// The flags that a further member needs too.
+fn ring_flags(partition: Partition, replicas: u8, no_mirrors: bool) -> String {
+    let count = format!(" --replicas {replicas}");
+    let flags = [
+        (partition == Partition::Consistency).then_some(" --partition consistency"),
+        (usize::from(replicas) != ChordConfig::default().replicas).then_some(count.as_str()),
+        no_mirrors.then_some(" --no-mirrors"),
+    ];
+    flags.into_iter().flatten().collect()
+}
+
+#[async_trait]
+impl Layer for ChordNode {
+    fn name(&self) -> &'static str {
+        "chord"
+    }
+
+    fn entry(&self) -> &'static str {
+        "connect"
+    }
+
+    fn note(&self) -> &'static str {
+        "A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a \
+         leading json: any JSON value."
+    }
+
+    fn dictionary(&self) -> Option<&dyn Dictionary> {
+        Some(self)
+    }
+
+    fn ready(&self) -> Output {
+        let ready = self.mesh.ready();
+        if !self.creates_anew {
+            return ready;
+        }
+        ready
+            .with(Warning { warning: SECOND_RING.to_owned() })
+            .line([(Style::Bad, format!("warning: {SECOND_RING}"))])
+    }
+
+    fn begun(&self) {
+        if self.creates_anew && self.discovery.has_seeds && self.mesh.peer_count() == 0 {
+            tracing::warn!("no node of --connect is reachable, and {SECOND_RING}");
+        }
+        if self.joins {
+            // The session reports a node that has stopped.
+            let joining = self.chord().map(|chord| chord.with(|chord, cx| chord.join(cx)));
+            if let Some(Ok(Err(error))) = joining {
+                tracing::warn!("{error}");
+            } else {
+                tokio::spawn(explain_delay(self.socket.clone()));
+            }
+            let (socket, is_caught_up) = (self.socket.clone(), self.is_caught_up.clone());
+            tokio::spawn(async move {
+                is_caught_up.store(socket.caught_up().await.is_ok(), Ordering::Relaxed);
+            });
+        }
+    }
+
+    fn invitation(&self) -> String {
+        self.mesh.invitation() + &self.ring_flags
+    }
+
+    fn peer_count(&self) -> usize {
+        self.mesh.peer_count()
+    }
+
+    /// With consistency, only `recover` takes a range without a majority.
+    fn has_recovered(&self) -> bool {
+        let status = self.socket.status();
+        self.accepted.load(Ordering::Relaxed) > 0
+            || status.is_ok_and(|it| it.partition == Partition::Consistency && it.counts.forced > 0)
+    }
+
+    async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
+        match operation {
+            Operation::Ring(operation) => match operation {
+                RingOperation::SetSigned { name, value, sequence } => {
+                    self.set_signed(&name, sequence, value).await
+                }
+                RingOperation::GetSigned { author, name } => {
+                    self.get_signed(operands::node(&author)?, &name).await
+                }
+                RingOperation::Join => self.join().await,
+                RingOperation::Unjoin => self.unjoin().await,
+                RingOperation::Recover { accepts_loss } => self.recover(accepts_loss).await,
+                RingOperation::Explain(key) => self.explain(&key).await,
+                RingOperation::Position => self.ring(),
+            },
+            Operation::Bootstrap(seeds) => self.bootstrap(operands::addresses(&seeds)?).await,
+            Operation::Withheld(decision) => self.withheld(decision).await,
+            Operation::Status => self.status().await,
+            Operation::Backup(path) => super::transfer::backup(self, path.as_ref()).await,
+            operation => self.mesh.run(operation, progress).await,
+        }
+    }
+
+    async fn lock(
+        &self,
+        key: &[u8],
+        lease: Duration,
+        wait: Option<Duration>,
+    ) -> Result<Option<rs2p_mesh::LockGuard>, Error> {
+        let guard = match wait {
+            Some(wait) => self.socket.lock_within(key, lease, wait).await,
+            None => self.socket.lock(key, lease).await.map(Some),
+        };
+        guard.map_err(|it| self.refused(it))
+    }
+
+    fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>> {
+        self.mesh.network_problems()
+    }
+
+    fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
+        self.socket.store_problems()
+    }
+
+    async fn watch(&self, prefix: &[u8], lists: bool) -> Result<Changes, Error> {
+        let watch =
+            if lists { self.socket.watch(prefix) } else { self.socket.watch_changes(prefix).await };
+        let next = |mut watch: Watch| async { Some((watch.recv_event().await?, watch)) };
+        Ok(Box::pin(futures_util::stream::unfold(watch.map_err(|it| self.refused(it))?, next)))
+    }
+
+    fn subscribe(&self) -> Interest {
+        // The keys of a bootstrap network are those of strangers.
+        let chord = self.chord().filter(|_| !self.is_seed)?;
+        Some(Box::new(chord.with(Chord::subscribe_keys).ok()?))
+    }
+
+    async fn subscribed(&self) {
+        // After an error, the node keeps trying.
+        let _ = self.socket.subscribed().await;
+    }
+
+    async fn next_event(&self) -> Option<Output> {
+        self.mesh.next_event(|event| render::event(event.of::<Chord>()?)).await
+    }
+
+    fn candidates(&self, of: Completes, begun: &str) -> Vec<String> {
+        if of != Completes::Keys {
+            return self.mesh.candidates(of, begun);
+        }
+        // Completion cannot wait for the network, so it offers the keys that this node stores.
+        let stored = |chord: &Chord| -> BTreeSet<_> {
+            chord.stored_keys().take(MAX_SCANNED).cloned().collect()
+        };
+        let keys = self.chord().and_then(|chord| chord.read(stored).ok());
+        offered(keys.unwrap_or_default(), begun)
+    }
+
+    async fn stopped(&self) {
+        self.mesh.stopped().await;
+    }
+
+    async fn close(&self) -> Result<(), Error> {
+        self.mesh.leave().await;
+        match (self.socket.status(), &self.store) {
+            (Ok(status), None) if status.storing_peers > 0 => {
+                self.set_member(false);
+                // Should that take too long, the other replicas still have the records.
+                let _ = timeout(HANDING_OVER, self.socket.unjoin()).await;
+            }
+            // A node with a store keeps its place, and one of two replicas is no majority.
+            (Ok(status), Some(_))
+                if status.partition == Partition::Consistency && status.replicas.len() == 2 =>
+            {
+                tracing::warn!(
+                    "the other member cannot serve until this node runs again: to leave for good, use \
+                     `unjoin` before stopping"
+                );
+            }
+            _ => {}
+        }
+        let closed = self.socket.close().await;
+        self.mesh.release_port().await;
+        closed.map_err(Error::failed)
+    }
+}
+
+/// Logs why the node has not joined, if that takes long.
+async fn explain_delay(socket: ChordSocket) {
+    let joined = timeout(EXPLAIN_AFTER, socket.joined()).await;
+    if matches!(joined, Err(_) | Ok(Err(ChordError::Refused(_))))
+        && let Ok(status) = socket.status()
+    {
+        tracing::warn!("{}", place::standing(&status));
+    }
+}
+
+fn failure(error: ChordStartError) -> Error {
+    match error {
+        ChordStartError::Start(error) => start_failure(&error),
+        ChordStartError::Store(error) => store_failure(&error),
+        error => Error::failed(error),
+    }
+}
+
+const SECOND_RING: &str = "--create begins an empty ring unless this node finds one at once. If the network has \
+    had a ring, that is a second ring, and the two never merge: use --create only for the very first start";
+
+/// How long the end may wait for others to take what the node has.
+const HANDING_OVER: Duration = Duration::from_secs(10);
+/// Longer than a node listens before it creates a consistent ring.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(8);
+/// Records that one completion examines, while the node is blocked.
+const MAX_SCANNED: usize = 50_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invitation_repeats_what_members_agree_on() {
+        assert_eq!(ring_flags(Partition::Availability, 3, false), "");
+        let all = " --partition consistency --replicas 5 --no-mirrors";
+        assert_eq!(ring_flags(Partition::Consistency, 5, true), all);
+    }
+}

@@ -1,0 +1,212 @@
+//! What each layer that holds a dictionary implements.
+
+use std::path::Path;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use rs2p_control::command::{Command, Flags, Range, Write};
+use rs2p_control::condition::{Condition, etag};
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::export::Record;
+use rs2p_control::names::SET_IF;
+use rs2p_control::output::{Answer, Output};
+use rs2p_control::replies::dictionary::Tagged;
+use rs2p_wire::Value;
+use tokio::time::Instant;
+
+use crate::budget::Share;
+use crate::node::render::{Replicas, on, read};
+
+/// A key with its value.
+pub type Item = (Bytes, Value);
+
+pub(super) type Done<T> = Result<T, Error>;
+
+/// What a command returns, before it is formatted.
+pub enum Reply {
+    Done(Output),
+    /// The write has taken effect, and the disk has yet to confirm it. Later commands can run meanwhile.
+    Saving(Output, BoxFuture<'static, Done<()>>),
+    /// The key of `get`, and its value.
+    Value(Vec<u8>, Option<Value>, Share),
+    /// Why a condition does not hold, and the entity tag of the key's value.
+    Rejected(String, Option<String>),
+}
+
+impl Reply {
+    /// Waits until the command is complete, and formats its answer.
+    pub async fn finish(self) -> Answer {
+        Ok(match self {
+            Self::Done(output) => output,
+            Self::Saving(output, saved) => saved.await.map(|()| output)?,
+            Self::Value(key, value, share) => read(on("get", &key), value.as_ref()).holding(share),
+            Self::Rejected(text, etag) => {
+                Output::error(&text, ErrorKind::Conflict, SET_IF).with(Tagged { etag })
+            }
+        })
+    }
+}
+
+/// The outcome of a conditional write.
+pub enum Conditional {
+    Written(Replicas),
+    /// The condition does not hold for this value, or absent key.
+    Rejected(Option<Value>),
+}
+
+/// A dictionary of some layer.
+#[async_trait]
+pub trait Dictionary: Transfer + Sync {
+    async fn get(&self, key: &[u8]) -> Done<Option<Value>>;
+
+    /// The values of some keys, in their order.
+    async fn get_many(&self, keys: &[Vec<u8>]) -> Done<Vec<Option<Value>>>;
+
+    /// How long a key has to live; nothing if it never expires. Fails for an absent key.
+    async fn ttl(&self, key: &[u8]) -> Done<Option<Duration>>;
+
+    /// Gives a key the expiry of the options. `false`: it is absent, or lacks the expected value.
+    async fn expire(&self, key: &[u8], expected: Option<Value>, options: Write) -> Done<bool>;
+
+    /// The options with which any node renews a key for its holder.
+    fn keeping(&self, ttl: Duration) -> Write {
+        Write { expiry: Some(ttl), ..Write::default() }
+    }
+
+    /// Its locks, if they are not bound to the node that grants them.
+    fn shared_locks(&self) -> Option<&dyn SharedLocks> {
+        None
+    }
+
+    /// Sets a key, or deletes it. `reply` gets the outcome.
+    async fn write(
+        &self,
+        reply: Output,
+        key: &[u8],
+        value: Option<Value>,
+        options: Write,
+    ) -> Done<Reply>;
+
+    /// Runs a command that this kind of dictionary has for itself.
+    async fn run_own(&self, command: Command, cut_off: Option<&'static str>) -> Answer;
+
+    /// Sets a key, or deletes it with nil, if a condition holds.
+    async fn set_if(
+        &self,
+        key: &[u8],
+        condition: &Condition,
+        value: Value,
+        options: Write,
+    ) -> Done<Conditional>;
+
+    /// Sets many keys. An error says which of them are set.
+    async fn update(&self, items: Vec<(Vec<u8>, Value)>, options: Write) -> Done<Replicas>;
+
+    async fn pop(&self, key: &[u8]) -> Done<Option<(Value, Replicas)>>;
+
+    /// Deletes some key.
+    async fn popitem(&self) -> Done<Option<(Item, Replicas)>>;
+
+    /// Merges a map into the one that is the key's value, and gives what comes of it.
+    async fn merge(&self, key: &[u8], delta: Vec<(Value, Value)>) -> Done<(Value, Replicas)>;
+
+    /// The keys that begin with a prefix, in order. `share` grows to their cost.
+    async fn keys_with(&self, prefix: &[u8], share: &Share) -> Done<Vec<Bytes>>;
+
+    /// Up to `limit` keys that begin with a prefix and follow a key, in an order of the layer's choice.
+    async fn keys_from(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Done<Vec<Bytes>>;
+
+    /// Some keys with their values in byte order, and the key that the next page follows.
+    async fn item_page(&self, range: &Range) -> Done<(Vec<Item>, Option<Bytes>)>;
+
+    /// Deletes the keys with a prefix, and returns their number.
+    async fn clear(&self, prefix: &[u8], options: Write) -> Done<usize>;
+
+    /// The node and the fencing token of a lock that is held, as far as they are known.
+    async fn holder(&self, key: &[u8]) -> Done<Option<(Option<String>, Option<u64>)>>;
+
+    /// The number of keys.
+    async fn count(&self) -> Done<usize>;
+
+    /// All keys and values, in the order of the keys. `share` grows to their cost.
+    async fn items(&self, share: &Share) -> Done<Vec<Item>>;
+
+    /// Why the node may lack records of its network, and what to do about it.
+    fn lack(&self) -> Done<Option<String>>;
+
+    /// The same for a listing, which can afford to wait for the latest peers.
+    async fn gap(&self) -> Done<Option<String>>;
+
+    /// Why changes of other nodes do not reach this one at the moment.
+    fn outage(&self) -> Option<String>;
+
+    /// The entity tag that a value has once it is stored.
+    fn etag(&self, value: &Value) -> String {
+        etag(value)
+    }
+
+    /// What to say of a write, such as `set`.
+    fn remark(&self, done: &str) -> String {
+        done.to_owned()
+    }
+}
+
+/// The locks of a network in which every node can act for a holder.
+#[async_trait]
+pub trait SharedLocks: Sync {
+    /// The new deadline; nothing if the token does not hold the lock.
+    async fn renew(&self, key: &[u8], token: u64) -> Result<Option<Instant>, Error>;
+
+    /// Whether the token has held the lock until now.
+    async fn release(&self, key: &[u8], token: u64) -> Result<bool, Error>;
+}
+
+/// A dictionary that can be copied to files, and filled from them.
+#[async_trait]
+pub trait Transfer: Sync {
+    /// The records that follow a key, in an order of the layer's choice. With `force`, unknown keys are left out.
+    async fn page(&self, after: Option<&[u8]>, force: bool) -> Result<Page, Error>;
+
+    /// Writes records up to the first that is refused, and waits until they are stored. Returns the
+    /// outcomes in the order of the records; those that were not tried have none.
+    async fn import(
+        &self,
+        records: &[Record],
+        flags: Flags,
+    ) -> Result<Vec<Result<Outcome, Error>>, Error>;
+
+    /// Copies the node's store to a new file, and returns its size.
+    async fn backup(&self, path: &Path) -> Result<u64, Error>;
+}
+
+/// A part of an export.
+pub struct Page {
+    pub records: Vec<Record>,
+    /// The key that the next page follows; `None` after the last page.
+    pub next: Option<Bytes>,
+    /// The number of all keys, if the node knows it.
+    pub total: Option<usize>,
+}
+
+/// What the import of a record did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    Written,
+    Unchanged,
+    Expired,
+}
+
+/// Why the node may lack records of its network.
+pub(crate) async fn gap(
+    dictionary: &dyn Dictionary,
+    cut_off: Option<&'static str>,
+) -> Done<Option<String>> {
+    if let Some(why) = cut_off { Ok(Some(why.to_owned())) } else { dictionary.gap().await }
+}

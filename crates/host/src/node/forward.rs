@@ -1,0 +1,112 @@
+//! Passes the events of a node to its own output and to its subscribers. An output that is not read
+//! does not hold up the subscribers.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rs2p_base::net::fit_memory;
+use rs2p_control::output::Output;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+
+use crate::cost;
+use crate::node::host::Host;
+use crate::streams::printer::Printer;
+
+/// The events that subscribers have got, and the output has not.
+#[derive(Default)]
+struct Backlog {
+    events: VecDeque<(Output, usize)>,
+    cost: usize,
+    dropped: u64,
+}
+
+impl Host {
+    /// Prints the node's events, and passes them to those who subscribe, until the node has stopped
+    /// or nobody reads. If they `are_hidden`, only subscribers get them.
+    pub fn print_events(self: &Arc<Self>, printer: Printer, are_hidden: bool) -> JoinHandle<()> {
+        let host = self.clone();
+        tokio::spawn(async move {
+            let problems = async {
+                tokio::join!(host.report_store(&printer), host.report_network(&printer));
+                // The events end with the node.
+                std::future::pending().await
+            };
+            tokio::select! {
+                () = host.forward_events(&printer, are_hidden) => {}
+                () = problems => {}
+            }
+        })
+    }
+
+    async fn forward_events(&self, printer: &Printer, are_hidden: bool) {
+        let mut backlog = Backlog::default();
+        loop {
+            let output = match backlog.pop() {
+                Some(output) => output,
+                None => match self.next_event().await {
+                    Some(_) if are_hidden => continue,
+                    Some(output) => output,
+                    None => return,
+                },
+            };
+            tokio::select! {
+                biased;
+                is_read = printer.print(output.brief()) => if !is_read { return },
+                () = self.overtake(&mut backlog) => {}
+            }
+        }
+    }
+
+    /// Serves the subscribers once the output has stalled. It never completes.
+    async fn overtake(&self, backlog: &mut Backlog) {
+        loop {
+            sleep(STALLED).await;
+            while (self.events.has_subscribers() || self.messages.has_subscribers())
+                && let Some(output) = self.next_event().await
+            {
+                backlog.push(output);
+            }
+        }
+    }
+
+    /// The next event, which the subscribers have got. Cancel safe.
+    async fn next_event(&self) -> Option<Output> {
+        let output = self.layer.next_event().await?;
+        self.events.send(&output);
+        if output.is("message") || output.is("missed") {
+            self.messages.send(&output);
+        }
+        Some(output)
+    }
+}
+
+impl Backlog {
+    fn push(&mut self, event: Output) {
+        let cost = cost::of_json(event.to_json().as_bytes());
+        self.events.push_back((event, cost));
+        self.cost += cost;
+        while self.cost > fit_memory(BACKLOG_BYTES, 32) && self.pop_oldest().is_some() {
+            self.dropped += 1;
+        }
+    }
+
+    fn pop(&mut self) -> Option<Output> {
+        match std::mem::take(&mut self.dropped) {
+            0 => self.pop_oldest(),
+            count => Some(Output::missed(count)),
+        }
+    }
+
+    fn pop_oldest(&mut self) -> Option<Output> {
+        let (event, cost) = self.events.pop_front()?;
+        self.cost -= cost;
+        Some(event)
+    }
+}
+
+/// How long one line may wait for the output. After a second, the layer would drop events.
+const STALLED: Duration = Duration::from_millis(500);
+
+const BACKLOG_BYTES: usize = 32 << 20;

@@ -1,0 +1,111 @@
+//! The locks that a node holds for its clients.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::key;
+use rs2p_control::output::{Answer, Output};
+use rs2p_control::replies::Renewal;
+use rs2p_mesh::LockGuard;
+use tokio::sync::OwnedRwLockReadGuard;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+
+use crate::node::render::on;
+
+/// A lock in use. Dropping it lets the lease run out.
+pub(crate) struct Held {
+    pub guard: Option<LockGuard>,
+    /// Why the node may not know of other holders.
+    pub warning: Option<String>,
+    pub(super) _local: OwnedRwLockReadGuard<()>,
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        if let Some(guard) = self.guard.take() {
+            guard.abandon();
+        }
+    }
+}
+
+impl Held {
+    pub(crate) async fn release(mut self) {
+        if let Some(guard) = self.guard.take() {
+            guard.release().await;
+        }
+    }
+}
+
+/// The locks of clients without a lasting connection. Each is released unless its client renews it.
+#[derive(Clone, Default)]
+pub(super) struct Grants(Arc<Mutex<BTreeMap<Id, Granted>>>);
+
+/// The shared locks that this node has granted to such clients. They only count towards the limit.
+#[derive(Default)]
+pub(super) struct Issued {
+    pub(super) tokens: BTreeMap<Vec<u8>, u64>,
+    /// When a check has last found all of them held.
+    pub(super) full_since: Option<Instant>,
+}
+
+/// A key and a fencing token.
+pub(crate) type Id = (Vec<u8>, u64);
+
+pub(super) struct Granted {
+    pub(super) held: Held,
+    pub(super) lease: Duration,
+    pub(super) until: Instant,
+    pub(super) timer: JoinSet<()>,
+}
+
+impl Grants {
+    pub(super) fn renew(&self, command: &str, id: &Id) -> Answer {
+        let (mut table, now) = (self.table(), Instant::now());
+        let granted = table.get_mut(id).filter(|it| now < it.until).ok_or_else(|| not_held(id))?;
+        let guard = granted.held.guard.as_ref().filter(|guard| guard.is_held());
+        let Some(confirmed) = guard.and_then(LockGuard::deadline) else {
+            table.remove(id);
+            return Err(not_held(id));
+        };
+        granted.until = now + granted.lease;
+        granted.timer = JoinSet::new();
+        granted.timer.spawn(self.clone().expire(id.clone(), granted.until));
+        // If this node fails now, the lock lasts only as long as the network has confirmed.
+        Ok(renewal(command, id, granted.until.min(confirmed.into())))
+    }
+
+    /// Lets all leases run out, because their holders may still be at work.
+    pub(super) fn abandon(&self) {
+        self.table().clear();
+    }
+
+    async fn expire(self, id: Id, until: Instant) {
+        sleep_until(until).await;
+        let mut table = self.table();
+        if table.get(&id).is_some_and(|it| it.until == until) {
+            // Dropping the guard itself releases the lock.
+            drop(table.remove(&id).and_then(|mut it| it.held.guard.take()));
+        }
+    }
+
+    pub(super) fn table(&self) -> MutexGuard<'_, BTreeMap<Id, Granted>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub(super) fn renewal(command: &str, (key, token): &Id, deadline: Instant) -> Output {
+    let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis() as u64;
+    on(command, key).with(Renewal { token: token.to_string(), left_ms })
+}
+
+pub(super) fn not_held((key, token): &Id) -> Error {
+    let text = format!(
+        "this node does not hold the lock {} with the token {token}: it has ended, or another node \
+         has granted it. Stop the work, and acquire it again",
+        key::to_word(key)
+    );
+    Error::new(ErrorKind::Conflict, text)
+}

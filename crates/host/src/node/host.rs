@@ -1,0 +1,346 @@
+//! What all who command a node share: the node, its events, and how it stands with its network.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use rs2p_base::CloseReason;
+use rs2p_base::net::{NetFault, NetProblem};
+use rs2p_control::error::{Error, ErrorKind, Outcome};
+use rs2p_control::names::STOP_FAILED;
+use rs2p_control::output::{Output, Style};
+use rs2p_control::replies::events::{NetworkState, Reason, StoreState};
+use rs2p_control::spec::CommandSpec;
+use rs2p_control::tables::commands_of;
+use rs2p_mesh::{ConnectError, MeshError, MeshSocket};
+use tokio::sync::{RwLock, watch};
+use tokio::time::timeout;
+
+use super::layer::Layer;
+use crate::node::calls::Calls;
+use crate::node::grants::{Grants, Issued};
+use crate::node::watchers::Watchers;
+use crate::node::watchers::events::Events;
+use crate::streams::printer::Printer;
+
+/// A running node.
+pub struct Host {
+    pub layer: Box<dyn Layer>,
+    pub commands: Vec<&'static CommandSpec>,
+    /// What identifies its network for clients.
+    pub network: String,
+    pub calls: Calls,
+    /// The name by which other processes find it.
+    pub name: String,
+    pub socket: Option<PathBuf>,
+    pub http: Option<HttpAccess>,
+    pub(super) has_store: bool,
+    /// Whether it runs in memory, although its options ask for a store.
+    pub(crate) lacks_store: bool,
+    pub(super) watchers: Watchers,
+    pub(super) grants: Grants,
+    pub(super) issued: tokio::sync::Mutex<Issued>,
+    /// The file of its store. One client at a time copies it.
+    pub store: tokio::sync::Mutex<Option<PathBuf>>,
+    /// What is wrong with the tokens or the certificate of the HTTP interface.
+    pub http_warnings: watch::Sender<Vec<String>>,
+    /// What the node has not taken over from its key file.
+    pub(crate) key_warning: watch::Sender<Option<String>>,
+    pub(super) events: Events,
+    /// Apart, so that other events do not displace them.
+    pub(super) messages: Events,
+    entry: watch::Sender<Entry>,
+    /// Both versions, if the last attempt to connect has reached no node, and refused one for its version.
+    pub refusal: watch::Sender<Option<String>>,
+    stop: watch::Sender<bool>,
+    /// The connection that has asked the node to end.
+    stopper: OnceLock<Printer>,
+    /// Keys that a process on this machine holds or waits for.
+    locks: Mutex<BTreeMap<Vec<u8>, Arc<RwLock<()>>>>,
+    phase: watch::Sender<Phase>,
+}
+
+/// What a client needs to reach a node over HTTP.
+#[derive(Clone, Debug)]
+pub struct HttpAccess {
+    pub url: String,
+    pub token_file: PathBuf,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Running,
+    /// It takes no new calls, and finishes the others.
+    Ending,
+    /// Its layer stops.
+    Closing,
+}
+
+/// How far the node is with connecting to the nodes that it was given.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Entry {
+    /// It was given none, or has reached one.
+    Done,
+    /// It is trying for the first time.
+    First,
+    /// It has reached none yet, and goes on trying.
+    Retrying,
+}
+
+impl Host {
+    pub(crate) fn new(
+        layer: Box<dyn Layer>,
+        name: String,
+        store: Option<PathBuf>,
+        http: Option<HttpAccess>,
+        watchers: Watchers,
+    ) -> Self {
+        Self {
+            commands: commands_of(layer.name()),
+            network: String::new(),
+            calls: Calls::new(),
+            layer,
+            name,
+            socket: None,
+            http,
+            watchers,
+            grants: Grants::default(),
+            issued: tokio::sync::Mutex::default(),
+            has_store: store.is_some(),
+            lacks_store: false,
+            store: store.into(),
+            http_warnings: watch::Sender::default(),
+            key_warning: watch::Sender::default(),
+            events: Events::new(),
+            messages: Events::new(),
+            entry: watch::Sender::new(Entry::Done),
+            refusal: watch::Sender::new(None),
+            stop: watch::Sender::new(false),
+            stopper: OnceLock::new(),
+            locks: Mutex::default(),
+            phase: watch::Sender::new(Phase::Running),
+        }
+    }
+
+    pub(crate) fn set_entry(&self, entry: Entry) {
+        self.entry.send_replace(entry);
+    }
+
+    pub fn entry(&self) -> Entry {
+        *self.entry.borrow()
+    }
+
+    /// Whether the node was given nodes to connect to, and has reached none.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.entry() != Entry::Done && self.layer.peer_count() == 0 && !self.layer.has_recovered()
+    }
+
+    /// Whether the administrator has revoked this node, and its peers have left it.
+    pub(crate) fn is_excluded(&self) -> bool {
+        matches!(
+            self.layer.mesh().map(MeshSocket::is_ready),
+            Some(Err(MeshError::Connect(ConnectError::Closed(CloseReason::Revoked))))
+        )
+    }
+
+    /// Why the node cannot answer for its network.
+    pub(crate) fn cut_off(&self) -> Option<&'static str> {
+        if self.is_excluded() { Some(EXCLUDED) } else { self.is_cut_off().then_some(CUT_OFF) }
+    }
+
+    /// Fails for an excluded node, whose locks and shares no member would see.
+    pub(super) fn require_member(&self) -> Result<(), Error> {
+        if self.is_excluded() {
+            return self.require_network();
+        }
+        Ok(())
+    }
+
+    /// Fails if the node cannot answer for its network.
+    pub(super) fn require_network(&self) -> Result<(), Error> {
+        let Some(why) = self.cut_off() else { return Ok(()) };
+        let error = Error::new(ErrorKind::Incomplete, format!("{why}: use another node"));
+        Err(error.with_outcome(Outcome::NotNow))
+    }
+
+    /// Waits until the first attempts to connect have ended.
+    pub(crate) async fn tried(&self) {
+        // The sender lives as long as this.
+        let _ = self.entry.subscribe().wait_for(|entry| *entry != Entry::First).await;
+    }
+
+    /// Waits until the node can answer for its network, within limits. Gives what to say if it
+    /// cannot.
+    pub async fn ready_for_commands(&self) -> Option<String> {
+        if self.is_excluded() {
+            return Some(format!("this answer is from this node alone: {EXCLUDED}"));
+        }
+        if self.entry() != Entry::Done && self.layer.has_recovered() {
+            return None;
+        }
+        let mut entry = self.entry.subscribe();
+        let connected = entry.wait_for(|entry| *entry == Entry::Done);
+        let is_connected = timeout(CONNECTING, connected).await.is_ok();
+        if !is_connected && self.layer.peer_count() == 0 {
+            let text = "no node is reached yet, so this answer is from this node alone; it goes on \
+                        trying";
+            let refusal = self.refusal.borrow().as_ref().map(|it| format!(" ({it})"));
+            return Some(text.to_owned() + &refusal.unwrap_or_default());
+        }
+        let Ok(caught_up) = timeout(CATCHING_UP, self.layer.caught_up()).await else {
+            let waited = CATCHING_UP.as_secs();
+            return Some(format!(
+                "this node has not received everything from its peers after {waited} s"
+            ));
+        };
+        caught_up.err().map(|reason| format!("this answer is from this node alone: {reason}"))
+    }
+
+    /// Prints when the disk fails, and when it works again, until the node has stopped.
+    pub(crate) async fn report_store(&self, printer: &Printer) {
+        let mut problems = self.layer.store_problems();
+        let mut reason = None;
+        loop {
+            let now = problems.borrow_and_update().as_ref().map(ToString::to_string);
+            if now.is_some() != reason.is_some() {
+                let (style, text) = match &now {
+                    Some(problem) => (Style::Bad, format!("data is not saved: {problem}")),
+                    None => (Style::Good, "all data is saved again".to_owned()),
+                };
+                let output = Output::event("store").with(StoreState { problem: now.clone() });
+                self.publish(output.line([(style, text)]), printer).await;
+                reason = now;
+            }
+            if problems.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Prints when this machine or its network fails, and when that is over, until the node has
+    /// stopped.
+    pub(crate) async fn report_network(&self, printer: &Printer) {
+        let mut problems = self.layer.network_problems();
+        let mut before: Vec<NetProblem> = Vec::new();
+        loop {
+            let now = problems.borrow_and_update().clone();
+            let has = |all: &[NetProblem], fault| all.iter().any(|it| it.fault == fault);
+            for over in before.iter().filter(|it| !has(&now, it.fault.clone())) {
+                let text = format!("solved: {}", over.fault);
+                let output = network_event(&over.fault, None);
+                self.publish(output.line([(Style::Good, text)]), printer).await;
+            }
+            for new in now.iter().filter(|it| !has(&before, it.fault.clone())) {
+                let output = network_event(&new.fault, Some(new.to_string()));
+                self.publish(output.line([(Style::Bad, new.to_string())]), printer).await;
+            }
+            before = now;
+            if problems.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Prints an event, and sends it to those who subscribe; `false` when nobody reads.
+    async fn publish(&self, output: Output, printer: &Printer) -> bool {
+        self.events.send(&output);
+        printer.print(output.brief()).await
+    }
+
+    /// Asks the node to end.
+    pub fn stop(&self, client: Printer) {
+        self.stopper.get_or_init(|| client);
+        self.stop.send_replace(true);
+    }
+
+    /// Reports to the client that has stopped the node that something was lost by that.
+    pub async fn report_failed_stop(&self, reason: &str) {
+        if let Some(client) = self.stopper.get() {
+            client
+                .print(Output::event(STOP_FAILED).with(Reason { reason: reason.to_owned() }))
+                .await;
+            client.flush().await;
+        }
+    }
+
+    /// Completes when the node has been asked to end.
+    pub(crate) async fn stopping(&self) {
+        // The sender lives as long as this.
+        let _ = self.stop.subscribe().wait_for(|stop| *stop).await;
+    }
+
+    /// From now on, the node is not ready.
+    pub fn announce_end(&self) {
+        self.phase.send_replace(Phase::Ending);
+        #[cfg(unix)]
+        crate::node::monitor::systemd::stopping();
+    }
+
+    pub fn is_ending(&self) -> bool {
+        *self.phase.borrow() >= Phase::Ending
+    }
+
+    /// Completes when the node has [announced its end](Self::announce_end).
+    pub(crate) async fn ending(&self) {
+        self.reached(Phase::Ending).await;
+    }
+
+    /// Completes when the node begins to [close](Self::close).
+    pub(crate) async fn closing(&self) {
+        self.reached(Phase::Closing).await;
+    }
+
+    async fn reached(&self, phase: Phase) {
+        // The sender lives as long as this.
+        let _ = self.phase.subscribe().wait_for(|current| *current >= phase).await;
+    }
+
+    /// Stops the node in an orderly way.
+    pub async fn close(&self) -> Result<(), Error> {
+        self.phase.send_replace(Phase::Closing);
+        self.grants.abandon();
+        self.layer.close().await
+    }
+
+    pub fn is_closing(&self) -> bool {
+        *self.phase.borrow() == Phase::Closing
+    }
+
+    /// The keys whose locks processes on this machine hold or wait for.
+    pub(super) fn locked_keys(&self) -> Vec<Vec<u8>> {
+        let locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        locks
+            .iter()
+            .filter(|(_, lock)| Arc::strong_count(lock) > 1)
+            .map(|(key, _)| key.clone())
+            .collect()
+    }
+
+    /// What the command `lock` takes exclusively. `hold` shares it, so that the two exclude each other.
+    pub(crate) fn local_lock(&self, key: &[u8]) -> Arc<RwLock<()>> {
+        let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        // Those that nobody holds or waits for go whenever the table has doubled.
+        if locks.len().is_power_of_two() {
+            locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        }
+        locks.entry(key.to_vec()).or_default().clone()
+    }
+}
+
+fn network_event(fault: &NetFault, problem: Option<String>) -> Output {
+    let host = match fault {
+        NetFault::Name(name) => Some(name.to_string()),
+        _ => None,
+    };
+    Output::event("network").with(NetworkState { fault: fault.code().to_owned(), host, problem })
+}
+
+/// How long a command waits for the first connection.
+const CONNECTING: Duration = Duration::from_secs(5);
+
+/// How long a command waits for what peers hold.
+const CATCHING_UP: Duration = Duration::from_secs(30);
+
+const CUT_OFF: &str = "this node has not reached its network yet";
+const EXCLUDED: &str = "this node is excluded from its network";

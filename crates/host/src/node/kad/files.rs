@@ -1,0 +1,217 @@
+//! Shared files: share, fetch, and what is shared.
+
+use std::path::Path;
+use std::time::Duration;
+
+use rs2p_bytestag::{FetchError, Key, Magnet, ScanNote, ScanProgress, ScanRoot, Shared};
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::operation::{FetchMode, Sharing};
+use rs2p_control::output::{Answer, Output, Style};
+use rs2p_control::replies::files::{PublicShare, SharedFile, SharedFiles, SharedPaths};
+use rs2p_control::replies::kad::Unpublished;
+use tokio::time::{Instant, MissedTickBehavior, interval};
+
+use super::nodes::explained;
+use super::{KadNode, notice};
+use crate::classify::classify;
+use crate::node::files::arguments::{self, place};
+use crate::node::files::progress_bar::{Hashing, StageProgress, Step};
+use crate::node::files::replies::{self, Skipped, files};
+use crate::node::render::bytes;
+use crate::streams::progress::Progress;
+
+impl KadNode {
+    pub(super) async fn share(
+        &self,
+        paths: &[String],
+        sharing: &Sharing,
+        progress: &Progress,
+    ) -> Answer {
+        let (path, hidden) = match paths {
+            [path] if sharing.is_basic() => (path.as_str(), sharing.hidden),
+            _ => {
+                return Err(Error::failed(
+                    "usage: share [--hidden] PATH; quote a path with spaces",
+                ));
+            }
+        };
+        let preview =
+            self.node.preview(ScanRoot { path: place(path), hidden }).await.map_err(classify)?;
+        let before = skipped(&preview.found.notes, preview.found.notes_left_out);
+        if preview.found.files > 0 {
+            let found =
+                before.describe(notice::before_sharing(path, &preview), &Skipped::default());
+            if self.logs_notices {
+                notice::log(&found);
+            }
+            progress.print(found).await;
+        }
+        let hashing = Hashing::new(progress);
+        let mut report = hashing.reporter();
+        let shared = self.node.share_previewed(preview, move |at: ScanProgress<'_>| {
+            report(&Step {
+                path: at.path,
+                magnet: None,
+                files: Some((at.files_done, at.files)),
+                bytes: (at.bytes_done, at.bytes),
+            })
+        });
+        let shared = shared.await.map_err(classify)?;
+        drop(hashing);
+        let size: u64 = shared.files.iter().map(|(file, _)| file.size()).sum();
+        let magnet = shared.magnet.to_string();
+        let fields = PublicShare {
+            magnet: magnet.clone(),
+            path: path.to_owned(),
+            files: shared.files.len(),
+            size,
+        };
+        // Others can fetch from this node at once, so the link does not wait for copies.
+        let text =
+            format!("{path}: {}, {}, shared as", files(shared.files.len() as u64), bytes(size));
+        let lines = [[(Style::Plain, text)], [(Style::Bold, magnet.clone())]];
+        let event = Output::event("shared").with(&fields);
+        progress.print(lines.into_iter().fold(event, Output::line)).await;
+        let unpublished = self.publish(path, &shared, progress).await?;
+        let output = Output::reply("share").with(fields).with(Unpublished { unpublished });
+        let output = skipped(&shared.notes, shared.notes_left_out).conclude(output, &before);
+        let line = match unpublished {
+            0 => (Style::Good, "other nodes have a copy: this node can stop".to_owned()),
+            count => {
+                let text =
+                    format!("no other node has {count} of the values yet: keep this node running");
+                (Style::Bad, text)
+            }
+        };
+        Ok(output.line([line]))
+    }
+
+    /// Waits until other nodes have what is shared, as long as that makes progress. Returns how many
+    /// values no other node has.
+    async fn publish(
+        &self,
+        path: &str,
+        shared: &Shared,
+        progress: &Progress,
+    ) -> Result<usize, Error> {
+        let mut progress_bar = StageProgress::new(progress, "share", "publishing");
+        let first = self.node.status().map_err(classify)?.unpublished;
+        let (mut least, mut moved) = (first, Instant::now());
+        let mut ticks = interval(GLANCE);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            let status = self.node.status().map_err(classify)?;
+            let left = status.unpublished;
+            if left < least {
+                (least, moved) = (left, Instant::now());
+            }
+            let done = first.saturating_sub(left) as u64;
+            progress_bar.values(Path::new(path), &shared.magnet, (done, first as u64));
+            if left == 0 || status.contacts == 0 || moved.elapsed() > PATIENCE {
+                return Ok(left);
+            }
+        }
+    }
+
+    pub(super) async fn unshare(&self, path: &str) -> Answer {
+        let was_shared = self.node.unshare(place(path)).await.map_err(classify)?;
+        let output =
+            replies::unshared(path, was_shared, "other nodes delete their copies within a day")?;
+        let real = std::fs::canonicalize(place(path)).unwrap_or_else(|_| place(path));
+        let within = self.node.shared_roots().into_iter().filter(|root| root.starts_with(&real));
+        Ok(within.fold(output, |output, root| {
+            let text = format!(
+                "{} was shared by itself, and stays public: unshare it, too",
+                root.display()
+            );
+            output.line([(Style::Faint, text)])
+        }))
+    }
+
+    pub(super) fn shared(&self) -> Answer {
+        let roots = self.node.shared_roots();
+        let all = self.node.shared();
+        let files = all.iter().map(|(file, magnet)| SharedFile {
+            path: file.path().to_string_lossy().into_owned(),
+            size: file.size(),
+            files: None,
+            link: None,
+            magnet: Some(magnet.to_string()),
+        });
+        let paths = roots.iter().map(|path| path.to_string_lossy().into_owned()).collect();
+        let output = Output::reply("shared")
+            .with(SharedPaths { paths })
+            .with(SharedFiles { files: files.collect() });
+        let all = all.iter().map(|(file, magnet)| (file.path(), file.size(), magnet.to_string()));
+        Ok(replies::listing(output, all))
+    }
+
+    pub(super) async fn fetch(
+        &self,
+        word: &str,
+        to: &str,
+        mode: FetchMode,
+        progress: &Progress,
+    ) -> Answer {
+        let to = place(to);
+        if arguments::is_private(word) {
+            let link = arguments::link(word)?;
+            if link.invitation().is_some() {
+                return crate::node::files::fetch_directly(&link, &to, None, mode, progress).await;
+            }
+            let text = "this link belongs to a private network: fetch it with a `sync`, `chord` or `mesh` node \
+                        that has its key";
+            return Err(Error::new(ErrorKind::Unsupported, text));
+        }
+        if mode.is_update() {
+            return Err(Error::usage(crate::node::files::NO_PUBLIC_UPDATE));
+        }
+        let magnet = link(word)?;
+        let mut progress_bar = StageProgress::new(progress, "fetch", "fetching");
+        let fetched = self.node.fetch(&magnet, to, |at| {
+            progress_bar.at(&Step {
+                path: at.path,
+                magnet: Some(&magnet),
+                files: Some((at.files_done as u64, at.files as u64)),
+                bytes: (at.bytes_done, at.bytes),
+            });
+        });
+        let fetched = fetched.await.map_err(|error| match error {
+            FetchError::Node(error) => explained(error),
+            error => classify(error),
+        })?;
+        Ok(replies::fetched(&fetched.path, fetched.size, fetched.files.len() as u64))
+    }
+
+    pub(super) fn shared_paths(&self) -> Vec<String> {
+        self.node.shared_roots().iter().filter_map(|path| arguments::word(path)).collect()
+    }
+}
+
+/// `more` entries have no note.
+fn skipped(notes: &[ScanNote], more: u64) -> Skipped {
+    let mut skipped = Skipped::new(notes.len() as u64 + more);
+    for note in notes {
+        skipped.add(note.reason.kind(), 1, Some(&note.path), &note.reason);
+    }
+    skipped
+}
+
+/// A link as it was typed; a key is a link to the value with that key.
+fn link(word: &str) -> Result<Magnet, Error> {
+    let word = arguments::unwrapped(word);
+    match word.parse() {
+        Ok(magnet) => Ok(magnet),
+        Err(error) => {
+            let key: Result<Key, _> = word.parse();
+            key.map(Magnet::new).map_err(|_| Error::failed(error))
+        }
+    }
+}
+
+/// How often publishing is looked at.
+const GLANCE: Duration = Duration::from_millis(100);
+
+/// How long publishing may make no progress.
+const PATIENCE: Duration = Duration::from_secs(15);

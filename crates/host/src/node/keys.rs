@@ -1,0 +1,221 @@
+//! Runs the commands on keys and values, in the same way on each dictionary.
+
+use rs2p_control::command::{Command, LockStep, Write};
+use rs2p_control::condition::{Condition, etag};
+use rs2p_control::error::{Error, ErrorKind, Outcome};
+use rs2p_control::key;
+use rs2p_control::names::{EXPIRE, LOCK_HOLDER, SET_IF, TTL};
+use rs2p_control::output::{Output, row};
+use rs2p_control::replies::dictionary::{Cleared, LockHolder, Tagged, TimeToLive};
+use rs2p_wire::Value;
+
+use crate::budget::{LISTINGS, READS, Share};
+use crate::cost;
+use crate::node::dictionary::{Conditional, Dictionary, Done, Reply};
+use crate::node::listing::{self, item_page, list, listing, page};
+use crate::node::render::{
+    absent, count_of_keys, duration, on, plain_line, remark, with_item, with_replicas, with_value,
+    written,
+};
+use crate::node::transfer;
+
+/// Runs a command. A key that the node may lack is an error, and never absent.
+pub(super) async fn run(
+    node: &dyn Dictionary,
+    command: Command,
+    cut_off: Option<&'static str>,
+) -> Done<Reply> {
+    let certain = || {
+        let gap = if let Some(why) = cut_off { Some(why.to_owned()) } else { node.lack()? };
+        gap.map_or(Ok(()), |gap| {
+            let text = format!("keys may be missing: {gap}. Use another node, or try again later");
+            Err(Error::new(ErrorKind::Incomplete, text).with_outcome(Outcome::NotNow))
+        })
+    };
+    match &command {
+        Command::Clear(..) => certain()?,
+        Command::GetMany(keys) => {
+            let (output, has_all) = Box::pin(listing::get_many(node, keys)).await?;
+            if !has_all {
+                certain()?;
+            }
+            return Ok(Reply::Done(output));
+        }
+        Command::SetIf(key, ..)
+        | Command::Cas { key, .. }
+        | Command::SetDefault(key, _)
+        | Command::Incr(key, ..) => {
+            if let Err(error) = certain()
+                && (node.get(key).await?.is_none() || cut_off.is_some())
+            {
+                return Err(error);
+            }
+        }
+        _ => {}
+    }
+    let result = match command {
+        Command::Get(key) => {
+            get(node, &key).await.map(|(value, share)| Reply::Value(key, value, share))
+        }
+        // Its state is large, and each read would copy it.
+        command => Box::pin(apply(node, command, cut_off)).await,
+    };
+    let is_absent = match &result {
+        Ok(Reply::Done(output)) => output.kind() == Some(ErrorKind::NotFound),
+        Ok(reply) => matches!(reply, Reply::Value(_, None, _)),
+        Err(error) => error.kind == ErrorKind::NotFound,
+    };
+    if is_absent {
+        certain()?;
+    }
+    result
+}
+
+async fn apply(
+    node: &dyn Dictionary,
+    command: Command,
+    cut_off: Option<&'static str>,
+) -> Done<Reply> {
+    Ok(Reply::Done(match command {
+        Command::Entry(ref key) => {
+            let share = get(node, key).await?.1;
+            node.run_own(command, cut_off).await?.holding(share)
+        }
+        Command::Entries(_) => {
+            let _turn = LISTINGS.take().await?;
+            node.run_own(command, cut_off).await?
+        }
+        Command::Set(key, value, options) => {
+            return node.write(on("set", &key), &key, Some(value), options).await;
+        }
+        Command::Del(key, options) => {
+            return node.write(on("del", &key), &key, None, options).await;
+        }
+        Command::SetIf(key, condition, value, options) => {
+            let tag = (!value.is_nil()).then(|| node.etag(&value));
+            let done = if value.is_nil() { "deleted" } else { "set" };
+            match node.set_if(&key, &condition, value, options).await? {
+                Conditional::Written(replicas) => {
+                    written(on(SET_IF, &key).with(Tagged { etag: tag }), done, replicas)
+                }
+                Conditional::Rejected(held) => return Ok(rejected(&key, held.as_ref())),
+            }
+        }
+        Command::Ttl(key) => {
+            let _turn = READS.take().await?;
+            let ttl = node.ttl(&key).await?;
+            let text = ttl.map_or_else(|| "never".to_owned(), |it| it.as_secs().to_string());
+            on(TTL, &key)
+                .with(TimeToLive { ttl_ms: ttl.map(|it| it.as_millis() as u64) })
+                .line([plain_line(text)])
+        }
+        Command::Expire(key, condition, options) => {
+            return expire(node, &key, condition, options).await;
+        }
+        Command::Update(items, options) => {
+            let done = node.remark(&format!("{} set", count_of_keys(items.len())));
+            written(Output::reply("update"), &done, node.update(items, options).await?)
+        }
+        Command::Delta(key, delta) => {
+            let (value, replicas) = node.merge(&key, delta).await?;
+            with_replicas(with_item(on("delta", &key), &key, &value), replicas)
+        }
+        Command::Pop(key) => {
+            let _turn = READS.take().await?;
+            let (value, replicas) = node.pop(&key).await?.ok_or_else(|| absent(&key))?;
+            let share = share_of_deleted(&value).await;
+            with_replicas(with_value(on("pop", &key), &value), replicas).holding(share)
+        }
+        Command::PopItem => {
+            let _turn = READS.take().await?;
+            let ((key, value), replicas) = node.popitem().await?.ok_or_else(|| {
+                Error::new(ErrorKind::NotFound, "there is no key that this node can delete")
+            })?;
+            let share = share_of_deleted(&value).await;
+            with_replicas(with_item(on("popitem", &key), &key, &value), replicas).holding(share)
+        }
+        Command::List(what, prefix) => listing(node, cut_off, list(node, what, &prefix)).await?,
+        Command::KeyPage(range) => listing(node, cut_off, page(node, range)).await?,
+        Command::ItemPage(range) => listing(node, cut_off, item_page(node, range)).await?,
+        Command::Clear(prefix, options) => {
+            let count = node.clear(&prefix, options).await.map_err(|error| match error.kind {
+                ErrorKind::Usage => error,
+                _ => error
+                    .map_text(|it| format!("{it} (some of the keys may be deleted)"))
+                    .with_outcome(Outcome::Unknown),
+            })?;
+            let text = format!("{} deleted", count_of_keys(count));
+            Output::reply("clear").with(Cleared { deleted: count }).line([remark(text)])
+        }
+        Command::Lock(key, LockStep::Holder) => {
+            let (id, token) = node.holder(&key).await?.ok_or_else(|| {
+                Error::new(
+                    ErrorKind::NotFound,
+                    format!("nobody holds the lock {}", key::to_word(&key)),
+                )
+            })?;
+            let token = token.map(|it| it.to_string());
+            let shown = |it: &Option<String>| it.as_deref().unwrap_or("unknown").to_owned();
+            let output = on(LOCK_HOLDER, &key)
+                .line(row("node", shown(&id)))
+                .line(row("token", shown(&token)));
+            output.with(LockHolder { node: id, token })
+        }
+        Command::Export(after, flags) => transfer::export(node, after, flags, cut_off).await?,
+        Command::Import(records, flags) => transfer::import(node, &records, flags, cut_off).await?,
+        command => node.run_own(command, cut_off).await?,
+    }))
+}
+
+async fn expire(
+    node: &dyn Dictionary,
+    key: &[u8],
+    condition: Option<Condition>,
+    options: Write,
+) -> Done<Reply> {
+    let (mut expected, mut _share) = (None, None);
+    if let Some(condition) = &condition {
+        let (value, share) = get(node, key).await?;
+        let value = value.ok_or_else(|| absent(key))?;
+        if !condition.holds(Some(&value)) {
+            return Ok(rejected(key, Some(&value)));
+        }
+        (expected, _share) = (Some(value), Some(share));
+    }
+    if node.expire(key, expected, options).await? {
+        let text = options.expiry.map(|time| format!("expires in {}", duration(time)));
+        let text = text.unwrap_or_else(|| "never expires".to_owned());
+        return Ok(Reply::Done(on(EXPIRE, key).line([remark(text)])));
+    }
+    let held = if condition.is_some() { get(node, key).await?.0 } else { None };
+    Ok(rejected(key, Some(&held.ok_or_else(|| absent(key))?)))
+}
+
+fn rejected(key: &[u8], held: Option<&Value>) -> Reply {
+    let state = if held.is_some() { "has another value" } else { "has no value" };
+    let text = format!("the condition does not hold: {} {state}", key::to_word(key));
+    Reply::Rejected(text, held.map(etag))
+}
+
+/// Reads a value, with the memory for its answer.
+async fn get(node: &dyn Dictionary, key: &[u8]) -> Done<(Option<Value>, Share)> {
+    let read = || async {
+        let _turn = READS.take().await?;
+        node.get(key).await
+    };
+    let cost = |value: &Option<Value>| value.as_ref().map_or(0, cost::of_value);
+    let (mut value, share) = (read().await?, Share::default());
+    if !share.try_cover(cost(&value)) {
+        // Any number of clients can wait, so they must not keep their values meanwhile.
+        let needed = cost(&value.take());
+        share.cover(needed).await?;
+        value = read().await?;
+        share.cover(cost(&value)).await?;
+    }
+    Ok((value, share))
+}
+
+/// The answer has the only copy of the value, so it is sent even if there is no room.
+async fn share_of_deleted(value: &Value) -> Share {
+    Share::for_answer(cost::of_value(value)).await.unwrap_or_default()
+}

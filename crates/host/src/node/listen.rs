@@ -1,0 +1,265 @@
+//! Where a node listens, and which address it announces, as far as its options leave that open.
+//!
+//! Peers remember a node's address. After a restart of all nodes, they only meet again if those addresses still work.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+use futures_util::future::join_all;
+use rs2p_base::Endpoint;
+use rs2p_base::net::resolve;
+use rs2p_control::error::Error;
+use rs2p_control::places::Places;
+use rs2p_mesh::MeshSocket;
+use tokio::time::timeout;
+
+use crate::classify::classify;
+use crate::config::home::update;
+use crate::config::options::{MeshOptions, default_listen};
+
+/// The addresses of a node over a mesh that is about to start.
+pub(crate) struct Listening {
+    pub address: Endpoint,
+    port: KeptPort,
+    /// What to announce in place of the address of the default route.
+    announced: Option<IpAddr>,
+}
+
+impl Listening {
+    /// A node that `is_client` needs no connections from other nodes.
+    pub(crate) async fn choose(
+        options: &MeshOptions,
+        store: Option<&Path>,
+        is_client: bool,
+    ) -> Self {
+        let mut address = options.node.listen.clone();
+        if options.lan && address == default_listen() {
+            address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)).into();
+        }
+        // Peers dial its public key.
+        #[cfg(feature = "nat")]
+        if options.transport == crate::config::options::TransportName::Iroh {
+            return Self { address, port: KeptPort::default(), announced: None };
+        }
+        warn_of_a_local_name(&address).await;
+        let is_on_all = matches!(address, Endpoint::Socket(it) if it.ip().is_unspecified());
+        let may_widen = options.key.is_some() && !options.node.is_listen_given && !is_client;
+        let mut announced = None;
+        if is_on_all {
+            announced = outward(&address, &Remote::of(options).await);
+        } else if may_widen {
+            let remote = Remote::of(options).await;
+            if let Some(any) = remote.unspecified() {
+                address = SocketAddr::new(any, 0).into();
+                announced = remote.source().or_else(machine_address);
+            }
+        }
+        let port = KeptPort::restore(store, &mut address, TcpListener::bind).await;
+        Self { address, port, announced: announced.filter(|_| options.advertise.is_none()) }
+    }
+
+    /// Call it when the node listens, before it dials the nodes of its options.
+    pub(crate) fn settle(self, socket: &MeshSocket) -> Result<(), Error> {
+        let Some(bound) = socket.address() else { return Ok(()) };
+        if let Some(ip) = self.announced {
+            let address = Some(SocketAddr::new(ip, bound.port()).into());
+            socket
+                .node()
+                .call(|node, now| node.with_mesh(now, |mesh| mesh.set_advertised(now, address)))
+                .map_err(classify)?;
+        }
+        let node = socket.node().clone();
+        self.port.save(bound.port(), async move {
+            node.wait_for(|node, _| (node.mesh().peer_count() > 0).then_some(())).await.is_ok()
+        });
+        Ok(())
+    }
+}
+
+/// Debian, for example, gives a machine's own name the address 127.0.1.1.
+pub(crate) async fn warn_of_a_local_name(listen: &Endpoint) {
+    if !matches!(listen, Endpoint::Name(..)) || is_loopback(listen) {
+        return;
+    }
+    let addresses = resolve(listen).await.unwrap_or_default();
+    if let Some(first) = addresses.first()
+        && addresses.iter().all(|it| it.ip().is_loopback())
+    {
+        tracing::warn!(
+            "--listen {listen} means {first} here, which other machines cannot reach: give this \
+             machine's IP address, or 0.0.0.0:{}",
+            listen.port()
+        );
+    }
+}
+
+/// The file beside a store that records the port which the system has chosen for its node.
+#[derive(Default)]
+pub(crate) struct KeptPort {
+    file: Option<PathBuf>,
+    /// The port of the last run, if another program has it now.
+    taken: Option<u16>,
+}
+
+impl KeptPort {
+    /// Replaces port 0 by that of the last run, unless `bind` finds it in use.
+    pub(crate) async fn restore<S>(
+        store: Option<&Path>,
+        listen: &mut Endpoint,
+        bind: fn(SocketAddr) -> io::Result<S>,
+    ) -> Self {
+        let file = store.filter(|_| listen.port() == 0).map(|it| it.with_added_extension("port"));
+        let read = |file| fs::read_to_string(file).ok()?.trim().parse().ok();
+        let kept =
+            file.as_ref().and_then(read).and_then(|it| Endpoint::new(&listen.host(), it).ok());
+        let Some(kept) = kept else { return Self { file, taken: None } };
+        let is_taken = |address| {
+            use io::ErrorKind::{AddrInUse, PermissionDenied};
+            bind(address).is_err_and(|error| matches!(error.kind(), AddrInUse | PermissionDenied))
+        };
+        if resolve(&kept).await.unwrap_or_default().into_iter().any(is_taken) {
+            return Self { file, taken: Some(kept.port()) };
+        }
+        *listen = kept;
+        Self { file, taken: None }
+    }
+
+    /// A node that only opens a file of the user, such as a backup, leaves nothing beside it: it waits until it `has_peer`.
+    pub(super) fn save(self, port: u16, has_peer: impl Future<Output = bool> + Send + 'static) {
+        let Some(file) = &self.file else { return };
+        if file.exists() || Places::of_this_machine().data.is_some_and(|it| file.starts_with(it)) {
+            return self.write(port);
+        }
+        tokio::spawn(async move {
+            if has_peer.await {
+                self.write(port);
+            }
+        });
+    }
+
+    fn write(&self, port: u16) {
+        let Some(file) = &self.file else { return };
+        // Only now is it certain that no other process runs this node.
+        if let Some(taken) = self.taken {
+            tracing::warn!(
+                "this node's port {taken} is in use, so it has moved to {port}. Its peers learn that when it \
+                 reaches one of them; --listen sets a fixed port"
+            );
+        }
+        if let Err(error) = update(file, &format!("{port}\n")) {
+            tracing::warn!(
+                "cannot record this node's port in {} ({error}): set one with --listen, so that its peers \
+                 find it after a restart",
+                file.display()
+            );
+        }
+    }
+}
+
+/// The nodes of `--connect` and `--bootstrap` beyond loopback.
+struct Remote {
+    /// Those of IPv4 first.
+    addresses: Vec<SocketAddr>,
+    /// Names of nodes that are down often have no address.
+    has_unresolved: bool,
+}
+
+impl Remote {
+    async fn of(options: &MeshOptions) -> Self {
+        let nodes = options.connect.iter().chain(&options.bootstrap).filter(|it| !is_loopback(it));
+        let found =
+            join_all(nodes.map(async |it| timeout(RESOLVING, resolve(it)).await.ok()?.ok())).await;
+        let has_unresolved = found.contains(&None);
+        let mut addresses: Vec<_> = found.into_iter().flatten().flatten().collect();
+        addresses.retain(|it| !is_loopback(&(*it).into()) && !it.ip().is_unspecified());
+        addresses.sort_by_key(SocketAddr::is_ipv6);
+        Self { addresses, has_unresolved }
+    }
+
+    /// Where to listen for them. `::` includes IPv4.
+    fn unspecified(&self) -> Option<IpAddr> {
+        if self.has_unresolved || self.addresses.iter().any(SocketAddr::is_ipv6) {
+            return Some(Ipv6Addr::UNSPECIFIED.into());
+        }
+        self.addresses.first().map(|_| Ipv4Addr::UNSPECIFIED.into())
+    }
+
+    /// The address from which this machine reaches them.
+    fn source(&self) -> Option<IpAddr> {
+        self.addresses.iter().copied().find_map(source)
+    }
+}
+
+/// What a node announces that was told to listen on all addresses: its own entry in the list of nodes. Otherwise the
+/// library follows the default route, if there is one.
+fn outward(listen: &Endpoint, remote: &Remote) -> Option<IpAddr> {
+    let has_v6 = matches!(listen, Endpoint::Socket(SocketAddr::V6(_)));
+    let usable = || remote.addresses.iter().copied().filter(|it| has_v6 || it.is_ipv4());
+    if let Some(own) =
+        usable().find(|it| it.port() == listen.port() && source(*it) == Some(it.ip()))
+    {
+        return Some(own.ip());
+    }
+    if source(FAR_V4).is_some() || has_v6 && source(FAR_V6).is_some() {
+        return None;
+    }
+    usable().find_map(source).or_else(machine_address)
+}
+
+/// The address to dial for a node that listens on `listen`.
+pub(crate) fn dialable(listen: SocketAddr) -> SocketAddr {
+    if !listen.ip().is_unspecified() {
+        return listen;
+    }
+    SocketAddr::new(machine_address().unwrap_or(Ipv4Addr::LOCALHOST.into()), listen.port())
+}
+
+pub(super) fn is_loopback(endpoint: &Endpoint) -> bool {
+    match endpoint {
+        Endpoint::Socket(address) => address.ip().to_canonical().is_loopback(),
+        Endpoint::Name(name, _) => &**name == "localhost",
+    }
+}
+
+/// Whether it is `0.0.0.0` or `::`, which only a listener can use.
+pub(crate) fn is_unspecified(endpoint: &Endpoint) -> bool {
+    matches!(endpoint, Endpoint::Socket(it) if it.ip().to_canonical().is_unspecified())
+}
+
+/// The warning for a node that announces such an address.
+pub(crate) fn undialable(announced: &Endpoint) -> Option<String> {
+    is_unspecified(announced).then(|| {
+        format!(
+            "this node announces {announced}, which no other machine can dial: give --advertise an \
+             address of this machine, or omit it"
+        )
+    })
+}
+
+/// The IPv4 address of the default route, or else of the first interface that is up.
+fn machine_address() -> Option<IpAddr> {
+    source(FAR_V4).or_else(|| {
+        let all = if_addrs::get_if_addrs().ok()?.into_iter();
+        let usable = all.filter(|it| !it.is_loopback() && it.ip().is_ipv4());
+        usable.min_by_key(|it| !it.is_oper_up()).map(|it| it.ip())
+    })
+}
+
+/// The address from which packets to `to` would leave. Connecting a UDP socket sends nothing.
+fn source(to: SocketAddr) -> Option<IpAddr> {
+    let any: IpAddr =
+        if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect(to).ok()?;
+    Some(socket.local_addr().ok()?.ip()).filter(|ip| !ip.is_unspecified())
+}
+
+/// Addresses for documentation, to which only a default route leads.
+const FAR_V4: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
+const FAR_V6: SocketAddr =
+    SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)), 9);
+
+/// How long name servers can delay the start.
+const RESOLVING: Duration = Duration::from_secs(2);

@@ -1,0 +1,117 @@
+//! Joins what a layer reports with the state of its session.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use metrics::gauge;
+use rs2p_members::MemberInfo;
+use rs2p_store::StoreError;
+use tokio::time::timeout;
+
+use super::host::Host;
+use crate::config::descriptors;
+use crate::node::monitor::metrics::set;
+use crate::node::monitor::{self, Health, State};
+
+impl Host {
+    /// Whether the node can serve now. It neither waits nor sends.
+    pub fn health(&self) -> Health {
+        if self.is_ending() {
+            return Health::stopping();
+        }
+        let mut health = self.layer.health(self.is_cut_off());
+        if let Some(mesh) = self.layer.mesh() {
+            health = monitor::mesh::health(mesh, health);
+        }
+        if let Some(problem) = &*self.layer.store_problems().borrow() {
+            let remedy = match **problem {
+                StoreError::Lost { .. } => {
+                    "keep other programs away from the file, and restart the node"
+                }
+                _ => "make room on the disk, or repair it; the node keeps trying to save",
+            };
+            // The store knows more about it than the layer.
+            health.forget(State::DiskFailing);
+            health.fail(State::DiskFailing, format!("data is not saved: {problem}"), remedy);
+        }
+        self.key_warning.borrow().iter().for_each(|warning| health.warn(warning));
+        self.http_warnings.borrow().iter().for_each(|warning| health.warn(warning));
+        if let Some(warning) = descriptors::shortage() {
+            health.warn(warning);
+        }
+        if self.lacks_store {
+            health.warn(
+                "this node keeps its data only in memory, because it has no data directory: set XDG_DATA_HOME, \
+                 or give --store FILE",
+            );
+        }
+        self.layer.network_problems().borrow().iter().for_each(|problem| health.warn(problem));
+        health
+    }
+
+    /// The node's health, after it has asked the nodes on which it depends.
+    pub(super) async fn examine(&self) -> Health {
+        let survey = async {
+            if !self.layer.is_in_small_ring() {
+                return None;
+            }
+            timeout(SURVEYING, self.layer.members(self.describe())).await.ok()?.ok()
+        };
+        let ((), listing) = tokio::join!(self.layer.probe(), survey);
+        let mut health = self.health();
+        if let Some(listing) = listing {
+            monitor::ring::assess(&mut health, &listing);
+        }
+        health
+    }
+
+    /// Starts to report the node's state to clients, to other nodes, and to the service manager.
+    pub(crate) fn start_reports(self: &Arc<Self>) {
+        if let Some(warning) = descriptors::shortage() {
+            tracing::warn!("{warning}");
+        }
+        #[cfg(unix)]
+        {
+            let host = self.clone();
+            monitor::systemd::start(move || host.health());
+        }
+        let host = self.clone();
+        tokio::spawn(async move { host.report_readiness().await });
+        let host = self.clone();
+        tokio::spawn(async move {
+            // It ends with the node.
+            rs2p_members::answer(host.layer.mesh()?, || host.describe()).await.ok()
+        });
+    }
+
+    /// Sets the metrics that show a state to their current values.
+    pub fn measure(&self) {
+        let health = self.health();
+        set("rs2p_ready", u8::from(health.is_ready()).into());
+        for state in State::ALL {
+            gauge!("rs2p_health_state", "state" => state.name())
+                .set(u8::from(state == health.state()));
+        }
+        set("rs2p_health_warnings", health.warnings().len() as f64);
+        set("rs2p_store_failing", u8::from(self.layer.store_problems().borrow().is_some()).into());
+        set("rs2p_network_problems", self.layer.network_problems().borrow().len() as f64);
+        if let Some(mesh) = self.layer.mesh() {
+            monitor::mesh::measure(mesh);
+        }
+        self.layer.measure();
+    }
+
+    pub(super) fn describe(&self) -> MemberInfo {
+        let mut info = self.layer.describe();
+        info.name = Some(self.name.clone()).filter(|it| !it.starts_with(self.layer.name()));
+        info.has_store = Some(self.has_store);
+        // A ring decides that by the node's role.
+        info.is_expected |= self.has_store && info.replicas.is_none();
+        info.version = Some(env!("CARGO_PKG_VERSION").to_owned());
+        info.state = self.health().state().name().into();
+        info
+    }
+}
+
+/// As long as a probe of the replicas can take.
+const SURVEYING: Duration = Duration::from_secs(2);

@@ -1,0 +1,454 @@
+//! The commands of a replicated dictionary.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use rs2p_base::Time;
+use rs2p_control::command::{Command, Range, Write};
+use rs2p_control::condition::{Condition, etag};
+use rs2p_control::error::{Cause, Error, ErrorKind};
+use rs2p_control::key;
+use rs2p_control::output::{Answer, Output, row};
+use rs2p_control::replies::data::WithValue;
+use rs2p_control::replies::dictionary::Metadata;
+use rs2p_control::replies::status::{Status, SyncCounts, SyncStatus};
+use rs2p_control::values::Lease;
+use rs2p_sync::{Gap, Replica, SyncError, WriteError, WriteOptions};
+use rs2p_wire::{Limits, RawValue, Value};
+
+use super::render::{seconds, time};
+use super::{SyncNode, replicas};
+use crate::budget::Share;
+use crate::classify::classify;
+use crate::cost;
+use crate::node::dictionary::{Conditional, Dictionary, Item, Reply};
+use crate::node::render::{
+    Replicas, absent, duration, no_such_key, on, remark, store_text, value_text,
+};
+
+impl SyncNode {
+    fn options(&self, Write { lease, expiry, force }: Write) -> Result<WriteOptions, Error> {
+        let mut options = WriteOptions::new();
+        if let Some(Lease(lease)) = lease {
+            self.lease.ok_or_else(|| Error::failed(NO_LEASES))?;
+            options = options.lease(lease);
+        }
+        if let Some(expiry) = expiry {
+            options = options.expire_after(expiry);
+        }
+        Ok(if force { options.force() } else { options })
+    }
+
+    fn entry(&self, key: &[u8]) -> Answer {
+        let entry = self.socket.entry(key).map_err(classify)?;
+        let (value, meta) = entry.map(|entry| (entry.value, entry.meta)).unzip();
+        let lease_end = meta.as_ref().and_then(|meta| meta.lease_end);
+        let output = on("entry", key).with(WithValue(value.as_ref().unwrap_or(&Value::Nil))).with(
+            Metadata {
+                owner: meta.as_ref().map(|meta| meta.owner.to_string()),
+                timestamp: meta.as_ref().map(|meta| meta.timestamp),
+                lease_end: lease_end.map(Time::as_secs),
+                expiry: meta.as_ref().and_then(|meta| meta.expiry).map(Time::as_secs),
+            },
+        );
+        let (Some(value), Some(meta)) = (value, meta) else {
+            return Ok(output.line([no_such_key()]).fails(ErrorKind::NotFound));
+        };
+        let now = self.network_time()?;
+        let mine = if meta.owner.node_id() == Some(self.socket.id()) { " (this node)" } else { "" };
+        let ago = now.whole_secs().since(Time::from_secs(meta.timestamp));
+        let leased = match lease_end {
+            None => "never: this network has no leases".to_owned(),
+            Some(end) if end <= now => format!("no longer, since {}", time(end)),
+            Some(end) => {
+                format!("for another {}, until {}", duration(seconds(end, now)), time(end))
+            }
+        };
+        let written =
+            format!("{} ago, at {}", duration(ago), time(Time::from_secs(meta.timestamp)));
+        let output = output
+            .line(row("value", value_text(&value)))
+            .line(row("owner", format!("{}{mine}", meta.owner)))
+            .line(row("written", written))
+            .line(row("leased", leased));
+        let Some(end) = meta.expiry else { return Ok(output) };
+        let expires = format!("in {}, at {}", duration(seconds(end, now)), time(end));
+        Ok(output.line(row("expires", expires)))
+    }
+
+    pub(super) async fn status(&self) -> Answer {
+        let unsaved = self.socket.store_problems().borrow().as_ref().map(ToString::to_string);
+        let status = self.socket.status().map_err(classify)?;
+        let now = self.network_time()?;
+        let counts = status.counts;
+        let fields = SyncStatus {
+            keys: status.keys,
+            bytes: status.bytes,
+            tombstones: status.tombstones,
+            lease: self.lease.map(|Lease(lease)| lease.as_secs()),
+            store: self.store.as_ref().map(|path| path.to_string_lossy().into_owned()),
+            store_bytes: self.socket.store_size(),
+            store_problem: unsaved.clone(),
+            handing_over: status.handing_over,
+            exchanging: status.exchanging,
+            same_as_peer: status.same_as_peer.map(Time::as_secs),
+            withheld: status.withheld,
+            differences: replicas::listed(&status.differences),
+            counts: SyncCounts {
+                written: counts.written,
+                taken: counts.taken,
+                lost: counts.lost,
+                no_room: counts.no_room,
+                ahead: counts.ahead,
+                forgotten: counts.forgotten,
+                malformed: counts.malformed,
+                repaired: counts.repaired,
+                unsigned: counts.unsigned,
+                // Nodes never drop a key because their peers lack it. Scripts may check that.
+                given_up: 0,
+                same: counts.same,
+                different: counts.different,
+            },
+        };
+        let keys = format!(
+            "{} ({} B), {} deletions remembered",
+            status.keys, status.bytes, status.tombstones
+        );
+        let refused = counts.no_room + counts.ahead + counts.forgotten;
+        let writes = format!(
+            "{} by this node, {} by others; {} more lost against newer ones, {refused} refused",
+            counts.written, counts.taken, counts.lost
+        );
+        let leases = match self.lease {
+            Some(Lease(lease)) => format!("{} for what this node writes", duration(lease)),
+            None => "none in this network".to_owned(),
+        };
+        let compared = match status.same_as_peer {
+            Some(then) => format!("the same as a peer {} ago", duration(now.since(then))),
+            None => "not compared with a peer yet".to_owned(),
+        };
+        let store = match &self.store {
+            Some(path) => store_text(path, self.socket.store_size(), unsaved.as_deref()),
+            None => "none: the dictionary lives in memory".to_owned(),
+        };
+        self.mesh.status(Status { sync: Some(fields), ..Status::default() }, |output| {
+            let output = output
+                .line(row("keys", keys))
+                .line(row("writes", writes))
+                .line(row("leases", leases))
+                .line(row("replica", compared));
+            replicas::with_lines(output, &status).line(row("store", store))
+        })
+    }
+
+    /// Whether the node has caught up, or does so soon: each new peer interrupts that for a moment.
+    pub(super) async fn catches_up(&self) -> bool {
+        tokio::time::timeout(CATCHING_UP, self.socket.ready()).await.is_ok_and(|it| it.is_ok())
+    }
+
+    /// What was done, and how long others cannot undo it.
+    fn leased(&self, done: &str, lease: Option<Lease>) -> String {
+        match lease.or(self.lease).filter(|_| self.lease.is_some()) {
+            Some(Lease(lease)) => format!("{done}, locked for other nodes for {}", duration(lease)),
+            None => done.to_owned(),
+        }
+    }
+
+    fn network_time(&self) -> Result<Time, Error> {
+        self.socket.network_time().map_err(classify)
+    }
+
+    /// Why a write was refused, in terms of clocks and command lines.
+    pub(super) fn refused(&self, error: SyncError) -> Error {
+        self.explain(error, "wait, or run the command on that node")
+    }
+
+    /// The same for a command that has `--force`.
+    pub(super) fn refused_without_force(&self, error: SyncError) -> Error {
+        let is_leased = matches!(error, SyncError::Write(WriteError::Leased { .. }));
+        let error = self.explain(error, "wait, or override it with --force");
+        if is_leased { error.with_cause(Cause::Lease) } else { error }
+    }
+
+    fn explain(&self, error: SyncError, remedy: &str) -> Error {
+        match &error {
+            SyncError::Write(WriteError::Leased { key, owner, until }) => {
+                let left = self.network_time().map(|now| seconds(*until, now)).unwrap_or_default();
+                let text = format!(
+                    "{} is leased to {owner} for another {}, until {}: {remedy}",
+                    key::to_word(key),
+                    duration(left),
+                    time(*until)
+                );
+                Error::new(ErrorKind::Conflict, text)
+            }
+            // The library's advice names the fields of its configuration.
+            SyncError::Write(WriteError::KeyTooLong { length, limit }) => Error::new(
+                ErrorKind::TooLarge,
+                format!("the key is {length} bytes long, the limit is {limit}: shorten it"),
+            ),
+            SyncError::Write(WriteError::TooManyItems { limit }) => Error::failed(format!(
+                "the value has more than {limit} items (array elements, map keys and map values): split it"
+            )),
+            SyncError::Write(WriteError::ValueTooLarge { .. }) => with_flag(error, "--max-value"),
+            SyncError::Write(WriteError::TooManyKeys { .. }) => with_flag(error, "--max-keys"),
+            SyncError::Write(WriteError::Full { .. }) => with_flag(error, "--max-bytes"),
+            _ => classify(error),
+        }
+    }
+}
+
+fn with_flag(error: SyncError, flag: &str) -> Error {
+    classify(error).map_text(|it| format!("{it} (here: {flag})"))
+}
+
+#[async_trait]
+impl Dictionary for SyncNode {
+    async fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Value>>, Error> {
+        self.socket.get_many(keys).map_err(classify)
+    }
+
+    async fn ttl(&self, key: &[u8]) -> Result<Option<Duration>, Error> {
+        let expiry =
+            self.socket.entry(key).map_err(classify)?.ok_or_else(|| absent(key))?.meta.expiry;
+        let now = self.network_time()?;
+        Ok(expiry.map(|end| end.since(now)))
+    }
+
+    async fn expire(
+        &self,
+        key: &[u8],
+        expected: Option<Value>,
+        write: Write,
+    ) -> Result<bool, Error> {
+        let done = match expected {
+            Some(value) => self.socket.expire_if(key, value, self.options(write)?).await,
+            None => self.socket.expire(key, self.options(write)?).await,
+        };
+        done.map_err(|error| self.refused_without_force(error))
+    }
+
+    /// The lease does not outlast the key, and does not keep its holder from moving to another node.
+    fn keeping(&self, ttl: Duration) -> Write {
+        let lease = self.lease.map(|Lease(usual)| Lease(usual.min(ttl)));
+        Write { lease, expiry: Some(ttl), force: true }
+    }
+
+    async fn get(&self, key: &[u8]) -> Result<Option<Value>, Error> {
+        self.socket.get(key).map_err(classify)
+    }
+
+    async fn write(
+        &self,
+        reply: Output,
+        key: &[u8],
+        value: Option<Value>,
+        options: Write,
+    ) -> Result<Reply, Error> {
+        let value = value.unwrap_or(Value::Nil);
+        let mut done =
+            if value.is_nil() { "deleted".to_owned() } else { self.leased("set", options.lease) };
+        if let Some(expiry) = options.expiry {
+            done += &format!(", and deleted after {}", duration(expiry));
+        }
+        let saved = self.socket.set_later(key, value, self.options(options)?).await;
+        let saved = saved.map_err(|error| self.refused_without_force(error))?;
+        Ok(Reply::Saving(
+            reply.line([remark(done)]),
+            async { Ok(saved.wait().await.map_err(classify)?) }.boxed(),
+        ))
+    }
+
+    async fn run_own(&self, command: Command, cut_off: Option<&'static str>) -> Answer {
+        match command {
+            Command::Entry(key) => self.entry(&key),
+            Command::Entries(prefix) => self.entries(&prefix, cut_off).await,
+            Command::Renew(key, lease) => {
+                let lease = lease.unwrap_or(self.lease.ok_or_else(|| Error::failed(NO_LEASES))?);
+                self.socket.renew(&key, lease.0).await.map_err(|error| self.refused(error))?;
+                Ok(on("renew", &key).line([remark(self.leased("renewed", Some(lease)))]))
+            }
+            Command::Release(key) => {
+                self.socket.release(&key).await.map_err(|error| self.refused(error))?;
+                Ok(on("release", &key).line([remark("other nodes can write it".to_owned())]))
+            }
+            _ => Err(Error::new(ErrorKind::Unsupported, "this command needs `rs2p chord`")),
+        }
+    }
+
+    async fn set_if(
+        &self,
+        key: &[u8],
+        condition: &Condition,
+        value: Value,
+        options: Write,
+    ) -> Result<Conditional, Error> {
+        let (options, mut rejected) = (self.options(options)?, None);
+        let check = |held: Option<&Value>| {
+            let holds = condition.holds(held);
+            rejected = held.filter(|_| !holds).cloned();
+            holds
+        };
+        let written = self.socket.set_if(key, value, options, check).await;
+        let is_written = written.map_err(|error| self.refused_without_force(error))?;
+        Ok(if is_written { Conditional::Written(None) } else { Conditional::Rejected(rejected) })
+    }
+
+    async fn update(&self, items: Vec<(Vec<u8>, Value)>, write: Write) -> Result<Replicas, Error> {
+        self.socket
+            .update_with(items, self.options(write)?)
+            .await
+            .map(|()| None)
+            .map_err(|error| self.refused(error))
+    }
+
+    async fn pop(&self, key: &[u8]) -> Result<Option<(Value, Replicas)>, Error> {
+        let popped = self.socket.pop(key).await.map_err(|error| self.refused(error))?;
+        Ok(popped.map(|it| (it, None)))
+    }
+
+    async fn popitem(&self) -> Result<Option<(Item, Replicas)>, Error> {
+        let popped = self.socket.popitem().await.map_err(|error| self.refused(error))?;
+        Ok(popped.map(|it| (it, None)))
+    }
+
+    async fn merge(
+        &self,
+        key: &[u8],
+        delta: Vec<(Value, Value)>,
+    ) -> Result<(Value, Replicas), Error> {
+        Ok((self.socket.apply_delta(key, delta).await.map_err(|error| self.refused(error))?, None))
+    }
+
+    async fn keys_with(&self, prefix: &[u8], share: &Share) -> Result<Vec<Bytes>, Error> {
+        let keys = self.socket.keys_from(prefix, None, usize::MAX).map_err(classify)?;
+        share.cover(keys.iter().map(|key| cost::of_key(key)).sum()).await?;
+        Ok(keys)
+    }
+
+    async fn keys_from(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Bytes>, Error> {
+        self.socket.keys_from(prefix, after, limit).map_err(classify)
+    }
+
+    async fn item_page(
+        &self,
+        Range { prefix, after, limit }: &Range,
+    ) -> Result<(Vec<Item>, Option<Bytes>), Error> {
+        let (mut items, mut bytes, mut last) = (Vec::new(), 0, None);
+        for (index, key) in self
+            .socket
+            .keys_from(prefix, after.as_deref(), limit + 1)
+            .map_err(classify)?
+            .into_iter()
+            .enumerate()
+        {
+            if index == *limit || bytes >= PAGE_BYTES {
+                return Ok((items, last));
+            }
+            last = Some(key.clone());
+            if let Some(value) = self.socket.get(&key).map_err(classify)? {
+                bytes += key.len() + cost::decoded(&value);
+                items.push((key, value));
+            }
+        }
+        Ok((items, None))
+    }
+
+    async fn clear(&self, prefix: &[u8], write: Write) -> Result<usize, Error> {
+        let socket = if write.force { &self.socket.force() } else { &self.socket };
+        socket.clear_prefix(prefix).await.map_err(|error| self.refused_without_force(error))
+    }
+
+    /// A lock rests on the lease of its key, which every replica knows.
+    async fn holder(&self, key: &[u8]) -> Result<Option<(Option<String>, Option<u64>)>, Error> {
+        let replica =
+            self.socket.mesh().protocol::<Replica>().ok_or(rs2p_mesh::Stopped).map_err(classify)?;
+        let (entry, now) =
+            (replica.read(|it| it.entry(key)).map_err(classify)?, self.network_time()?);
+        let revoked = self.socket.mesh().status().map_err(classify)?.0.revoked;
+        Ok(entry
+            .filter(|it| it.meta.lease_end > Some(now))
+            .filter(|it| it.meta.owner.node_id().is_none_or(|id| !revoked.contains(&id)))
+            .map(|it| (Some(it.meta.owner.to_string()), None)))
+    }
+
+    async fn count(&self) -> Result<usize, Error> {
+        self.socket.len().map_err(classify)
+    }
+
+    async fn items(&self, share: &Share) -> Result<Vec<Item>, Error> {
+        // The answer is a snapshot, which decodes all values at once. So they are measured first.
+        let mut total = 0;
+        for key in self.socket.keys_from(b"", None, usize::MAX).map_err(classify)? {
+            total += self
+                .socket
+                .get(&key)
+                .map_err(classify)?
+                .map_or(0, |value| cost::of_item(&key, &value));
+            share.cover(total).await?;
+        }
+        self.socket.items().map_err(classify)
+    }
+
+    fn outage(&self) -> Option<String> {
+        let mesh = self.socket.mesh();
+        if mesh.status().ok()?.0.isolated_since.is_some() {
+            return Some("this node has lost all its peers".to_owned());
+        }
+        if let Some(gap @ (Gap::OverLimit | Gap::FromTheFuture)) = self.socket.gap().ok()? {
+            return Some(gap.to_string());
+        }
+        let silence = mesh
+            .node()
+            .call(|node, now| node.with(now, |_, cx| Some(now.since(cx.mesh().probe_peers(now)?))));
+        (silence.ok()?? >= SILENCE).then(|| "no peer of this node answers".to_owned())
+    }
+
+    /// A replica sorts the keys of maps.
+    fn etag(&self, value: &Value) -> String {
+        let raw =
+            (value.is_map() || value.is_array()).then(|| RawValue::new(value, &Limits::default()));
+        match raw {
+            // A larger one will be refused, and is not worth a second decoded copy.
+            Some(Ok(raw)) if raw.len() <= self.config.max_value => {
+                etag(&RawValue::canonical(&raw.element()).to_value())
+            }
+            _ => etag(value),
+        }
+    }
+
+    async fn gap(&self) -> Result<Option<String>, Error> {
+        let is_caught_up = self.catches_up().await;
+        Ok(self.lack()?.or_else(|| (!is_caught_up).then(|| Gap::NotCaughtUp.to_string())))
+    }
+
+    fn lack(&self) -> Result<Option<String>, Error> {
+        Ok(match self.socket.gap().map_err(classify)? {
+            Some(Gap::NotCaughtUp) if self.socket.serves().map_err(classify)? => None,
+            Some(gap @ Gap::OverLimit) => {
+                Some(format!("{gap}: raise --max-value, --max-keys or --max-bytes"))
+            }
+            gap => gap.map(|gap| gap.to_string()),
+        })
+    }
+
+    fn remark(&self, done: &str) -> String {
+        self.leased(done, None)
+    }
+}
+
+const PAGE_BYTES: usize = 4 << 20;
+
+const CATCHING_UP: Duration = Duration::from_secs(5);
+
+const NO_LEASES: &str = "this network has no leases (--no-leasing): every node may write every key";
+
+/// After this time without an answer of any peer, watches are stale.
+const SILENCE: Duration = Duration::from_secs(5);

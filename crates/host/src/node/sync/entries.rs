@@ -1,0 +1,33 @@
+//! The command `entries` of a replicated dictionary.
+
+use rs2p_base::Time;
+use rs2p_control::output::{Answer, name};
+use rs2p_control::replies::dictionary::Origin;
+
+use super::SyncNode;
+use super::render::seconds;
+use crate::classify::classify;
+use crate::node::dictionary;
+use crate::node::entries::{Listing, MAX_KEYS};
+use crate::node::render::duration;
+
+impl SyncNode {
+    pub(super) async fn entries(&self, prefix: &[u8], cut_off: Option<&'static str>) -> Answer {
+        let gap = dictionary::gap(self, cut_off).await?;
+        let now = self.socket.network_time().map_err(classify)?;
+        let mut listing = Listing::new(now);
+        for key in self.socket.keys_from(prefix, None, MAX_KEYS + 1).map_err(classify)? {
+            if !listing.has_room() {
+                break;
+            }
+            let Some(entry) = self.socket.entry(&key).map_err(classify)? else { continue };
+            let (owner, end) = (entry.meta.owner.to_string(), entry.meta.lease_end);
+            let lease = end.filter(|end| *end > now).map(|end| {
+                format!("leased to {} for {}", name(&owner).1, duration(seconds(end, now)))
+            });
+            let origin = Origin::Replica { owner, lease_end: end.map(Time::as_secs) };
+            listing.push(key, &entry.value, entry.meta.expiry, origin, lease);
+        }
+        Ok(listing.finish(gap))
+    }
+}

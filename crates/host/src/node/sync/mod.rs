@@ -1,0 +1,195 @@
+//! `rs2p sync`: a node of a replicated dictionary in a session.
+
+mod commands;
+mod entries;
+mod monitor;
+mod render;
+pub(crate) mod replicas;
+mod transfer;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use rs2p_base::net::NetProblem;
+use rs2p_control::error::{Error, ErrorKind, Outcome};
+use rs2p_control::operation::Operation;
+use rs2p_control::output::{Answer, Output};
+use rs2p_control::parameter::Completes;
+use rs2p_control::values::Lease;
+use rs2p_store::StoreError;
+use rs2p_sync::{LockError, LockGuard, Replica, SyncSocket, SyncStartError, Watch};
+use tokio::sync::watch;
+
+use crate::classify::classify;
+use crate::config::options::SyncOptions;
+use crate::node::dictionary::Dictionary;
+use crate::node::layer::{Changes, Layer};
+use crate::node::listen::Listening;
+use crate::node::mesh::{MeshPart, mesh_builder, start_failure, store_failure};
+use crate::node::render::offered;
+use crate::streams::progress::Progress;
+
+/// A node of a replicated dictionary, with the mesh that it stands on.
+pub(crate) struct SyncNode {
+    socket: SyncSocket,
+    mesh: MeshPart,
+    /// How long a write closes its key; nothing in a network without leases.
+    lease: Option<Lease>,
+    config: rs2p_sync::SyncConfig,
+    store: Option<PathBuf>,
+}
+
+impl SyncNode {
+    pub(crate) async fn start(
+        options: &SyncOptions,
+        store: Option<PathBuf>,
+    ) -> Result<Self, Error> {
+        let listening = Listening::choose(&options.mesh, store.as_deref(), false).await;
+        let builder = SyncSocket::builder()
+            .mesh(mesh_builder(&options.mesh, &listening).await?)
+            .subnet(&*options.mesh.subnet);
+        let config = options.config();
+        let mut builder = builder
+            .max_keys(config.max_keys)
+            .max_bytes(config.max_bytes)
+            .sync_config(config.clone());
+        if let Some(path) = &store {
+            builder = builder.store(path).adopt_store(options.mesh.adopt_store);
+        }
+        let socket = builder.start().await.map_err(failure)?.hide_locks();
+        listening.settle(socket.mesh())?;
+        let network = "--subnet and --no-leasing";
+        let mesh = MeshPart::new("sync", &options.mesh, socket.mesh().clone(), network)?;
+        let lease = Some(options.lease).filter(|_| !options.no_leasing);
+        Ok(Self { socket, mesh, lease, config, store })
+    }
+}
+
+#[async_trait]
+impl Layer for SyncNode {
+    fn name(&self) -> &'static str {
+        "sync"
+    }
+
+    fn entry(&self) -> &'static str {
+        "connect"
+    }
+
+    fn note(&self) -> &'static str {
+        "A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a \
+         leading json: any JSON value. A LEASE is a time such as 90s, 10m, 2h."
+    }
+
+    fn dictionary(&self) -> Option<&dyn Dictionary> {
+        Some(self)
+    }
+
+    fn ready(&self) -> Output {
+        self.mesh.ready()
+    }
+
+    fn invitation(&self) -> String {
+        let no_leasing = if self.lease.is_none() { " --no-leasing" } else { "" };
+        self.mesh.invitation() + no_leasing
+    }
+
+    fn peer_count(&self) -> usize {
+        self.mesh.peer_count()
+    }
+
+    async fn caught_up(&self) -> Result<(), String> {
+        self.socket.ready().await.map_err(|error| error.to_string())
+    }
+
+    async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
+        match operation {
+            Operation::Withheld(decision) => self.withheld(decision).await,
+            Operation::Status => self.status().await,
+            Operation::Backup(path) => super::transfer::backup(self, path.as_ref()).await,
+            operation => self.mesh.run(operation, progress).await,
+        }
+    }
+
+    async fn lock(
+        &self,
+        key: &[u8],
+        lease: Duration,
+        wait: Option<Duration>,
+    ) -> Result<Option<LockGuard>, Error> {
+        let guard = match wait {
+            Some(wait) => self.socket.lock_within(key, lease, wait).await,
+            None => self.socket.lock(key, lease).await.map(Some),
+        };
+        guard.map_err(|error| match error {
+            LockError::NoLeases => {
+                let text =
+                    "a network without leases has no locks: start its nodes without --no-leasing";
+                Error::failed(text).with_outcome(Outcome::Refused)
+            }
+            LockError::NotJoined(_)
+            | LockError::NoPeers { .. }
+            | LockError::TimedOut { .. }
+            | LockError::Stopped(_) => Error::new(ErrorKind::Unreachable, error.to_string()),
+            LockError::Write(error) => classify(error),
+            LockError::TooManyWaiters => Error::new(ErrorKind::Full, error.to_string()),
+            error => Error::failed(error),
+        })
+    }
+
+    fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>> {
+        self.mesh.network_problems()
+    }
+
+    fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
+        self.socket.store_problems()
+    }
+
+    async fn watch(&self, prefix: &[u8], _: bool) -> Result<Changes, Error> {
+        let next = |mut watch: Watch| async { Some((watch.recv_event().await?, watch)) };
+        Ok(Box::pin(futures_util::stream::unfold(
+            self.socket.watch(prefix).map_err(classify)?,
+            next,
+        )))
+    }
+
+    async fn next_event(&self) -> Option<Output> {
+        let id = self.socket.id();
+        self.mesh.next_event(|event| render::event(event.of::<Replica>()?, id)).await
+    }
+
+    fn candidates(&self, of: Completes, begun: &str) -> Vec<String> {
+        if of != Completes::Keys {
+            return self.mesh.candidates(of, begun);
+        }
+        /// Keys that are copied under the node's lock.
+        const PAGE: usize = 256;
+        // Half a byte of a hexadecimal key does not narrow the search.
+        let whole_bytes =
+            || rs2p_control::key::parse(begun.get(..begun.len().checked_sub(1)?)?).ok();
+        let prefix = rs2p_control::key::parse(begun).ok().or_else(whole_bytes).unwrap_or_default();
+        let page = |after: Option<&[u8]>| self.socket.keys_from(&prefix, after, PAGE).ok();
+        let pages = std::iter::successors(page(None), |keys| page(Some(keys.last()?)));
+        offered(pages.flatten(), begun)
+    }
+
+    async fn stopped(&self) {
+        self.mesh.stopped().await;
+    }
+
+    async fn close(&self) -> Result<(), Error> {
+        self.mesh.leave().await;
+        let closed = self.socket.close().await;
+        self.mesh.release_port().await;
+        closed.map_err(Error::failed)
+    }
+}
+
+fn failure(error: SyncStartError) -> Error {
+    match error {
+        SyncStartError::Start(error) => start_failure(&error),
+        SyncStartError::Store(error) => store_failure(&error),
+        error => Error::failed(error),
+    }
+}

@@ -1,0 +1,167 @@
+//! The command `watch` of another process: sends it the changes of some keys, or all events.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::{self, BoxStream};
+use rs2p_control::error::Error;
+use rs2p_control::export::with_exact;
+use rs2p_control::output::{Output, Style, name};
+use rs2p_control::replies::data::{OfKey, OfPrefix, WithValue};
+use rs2p_control::replies::events::{Current, Gap, Writer};
+use rs2p_control::stream::Subject;
+use rs2p_control::{json, key};
+use rs2p_mesh::{Author, Change, WatchEvent};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Sleep, sleep, timeout};
+
+use super::host::Host;
+use super::layer::Changes;
+use super::sources::CHECK_EVERY;
+use crate::node::render::{deleted, resumed, stale};
+
+/// The events that a watcher has asked for, until the node ends. Each gap is an event `missed`.
+pub type Subscription = BoxStream<'static, Output>;
+
+impl Host {
+    pub async fn watch(self: &Arc<Self>, subject: Subject) -> Result<Subscription, Error> {
+        match subject {
+            Subject::Events => self.watch_events().await,
+            Subject::Messages => {
+                let place = self.watchers.admit()?;
+                Ok(self.messages.subscribe().inspect(move |_| _ = &place).boxed())
+            }
+            Subject::Keys { prefix, lists } => self.watch_keys(prefix, lists).await,
+        }
+    }
+
+    /// Subscribes to all events of the node.
+    async fn watch_events(&self) -> Result<Subscription, Error> {
+        let (place, events) = (self.watchers.admit()?, self.events.subscribe());
+        let interest = self.layer.subscribe();
+        if interest.is_some() {
+            let subscribed = async {
+                self.tried().await;
+                if self.layer.peer_count() > 0 {
+                    self.layer.subscribed().await;
+                }
+            };
+            // The other events matter most while the network does not answer.
+            let _ = timeout(SUBSCRIBING, subscribed).await;
+        }
+        let held = (place, interest);
+        Ok(events.inspect(move |_| _ = &held).boxed())
+    }
+
+    /// Subscribes to the keys with a prefix; if it `lists`, beginning with their current values.
+    async fn watch_keys(
+        self: &Arc<Self>,
+        prefix: Vec<u8>,
+        lists: bool,
+    ) -> Result<Subscription, Error> {
+        let _place = self.watchers.admit()?;
+        let changes = self.changes(&prefix, lists).await?;
+        let check = Box::pin(sleep(CHECK_EVERY));
+        let watch = KeyWatch {
+            host: self.clone(),
+            changes,
+            check,
+            prefix,
+            lists,
+            gap: None,
+            is_stale: false,
+            _place,
+        };
+        Ok(stream::unfold(watch, |mut watch| async { Some((watch.next().await?, watch)) }).boxed())
+    }
+}
+
+struct KeyWatch {
+    host: Arc<Host>,
+    changes: Changes,
+    check: Pin<Box<Sleep>>,
+    prefix: Vec<u8>,
+    /// Whether the reader waits for the current values.
+    lists: bool,
+    /// What the library has last reported as missing.
+    gap: Option<String>,
+    /// What the reader knows.
+    is_stale: bool,
+    _place: OwnedSemaphorePermit,
+}
+
+impl KeyWatch {
+    async fn next(&mut self) -> Option<Output> {
+        loop {
+            let output = tokio::select! {
+                event = self.changes.next() => self.on_event(event?),
+                () = &mut self.check => self.check_source(),
+            };
+            if output.is_some() {
+                return output;
+            }
+            tokio::task::consume_budget().await;
+        }
+    }
+
+    fn on_event(&mut self, event: WatchEvent) -> Option<Output> {
+        match event {
+            WatchEvent::Changed(change, author) => Some(changed(&change, author)),
+            WatchEvent::Current(change, author) if self.lists => {
+                Some(changed(&change, author).with(Current { current: true }))
+            }
+            // A node that has not reached its network yet is only caught up with itself.
+            WatchEvent::CaughtUp { gap: None } if self.host.cut_off().is_some() => {
+                self.gap = None;
+                None
+            }
+            WatchEvent::CaughtUp { gap } => {
+                self.gap = gap;
+                match &self.gap {
+                    _ if !self.lists => None,
+                    Some(gap) => {
+                        self.is_stale = true;
+                        Some(
+                            stale(gap)
+                                .with(Gap { incomplete: format!("keys may be missing: {gap}") }),
+                        )
+                    }
+                    None => {
+                        self.lists = false;
+                        Some(Output::event("caught_up").with(OfPrefix(&self.prefix)))
+                    }
+                }
+            }
+            WatchEvent::Missed { reason } => Some(Output::missed_changes(reason)),
+            _ => None,
+        }
+    }
+
+    fn check_source(&mut self) -> Option<Output> {
+        self.check.set(sleep(CHECK_EVERY));
+        let reason = self.gap.clone().or_else(|| self.host.outage());
+        if std::mem::replace(&mut self.is_stale, reason.is_some()) == self.is_stale {
+            return None;
+        }
+        Some(reason.as_deref().map_or_else(resumed, stale))
+    }
+}
+
+fn changed(change: &Change, author: Option<Author>) -> Output {
+    let Some(value) = &change.value else { return deleted(&change.key) };
+    let output = with_exact(Output::event("update"), [value])
+        .with(OfKey(&change.key))
+        .with(WithValue(value));
+    let mut line = vec![
+        (Style::Bold, key::to_word(&change.key)),
+        (Style::Plain, format!(" = {}", json::to_short_text(value))),
+    ];
+    let Some(Author { id, timestamp, .. }) = author else { return output.line(line) };
+    line.extend([(Style::Faint, "  by ".to_owned()), name(&id)]);
+    output.with(Writer { owner: id, timestamp }).line(line)
+}
+
+/// How long a watch of all events waits for the members of a ring.
+const SUBSCRIBING: Duration = Duration::from_secs(2);

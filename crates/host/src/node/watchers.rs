@@ -1,0 +1,59 @@
+//! What the watchers of a node share: their places, their sources, and the state of the network.
+
+pub(super) mod barrier;
+pub(super) mod events;
+pub(super) mod feed;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+
+use rs2p_base::net::fit_memory;
+use rs2p_control::error::{Error, ErrorKind};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+
+use crate::config::descriptors;
+use barrier::Barrier;
+
+pub(crate) struct Watchers {
+    limit: usize,
+    places: Arc<Semaphore>,
+    pub(super) memory: Arc<Semaphore>,
+
+    pub(super) sources: Mutex<BTreeMap<Subject, Weak<Source>>>,
+    pub(super) outage: Mutex<Option<(Instant, Option<String>)>>,
+}
+
+/// A prefix, and whether its current values are wanted.
+type Subject = (Vec<u8>, bool);
+
+/// Each watcher of a prefix holds it.
+pub(super) type Source = tokio::sync::Mutex<Weak<Barrier>>;
+
+impl Watchers {
+    /// Watchers get four times as many places as requests, but leave a quarter of the connections to those.
+    pub(crate) fn new(requests: usize) -> Self {
+        let limit = requests.saturating_mul(4).min(descriptors::for_clients() / 4 * 3);
+        Self {
+            limit,
+            places: Semaphore::new(limit).into(),
+            memory: Semaphore::new(fit_memory(RECENT_BYTES, 32)).into(),
+            sources: Mutex::default(),
+            outage: Mutex::default(),
+        }
+    }
+
+    pub(super) fn admit(&self) -> Result<OwnedSemaphorePermit, Error> {
+        self.places.clone().try_acquire_owned().map_err(|_| {
+            let limit = self.limit;
+            let text = format!(
+                "this node has {limit} watchers: use another one, or raise --http-max-connections \
+                 and the limit of open files"
+            );
+            Error::new(ErrorKind::Full, text)
+        })
+    }
+}
+
+/// Bytes of the changes that shared watches keep with their values.
+const RECENT_BYTES: usize = 32 << 20;

@@ -1,0 +1,35 @@
+//! The operator's decision about withheld records.
+
+use bytes::Bytes;
+use rs2p_control::key;
+use rs2p_control::operation::Decision;
+use rs2p_control::output::{Output, Style};
+use rs2p_control::replies::data::KeyList;
+use rs2p_control::replies::dictionary::Decided;
+
+use crate::node::render::remark;
+
+pub fn done(decision: Decision, count: usize) -> Output {
+    let (decided, done) = match decision {
+        Decision::Drop => (Decided::Dropped(count), "deleted on this node"),
+        Decision::Offer => (Decided::Offered(count), "sent to all nodes"),
+    };
+    let output = Output::reply("withheld").with(decided);
+    output.line([remark(format!("withheld keys {done}: {count}"))])
+}
+
+pub fn list(keys: &[Bytes]) -> Output {
+    let output = Output::reply("withheld").with(KeyList(keys));
+    keys.iter().fold(output, |output, it| output.line([(Style::Plain, key::to_word(it))]))
+}
+
+/// What is wrong, and the remedy.
+pub fn problem(keys: u64) -> (String, String) {
+    let what = format!(
+        "this node has missed deletions that its peers have forgotten, and withholds old records \
+         that may have been deleted: {keys}"
+    );
+    let remedy = "`rs2p withheld` lists them; `rs2p withheld drop` deletes them here, and \
+                  `rs2p withheld offer` sends them to all nodes";
+    (what, remedy.to_owned())
+}

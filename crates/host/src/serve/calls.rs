@@ -1,0 +1,270 @@
+//! A connection that begins with `hello`, and then runs many commands at once.
+//!
+//! This module reads the requests. Each [`call`] that has to wait is a task, which ends by itself when its client
+//! cancels it or leaves. Those with a reply go on as one of the [`streams`], and all write to one [`outbox`].
+
+mod call;
+mod outbox;
+mod streams;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, UNIX_EPOCH};
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, OptionFuture};
+use rs2p_control::calls::{Clock, Failure, Hello, Request};
+use rs2p_control::error::Error;
+use rs2p_control::line::words_of;
+use rs2p_control::names::{HEALTH, HELLO};
+use rs2p_control::output::Output;
+use rs2p_control::replies::{Affiliation, Readiness};
+use rs2p_control::words::Words;
+use tokio::io::AsyncWrite;
+use tokio::sync::{OnceCell, Semaphore, oneshot, watch};
+use tokio::task::{JoinSet, unconstrained};
+use tokio::time::{Instant, timeout};
+
+use super::lines::Lines;
+use super::{LAST_WORDS, heartbeat};
+use crate::budget::Turn;
+use crate::node::host::Host;
+use crate::streams::input::{Input, Typed};
+use call::{Call, Order};
+use outbox::{Frame, Outbox};
+
+/// A client that has reached the node by its URL.
+pub trait Remote: Send + Sync {
+    /// Fails unless its token permits a command now.
+    fn admit(&self, command: &str) -> Result<(), Error>;
+
+    /// Called when a request has arrived as a whole.
+    fn received(&self);
+}
+
+/// What a client has asked for with `hello`.
+pub struct Greeting {
+    heartbeat: Option<Duration>,
+}
+
+/// What the calls of a connection share.
+struct Connection {
+    host: Arc<Host>,
+    remote: Option<Box<dyn Remote>>,
+    outbox: Outbox,
+    /// What cancels each running call. Dropping it tells the call that its client has left.
+    running: Mutex<BTreeMap<u64, Option<oneshot::Sender<()>>>>,
+    /// When the last line has arrived.
+    heard: Mutex<Instant>,
+    /// Why answers may not be those of the network, once the first command has waited for it.
+    entered: OnceCell<Option<String>>,
+    /// Large requests that may wait for their replies, in units of [`UNIT`].
+    large: Arc<Semaphore>,
+}
+
+/// Nothing if the first line of a connection is another one.
+pub fn greeting(first: &Typed) -> Option<Greeting> {
+    let Input::Line(line) = &first.input else { return None };
+    if line.len() > LONGEST_GREETING {
+        return None;
+    }
+    match &*words_of(line, false, &[]).ok()? {
+        [name] if name == HELLO => Some(Greeting { heartbeat: None }),
+        [name, interval] if name == HELLO => {
+            Some(Greeting { heartbeat: Some(Duration::from_millis(interval.parse().ok()?)) })
+        }
+        _ => None,
+    }
+}
+
+/// Answers `hello`, and runs calls until the connection ends.
+pub fn serve(
+    host: Arc<Host>,
+    remote: Option<Box<dyn Remote>>,
+    greeting: Greeting,
+    mut lines: Lines,
+    writer: Box<dyn AsyncWrite + Send + Unpin>,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let (outbox, write) = Outbox::open(writer);
+        // A task of its own: one that wakes itself with each reply also wakes another thread.
+        let mut writing = JoinSet::new();
+        writing.spawn(write);
+        let mut readiness = host.readiness();
+        let reply = with_latest(hello(&host), &mut readiness);
+        outbox.send(Frame::plain(&reply)).await;
+        let reader = Reader(Arc::new(Connection {
+            host,
+            remote,
+            outbox,
+            running: Mutex::default(),
+            heard: Instant::now().into(),
+            entered: OnceCell::new(),
+            large: Semaphore::new(LARGE_UNITS as usize).into(),
+        }));
+        let Connection { host, outbox, .. } = &*reader.0;
+        // A client with a full queue has enough to read.
+        let send =
+            |event: Output| outbox.try_send(Frame::plain(&event.with(Clock { now_ms: now_ms() })));
+        let beats = greeting.heartbeat.map(|interval| heartbeat::beat(host, interval, send));
+        tokio::select! {
+            biased;
+            () = reader.read(&mut lines) => {}
+            _ = writing.join_next() => return,
+            () = report(readiness, outbox) => {}
+            Some(()) = OptionFuture::from(beats) => {}
+        }
+        drop(reader);
+        // The writer ends with the last call.
+        let _ = timeout(LAST_WORDS, writing.join_next()).await;
+    })
+}
+
+/// The side of a connection that takes requests. Dropping it tells all calls.
+struct Reader(Arc<Connection>);
+
+impl Reader {
+    /// Starts calls until the input ends, or is not of this protocol.
+    async fn read(&self, lines: &mut Lines) {
+        let outbox = &self.0.outbox;
+        let error = loop {
+            let Typed { input, turn, .. } = lines.next(None).await;
+            let line = match input {
+                Input::Line(line) => line,
+                Input::Wrong(reason) => break Error::usage(reason),
+                Input::Interrupt | Input::End => return,
+            };
+            *self.0.heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+            if let Err(error) = self.take(line, turn, lines).await {
+                break error;
+            }
+            // A client that does not read starts no more calls. This also gives other tasks their turns.
+            outbox.room().await;
+        };
+        outbox.send(Frame::plain(&error.to_output("").with(Failure::from(error.outcome)))).await;
+    }
+
+    async fn take(
+        &self,
+        line: String,
+        mut turn: Option<Turn>,
+        lines: &mut Lines,
+    ) -> Result<(), Error> {
+        let received = || self.0.remote.iter().for_each(|remote| remote.received());
+        if line.trim().is_empty() {
+            received();
+            return Ok(());
+        }
+        let (request, length) = (serde_json::from_str(&line), line.len());
+        drop(line);
+        let invalid =
+            |reason: String| Error::usage(format!("the line is no request: {reason:.256}"));
+        match request.map_err(|error| invalid(error.to_string()))? {
+            Request {
+                cancel: Some(id),
+                call: None,
+                words: None,
+                timeout_ms: None,
+                bytes: None,
+            } => {
+                received();
+                // The call may be over.
+                let _ = self.0.running().get_mut(&id).and_then(Option::take).map(|it| it.send(()));
+                Ok(())
+            }
+            Request {
+                call: Some(id),
+                words: Some(Words(words)),
+                timeout_ms,
+                bytes,
+                cancel: None,
+            } => {
+                let limit = timeout_ms.map(Duration::from_millis);
+                let deadline = limit.and_then(|limit| Instant::now().checked_add(limit));
+                let value = OptionFuture::from(bytes.map(|count| lines.bytes(count, &mut turn)));
+                let value = value.await.transpose().map_err(|error| {
+                    Error::usage(format!("the value of the call {id} cannot be read: {error}"))
+                })?;
+                received();
+                let units = ((length + bytes.unwrap_or(0)) / UNIT) as u32;
+                let large = (units > 0)
+                    .then(|| self.0.large.clone().acquire_many_owned(units.min(LARGE_UNITS)));
+                // The semaphore is never closed.
+                let _large = OptionFuture::from(large).await.and_then(Result::ok);
+                self.start(id, Order { words, value, deadline, units, _large, _turn: turn })
+            }
+            _ => Err(invalid("it needs `call` and `words`, or only `cancel`".to_owned())),
+        }
+    }
+
+    fn start(&self, id: u64, order: Order) -> Result<(), Error> {
+        let (cancel, cancelled) = oneshot::channel();
+        if self.0.running().insert(id, Some(cancel)).is_some() {
+            return Err(Error::usage(format!(
+                "the call {id} is still running: use another number"
+            )));
+        }
+        let is_read = order.words.first().is_some_and(|name| name == "get");
+        let mut call = Box::pin(Call { id, connection: self.0.clone(), cancelled }.run(order));
+        // A read from memory costs less than a task. Longer commands would delay the other calls and the heartbeats.
+        if !is_read || unconstrained(&mut call).now_or_never().is_none() {
+            tokio::spawn(call);
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        self.0.running().clear();
+    }
+}
+
+impl Connection {
+    fn running(&self) -> MutexGuard<'_, BTreeMap<u64, Option<oneshot::Sender<()>>>> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the client may be gone although its connection is open, as after a failure of its machine.
+    fn has_vanished(&self, limit: Duration) -> bool {
+        let heard = *self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        self.remote.is_some() && heard.elapsed() > limit
+    }
+}
+
+fn hello(host: &Host) -> Output {
+    let ready = host.layer.ready();
+    let text = |name| ready.get(name).and_then(|it| it.as_str()).unwrap_or_default().to_owned();
+    Output::reply(HELLO).with(Hello {
+        id: text("id"),
+        listen: text("listen"),
+        layer: host.layer.name().to_owned(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        now_ms: now_ms(),
+    })
+}
+
+fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
+
+/// Sends each change of the node's readiness.
+async fn report(mut readiness: watch::Receiver<(Readiness, Affiliation)>, outbox: &Outbox) {
+    while readiness.changed().await.is_ok() {
+        let event = with_latest(Output::event(HEALTH), &mut readiness);
+        outbox.send(Frame::plain(&event)).await;
+    }
+}
+
+fn with_latest(output: Output, reports: &mut watch::Receiver<(Readiness, Affiliation)>) -> Output {
+    let (readiness, affiliation) = &*reports.borrow_and_update();
+    output.with(readiness).with(affiliation)
+}
+
+/// A request counts as one more call for each so many bytes.
+const UNIT: usize = 16 << 10;
+
+/// A connection is not read while its running requests have so many units.
+const LARGE_UNITS: u32 = 256;
+
+const LONGEST_GREETING: usize = 64;

@@ -1,0 +1,205 @@
+//! One call, from its admission to its last line.
+
+use std::sync::Arc;
+
+use futures_util::future::OptionFuture;
+use rs2p_control::calls::Failure;
+use rs2p_control::command::Command;
+use rs2p_control::error::{Error, ErrorKind, Outcome};
+use rs2p_control::help;
+use rs2p_control::names::{END, HOLD, KEEP, LOCK_ACQUIRE};
+use rs2p_control::output::Output;
+use rs2p_control::replies::Warning;
+use rs2p_control::spec::Right;
+use rs2p_control::stream::{self, Stream};
+use rs2p_control::tables::by_url;
+use rs2p_wire::Value;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::time::{Instant, sleep_until};
+
+use super::Connection;
+use super::outbox::Frame;
+use super::streams::Open;
+use crate::budget::{Share, Turn};
+use crate::cost;
+use crate::node::dictionary::Reply;
+use crate::node::render::on;
+use crate::streams::progress::Progress;
+
+pub(super) struct Call {
+    pub(super) id: u64,
+    pub(super) connection: Arc<Connection>,
+    /// Fails when the client has left.
+    pub(super) cancelled: oneshot::Receiver<()>,
+}
+
+/// A request, and what it holds until its reply.
+pub(super) struct Order {
+    pub(super) words: Vec<String>,
+    pub(super) value: Option<Vec<u8>>,
+    pub(super) deadline: Option<Instant>,
+    /// The further places that its size takes.
+    pub(super) units: u32,
+    pub(super) _large: Option<OwnedSemaphorePermit>,
+    pub(super) _turn: Option<Turn>,
+}
+
+/// How far a call has come.
+#[derive(Default)]
+struct State {
+    place: Option<OwnedSemaphorePermit>,
+    /// Whether it has begun to run a command that can change something.
+    may_write: bool,
+}
+
+enum Begun<'a> {
+    Answered(Frame),
+    Stream(Output, Box<Open<'a>>),
+}
+
+impl Call {
+    pub(super) async fn run(self, mut order: Order) {
+        let Self { id, connection, mut cancelled } = self;
+        let name = order.words.first().map_or("", |name| &name[..name.floor_char_boundary(64)]);
+        let (name, mut state) = (name.to_owned(), State::default());
+        // Other commands end soon by themselves, and their client may rely on that.
+        let can_last = is_holder(&name)
+            || stream::COMMANDS.iter().any(|spec| spec.name == name)
+            || connection.host.spec(&name).is_some_and(|spec| spec.in_background);
+        let interruption = async {
+            if (&mut cancelled).await.is_err() && !can_last {
+                std::future::pending::<()>().await;
+            }
+        };
+        let limit = OptionFuture::from(order.deadline.map(sleep_until));
+        let begun = tokio::select! {
+            biased;
+            begun = begin(id, &connection, &mut order, &mut state) => begun,
+            () = interruption => Err(Error::failed("the call was cancelled")),
+            Some(()) = limit => Err(Error::new(ErrorKind::Timeout, "the call has reached its time limit")),
+            () = connection.host.ending(), if can_last => Err(stopping()),
+        };
+        drop(order);
+        let last = match begun {
+            Ok(Begun::Answered(frame)) => frame,
+            Ok(Begun::Stream(reply, open)) => {
+                // The node counts watchers apart.
+                state.place.take_if(|_| !is_holder(&name));
+                let end = Box::pin(open.follow(id, &connection, reply, cancelled)).await;
+                Frame::of(id, Output::event(END).with(end))
+            }
+            Err(error) => {
+                let outcome = match error.outcome {
+                    Outcome::Unknown if !state.may_write => Outcome::NotNow,
+                    outcome => outcome,
+                };
+                Frame::of(id, error.to_output(&name).with(Failure::from(outcome)))
+            }
+        };
+        // First, because the client may use the number again at once.
+        connection.running().remove(&id);
+        connection.outbox.send(last.holding(state.place)).await;
+    }
+}
+
+/// Runs a call up to its reply.
+async fn begin<'a>(
+    id: u64,
+    connection: &'a Arc<Connection>,
+    order: &mut Order,
+    state: &mut State,
+) -> Result<Begun<'a>, Error> {
+    let (host, value) = (&connection.host, order.value.take());
+    let [name, words @ ..] = &*order.words else {
+        return Err(Error::usage("a call needs a command"));
+    };
+    if let Some(remote) = &connection.remote {
+        remote.admit(name)?;
+    }
+    if host.is_ending() {
+        return Err(stopping());
+    }
+    state.place = Some(host.calls.admit(is_holder(name), 1 + order.units)?);
+    let cost = cost::of_words(words) + value.as_ref().map_or(0, |it| cost::of_bytes(it.len()));
+    let _share = Share::for_input(cost).await?;
+    let malformed = |error: Error| error.with_outcome(Outcome::Refused);
+    if let Some(mut stream) = Stream::parse(name, words).map_err(malformed)? {
+        let kept = if let Stream::Keep(keep) = &mut stream { Some(&mut keep.value) } else { None };
+        attach(kept, value)?;
+        if name == KEEP {
+            enter(connection).await;
+            state.may_write = true;
+        }
+        let (reply, open) = Box::pin(Open::start(host, stream)).await?;
+        return Ok(Begun::Stream(reply, Box::new(open)));
+    }
+    if help::built_in(&order.words).is_some() {
+        return Err(Error::usage(format!(
+            "`{name}` is no call: send it on a connection without `hello`"
+        )));
+    }
+    let mut command = host.parse(name, words).map_err(malformed)?;
+    attach(command.value_mut(), value)?;
+    let needs_network = host.spec(name).is_some_and(|spec| spec.needs_network);
+    let warning = if needs_network { enter(connection).await } else { None };
+    state.may_write = by_url(name).is_none_or(|spec| spec.right != Some(Right::Read));
+    execute(id, connection, command, warning).await.map(Begun::Answered)
+}
+
+async fn execute(
+    id: u64,
+    connection: &Arc<Connection>,
+    command: Command,
+    warning: Option<&str>,
+) -> Result<Frame, Error> {
+    let progress = if let Command::Layer(_) = command {
+        let connection = connection.clone();
+        Progress::observed(move |event| connection.outbox.try_send(Frame::of(id, event.clone())))
+    } else {
+        Progress::unreported()
+    };
+    let warned =
+        |output: Output| output.with(warning.map(|text| Warning { warning: text.to_owned() }));
+    let output = match connection.host.execute(command, &progress).await? {
+        Reply::Value(key, Some(Value::Binary(bytes)), share) => {
+            return Ok(Frame::with_bytes(id, warned(on("get", &key).holding(share)), bytes));
+        }
+        reply @ Reply::Rejected(..) => reply.finish().await?.with(Failure::from(Outcome::Refused)),
+        reply => match reply.finish().await? {
+            output if output.error_text().is_some() => output.with(Failure::from(Outcome::Unknown)),
+            output => output,
+        },
+    };
+    Ok(Frame::of(id, warned(output)))
+}
+
+/// The first commands of a connection wait for the network. Returns why that was in vain.
+async fn enter(connection: &Connection) -> Option<&str> {
+    if connection.entered.initialized() {
+        return None;
+    }
+    let entered = connection.entered.get_or_init(|| connection.host.ready_for_commands());
+    Box::pin(entered).await.as_deref()
+}
+
+/// Puts the bytes of a request in the place of its value.
+fn attach(place: Option<&mut Value>, bytes: Option<Vec<u8>>) -> Result<(), Error> {
+    match (place, bytes) {
+        (_, None) => Ok(()),
+        (Some(value), Some(bytes)) if value.as_str() == Some("") => {
+            *value = Value::Binary(bytes);
+            Ok(())
+        }
+        _ => {
+            Err(Error::usage("`bytes` replaces an empty VALUE of set, set_if, setdefault or keep"))
+        }
+    }
+}
+
+fn is_holder(command: &str) -> bool {
+    [HOLD, KEEP, LOCK_ACQUIRE].contains(&command)
+}
+
+fn stopping() -> Error {
+    Error::unreachable("the node stops: use another one")
+}

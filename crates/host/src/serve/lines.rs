@@ -1,0 +1,119 @@
+//! Reads what another process sends, within the limits of one line and of all long ones.
+
+use std::io;
+use std::time::Duration;
+
+use futures_util::future::OptionFuture;
+use rs2p_base::net::fit_memory;
+use rs2p_control::json::MAX_VALUE;
+use rs2p_control::line::MAX_LINE;
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use crate::budget::{LONG_LINES, Turn};
+use crate::streams::input::{Input, Inputs, Typed};
+
+pub struct Lines(BufReader<Box<dyn AsyncRead + Send + Unpin>>);
+
+impl Lines {
+    pub fn new(reader: impl AsyncRead + Send + Unpin + 'static) -> Self {
+        Self(BufReader::new(Box::new(reader)))
+    }
+
+    /// The next line. After anything else, the connection is unusable. The input ends if a line takes
+    /// longer than `idle`.
+    pub async fn next(&mut self, idle: Option<Duration>) -> Typed {
+        let line = tokio::select! {
+            biased;
+            line = self.read_line() => line,
+            Some(()) = OptionFuture::from(idle.map(tokio::time::sleep)) => Ok(Input::End.into()),
+        };
+        line.unwrap_or_else(|error| {
+            Input::Wrong(format!("the line cannot be read: {error}")).into()
+        })
+    }
+
+    /// Reads the bytes that follow a line. If they are many, they take the line's `turn`.
+    pub(super) async fn bytes(
+        &mut self,
+        count: usize,
+        turn: &mut Option<Turn>,
+    ) -> io::Result<Vec<u8>> {
+        let largest = MAX_VALUE.min(longest());
+        if count > largest {
+            return Err(io::Error::other(format!("it is over the limit of {largest} bytes")));
+        }
+        if count > short() && turn.is_none() {
+            *turn = Some(take_turn().await?);
+        }
+        let (mut bytes, mut rest) = (Vec::with_capacity(count), (&mut self.0).take(count as u64));
+        if timeout(ARRIVAL, rest.read_to_end(&mut bytes)).await?? < count {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        Ok(bytes)
+    }
+
+    /// A line that has been read, and all others as they come.
+    pub fn into_inputs(mut self, first: Typed, idle: Option<Duration>) -> Inputs {
+        let (queue, typed) = mpsc::channel(1);
+        tokio::spawn(async move {
+            let mut first = Some(first);
+            // Lines can be long, so none is read before there is room for it.
+            while let Ok(room) = queue.reserve().await {
+                let line = match first.take() {
+                    Some(line) => line,
+                    None => tokio::select! {
+                        line = self.next(idle) => line,
+                        () = queue.closed() => return,
+                    },
+                };
+                match line.input {
+                    Input::Line(_) => room.send(line),
+                    Input::Wrong(_) => {
+                        room.send(line);
+                        break;
+                    }
+                    Input::Interrupt | Input::End => break,
+                }
+            }
+            let _ = queue.send(Input::End.into()).await;
+        });
+        Inputs::new(typed)
+    }
+
+    async fn read_line(&mut self) -> io::Result<Typed> {
+        let (short, longest) = (short(), longest());
+        let (mut reader, mut line, mut turn) = ((&mut self.0).take(short as u64), Vec::new(), None);
+        if reader.read_until(b'\n', &mut line).await? == 0 {
+            return Ok(Input::End.into());
+        }
+        if line.len() == short && !line.ends_with(b"\n") {
+            turn = Some(take_turn().await?);
+            reader.set_limit((longest + 1 - short) as u64);
+            timeout(ARRIVAL, reader.read_until(b'\n', &mut line)).await??;
+        }
+        if line.pop_if(|byte| *byte == b'\n').is_none() && line.len() > longest {
+            return Err(io::Error::other(format!("it is over the limit of {longest} bytes")));
+        }
+        line.pop_if(|byte| *byte == b'\r');
+        let line = String::from_utf8(line).map_err(|_| io::Error::other("it is not UTF-8"))?;
+        Ok(Typed { input: Input::Line(line), done: None, turn })
+    }
+}
+
+async fn take_turn() -> io::Result<Turn> {
+    LONG_LINES.take().await.map_err(|error| io::Error::other(error.text))
+}
+
+/// Bytes that need no turn.
+fn short() -> usize {
+    fit_memory(1 << 20, 4_096)
+}
+
+fn longest() -> usize {
+    fit_memory(MAX_LINE, 16)
+}
+
+/// How long a long line may take to arrive. It can contain a value of 16 MiB.
+pub const ARRIVAL: Duration = Duration::from_secs(300);

@@ -1,0 +1,31 @@
+//! `/v1/counters`: the atomic increment of a ring.
+
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::Response;
+use axum::routing::post;
+use rs2p_control::command::{Command, Write};
+use rs2p_control::values::{amount, expiry};
+
+use crate::api::{Api, Routes};
+use crate::kv::precondition;
+use crate::query::{self, Query};
+use crate::reply::{self, Problem};
+
+pub(crate) fn routes() -> Routes {
+    vec![("/v1/counters/{*key}", post(increment))]
+}
+
+async fn increment(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Response {
+    let handler = async {
+        if precondition::parse(&headers)?.is_some() {
+            return Err(Problem::usage("an increment has no condition: use PUT /v1/kv/KEY"));
+        }
+        let query = Query::parse(&uri, &["by", "expire"])?;
+        let options = Write { expiry: query.value("expire", expiry)?, ..Write::default() };
+        let by = query.value("by", amount)?.unwrap_or(1);
+        let command = Command::Incr(query::key(&uri, "/v1/counters/")?, by, options);
+        Ok(reply::json(StatusCode::OK, &api.execute(command).await?.finish().await?))
+    };
+    api.on_dictionary(handler).await
+}

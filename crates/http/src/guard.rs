@@ -1,0 +1,137 @@
+//! Decides which requests reach the router: by host, origin, encryption and token.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, Request};
+
+use crate::limit::Limit;
+use crate::reply::Problem;
+use crate::tls::Certificate;
+use crate::token::{Access, Token};
+
+pub(crate) struct Guard {
+    pub(crate) token: Arc<Token>,
+    /// Accepted names besides `localhost`, in lower case. A leading `*` stands for any text.
+    pub(crate) hosts: Vec<String>,
+    /// Its names are accepted, too.
+    pub(crate) certificate: Option<Arc<Certificate>>,
+    /// Whether only this machine can connect.
+    pub(crate) is_loopback: bool,
+    /// Whether `/v1` is served: on loopback, with TLS, or by the operator's choice.
+    pub(crate) serves_data: bool,
+}
+
+impl Guard {
+    pub(crate) fn check<B>(&self, request: &Request<B>) -> Result<Access, Problem> {
+        let (path, headers) = (request.uri().path(), request.headers());
+        let is_data = path == "/v1" || path.starts_with("/v1/");
+        // Browsers always send a host. Load balancers that probe with HTTP/1.0 do not.
+        let host = headers.get(HOST).map(|host| host.to_str().unwrap_or("?"));
+        // Prometheus and load balancers reach a public listener under names of their own.
+        if let Some(host) = host.filter(|_| is_data || self.is_loopback)
+            && !is_accepted(host, &self.hosts)
+            && !self.is_certified(host)
+        {
+            let text = format!("this node does not serve the host `{host:.256}`: see --http-host");
+            return Err(Problem::refusal(Limit::HOST, text));
+        }
+        // Browsers send an origin for the scripts of the page, and a proxy may have changed the host.
+        if let Some(origin) = headers.get(ORIGIN)
+            && !path.starts_with("/dashboard/")
+            && !is_same_origin(origin.to_str().unwrap_or_default(), host)
+        {
+            return Err(Problem::refusal(
+                Limit::ORIGIN,
+                "pages of other origins cannot use this node",
+            ));
+        }
+        if !is_data {
+            return Ok(Access::Public);
+        }
+        if !self.serves_data {
+            return Err(Problem::refusal(
+                Limit::TLS,
+                "/v1 needs TLS on an address other than loopback: start the node with --http-cert \
+                 and --http-key, or with --http-insecure",
+            ));
+        }
+        match bearer(headers).map(|token| self.token.access(token)) {
+            Some(Some(Access::Read)) if !request.method().is_safe() => {
+                Err(Problem::refusal(Limit::READ_ONLY, READ_ONLY))
+            }
+            Some(Some(access)) => Ok(access),
+            Some(None) => Err(Problem::refusal(
+                Limit::TOKEN,
+                "the token is wrong: `rs2p status` names its file",
+            )),
+            None => Err(Problem::refusal(
+                Limit::TOKEN,
+                "/v1 needs the header `Authorization: Bearer TOKEN`: `rs2p status` names the file \
+                 of the token",
+            )),
+        }
+    }
+
+    fn is_certified(&self, host: &str) -> bool {
+        let Ok(authority) = host.parse::<Authority>() else { return false };
+        let name = authority.host().trim_end_matches('.');
+        self.certificate.as_ref().is_some_and(|it| it.has_name(name))
+    }
+}
+
+/// A web page can point a name of its own at this node (DNS rebinding), but not an IP address.
+fn is_accepted(host: &str, patterns: &[String]) -> bool {
+    let Ok(authority) = host.parse::<Authority>() else { return false };
+    if authority.host().trim_matches(['[', ']']).parse::<IpAddr>().is_ok() {
+        return true;
+    }
+    let name = authority.host().trim_end_matches('.').to_ascii_lowercase();
+    let matches = |pattern: &String| match pattern.strip_prefix('*') {
+        Some(suffix) => name.ends_with(suffix),
+        None => name == *pattern,
+    };
+    name == "localhost" || patterns.iter().any(matches)
+}
+
+/// Either scheme counts, because a proxy may have ended TLS.
+fn is_same_origin(origin: &str, host: Option<&str>) -> bool {
+    let authority = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));
+    authority.zip(host).is_some_and(|(authority, host)| authority.eq_ignore_ascii_case(host))
+}
+
+pub(crate) fn bearer(headers: &HeaderMap) -> Option<&[u8]> {
+    let (scheme, token) = headers.get(AUTHORIZATION)?.as_bytes().split_at_checked(7)?;
+    scheme.eq_ignore_ascii_case(b"bearer ").then(|| token.trim_ascii())
+}
+
+pub(crate) const READ_ONLY: &str = "this token is read-only: use one that may write";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_is_an_address_localhost_or_a_listed_name() {
+        let patterns = ["one.test".to_owned(), "*.ring.test".to_owned()];
+        for host in ["127.0.0.1:80", "[::1]:80", "LocalHost", "one.test.:80", "a.b.ring.test"] {
+            assert!(is_accepted(host, &patterns), "{host}");
+        }
+        for host in ["", "two.test", "localhost.test", "127.0.0.1.test", "ring.test", "string.test"]
+        {
+            assert!(!is_accepted(host, &patterns), "{host}");
+        }
+        assert!(is_accepted("two.test", &["*".to_owned()]));
+    }
+
+    #[test]
+    fn an_origin_has_the_host_and_port_of_the_request() {
+        let is_same = |origin| is_same_origin(origin, Some("localhost:81"));
+        assert!(is_same("http://localhost:81") && is_same("https://localhost:81"));
+        assert!(
+            !is_same("http://localhost:82") && !is_same("http://localhost") && !is_same("null")
+        );
+    }
+}

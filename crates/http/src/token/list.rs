@@ -1,0 +1,129 @@
+//! The lines of a token file.
+
+use std::io;
+use std::path::Path;
+
+use rs2p_control::error::Error;
+use rs2p_host::config::secret::{Role, TOKEN_LABEL};
+use rs2p_host::streams::text;
+
+/// Reads the tokens of a file that has at least one, and no invalid line.
+pub(crate) fn read(path: &Path) -> Result<Vec<Entry>, Error> {
+    let list = List::read(path, may_be_password).map_err(|error| error.to_string());
+    list.and_then(|list| list.problem.map_or(Ok(list.entries), Err)).map_err(|reason| {
+        Error::usage(format!("cannot use the token file {}: {reason}", path.display()))
+    })
+}
+
+/// What an accepted request may use. Each level includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Access {
+    Public,
+    /// It has a read-only token.
+    Read,
+    Write,
+    /// It may also copy the store, which has the node's secret identity.
+    Backup,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub(crate) secret: String,
+    pub(super) access: Access,
+    pub(super) line: usize,
+}
+
+/// The valid lines of a file, and the first thing that is wrong with it.
+pub(super) struct List {
+    pub(super) entries: Vec<Entry>,
+    pub(super) problem: Option<String>,
+}
+
+impl List {
+    /// A generated password can begin with `#`. If it is the only line, `is_token` decides.
+    pub(super) fn read(path: &Path, is_token: impl Fn(&str) -> bool) -> io::Result<Self> {
+        let text = match text::read_file(path, 1 << 20) {
+            Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
+                return Ok(Self { entries: Vec::new(), problem: Some(error.to_string()) });
+            }
+            read => read?.text,
+        };
+        let mut list = Self::parse(&text, is_token);
+        if let Err(other) = Role::Token.check(path, &text) {
+            list.problem = Some(other.to_owned());
+        }
+        Ok(list)
+    }
+
+    fn parse(text: &str, is_token: impl Fn(&str) -> bool) -> Self {
+        let lines: Vec<_> = text::lines(text).zip(1..).filter(|it| !it.0.is_empty()).collect();
+        let (mut entries, mut problem) = (Vec::new(), None);
+        for &(text, line) in &lines {
+            match Entry::parse(text, line) {
+                entry if text.starts_with('#') => {
+                    entries.extend(entry.filter(|it| lines.len() == 1 && is_token(&it.secret)));
+                }
+                Some(entry) => entries.push(entry),
+                None => _ = problem.get_or_insert_with(|| format!("line {line} is invalid")),
+            }
+        }
+        let problem = problem.or_else(|| entries.is_empty().then(|| "it lists no token".into()));
+        let problem = problem.map(|problem| {
+            format!(
+                "{problem}: a token is one line of {SHORTEST} to {LONGEST} visible ASCII characters, \
+                 such as the output of `openssl rand -hex 32`, which ` read-only` or ` no-backup` may \
+                 follow"
+            )
+        });
+        Self { entries, problem }
+    }
+}
+
+impl Entry {
+    fn parse(text: &str, line: usize) -> Option<Self> {
+        let (secret, access) = match text.rsplit_once([' ', '\t']) {
+            Some((secret, "read-only")) => (secret.trim_end(), Access::Read),
+            Some((secret, "no-backup")) => (secret.trim_end(), Access::Write),
+            _ => (text, Access::Backup),
+        };
+        let is_valid = (SHORTEST..=LONGEST).contains(&secret.len())
+            && secret.bytes().all(|it| it.is_ascii_graphic());
+        is_valid.then(|| Self { secret: secret.to_owned(), access, line })
+    }
+}
+
+/// Whether a word that begins with `#` is neither a decoration nor a token of the usual forms that is commented out.
+fn may_be_password(word: &str) -> bool {
+    let rest = word.trim_start_matches('#');
+    let is_base64 = rest.bytes().all(|it| it.is_ascii_alphanumeric() || b"+/=".contains(&it));
+    // Hexadecimal digits are a part of that alphabet.
+    let is_usual =
+        rest.starts_with(TOKEN_LABEL) || is_base64 && matches!(rest.len(), 32 | 44 | 48 | 64);
+    let is_decoration = ["###", "---", "==="].iter().any(|it| word.contains(it))
+        || !rest.bytes().any(|it| it.is_ascii_alphanumeric());
+    !is_usual && !is_decoration
+}
+
+const SHORTEST: usize = 16;
+const LONGEST: usize = 4_096;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lone_line_with_a_hash_is_a_token_only_if_it_looks_like_a_password() {
+        let count = |text: &str| List::parse(text, may_be_password).entries.len();
+        assert_eq!(count("#k3$Lq9!vB2x@7Zp\n"), 1);
+        for comment in [
+            "####################",
+            "#-------tokens-------",
+            "# k3$Lq9!vB2x@7Zp1",
+            "#k3$Lq9!vB2x@7Zp\r# withdrawn",
+            &format!("#{} no-backup", "a1".repeat(16)),
+            &format!("#{}", super::super::generate().unwrap()),
+        ] {
+            assert_eq!(count(comment), 0, "{comment}");
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! `/v1/control`: the protocol of the control socket on an upgraded connection.
+//!
+//! The [client](super::client) thus prints, fails and times out by URL as it does on the node's machine.
+//! A connection takes `records`, and then one command. After `hello`, it takes any number of calls.
+
+mod metered;
+
+use std::sync::Arc;
+
+use axum::extract::{Extension, Request, State};
+use axum::http::StatusCode;
+use axum::http::header::{CONNECTION, UPGRADE};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use hyper::upgrade::Upgraded;
+use hyper_util::rt::TokioIo;
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::line::words_of;
+use rs2p_control::names::{
+    BACKUP_STREAM, HOLD, KEEP, LOCK_ACQUIRE, RECORDS, WATCH, WATCH_MESSAGES,
+};
+use rs2p_control::spec::Right;
+use rs2p_control::tables::by_url;
+use rs2p_host::config::descriptors;
+use rs2p_host::config::url::LOCAL_ONLY;
+use rs2p_host::serve::calls::{self, Remote};
+use rs2p_host::serve::lines::{ARRIVAL, Lines};
+use rs2p_host::serve::serve_process;
+use rs2p_host::streams::input::{Input, Inputs, Typed};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::timeout;
+
+use crate::api::{Api, Routes};
+use crate::caller::Caller;
+use crate::guard::READ_ONLY;
+use crate::limit::Limit;
+use crate::reply::Problem;
+use crate::token::Access;
+use metered::{Meter, Metered};
+
+pub(crate) const PATH: &str = "/v1/control";
+
+/// The value of the header `Upgrade`.
+pub(crate) const PROTOCOL: &str = "rs2p-control";
+
+pub(crate) fn routes() -> Routes {
+    let places = Arc::new(Semaphore::new(MAX_TUNNELS));
+    let open = |State(api): State<Api>, Extension(caller), request: Request| async move {
+        open(api, caller, places, request)
+    };
+    vec![(PATH, get(open))]
+}
+
+fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> Response {
+    let upgrade = [(CONNECTION, "upgrade"), (UPGRADE, PROTOCOL)];
+    if request.headers().get(UPGRADE).is_none_or(|it| it != PROTOCOL) {
+        let text = format!("this path needs `Upgrade: {PROTOCOL}`, which a proxy has to pass on");
+        let problem = Problem::new(StatusCode::UPGRADE_REQUIRED, ErrorKind::Usage, text);
+        return (upgrade, problem).into_response();
+    }
+    let descriptor = match descriptors::admit_client() {
+        Ok(descriptor) => descriptor,
+        Err(error) => return Problem::refusal(Limit::CONNECTIONS, error.text).into_response(),
+    };
+    let Ok(place) = places.try_acquire_owned() else {
+        let text = format!("the node has {MAX_TUNNELS} clients by URL: try again later");
+        return Problem::refusal(Limit::CONNECTIONS, text).into_response();
+    };
+    let revoked = caller.revoked();
+    tokio::spawn(async move {
+        let Ok(stream) = hyper::upgrade::on(request).await else { return };
+        let _held = (place, descriptor);
+        tokio::select! {
+            biased;
+            () = revoked => {}
+            () = converse(api, caller, stream) => {}
+        }
+    });
+    (StatusCode::SWITCHING_PROTOCOLS, upgrade).into_response()
+}
+
+async fn converse(api: Api, caller: Caller, stream: Upgraded) {
+    let meter = Meter::new(api.clone());
+    let (reader, writer) = tokio::io::split(Metered::new(TokioIo::new(stream), meter.clone()));
+    let (mut lines, host) = (Lines::new(reader), api.host.clone());
+    let first = lines.next(Some(ARRIVAL)).await;
+    if let Some(greeting) = calls::greeting(&first) {
+        meter.restart();
+        let client = Box::new(Client { caller, meter });
+        return calls::serve(host, Some(client), greeting, lines, Box::new(writer)).await;
+    }
+    let (mut lines, (queue, admitted)) = (lines.into_inputs(first, None), mpsc::channel(1));
+    let pass_on = async {
+        let line = admit(&mut lines, &queue, &caller).await;
+        // A node that stops waits for a command, as for a request.
+        let _running =
+            matches!(line, Some(Line::Command | Line::Acquire)).then(|| api.begin_request());
+        if line == Some(Line::Watch) {
+            // Changes follow until the client ends.
+            lines.recv().await;
+        }
+        let _ = queue.send(Input::End.into()).await;
+        if line != Some(Line::Acquire) {
+            std::future::pending::<()>().await;
+        }
+        // Nobody would release the lock of a client that has left.
+        caller.left().await;
+    };
+    tokio::select! {
+        () = serve_process(host, None, Inputs::new(admitted), writer) => {}
+        () = pass_on => {}
+    }
+}
+
+/// A client that makes calls.
+struct Client {
+    caller: Caller,
+    meter: Meter,
+}
+
+impl Remote for Client {
+    fn admit(&self, command: &str) -> Result<(), Error> {
+        authorize(&self.caller, command).map_err(Error::usage)
+    }
+
+    fn received(&self) {
+        self.meter.restart();
+    }
+}
+
+/// What a line of a client is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Line {
+    Records,
+    Watch,
+    Acquire,
+    Command,
+}
+
+/// Passes on lines up to the command, or the reason against one. Returns the last, if it was admitted.
+async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, caller: &Caller) -> Option<Line> {
+    let mut is_first = true;
+    loop {
+        let mut typed = timeout(ARRIVAL, lines.recv()).await.ok()?;
+        let mut line = None;
+        if let Input::Line(text) = &typed.input {
+            match classify(&words_of(text, false, &[]).unwrap_or_default(), is_first, caller) {
+                Ok(admitted) => line = Some(admitted),
+                Err(refusal) => typed.input = Input::Wrong(refusal.to_owned()),
+            }
+        }
+        queue.send(typed).await.ok()?;
+        if line != Some(Line::Records) {
+            return line;
+        }
+        is_first = false;
+    }
+}
+
+fn classify(words: &[String], is_first: bool, caller: &Caller) -> Result<Line, &'static str> {
+    let (name, arguments) = words.split_first().ok_or(LOCAL_ONLY)?;
+    let line = match (name.as_str(), arguments) {
+        (RECORDS, _) if is_first => return Ok(Line::Records),
+        (WATCH, []) | (WATCH_MESSAGES | HOLD | KEEP, _) => return Err(ONLY_AS_CALL),
+        (WATCH, _) => Line::Watch,
+        (LOCK_ACQUIRE, _) => Line::Acquire,
+        _ => Line::Command,
+    };
+    authorize(caller, name)?;
+    if name == BACKUP_STREAM {
+        let caller = caller.describe();
+        tracing::warn!("{caller} downloads a backup, which contains this node's secret identity");
+    }
+    Ok(line)
+}
+
+/// Checks a command against the token's rights, which may have changed since the upgrade.
+fn authorize(caller: &Caller, command: &str) -> Result<(), &'static str> {
+    match by_url(command).and_then(|spec| spec.right).ok_or(LOCAL_ONLY)? {
+        Right::Read => Ok(()),
+        _ if caller.access() < Access::Write => {
+            Limit::READ_ONLY.count();
+            Err(READ_ONLY)
+        }
+        Right::Backup if caller.access() < Access::Backup => Err(NO_BACKUP),
+        Right::Write | Right::Backup => Ok(()),
+    }
+}
+
+const ONLY_AS_CALL: &str =
+    "by URL, this command works only as a call: begin the connection with `hello`";
+
+const NO_BACKUP: &str = "this token is marked no-backup: use another one, or `rs2p export`";
+
+/// Connections at the same time, as on the control socket.
+const MAX_TUNNELS: usize = 4_096;

@@ -1,0 +1,92 @@
+//! The connection of a tunnel, whose requests count as bodies while they arrive.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, ready};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::api::Api;
+use crate::body::Reservation;
+use crate::reply::Problem;
+
+pub(super) struct Metered<T> {
+    stream: T,
+    meter: Meter,
+}
+
+/// Clones count together.
+#[derive(Clone)]
+pub(super) struct Meter {
+    api: Api,
+    request: Arc<Mutex<Arriving>>,
+}
+
+#[derive(Default)]
+struct Arriving {
+    /// Bytes that need no reservation.
+    free: usize,
+    reservation: Reservation,
+}
+
+impl Meter {
+    pub(super) fn new(api: Api) -> Self {
+        Self { api, request: Arc::default() }
+    }
+
+    /// Begins to count the next call. A small one is free, so the bodies of others end no connection for it.
+    pub(super) fn restart(&self) {
+        let next = Arriving { free: SMALL, reservation: None };
+        *self.request.lock().unwrap_or_else(PoisonError::into_inner) = next;
+    }
+
+    fn count(&self, bytes: usize) -> Result<(), Problem> {
+        let mut request = self.request.lock().unwrap_or_else(PoisonError::into_inner);
+        let free = request.free.min(bytes);
+        request.free -= free;
+        self.api.bodies().reserve(&mut request.reservation, bytes - free)
+    }
+}
+
+impl<T> Metered<T> {
+    pub(super) const fn new(stream: T, meter: Meter) -> Self {
+        Self { stream, meter }
+    }
+}
+
+impl<T: AsyncRead + Unpin> AsyncRead for Metered<T> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let (this, before) = (self.get_mut(), buffer.filled().len());
+        ready!(Pin::new(&mut this.stream).poll_read(cx, buffer))?;
+        let bytes = buffer.filled().len() - before;
+        Poll::Ready(this.meter.count(bytes).map_err(|problem| {
+            buffer.set_filled(before);
+            io::Error::other(problem.text())
+        }))
+    }
+}
+
+impl<T: AsyncWrite + Unpin> AsyncWrite for Metered<T> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.get_mut().stream).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().stream).poll_shutdown(cx)
+    }
+}
+
+const SMALL: usize = 32 << 10;
