@@ -1,13 +1,18 @@
 //! The commands of `rs2p`. The options of a node are declared in [`rs2p_host::config::options`].
 
-mod groups;
+mod node_overview;
+mod overview;
 pub(crate) mod pages;
 #[cfg(all(test, unix, feature = "http", not(feature = "nat")))]
 mod reference;
 pub(crate) mod settings;
+mod synonyms;
 
+use std::ffi::OsString;
+use std::io::{IsTerminal as _, stdout};
 use std::path::PathBuf;
 
+use clap::error::ErrorKind;
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use clap_complete::Shell;
 use rs2p_chord::Bootstrap;
@@ -22,30 +27,38 @@ use crate::tools::inspect::Inspect;
 use crate::tools::network::NetworkCommand;
 use crate::tools::{demo, doctor};
 
-/// The command line, with its commands in groups.
+/// The command line, with all its commands.
 pub(crate) fn command() -> clap::Command {
-    groups::grouped(Cli::command().mut_subcommands(hide_unusable))
+    Cli::command().mut_subcommands(hide_unusable)
 }
 
-/// Shared state without a server: run a peer-to-peer node, or command one that runs.
+/// What to print for a command line that runs nothing: the help that it asks for, or its mistake.
+fn explain(error: clap::Error, words: &[OsString]) -> clap::Error {
+    let has = |word: &str| words.iter().skip(1).any(|it| it == word);
+    let program = match error.kind() {
+        ErrorKind::DisplayHelp if has("-h") => {
+            overview::short(command()).mut_subcommands(node_overview::short)
+        }
+        // Scripts read the whole list of commands from `--help`.
+        ErrorKind::DisplayHelp if has("help") || !stdout().is_terminal() => {
+            overview::complete(command())
+        }
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            overview::short(command())
+        }
+        ErrorKind::InvalidSubcommand => return synonyms::suggest(error, command(), words),
+        _ => return error,
+    };
+    program.try_get_matches_from(words).err().unwrap_or(error)
+}
+
+/// Shared keys, locks and files without a server.
 #[derive(Debug, Parser)]
 #[command(
     name = "rs2p",
     version,
     arg_required_else_help = true,
-    after_help = "\
-A dictionary that all nodes share:
-  rs2p sync --listen 127.0.0.1:4445       # in one terminal; type `set colour green`
-  rs2p sync --connect 127.0.0.1:4445      # in another terminal
-  rs2p -n sync get colour                 # from a script: reads it from the node that runs
-
-To send a file, run `rs2p share PATH`, and on the other machine `rs2p fetch LINK`.
-
-Other nodes: `rs2p chord` for more data than one node holds, `rs2p kad` for public files, `rs2p mesh`
-for messages. `rs2p demo` shows a network in a browser. `rs2p help COMMAND` describes a command.
-
-Exit status: 0 done, 1 failed, 2 wrong usage, 3 no node is reached, runs or answers, 4 no such key,
-7 leased to another node or changed by it, 8 incompatible network, 130 interrupted."
+    after_help = format!("{}\n\n{}", overview::EXAMPLE, overview::EXIT_STATUS)
 )]
 pub(crate) struct Cli {
     /// Name of the running node that a command is for, needed only if several run; or its URL, or several with commas
@@ -311,6 +324,41 @@ Examples:
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn printed(line: &str) -> String {
+        settings::parse(line.split(' ').map(Into::into), |_| None).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn the_short_help_fits_one_screen_and_leads_to_the_complete_one() {
+        let check = |short: &str, complete: &str, rare: &str| {
+            let help = printed(short);
+            assert!(help.lines().count() <= 32 && help.contains("\n  rs2p "), "{help}");
+            assert!(help.contains(&format!("`{complete}`")) && !help.contains(rare), "{help}");
+            assert!(printed(complete).contains(rare), "{complete}");
+        };
+        for line in ["rs2p", "rs2p -h", "rs2p -n sync -h"] {
+            check(line, "rs2p help", "popitem");
+        }
+        for node in ["sync", "chord", "kad", "mesh", "seed"] {
+            check(&format!("rs2p {node} -h"), &format!("rs2p {node} --help"), "RS2P_FAIL_FAST");
+        }
+    }
+
+    #[test]
+    fn an_unknown_command_leads_to_the_one_that_was_meant() {
+        for (line, tip) in [
+            ("rs2p receive LINK", "`rs2p fetch LINK`"),
+            ("rs2p -n sync member list", "`rs2p members`"),
+            ("rs2p MGET a b", "`rs2p get_many KEY...`"),
+            ("rs2p SET a 1", "`rs2p set`"),
+            ("rs2p popitme", "'popitem'"),
+        ] {
+            assert!(printed(line).contains(tip), "{}", printed(line));
+        }
+        assert!(!printed("rs2p receive").contains("recover"));
+        assert!(!printed("rs2p network remove").contains("rs2p del"));
+    }
 
     #[test]
     fn the_command_line_is_well_formed_and_every_command_shows_examples() {

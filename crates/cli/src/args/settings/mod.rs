@@ -32,18 +32,10 @@ pub(crate) fn parse(
     environment: impl Fn(&OsStr) -> Option<OsString>,
 ) -> Result<Cli, Error> {
     let words: Vec<_> = words.into_iter().collect();
-    // Scripts read the whole list of commands.
-    let is_brief = words.iter().skip(1).all(|it| it == "--help" || it == "-h")
-        && std::io::IsTerminal::is_terminal(&std::io::stdout());
-    let declared = if is_brief { super::groups::common(args::command()) } else { args::command() };
+    let declared = args::command();
     let command = declared.clone().mut_subcommands(|it| it.mut_args(flag));
-    let matches = match command.clone().try_get_matches_from(&words) {
-        // Only the original declaration shows the variables.
-        Err(error) if error.kind() == ErrorKind::DisplayHelp => {
-            return Err(declared.try_get_matches_from(&words).err().unwrap_or(error));
-        }
-        matches => matches?,
-    };
+    let matches = command.clone().try_get_matches_from(&words);
+    let matches = matches.map_err(|error| args::explain(error, &words))?;
     let Some((name, flags)) = matches.subcommand() else { return Cli::from_arg_matches(&matches) };
     let (Some(declared), Some(plain)) =
         (declared.find_subcommand(name), command.find_subcommand(name))
