@@ -12,6 +12,7 @@ const { Mesh } = require("./mesh.js");
 const { checkTimeout, only } = require("./options.js");
 const { Program } = require("./program.js");
 const { Registration } = require("./registration.js");
+const { socketPaths } = require("./sockets.js");
 const { Supervisor } = require("./supervisor.js");
 const { Watch } = require("./watch.js");
 
@@ -123,7 +124,15 @@ async function attachByProgram(name, options) {
   const args = ["status", "--json", `--timeout=${timeWord(timeout)}`];
   if (name !== undefined) args.push(`--node=${name}`);
   const status = await new Program(options.program, args, timeout).description();
-  return attachBySocket(name, status, options);
+  let failure;
+  for (const socket of socketPaths(status.socket, name ?? process.env.RS2P_NODE)) {
+    try {
+      return await attachBySocket(name, { ...status, socket }, options);
+    } catch (error) {
+      failure = error;
+    }
+  }
+  throw failure;
 }
 
 /** @param {string | undefined} name @param {Answer} status @param {ClientOptions} options */

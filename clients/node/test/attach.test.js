@@ -6,7 +6,7 @@ const fs = require("node:fs");
 const { it } = require("node:test");
 const rs2p = require("rs2p");
 const { ScriptedNode, TOKEN } = require("./scripted.js");
-const { LONG, home, start } = require("./support.js");
+const { LONG, home, script, start } = require("./support.js");
 
 const tokenFile = (process.env.RS2P_TOKEN_FILE = `${home}/token`);
 fs.writeFileSync(tokenFile, TOKEN, { mode: 0o600 });
@@ -54,3 +54,31 @@ it("a node without a socket here is used by URL", { timeout: LONG }, async (t) =
   t.mock.method(process, "geteuid", () => process.getuid() + 1);
   await isUsedByUrl({ id: local.id }, socket);
 });
+
+for (const [variable, below] of [
+  ["XDG_RUNTIME_DIR", "rs2p"],
+  ["XDG_DATA_HOME", "rs2p/run"],
+])
+  it(`a node is found whose folder is mounted in ${variable}`, { timeout: LONG }, async (t) => {
+    const node = await start(t, rs2p.sync, { name: "app", memory: true });
+    const other = await start(t, rs2p.sync);
+    await node.set("a", 1);
+    const mount = fs.mkdtempSync(`${home}/mount`);
+    fs.mkdirSync(`${mount}/${below}`, { recursive: true, mode: 0o700 });
+    for (const file of ["app.sock", "app.lock"])
+      fs.linkSync(`${home}/rs2p/${file}`, `${mount}/${below}/${file}`);
+    const use = (folder) => (process.env.XDG_RUNTIME_DIR = process.env.XDG_DATA_HOME = folder);
+    t.after(() => use(home));
+    use(`${home}/absent`);
+    process.env[variable] = mount;
+
+    // A mount needs privileges, so this changes the path that the node reports instead.
+    const reporting = (socket) => ({
+      program: script(`"${process.env.RS2P_BIN}" "$@" | sed 's|${home}/rs2p/app.sock|${socket}|'`),
+    });
+    const absent = reporting(`${home}/absent/app.sock`);
+    for (const name of ["app", undefined])
+      assert.equal(await (await attach(t, name, absent)).get("a"), 1);
+    const taken = reporting((await other.status()).socket);
+    assert.equal(await (await attach(t, "app", taken)).get("a"), 1);
+  });
