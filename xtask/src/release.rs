@@ -14,7 +14,7 @@ use crate::tools;
 use crate::workspace::Workspace;
 
 /// The newest release.
-const COMMIT: &str = "2763b6d5";
+const COMMIT: &str = "cc0d9c19";
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 

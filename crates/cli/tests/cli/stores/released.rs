@@ -184,6 +184,11 @@ fn every_store_of_2763b6d5_opens_with_its_id_and_all_data() {
 }
 
 #[test]
+fn every_store_of_cc0d9c19_opens_with_its_id_and_all_data() {
+    every_store_opens_twice("cc0d9c19", 4);
+}
+
+#[test]
 fn a_ring_of_0f8103c7_starts_from_its_three_stores_and_takes_writes() {
     ring_starts_twice("0f8103c7/chord-ring");
 }
@@ -196,6 +201,11 @@ fn a_ring_of_2763b6d5_starts_with_a_member_that_has_missed_purged_deletions() {
 #[test]
 fn a_killed_ring_of_2763b6d5_starts_with_the_writes_in_its_logs() {
     ring_starts_twice("2763b6d5/chord-ring-killed");
+}
+
+#[test]
+fn a_killed_ring_of_cc0d9c19_starts_with_the_writes_in_its_logs() {
+    ring_starts_twice("cc0d9c19/chord-ring-killed");
 }
 
 fn ring_starts_twice(name: &str) {

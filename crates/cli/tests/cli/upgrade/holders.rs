@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordError, ChordSocket, WriteError, WriteOptions};
+use rs2p_chord::{ChordSocket, WriteOptions};
 use rs2p_testkit::{Node, rs2p, until};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -29,8 +29,7 @@ fn a_released_owner_renews_and_ends_locks_and_keys_for_any_node() {
     until("a renewal", || (expiry() > first).then_some(()));
     runtime.block_on(async {
         let never = WriteOptions::new();
-        let error = two.expire("web", never).await.unwrap_err();
-        assert!(matches!(error, ChordError::Write(WriteError::Unsupported)), "{error}");
+        assert!(two.expire("web", never).await.unwrap());
         assert!(!two.expire_if("web", 2, never).await.unwrap());
         entry.release().await;
         assert!(!two.expire_if("web", 1, never).await.unwrap());

@@ -1,6 +1,6 @@
-//! Increments in a ring with a member of the release, which does not know them.
+//! Increments in a ring with a member of the release.
 
-use rs2p_chord::{ChordError, ChordSocket, Table, Unavailable, WriteError};
+use rs2p_chord::{ChordSocket, Table};
 use rs2p_testkit::{Node, rs2p, until};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -10,7 +10,7 @@ use crate::node::reserved_address;
 
 #[test]
 #[ignore = "needs the released program: cargo xtask ci release runs it"]
-fn an_increment_is_refused_while_a_released_member_owns_its_key() {
+fn a_counter_continues_on_owners_of_both_versions() {
     let (home, address, runtime) =
         (TempDir::new().unwrap(), reserved_address(), Runtime::new().unwrap());
     let args = ["chord", "--create", "--listen", &address.to_string()];
@@ -27,16 +27,15 @@ fn an_increment_is_refused_while_a_released_member_owns_its_key() {
     });
     runtime.block_on(async {
         node.set(&other, 1).await.unwrap();
-        let error = node.increment(&other, 1).await.unwrap_err();
-        assert!(matches!(error, ChordError::Write(WriteError::Unsupported)), "{error}");
-        assert_eq!(node.get(&other).await.unwrap(), Some(1.into()));
+        let counted = node.increment(&other, 1).await.unwrap();
+        assert_eq!((counted.value, counted.replicas), (2, 2));
+        assert_eq!(node.get(&other).await.unwrap(), Some(2.into()));
 
         // The released member replicates a counter, and takes it over.
         let counted = node.increment(&own, -3).await.unwrap();
         assert_eq!((counted.value, counted.replicas), (-3, 2));
         assert_eq!(node.unjoin().await.unwrap(), 0);
         assert_eq!(node.get(&own).await.unwrap(), Some((-3).into()));
-        let error = node.increment(&own, 1).await.unwrap_err();
-        assert_eq!(error.to_string(), Unavailable::Unsupported.to_string());
+        assert_eq!(node.increment(&own, 1).await.unwrap().value, -2);
     });
 }
