@@ -46,15 +46,19 @@ impl Listening {
         warn_of_a_local_name(&address).await;
         let is_on_all = matches!(address, Endpoint::Socket(it) if it.ip().is_unspecified());
         let may_widen = options.key.is_some() && !options.node.is_listen_given && !is_client;
+        let nodes = [&*options.connect, &*options.bootstrap].concat();
         let mut announced = None;
         if is_on_all {
-            announced = outward(&address, &Remote::of(options).await);
+            announced = outward(&address, &Remote::of(&nodes).await);
         } else if may_widen {
-            let remote = Remote::of(options).await;
+            let remote = Remote::of(&nodes).await;
             if let Some(any) = remote.unspecified() {
                 address = SocketAddr::new(any, 0).into();
                 announced = remote.source().or_else(machine_address);
             }
+        }
+        if options.advertise.is_none() && !is_client {
+            warn_if_hidden(&address, nodes, HIDDEN);
         }
         let port = KeptPort::restore(store, &mut address, TcpListener::bind).await;
         Self { address, port, announced: announced.filter(|_| options.advertise.is_none()) }
@@ -93,6 +97,33 @@ pub(crate) async fn warn_of_a_local_name(listen: &Endpoint) {
             listen.port()
         );
     }
+}
+
+/// Logs the warning if a node on loopback is to connect to another machine. The start does not wait for name servers.
+pub(crate) fn warn_if_hidden(listen: &Endpoint, nodes: Vec<Endpoint>, warning: &'static str) {
+    if is_loopback(listen) {
+        tokio::spawn(async move {
+            if !Remote::of(&nodes).await.addresses.is_empty() {
+                tracing::warn!("{warning}");
+            }
+        });
+    }
+}
+
+/// Whether a node depends on another machine, but only its own machine can dial it.
+pub(crate) fn is_hidden(socket: &MeshSocket) -> bool {
+    let is_hidden = socket.node().read(|node| {
+        let mesh = node.mesh();
+        if !mesh.local().advertised().is_some_and(is_loopback) {
+            return false;
+        }
+        if mesh.peer_count() == 0 {
+            return mesh.known_peers().iter().any(|peer| !is_loopback(&peer.address));
+        }
+        let mut dialled = mesh.peers().filter(|peer| peer.outgoing);
+        dialled.any(|peer| mesh.link(peer.link).is_some_and(|it| !is_loopback(it.remote())))
+    });
+    is_hidden.unwrap_or(false)
 }
 
 /// The file beside a store that records the port which the system has chosen for its node.
@@ -167,8 +198,8 @@ struct Remote {
 }
 
 impl Remote {
-    async fn of(options: &MeshOptions) -> Self {
-        let nodes = options.connect.iter().chain(&options.bootstrap).filter(|it| !is_loopback(it));
+    async fn of(nodes: &[Endpoint]) -> Self {
+        let nodes = nodes.iter().filter(|it| !is_loopback(it));
         let found =
             join_all(nodes.map(async |it| timeout(RESOLVING, resolve(it)).await.ok()?.ok())).await;
         let has_unresolved = found.contains(&None);
@@ -255,6 +286,10 @@ fn source(to: SocketAddr) -> Option<IpAddr> {
     socket.connect(to).ok()?;
     Some(socket.local_addr().ok()?.ip()).filter(|ip| !ip.is_unspecified())
 }
+
+/// The warning for a node that [`is_hidden`].
+pub(crate) const HIDDEN: &str = "this node announces a loopback address, so it is unreachable for nodes on other \
+    machines, and can be cut off when its peer ends: start it with --listen 0.0.0.0:PORT, or with --advertise";
 
 /// Addresses for documentation, to which only a default route leads.
 const FAR_V4: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);

@@ -2,6 +2,7 @@
 
 mod commands;
 mod leases;
+mod loopback;
 mod replicas;
 mod store;
 mod text;

@@ -1,12 +1,13 @@
 //! Health, members and metrics, as far as all nodes over a mesh have them in common.
 
 use rs2p_base::CloseReason;
+use rs2p_chord::Chord;
 use rs2p_mesh::{MeshError, MeshSocket};
 
 use super::clock::MachineClock;
 use super::health::{Health, State};
 use super::metrics::{events, set};
-use crate::node::listen::undialable;
+use crate::node::listen::{HIDDEN, is_hidden, undialable};
 
 /// Adds what the mesh knows to the verdict of its protocol. A node that serves without peers keeps
 /// serving when they refuse it, unless its own id is the reason.
@@ -32,6 +33,10 @@ pub(crate) fn health(socket: &MeshSocket, mut health: Health) -> Health {
     }
     if let Some(warning) = socket.advertised().ok().flatten().as_ref().and_then(undialable) {
         health.warn(warning);
+    }
+    // A ring warns by itself, and only for members: no node has to dial its clients.
+    if socket.protocol::<Chord>().is_none() && is_hidden(socket) {
+        health.warn(HIDDEN);
     }
     if let Some(warning) = MachineClock::of(socket, &status).warning() {
         health.warn(warning);
