@@ -1,5 +1,10 @@
 //! The time by which an owner sets and judges expiries. It asks other members for theirs, so that one wrong clock
 //! among three decides nothing.
+//!
+//! A deletion needs votes that are `FRESH`. For a time to live, those of the last 15 s do, unless
+//! the clocks disagree without a majority. An owner that has lost all witnesses counts on from the
+//! last agreed time for ten minutes, and deletes by that time. It cannot tell a jump of its clock
+//! from a pause, so it counts a time to live from the later of the two.
 
 use std::time::Duration;
 

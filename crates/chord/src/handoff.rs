@@ -6,6 +6,11 @@
 //!
 //! A node at twice its limits can stay in a group whose rounds it misses. It asks for the owner's record instead, so
 //! that deletions make room.
+//!
+//! Dropping is paced at 12,800 records or 25 MB per second, which leaves time for other work.
+//! Offers slow down when their replies do, unless the node is leaving. Until its second heartbeat,
+//! a restarted member of a consistent ring offers no records of the groups that it remembers,
+//! because it is about to replicate them again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -81,7 +81,8 @@
 //! - **Each key is linearizable**: a read returns the last acknowledged write or a later one, and
 //!   each write takes effect at most once. This holds across pauses, restarts, old disks that are
 //!   [declared](ChordOptions::restored), and cuts between nodes. [`Partition`] decides what happens when a range loses its majority.
-//! - **A write is acknowledged** when all replicas have it, or a majority if the others are late.
+//! - **A write is acknowledged** when a majority of the replicas has it. An available ring briefly
+//!   waits for the others as well.
 //! - **One ring** remains, by the corrected rules of P. Zave, as long as fewer neighbours fail at
 //!   once than the successor list is long
 //!   ([`ChordConfig::successors`](field@ChordConfig::successors)).

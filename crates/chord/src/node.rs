@@ -270,6 +270,7 @@ impl Node {
     }
 
     /// Whether a node may learn now that its place is in this member's range.
+    /// A member that lacks both a lease and a quorum admits its known replicas at once.
     fn admits(&mut self, now: Time, id: NodeId) -> bool {
         let is_ready = self.replica.lease().is_some();
         // The successor looks itself up.

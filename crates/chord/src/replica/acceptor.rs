@@ -82,6 +82,7 @@ impl Acceptor {
         let is_within = is_member && cx.id != range.from && free.contains(cx.id);
         // The claimant considers it dead or withdrawn, and may be right.
         if let Some(id) = peer {
+            // An occupant that has failed has to become suspect, or it would block the claim.
             peers.ping(cx, id);
         }
         let occupant = if is_within { cx.contact() } else { peer.and_then(|id| peers.contact(id)) };

@@ -6,6 +6,9 @@
 //! One rule decides whom a step waits for. While the range is in service, it waits for every voter that is healthy.
 //! Otherwise it ends when a quorum has replied and one grace period has passed, whatever delays the others. No step
 //! waits for a dead voter.
+//!
+//! While the previous owner serves, the prefetch waits for all future replicas. In a takeover,
+//! clients wait too, so a majority is enough, and a later claim fills the others.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,17 @@
 //! Decides when this node claims a range, with which replicas, and whether it may do so without a
 //! quorum. Apart from that last decision, a wrong one costs time but no data, as long as no
 //! member runs with an old store that is not declared. Against those, it prefers to hear all replicas.
+//!
+//! - **Rest.** A claim takes the range out of service, so a new lease rests before its replicas
+//!   change again. The clients that have waited then get their turn.
+//! - **Failing voters.** A claim interrupts the claimant's own range, so it does not wait for a
+//!   failing voter that this range does not need. A failing replica that has withdrawn counts as
+//!   dead, until claims have lacked its vote for `STALLED` ticks.
+//! - **Withdrawn replicas.** With consistency, a replica that has withdrawn stays in its group
+//!   while it answers and can store, so that groups do not drift to sicker members. With
+//!   availability, it stays only if too few members remain.
+//! - **Failed attempts.** The next attempt avoids the voters that stalled the last one. An owner
+//!   that has promised the failed epoch serves no more, so that attempt is a takeover.
 
 use std::mem;
 use std::time::Duration;
@@ -40,14 +51,16 @@ pub(super) struct Planner {
     lost: (Vec<NodeId>, Time),
     /// Whether replicas that have withdrawn have failed to vote when they were recalled.
     pub(super) has_recalled_in_vain: bool,
-    /// Attempts since the lease last was as it should be, and the ticks until the next one.
+    /// Attempts since the lease last was as it should be.
     attempts: u32,
+    /// Ticks until the next attempt.
     pause: u32,
     /// Ticks until a working lease has served for as long as its claim has kept it out of service, and until the
     /// clients that have waited for a takeover have tried again.
     rest: u32,
-    /// Those of the attempts that were forced, and the replicas for whose return the last one yields.
+    /// Forced attempts so far.
     forced: u32,
+    /// If one of these replicas returns, the forced claim is abandoned.
     missing: Vec<NodeId>,
     pub(super) footing: Footing,
     /// A part of this node's range that belongs to a member which only this peer can reach.

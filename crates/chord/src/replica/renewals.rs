@@ -1,5 +1,8 @@
 //! With availability, an owner reads without a round until its lease expires. A claimant learns from its voters when
 //! they have last renewed the lease of an owner that does not answer, and serves only when that is over.
+//!
+//! This wait is usually over before it begins: a frozen owner takes longer to become suspect than
+//! its lease takes to expire.
 
 use rs2p_base::{NodeId, VecMap};
 

@@ -2,6 +2,9 @@
 //!
 //! A request or an answer can be large, and still on its way. A late request is therefore followed by
 //! an [inquiry](Op::Inquire), and repeated only if the owner answers that it is missing.
+//!
+//! After `NotReady`, a client pauses for 5 to 160 ms. From its third timeout on, it waits half as
+//! long for a reply, and sends every other attempt through a random member.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;

@@ -1,6 +1,10 @@
 //! Guesses which keys have a value, from the latest answers that this node has received.
 //!
 //! A wrong guess costs a [check](Op::Check), or a tombstone.
+//!
+//! A client omits the check for a key whose value it has recently read or written, after
+//! `TRUSTED_AFTER` hits in a row, and while the network has legacy peers. If a full owner then
+//! refuses the write, the client makes up for the check.
 
 use super::message::{Answer, Op};
 use crate::space::Slot;

@@ -1,4 +1,7 @@
 //! What an owner answers to listings. Each takes a bounded step, and names the place at which to continue.
+//!
+//! The store indexes its keys in byte order, so a listing or a watch of a prefix reads only the
+//! keys that match. If many do, the store walks along the ring instead.
 
 use bytes::Bytes;
 use rs2p_base::NodeId;

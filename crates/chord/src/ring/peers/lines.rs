@@ -6,6 +6,10 @@
 //!
 //! A line that drops large packets stops each connection at the first one, so no such news arrives. A node that has
 //! lost all members therefore dials them again. If a new connection works where the old one is silent, it withdraws too.
+//!
+//! The trial begins after 0.5 s without a pong. The peer is too slow when the ping has waited for
+//! `CLOGGED` ticks, and `BACKLOG` times as long as the trial. The ring has to be able to spare the
+//! peer, so this needs three replicas, and no other sick peer.
 
 use std::time::Duration;
 

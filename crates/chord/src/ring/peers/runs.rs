@@ -1,4 +1,8 @@
 //! Notices a peer that keeps restarting. Each of its runs would take its range out of service twice.
+//!
+//! The instance in the handshake shows a restart. After the second one within 20 s, members answer
+//! the peer's lookup with `NotReady` for 5 s, unless a range of theirs lacks its vote. The peer is
+//! a client meanwhile, and votes.
 
 use rs2p_base::{NodeId, Time, VecMap};
 

@@ -1,4 +1,13 @@
 //! What peers tell each other about members that are only half broken.
+//!
+//! - **Silence.** After `GRACE` and after `SUSPECT` ticks without a reply, a node sends `Silent` to
+//!   the neighbours of a member. Unless they have just heard from the member, they ping it, and
+//!   count on from there.
+//! - **One-way cuts.** The silent member gets that message too, and `Unheard` from its neighbours.
+//!   It answers the latter with `Silent` to the node at once, so that its own pings do not pass for
+//!   signs of life.
+//! - **Witnesses.** A node asks them about replicas that are dead, or that it has dialled for
+//!   `GRACE` ticks. They name those that they have heard within `RECENT`, and that can store.
 
 use std::mem;
 
