@@ -123,7 +123,7 @@ impl Target {
 
     fn start(way: Way) -> Self {
         let mut command = Command::new(std::env::current_exe().unwrap());
-        command.arg("--nocapture").env(Self::WAY, format!("{way:?}"));
+        command.args(["--include-ignored", "--nocapture"]).env(Self::WAY, format!("{way:?}"));
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let address = Self::answer(&mut lines).parse().unwrap();
@@ -182,9 +182,10 @@ impl Drop for Target {
 }
 
 /// Frames of all sizes that never end, and then short ones on so many more links.
-async fn unfinished_frames(way: Way, address: SocketAddr, links: usize) -> Vec<Peer> {
+async fn unfinished_frames(way: Way, node: &mut Target, links: usize) -> Vec<Peer> {
     const BATCH: usize = 32;
     static PIECE: [u8; 1 << 20] = [0; 1 << 20];
+    let address = node.address;
     let mut large = JoinSet::new();
     for number in 0..40 {
         let mut peer = member(way, address, usize::MAX).await;
@@ -201,7 +202,7 @@ async fn unfinished_frames(way: Way, address: SocketAddr, links: usize) -> Vec<P
     let mut peers = large.join_all().await;
     // Below a frame that needs no reservation, the longest record of the transport is unfinished, too.
     let record = if way.key { 65_000 } else { 300 };
-    for _ in 0..links / BATCH {
+    for batches in 1..=links / BATCH {
         let batch = (0..BATCH).map(|_| async move {
             let mut peer = member(way, address, 16_000 + record).await;
             send(&mut peer, &[&[0, 0, 0x3f, 0xf0][..], &PIECE[..16_000]].concat()).await;
@@ -209,6 +210,10 @@ async fn unfinished_frames(way: Way, address: SocketAddr, links: usize) -> Vec<P
             peer
         });
         peers.extend(batch.collect::<JoinSet<_>>().join_all().await);
+        // The node limits the links whose handshake it has not read, so the peers must not outrun it.
+        if node.wait_for_links(batches * BATCH).await < batches * BATCH {
+            break;
+        }
     }
     peers
 }
@@ -229,6 +234,7 @@ async fn small_messages(way: Way, address: SocketAddr) -> Peer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn a_node_under_attack_stays_small() {
     if let Ok(name) = std::env::var(Target::WAY) {
         return Target::run(Way::all().find(|way| format!("{way:?}") == name).unwrap()).await;
@@ -246,7 +252,7 @@ async fn a_node_under_attack_stays_small() {
         assert!(node.peak() < LIMIT, "bombs: {} MiB", node.peak());
         // Nearly `max_links`. With a key, a link holds more, and the limit is for the peers that a mesh accepts.
         let wanted = if way.key { 512 } else { 928 };
-        let _peers = unfinished_frames(way, node.address, wanted).await;
+        let _peers = unfinished_frames(way, &mut node, wanted).await;
         let (links, peak) = (node.wait_for_links(wanted).await, node.peak());
         println!("{links} links, {peak} MiB");
         assert!(links >= wanted && peak < LIMIT, "unfinished frames");
