@@ -8,7 +8,8 @@ use crate::workspace::Workspace;
 
 /// Run scenarios in the simulator: without arguments, a showcase of every protocol.
 ///
-/// `cargo xtask simnet --help` shows all options.
+/// `cargo xtask simnet --help` shows all options. With `--release`, the simulator takes longer to
+/// build, and runs faster: for searches of seeds.
 #[derive(clap::Args)]
 #[command(
     disable_help_flag = true,
@@ -16,7 +17,7 @@ use crate::workspace::Workspace;
         cargo xtask simnet\n  \
         cargo xtask simnet --full                 # all scenarios\n  \
         cargo xtask simnet --help                 # everything it can do\n  \
-        cargo xtask simnet mesh/churn --runs 100"
+        cargo xtask simnet mesh/churn --runs 100 --release"
 )]
 pub(crate) struct Args {
     /// Arguments of the program `simnet`.
@@ -29,16 +30,49 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<ExitCode, Box<dy
     // Where the caller is, so that paths mean what they say, and without the lines around a step:
     // with --json, standard output is for outcomes only. Cargo shows its progress on standard error.
     let status = Command::new("cargo")
-        .args(["run", "--release", "-p", "rs2p-scenarios", "--bin", "simnet"])
-        // The ring asserts its local invariants.
-        .args(["--config", "profile.release.package.rs2p-chord.debug-assertions=true"])
+        .args(["run", "-p", "rs2p-scenarios", "--bin", "simnet"])
+        .args(build_options(&args.arguments))
         .arg("--manifest-path")
         .arg(workspace.root.join("Cargo.toml"))
         .arg("--")
-        .args(&args.arguments)
+        .args(args.arguments.iter().filter(|word| *word != RELEASE))
         .env("SIMNET_COMMAND", "cargo xtask simnet")
         .status()?;
     let code = status.code().and_then(|code| u8::try_from(code).ok());
     // Without a status of its own it was ended by a signal.
     Ok(code.map_or(ExitCode::FAILURE, ExitCode::from))
+}
+
+/// The options of cargo that build what these arguments need.
+fn build_options(arguments: &[OsString]) -> Vec<&'static str> {
+    let has = |option| {
+        arguments.iter().any(|word| word.to_string_lossy().split('=').next() == Some(option))
+    };
+    let mut options = if has(RELEASE) {
+        // The ring asserts its local invariants.
+        vec![RELEASE, "--config=profile.release.package.rs2p-chord.debug-assertions=true"]
+    } else {
+        vec!["--profile=optimized"]
+    };
+    if !has("--real") {
+        options.push("--no-default-features");
+    }
+    options
+}
+
+const RELEASE: &str = "--release";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_arguments_that_need_them_select_a_release_build_and_real_processes() {
+        let options =
+            |line: &str| build_options(&Vec::from_iter(line.split(' ').map(OsString::from)));
+        assert_eq!(options("--showcase"), ["--profile=optimized", "--no-default-features"]);
+        assert_eq!(options("mesh/flood --real 5"), ["--profile=optimized"]);
+        assert_eq!(options("mesh/flood --real=5"), ["--profile=optimized"]);
+        assert_eq!(options("--runs 100 --release")[0], "--release");
+    }
 }

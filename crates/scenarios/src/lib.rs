@@ -110,7 +110,8 @@
 //!
 //! Parts have 32 KiB, and a job of the disk takes up to 20 ms. An incomplete copy outlasts a
 //! restart. Users repeat a fetch that has failed, and its bytes count over all attempts.
-//! `cargo test --test cli files_faults::` kills holders and receivers that are real processes.
+//! `cargo test --test cli files_faults:: -- --include-ignored` kills holders and receivers that are
+//! real processes.
 //!
 //! # Exceptions
 //!
@@ -180,14 +181,18 @@ mod files;
 mod harness;
 mod kad;
 mod mesh;
+#[cfg(feature = "real")]
 mod real;
+mod runner;
 mod sync;
 
 pub use chord::ChordLayer;
 pub use files::FilesLayer;
 pub use kad::KadLayer;
 pub use mesh::MeshLayer;
-pub use real::{Both, Interrupts, MAX_PROCESSES, RealError, RealRequest, RealRunner, real};
+#[cfg(feature = "real")]
+pub use real::{Both, Interrupts, MAX_PROCESSES, RealError, RealRequest, real};
+pub use runner::RealRunner;
 pub use sync::SyncLayer;
 
 /// All protocols that scenarios can test.

@@ -4,5 +4,6 @@ mod byzantine;
 mod chaos;
 mod other_builds;
 mod program;
+#[cfg(feature = "real")]
 mod real;
 mod scenarios;

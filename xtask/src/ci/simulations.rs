@@ -10,7 +10,9 @@ use crate::workspace::Workspace;
 pub(super) fn new_seeds(workspace: &Workspace) -> Verdict {
     let seed = RandomState::new().hash_one(()) % 1_000_000_000_000;
     println!("New seeds: {seed} to {}.", seed + SWARM_RUNS - 1);
-    let step = |what: &str| Step::new("seeds", &format!("cargo xtask simnet {what} --seed {seed}"));
+    let step = |what: &str| {
+        Step::new("seeds", &format!("cargo xtask simnet --release {what} --seed {seed}"))
+    };
     let steps =
         [step("--full"), step(&format!("mesh/swarm chord/swarm sync/swarm --runs {SWARM_RUNS}"))];
     Report::of(&steps, &workspace.root).finish()?;

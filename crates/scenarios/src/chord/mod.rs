@@ -18,6 +18,7 @@ mod options;
 mod persistence;
 mod progress;
 mod reads;
+#[cfg(feature = "real")]
 mod real;
 mod results;
 mod signed;

@@ -14,6 +14,7 @@ mod operations;
 mod options;
 mod persistence;
 mod phase;
+#[cfg(feature = "real")]
 mod real;
 mod tampers;
 mod truth;

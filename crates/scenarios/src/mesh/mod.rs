@@ -4,6 +4,7 @@ mod broadcasts;
 mod byzantine;
 mod evidence;
 mod figures;
+#[cfg(feature = "real")]
 mod real;
 mod tampers;
 

@@ -28,6 +28,7 @@
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod cluster;
+mod comparison;
 mod fleet;
 mod hurry;
 mod interrupts;
@@ -36,7 +37,6 @@ mod netns;
 mod place;
 mod process;
 mod processes;
-mod runner;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,7 +57,6 @@ use toml::Table;
 pub(crate) use cluster::Cluster;
 pub(crate) use fleet::Fleet;
 pub use interrupts::Interrupts;
-pub use runner::RealRunner;
 pub(crate) use values::{to_json, to_value};
 
 use crate::harness::population::Population as _;

@@ -9,6 +9,7 @@ mod locks;
 mod persistence;
 mod phase;
 mod progress;
+#[cfg(feature = "real")]
 mod real;
 mod replicas;
 mod tampers;

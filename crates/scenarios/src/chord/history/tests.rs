@@ -119,6 +119,7 @@ fn any_write_can_win_a_partition_but_only_one() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn two_hundred_concurrent_operations_are_decided() {
     let rows = (0..70).flat_map(|it| [(Set(it), OK), (Get, found(&[it])), (Delete, Unknown)]);
     let mut rows: Vec<Row> = rows.map(|(call, outcome)| (0, 9, call, outcome)).collect();
@@ -139,6 +140,7 @@ fn has_order(steps: &[Step], state: Option<WriteId>) -> bool {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_search_agrees_with_one_that_tries_all_orders() {
     let (mut rng, mut valid) = (stream(1, "histories", 0), 0);
     for _ in 0..50_000 {

@@ -4,47 +4,19 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use clap::Args;
-use rs2p_simnet::{Invocation, Outcome, ProgramError, Runner, side_by_side};
+use rs2p_simnet::{Invocation, Outcome, ProgramError, side_by_side};
 use serde_json::Value;
 
 use super::{Both, Interrupts, RealError, RealRequest, real};
-
-/// The options of `--real`.
-#[derive(Args, Debug)]
-pub struct RealRunner {
-    /// Also run the scenario with N real processes of `rs2p`, in real time, and compare.
-    #[arg(
-        long,
-        value_name = "N",
-        conflicts_with_all = ["nodes", "runs", "jobs", "bug", "shrink", "compare", "shard",
-            "shards", "list", "check"],
-    )]
-    real: Option<u32>,
-
-    /// With --real: divide all times of the scenario by F, except the timeouts of the nodes.
-    #[arg(long, value_name = "F", default_value = "1", value_parser = hurry, requires = "real")]
-    hurry: f64,
-
-    /// With --real: run each process in its own network namespace, with the latency and the network
-    /// faults of the scenario. Needs root, `ip` and `tc` (apt-get install iproute2).
-    #[arg(long, requires = "real")]
-    netns: bool,
-
-    /// With --real: the program to run, instead of the one that cargo builds.
-    #[arg(long, value_name = "PATH", requires = "real")]
-    rs2p: Option<PathBuf>,
-}
-
-impl Runner for RealRunner {
-    fn run(&self, invocation: &Invocation<'_>) -> Option<Result<bool, ProgramError>> {
-        Some(self.compare(invocation, self.real?))
-    }
-}
+use crate::RealRunner;
 
 impl RealRunner {
     /// Returns whether all bounds hold with processes.
-    fn compare(&self, invocation: &Invocation<'_>, nodes: u32) -> Result<bool, ProgramError> {
+    pub(crate) fn compare(
+        &self,
+        invocation: &Invocation<'_>,
+        nodes: u32,
+    ) -> Result<bool, ProgramError> {
         // Before any other thread starts.
         let interrupts = Interrupts::catch();
         let source = invocation.source()?;
@@ -72,11 +44,6 @@ impl RealRunner {
         invocation.finish([both.simulated, both.real], &text)?;
         Ok(passed)
     }
-}
-
-fn hurry(text: &str) -> Result<f64, String> {
-    let factor = text.parse().ok().filter(|factor: &f64| (1.0..=1_000.0).contains(factor));
-    factor.ok_or_else(|| "a number from 1 to 1000".to_owned())
 }
 
 /// Builds the program `rs2p` from the sources of this program.
