@@ -71,7 +71,12 @@ fn document(packages: &[&Package], args: &Args, root: &Path) -> Result<Vec<Value
     }
     // A release promises no hidden item, but the listings of the first two contain them.
     let hidden = if args.release.is_some() { "" } else { " --document-hidden-items" };
-    let selection: String = packages.iter().map(|it| format!(" -p {}", it.name)).collect();
+    let selection = if args.without.is_empty() {
+        // With the features of all members and dev-dependencies, cargo reuses what the lints have checked.
+        " --workspace --example frames".to_owned()
+    } else {
+        packages.iter().map(|it| format!(" -p {}", it.name)).collect()
+    };
     Step::new("API", &format!("cargo doc --no-deps --lib --all-features{selection}"))
         .env("RUSTDOC", env::current_exe()?.to_string_lossy())
         .env("RUSTDOCFLAGS", RUSTDOC_FLAGS.to_owned() + hidden)
