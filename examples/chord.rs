@@ -192,6 +192,7 @@ mod tests {
     use rs2p_simnet::{Crash, Network, NodeIndex, Sim};
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn each_key_with_a_surviving_copy_is_found_when_a_third_of_the_nodes_crashes() {
         let mut sim = Sim::new(1, Network::default());
         for _ in 0..60 {

@@ -55,6 +55,7 @@ fn run(seed: u64, encoded: bool) -> (TraceDigest, Counts) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn everyone_hears_a_broadcast_once() {
     let mut sim = settled(1, 300, Network::default());
     let heard = hear(&mut sim, NodeIndex(7));
@@ -63,6 +64,7 @@ fn everyone_hears_a_broadcast_once() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_same_seed_gives_the_same_run_and_another_one_another() {
     let first = run(1, false);
     assert_eq!(run(1, false), first);
@@ -70,12 +72,14 @@ fn the_same_seed_gives_the_same_run_and_another_one_another() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn whole_frames_make_the_same_run_as_bare_messages() {
     let bare = run(5, false);
     assert_eq!(run(5, true), bare);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn after_a_crash_of_a_third_the_others_still_hear_each_other() {
     for how in [Crash::Process, Crash::Host] {
         let mut sim = settled(3, 90, Network::default());

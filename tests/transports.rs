@@ -102,6 +102,7 @@ async fn a_dht_stores_and_finds(way: &Way) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn every_protocol_works_over_every_transport() {
     for way in ways() {
         let all = async {

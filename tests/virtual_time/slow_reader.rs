@@ -51,6 +51,7 @@ fn read_a_burst(configure: fn(SyncBuilder) -> SyncBuilder) -> (u64, u64) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_slow_reader_gets_a_burst_and_keeps_its_lock() {
     assert_eq!(read_a_burst(|builder| builder), (BURST, 0));
 }

@@ -2,6 +2,7 @@
 
 mod emulators;
 mod features;
+mod heavy;
 mod outside;
 mod packages;
 mod platforms;
@@ -17,7 +18,7 @@ use crate::step::{Step, now, yield_processor};
 use crate::workspace::Workspace;
 use crate::{clients, interop, release, test, tools};
 
-/// Run the checks that `cargo xtask test` leaves out: lints, types, the API, legacy peers, clients.
+/// Run the checks that `cargo xtask test` leaves out: heavy tests, lints, types, the API, legacy peers, clients.
 ///
 /// Runs all steps even if one fails, and ends with a summary. The steps that only compile run beside those
 /// that run nodes, with the lowest priority. Any warning is a failure. A step
@@ -29,7 +30,7 @@ use crate::{clients, interop, release, test, tools};
     cargo xtask ci --full\n  \
     cargo xtask ci format lints    # only these steps")]
 pub(crate) struct Args {
-    /// The steps to run [default: format, lints, types, api, interop, clients].
+    /// The steps to run [default: format, lints, types, api, heavy, interop, clients].
     #[arg(value_name = "STEP")]
     checks: Vec<Check>,
     /// Run all steps but `advisories`.
@@ -73,6 +74,8 @@ enum Check {
     Interop,
     /// The tests and examples of the newest release pass, and its running networks upgrade.
     Release,
+    /// The tests that take too much CPU time for `cargo xtask test`, and each scenario at a small size.
+    Heavy,
     /// The slow tests: those in modules named `long`.
     Long,
     /// Each scenario with many nodes.
@@ -187,8 +190,15 @@ impl Args {
 }
 
 impl Check {
-    const FOR_EACH_CHANGE: [Self; 6] =
-        [Self::Format, Self::Lints, Self::Types, Self::Api, Self::Interop, Self::Clients];
+    const FOR_EACH_CHANGE: [Self; 7] = [
+        Self::Format,
+        Self::Lints,
+        Self::Types,
+        Self::Api,
+        Self::Heavy,
+        Self::Interop,
+        Self::Clients,
+    ];
 
     fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
@@ -202,6 +212,7 @@ impl Check {
             | Self::Qemu
             | Self::Mixed
             | Self::Interop
+            | Self::Heavy
             | Self::Long
             | Self::Deploy
             | Self::Dashboard
@@ -251,6 +262,7 @@ impl Check {
                     .env("CUSTOM_LIBFUZZER_PATH", "target/libunused.a"),
             ],
             Self::Api => vec![step("cargo xtask api")],
+            Self::Heavy => return heavy::check(workspace),
             Self::Long => vec![test::long()],
             Self::Release => return release::check(workspace, None).map(|()| Outcome::Passed),
             Self::Features => return features::check(workspace),
@@ -270,7 +282,7 @@ impl Check {
             }
             Self::Clients => return outside::with_interpreters(workspace, clients::check),
             Self::Wheel => return outside::with_interpreters(workspace, clients::check_packages),
-            Self::Scenarios => vec![step("cargo xtask simnet --full")],
+            Self::Scenarios => vec![step("cargo xtask simnet --release --full")],
             Self::Seeds => return simulations::new_seeds(workspace),
             Self::Homes => return outside::homes(workspace),
             Self::Deny => return deny(workspace, "licenses bans sources"),

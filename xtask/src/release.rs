@@ -55,7 +55,8 @@ pub(crate) fn check(workspace: &Workspace, filter: Option<&str>) -> Result<()> {
     });
     if is_chosen("upgrade") {
         let released = install(&workspace.root, &release.root)?;
-        let upgrades = cargo_test("upgrade", "--test cli -- --ignored upgrade::");
+        let upgrades =
+            cargo_test("upgrade", "--profile optimized --test cli -- --ignored upgrade::");
         report.run(&steady(upgrades).env("RS2P_RELEASED", released), &workspace.root);
     }
     report.finish()

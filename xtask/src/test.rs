@@ -8,11 +8,11 @@ use std::thread::{self, ScopedJoinHandle, available_parallelism};
 use crate::step::{Step, StepError};
 use crate::workspace::Workspace;
 
-/// Test all crates and the program, and run each scenario once, at a small size.
+/// Test all crates, the simulator and the program, in the unoptimized build of `cargo rs2p`.
 ///
 /// Needs only Rust and a C compiler. Includes the house rules, doc tests, examples, golden vectors and
 /// tests with real processes. No test is repeated: a failure fails the run. The summary lists what
-/// could not run on this machine. `cargo xtask ci` has lints, legacy peers and the other checks.
+/// could not run on this machine. `cargo xtask ci` has heavy tests, lints, legacy peers and the other checks.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  cargo xtask test\n\n\
     A single test: cargo test --test wire NAME")]
@@ -23,13 +23,9 @@ pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn E
     cargo_test("build", "--no-run").run(root)?;
 
     // Tests of the program mostly wait, and those of the libraries mostly compute.
-    let waiting = [
-        test_step("program", "--test cli"),
-        test_step("real processes", "--test scenarios -- --include-ignored program:: real::"),
-    ];
+    let waiting = [test_step("program", "--test cli")];
     let computing = [
-        test_step("libraries", &other_targets(workspace)),
-        test_step("scenarios", "--test scenarios -- --skip program:: --skip real::"),
+        test_step("libraries", &targets_without(workspace, &["cli"])),
         test_step("doc tests", "--doc"),
     ];
     thread::scope(|scope| {
@@ -42,7 +38,8 @@ pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn E
 
 /// The ignored tests in modules named `long`. They run one at a time, because each keeps the machine busy.
 pub(crate) fn long() -> Step {
-    test_step("long", "--tests -- --ignored long::").env("RUST_TEST_THREADS", "1")
+    test_step("long", "--profile optimized --tests -- --ignored long::")
+        .env("RUST_TEST_THREADS", "1")
 }
 
 /// `cargo test` with these arguments, which must select no package: other features would need another build.
@@ -131,12 +128,12 @@ pub(crate) fn steady(step: Step) -> Step {
     if is_small { step.env("RUST_TEST_THREADS", "4") } else { step }
 }
 
-/// Selects what `cargo test` runs, without the doc tests, the scenarios and the tests of the program.
-fn other_targets(workspace: &Workspace) -> String {
+/// Selects what `cargo test` runs, without the doc tests and these test programs.
+pub(crate) fn targets_without(workspace: &Workspace, programs: &[&str]) -> String {
     let packages = workspace.packages.iter().filter(|package| package.name != "rs2p-nat");
     let targets = packages.flat_map(|package| &package.targets).filter(|target| target.test);
     let named = targets.filter(|it| ["test", "example"].contains(&&*it.kind));
-    let named = named.filter(|it| !["cli", "scenarios"].contains(&&*it.name));
+    let named = named.filter(|it| !programs.contains(&&*it.name));
     let named: BTreeSet<_> = named.map(|it| format!(" --{} {}", it.kind, it.name)).collect();
     "--lib --bins".to_owned() + &named.into_iter().collect::<String>()
 }
@@ -157,8 +154,28 @@ mod tests {
     }
 
     #[test]
+    fn the_alias_of_the_program_selects_the_features_that_tests_have() {
+        let workspace = Workspace::load().unwrap();
+        let config = workspace.text(".cargo/config.toml").unwrap();
+        let (_, alias) = config.split_once("run --bin rs2p").unwrap();
+        let (features, _) = alias.split_once("--\"").unwrap();
+        let packages = |selection: &str| {
+            let line =
+                format!("cargo tree --color never --prefix none --format {{p}}:{{f}} {selection}");
+            let tree = Step::new("tree", &line).capture(&workspace.root).unwrap();
+            // The program does not use the facade.
+            let lines = tree.lines().filter(|line| !line.starts_with("rs2p "));
+            BTreeSet::from_iter(lines.map(|line| line.trim_end_matches(" (*)").to_owned()))
+        };
+        let (run, tested) = (packages(&format!("--edges no-dev {features}")), packages(""));
+        let twice = Vec::from_iter(run.difference(&tested));
+        assert!(twice.is_empty(), "adapt .cargo/config.toml, or these are built twice: {twice:#?}");
+    }
+
+    #[test]
     fn every_kind_of_target_is_selected() {
-        let targets = other_targets(&Workspace::load().unwrap());
+        let targets = targets_without(&Workspace::load().unwrap(), &["cli"]);
+        assert!(!targets.contains("--test cli "), "{targets}");
         for target in ["--lib", "--bins", "--test mesh", "--example sync"] {
             assert!(targets.contains(target), "{target}: {targets}");
         }

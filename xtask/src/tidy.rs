@@ -96,6 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn the_repository_keeps_its_rules() {
         let workspace = Workspace::load().unwrap();
         assert!(workspace.files().iter().any(|file| file == "xtask/src/tidy.rs"));

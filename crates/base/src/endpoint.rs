@@ -362,6 +362,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "heavy: cargo xtask ci heavy runs it"]
         fn endpoints_are_written_and_read_as_the_values_they_stand_for(
             endpoints in vec(endpoint(), 0..70),
         ) {

@@ -601,6 +601,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(20))]
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn a_thousand_random_operations_break_no_promise(
         config in config(),
         steps in vec(step(), 1_000),

@@ -1,5 +1,5 @@
 //! Nodes that find each other by way of seeds.
-
+#![cfg(feature = "plain")]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::net::SocketAddr;
@@ -86,6 +86,7 @@ async fn a_value_that_is_no_map_is_replaced() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn of_two_that_come_at_the_same_moment_one_finds_the_other() {
     let seed = seed().await;
     let bootstrap = Bootstrap::new([seed.address().unwrap()]);

@@ -21,6 +21,7 @@ async fn pair() -> [ChordSocket; 2] {
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn owners_filter_count_and_clear_keys_by_prefix() {
     let [member, client] = pair().await;
     assert!(client.is_empty().await.unwrap());
@@ -39,6 +40,7 @@ async fn owners_filter_count_and_clear_keys_by_prefix() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn sorted_pages_have_each_key_of_a_prefix_once_in_byte_order() {
     let [member, client] = pair().await;
     let mut others = Vec::new();

@@ -1,4 +1,5 @@
 //! Locks, ephemeral keys and batches on sockets, in virtual time.
+#![cfg(feature = "plain")]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::time::Duration;

@@ -21,6 +21,7 @@ fn beside(seed: &ChordSocket, key: &NetworkKey) -> ChordBuilder {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_that_start_in_turn_or_together_share_the_ring_evenly() {
     sim::run(1, async |_| {
         let key = NetworkKey::generate().unwrap();

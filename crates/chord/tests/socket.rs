@@ -360,6 +360,7 @@ fn members_and_clients_are_ready_or_report_a_wrong_key() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_listing_asks_its_owners_together_as_far_as_the_limit_of_operations_permits() {
     let [few, many] = [2, 100].map(|max_operations| {
         sim::run(1, async move |_| {

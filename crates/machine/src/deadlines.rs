@@ -185,6 +185,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "heavy: cargo xtask ci heavy runs it"]
         fn few_and_many_deadlines_come_in_the_order_of_time_and_key(
             steps in prop::collection::vec((0u8..60, prop::option::weighted(0.8, 0u64..50)), 0..300)
         ) {

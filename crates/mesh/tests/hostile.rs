@@ -61,6 +61,7 @@ async fn who_claims_the_id_of_a_peer_does_not_get_its_messages() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn a_peer_that_does_not_read_does_not_stop_a_sender() {
     // It would be waited for, for as long as this.
     let link = LinkConfig {
@@ -89,6 +90,7 @@ async fn a_peer_that_does_not_read_does_not_stop_a_sender() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn peers_that_read_at_about_the_same_speed_miss_nothing() {
     let node = MeshSocket::builder().start().await.unwrap();
     let (count, size) = (10_000_u32, 1 << 10);

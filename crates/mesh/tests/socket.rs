@@ -127,6 +127,7 @@ async fn slow_way(network: &Memory, to: Endpoint) -> Endpoint {
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn a_busy_sender_leaves_time_to_the_links_of_its_thread() {
     const MESSAGES: u32 = 2_000;
     let network = Memory::new();
@@ -334,6 +335,7 @@ async fn a_banned_node_stays_away_until_it_is_wanted_again(builder: fn() -> Mesh
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn many_messages_arrive_in_order_also_if_they_exceed_the_send_queue() {
     let (one, two) = (start().await, start().await);
     one.connect(two.address().unwrap()).await.unwrap();

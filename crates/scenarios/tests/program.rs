@@ -10,6 +10,7 @@ use rs2p_simnet::Outcome;
 use tempfile::TempDir;
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_list_names_scenarios_with_a_sentence_and_bugs() {
     let listed = ended(&simnet(&here(), "--list"), 0);
     for words in ["mesh/flood", "mesh/churn", "nodes", "--bug", "endless-memory"] {
@@ -18,6 +19,7 @@ fn the_list_names_scenarios_with_a_sentence_and_bugs() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_built_in_scenarios_are_good() {
     let checked = ended(&simnet(&here(), "--check"), 0);
     assert!(checked.contains("mesh/flood: valid: mesh"), "{checked}");
@@ -36,6 +38,7 @@ fn a_bad_scenario_is_refused_with_its_file_its_line_and_the_reason() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn what_is_not_there_is_wrong_usage() {
     let here = here();
     for (line, reason) in [
@@ -95,6 +98,7 @@ fn equal_seeds_give_equal_digests_whatever_core_or_order() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn shards_merged_are_what_one_run_is() {
     let here = here();
     ended(&simnet(&here, "quick.toml --runs 5 --seed 10 --out whole"), 0);

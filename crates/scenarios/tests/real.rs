@@ -13,6 +13,7 @@ use rs2p_testkit::{Process, skip, until};
 use tempfile::TempDir;
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn what_processes_cannot_do_is_refused_with_the_reason() {
     let here = here();
     for (line, reason) in [
@@ -36,7 +37,7 @@ fn what_processes_cannot_do_is_refused_with_the_reason() {
 }
 
 #[test]
-#[ignore = "starts processes of the program, which cargo xtask test builds before"]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn processes_do_what_the_simulator_says() {
     let here = here();
     let mut command = with_rs2p(&here, "quick.toml --real 5 --hurry 10 --json");
@@ -50,7 +51,7 @@ fn processes_do_what_the_simulator_says() {
 }
 
 #[test]
-#[ignore = "starts processes of the program, which cargo xtask test builds before"]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn users_of_processes_see_what_users_of_simulated_nodes_see() {
     let here = here();
     let layers = [
@@ -77,7 +78,7 @@ fn users_of_processes_see_what_users_of_simulated_nodes_see() {
 }
 
 #[test]
-#[ignore = "starts processes of the program, which cargo xtask test builds before"]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn namespaces_can_be_cut_apart() {
     let here = here();
     let line = "cut.toml --real 6 --hurry 5 --netns --json";
@@ -94,7 +95,7 @@ fn namespaces_can_be_cut_apart() {
 }
 
 #[test]
-#[ignore = "starts processes of the program, which cargo xtask test builds before"]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_interrupt_leaves_no_process_behind() {
     let here = here();
     let harness = Process::start(&mut with_rs2p(&here, "quick.toml --real 5"));

@@ -166,6 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn all_replicas_decide_the_same_commands_in_the_same_order() {
         for seed in 1..=20 {
             let decided = run(seed);

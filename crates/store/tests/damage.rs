@@ -91,6 +91,7 @@ impl Sample {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_file_that_was_cut_is_damaged_at_every_length() {
     for end in [End::Clean, End::Killed] {
         let sample = sample(&end);
@@ -132,6 +133,7 @@ fn a_creation_that_lacks_only_its_last_step_is_no_damage() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_flipped_bit_of_the_database_header_is_harmless_or_found() {
     for end in [End::Clean, End::Killed] {
         let sample = sample(&end);
@@ -145,6 +147,7 @@ fn a_flipped_bit_of_the_database_header_is_harmless_or_found() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_flipped_bit_anywhere_is_harmless_or_found() {
     for end in [End::Clean, End::Killed] {
         let sample = sample(&end);
@@ -157,6 +160,7 @@ fn a_flipped_bit_anywhere_is_harmless_or_found() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn pages_of_zeros_or_of_other_places_are_found() {
     let sample = sample(&End::Clean);
     let pages = sample.bytes.len() / 4096;
@@ -194,6 +198,7 @@ fn damage_to_the_last_write_before_a_kill_is_found() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn lost_pages_of_the_log_are_harmless_or_found_after_a_kill() {
     let sample = sample(&End::Killed);
     let without = |pages: std::ops::Range<usize>| {

@@ -41,6 +41,7 @@ async fn the_child_writes_until_it_is_killed() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_acknowledged_entry_outlives_a_kill() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a");

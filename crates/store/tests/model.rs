@@ -38,6 +38,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn a_store_is_a_map_that_outlives_its_handle(steps in vec(step(), 1..12)) {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("a");

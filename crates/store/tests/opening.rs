@@ -245,6 +245,7 @@ fn a_directory_that_may_not_be_written_is_named_so() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_write_with_one_value_too_large_changes_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let store = Store::open(directory.path().join("a"), "test 1").unwrap();

@@ -87,11 +87,13 @@ impl Sample {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_intact_store_is_salvaged_exactly() {
     assert_eq!(Sample::large().salvage(|_| ()), (0, true));
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_loss_of_a_header_costs_no_entry() {
     let sample = Sample::large();
     for page in [0, DATABASE] {
@@ -118,11 +120,13 @@ fn writes_in_the_log_need_no_database() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_zeroed_page_or_a_flipped_bit_costs_few_entries() {
     Sample::new(60, &[1, 2, 3, 17, 19, 23]).damage_each_page();
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn no_damage_to_the_database_header_confirms_an_earlier_commit() {
     let sample = Sample::new(20, &[1, 2, 3, 7, 11, 13]);
     for at in (1..320).step_by(4) {

@@ -167,6 +167,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "heavy: cargo xtask ci heavy runs it"]
         fn a_horizon_stays_small_and_never_covers_less(
             writes in vec((0..60_u64, 1..2_000_u64), 0..400),
         ) {

@@ -378,6 +378,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "heavy: cargo xtask ci heavy runs it"]
         fn the_hashes_depend_on_the_records_alone(
             items in vec(item(), 0..200),
             others in vec(item(), 0..200),
@@ -415,6 +416,7 @@ mod tests {
         }
 
         #[test]
+        #[ignore = "heavy: cargo xtask ci heavy runs it"]
         fn any_change_of_a_record_changes_the_hashes_above_it(
             items in vec(item(), 1..200),
             at in any::<prop::sample::Index>(),

@@ -40,6 +40,7 @@ async fn has_keys(node: &SyncSocket, count: usize) {
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn a_fetch_that_is_saved_in_batches_is_whole_after_a_restart() {
     const COUNT: usize = 13_000;
     let folder = tempfile::tempdir().unwrap();
@@ -60,6 +61,7 @@ async fn a_fetch_that_is_saved_in_batches_is_whole_after_a_restart() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn a_large_fetch_emits_one_event_for_each_key() {
     const COUNT: usize = 7_000;
     let folder = tempfile::tempdir().unwrap();

@@ -74,6 +74,7 @@ async fn what_one_writes_the_other_has_and_may_not_change(builder: fn() -> SyncB
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn a_node_that_has_caught_up_can_read_every_key() {
     let first = start().await;
     timeout(DEADLINE, first.caught_up()).await.unwrap().unwrap();
@@ -206,6 +207,7 @@ async fn a_node_that_is_closed_leaves_its_keys_to_others_and_one_that_dies_keeps
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn a_closed_node_has_closed_its_file_whoever_still_has_a_handle() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("dictionary");

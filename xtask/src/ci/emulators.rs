@@ -59,7 +59,8 @@ pub(super) fn alone(root: &Path, platform: &Platform) -> Verdict {
     let program = build.programs()?.join("rs2p");
     let readme = cargo_test("README", "--test cli -- --exact manual::readme")
         .env("RS2P_UNDER_TEST", program.to_string_lossy());
-    let mut tests = build.cargo(&format!("test --no-fail-fast {TESTS}")).arg("--");
+    let mut tests = build.cargo(&format!("test --no-fail-fast {TESTS}"));
+    tests = ["--", "--include-ignored", "--skip", "long::"].into_iter().fold(tests, Step::arg);
     for name in platform.left_out {
         println!("{} cannot run {name}", platform.emulator);
         tests = tests.arg("--skip").arg(*name);
@@ -77,7 +78,8 @@ pub(super) fn together(root: &Path) -> Verdict {
             Err(missing) => return Ok(Outcome::Skipped(missing)),
         }
     }
-    let line = "--no-fail-fast --test cli --test scenarios -- --ignored other_builds::";
+    let line = "--profile optimized --no-fail-fast --test cli --test scenarios \
+        -- --ignored other_builds::";
     let builds = env::join_paths(folders)?;
     cargo_test("all builds", line).env("RS2P_BUILDS", builds.to_string_lossy()).run(root)?;
     Ok(Outcome::Passed)
@@ -113,11 +115,10 @@ impl<'a> Build<'a> {
     fn programs(&self) -> Result<PathBuf, Box<dyn Error>> {
         let Platform { target, suffix, .. } = self.platform;
         // With the tests, the programs have the same features, and need no second build of the libraries.
-        self.cargo(&format!("build --profile test --bin rs2p --bin simnet {TESTS}"))
-            .run(self.root)?;
+        self.cargo(&format!("build --bin rs2p --bin simnet {TESTS}")).run(self.root)?;
         let folder = self.root.join(TARGET_DIR).join(target);
         for name in ["rs2p", "simnet"] {
-            let program = folder.join(format!("debug/{name}{suffix}"));
+            let program = folder.join(format!("optimized/{name}{suffix}"));
             let (runner, program) = (quoted(&self.runner()), quoted(&program));
             fs::write(folder.join(name), format!("#!/bin/sh\nexec {runner} {program} \"$@\"\n"))?;
             Step::new("script", "chmod +x").arg(name).output(&folder, "")?;
@@ -127,7 +128,9 @@ impl<'a> Build<'a> {
 
     fn cargo(&self, command: &str) -> Step {
         let Platform { name, target, linker, .. } = self.platform;
-        let line = format!("cargo {command} --locked --target {target} --target-dir {TARGET_DIR}");
+        let line = format!(
+            "cargo {command} --profile optimized --locked --target {target} --target-dir {TARGET_DIR}"
+        );
         let mut step = Step::new(*name, &line)
             .arg(format!(
                 "--config=target.{target}.runner = [{:?}]",

@@ -1,6 +1,6 @@
 //! Compiles the tests and examples of a release against today's crates.
 //!
-//! It calls the compiler itself, with the libraries that `cargo test` has built. Cargo would build all of them again
+//! It calls the compiler itself, with the libraries of the profile `optimized`. Cargo would build all of them again
 //! for another workspace, and would optimize the tests, which takes longer than they run.
 
 use std::path::{Path, PathBuf};
@@ -46,7 +46,7 @@ impl<'a> Program<'a> {
 /// Today's build.
 pub(super) struct Compiler {
     libraries: Vec<Library>,
-    /// The directory of the programs, `target/debug`.
+    /// The directory of the programs, `target/optimized`.
     build: PathBuf,
 }
 
@@ -60,7 +60,10 @@ struct Library {
 
 impl Compiler {
     pub(super) fn new(today: &Workspace, release: &Workspace) -> Result<Self> {
-        let build = cargo_test("build", "--no-run --message-format=json-render-diagnostics");
+        let build = cargo_test(
+            "build",
+            "--profile optimized --tests --no-run --message-format=json-render-diagnostics",
+        );
         let messages = build.capture(&today.root)?;
         let messages = messages.lines().map(serde_json::from_str);
         let mut messages: Vec<Value> = messages.collect::<std::result::Result<_, _>>()?;

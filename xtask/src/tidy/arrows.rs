@@ -246,6 +246,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn a_plain_node_needs_no_store_no_encryption_and_no_c_compiler() {
         let heavy = |package, features| {
             let tree = tree(package, features);

@@ -31,6 +31,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn no_sequence_of_inputs_breaks_the_contract(
         origin in prop_oneof![Just(Origin::Accepted), Just(DIALLED)],
         encoding in proptest::option::of(encoding()),

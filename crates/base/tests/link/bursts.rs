@@ -160,6 +160,7 @@ fn js2p_and_rs2p_read_as_much_as_comes() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn no_message_of_the_link_itself_reaches_js2p_as_a_plain_frame_that_looks_compressed() {
     let greeting = greeting(IdEncoding::Str);
     for send in [Link::request_peers, Link::repeat_handshake] {

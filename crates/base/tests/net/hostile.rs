@@ -39,6 +39,7 @@ async fn closed(socket: &mut TcpStream) {
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn nothing_is_decompressed_before_the_handshake() {
     let methods = [Compression::Bz2, Compression::Gzip, Compression::Lzma, Compression::Zlib];
     let bombs = methods.map(|method| (method, bomb(method).repeat(20)));
@@ -99,6 +100,7 @@ async fn a_peer_whose_frames_decompress_to_far_more_loses_its_link() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn a_peer_whose_frames_compress_well_keeps_its_link() {
     let mut node = Running::tcp(1).await;
     let mut peer = crate::net::stranger(&node).await;
@@ -193,6 +195,7 @@ async fn stall_a_frame(way: Way) {
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn silent_sockets_keep_nobody_out() {
     const PLACES: usize = 8;
     for way in Way::all() {
@@ -238,6 +241,7 @@ async fn peers_beyond_the_limit_are_turned_away() {
 }
 
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn a_peer_that_does_not_read_loses_its_link_and_not_our_memory() {
     let text = "x".repeat(50_000);
     let per_link = NetConfig { hard_send_limit: 100_000, ..NetConfig::default() };

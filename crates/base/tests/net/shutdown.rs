@@ -14,6 +14,7 @@ use crate::net::{Running, SOON, dial, greeting, talk};
 /// threads race here. A task that misses it spins for ever and stops its whole runtime: hence the
 /// thread apart, which a failed test leaves behind.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_stops_at_any_moment_while_its_reader_is_slow() {
     const ROUNDS: usize = 400;
     let (done, outcome) = mpsc::channel();

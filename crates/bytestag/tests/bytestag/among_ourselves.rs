@@ -8,6 +8,7 @@ use rs2p_simnet::{Crash, Datagrams, Network, NodeIndex, Sim};
 use crate::bytestag::network::{Net, SECOND, sha1};
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_lookup_finds_exactly_the_nearest_nodes() {
     let mut net = Net::settled(120, 1, &DhtConfig::default());
     let nodes: Vec<_> = net.sim.nodes().collect();
@@ -24,6 +25,7 @@ fn a_lookup_finds_exactly_the_nearest_nodes() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_value_of_any_length_is_stored_on_the_nearest_nodes_and_fetched_by_all() {
     let mut net = Net::settled(40, 2, &DhtConfig::default());
     let nodes: Vec<_> = net.sim.nodes().collect();
@@ -39,6 +41,7 @@ fn a_value_of_any_length_is_stored_on_the_nearest_nodes_and_fetched_by_all() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_value_that_nobody_has_is_absent() {
     let mut net = Net::settled(40, 3, &DhtConfig::default());
     let node = net.sim.nodes().next().unwrap();
@@ -47,6 +50,7 @@ fn a_value_that_nobody_has_is_absent() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn values_outlive_a_third_of_the_nodes() {
     let mut net = Net::settled(100, 4, &DhtConfig::default());
     let nodes: Vec<_> = net.sim.nodes().collect();
@@ -63,6 +67,7 @@ fn values_outlive_a_third_of_the_nodes() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn values_come_whole_when_one_datagram_in_twenty_is_lost() {
     let datagrams = Datagrams { loss: 0.05, ..Datagrams::default() };
     let network = Network { datagrams, ..Network::default() };
@@ -99,6 +104,7 @@ fn short_lived() -> DhtConfig {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_value_that_is_fetched_again_and_again_expires_all_the_same() {
     let mut net = Net::settled(25, 7, &short_lived());
     let nodes: Vec<_> = net.sim.nodes().collect();
@@ -118,6 +124,7 @@ fn a_value_that_is_fetched_again_and_again_expires_all_the_same() {
 /// Visitors that are killed say no goodbye. They cost a lookup one short wait, and are not passed on
 /// for long.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_twentieth_visitor_that_is_killed_waits_as_briefly_as_the_first() {
     let mut net = Net::settled(12, 9, &DhtConfig::default());
     let mut took = Vec::new();

@@ -79,6 +79,7 @@ fn a_forged_request_causes_little_traffic() {
 
 /// Values for forged addresses take no places from others.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn forged_requests_take_no_places() {
     let held = Held::of(&noise(9_000));
     let id = held.id;
@@ -279,6 +280,7 @@ fn one_machine_does_not_get_all_copies() {
 
 /// Nodes of a few machines next to a key do not shorten the life of its values elsewhere.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_few_machines_do_not_make_others_forget_a_value() {
     let mut bench = Bench::new(DhtConfig::default());
     let id = ValueId::of(b"value");
@@ -302,6 +304,7 @@ fn a_few_machines_do_not_make_others_forget_a_value() {
 
 /// Ids of one machine take ten places of the table, and those that never answer none.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn one_machine_does_not_fill_the_table() {
     let mut bench = Bench::new(DhtConfig::default());
     let id = |bucket: u16, number: u8| {
@@ -327,6 +330,7 @@ fn one_machine_does_not_fill_the_table() {
 
 /// Compressed datagrams count by what they expand to, from an address that was asked something, too.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn datagrams_that_expand_use_up_the_rate_of_their_sender() {
     let mut bench = Bench::knowing(DhtConfig::default(), 3);
     for pad in [json!(vec![0; 30_000]), json!("x".repeat(60_000))] {

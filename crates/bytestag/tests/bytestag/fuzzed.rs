@@ -331,6 +331,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 40, ..ProptestConfig::default() })]
 
         #[test]
+        #[ignore = "heavy: cargo xtask ci heavy runs it"]
         fn whatever_peers_say_a_node_stays_within_its_bounds(
             input in prop::collection::vec(any::<u8>(), 0..800),
         ) {

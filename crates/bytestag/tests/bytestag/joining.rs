@@ -169,6 +169,7 @@ fn an_idle_node_learns_of_an_outage_within_minutes_and_is_back_after_it_in_secon
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn parts_of_a_network_that_an_outage_has_cut_off_meet_again() {
     let mut net = Net::new(5, Network::default());
     for node in 0_u32..8 {

@@ -174,6 +174,7 @@ fn nobody_is_asked_at_an_address_that_cannot_be_right() {
 
 /// D18: an endless list of invented nodes keeps a lookup busy for a bounded number of questions.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_lookup_led_on_by_liars_ends() {
     let mut bench = Bench::knowing(DhtConfig::default(), 1);
     let key = Key::new([0xff; 20]);

@@ -87,6 +87,7 @@ fn a_node_that_comes_back_at_another_address_is_found_there_and_not_taken_for_a_
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_that_slept_keeps_its_contacts_and_is_found_again_within_seconds() {
     let mut net = network(0..12);
     net.run_for(MINUTE);

@@ -208,6 +208,7 @@ fn the_error_counts_the_nodes_that_did_not_even_answer_the_search() {
 
 /// D10 and D11.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_that_has_the_value_is_told_when_it_is_published_again() {
     let value = vec![1; 900];
     let stamp = Time::from_secs(BEGIN - 80_000);
@@ -233,6 +234,7 @@ fn a_node_that_has_the_value_is_told_when_it_is_published_again() {
 /// D11, from the other side: a store of what is held with a newer stamp prolongs it, without a
 /// transfer; an older one does not.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_value_that_is_published_again_lives_longer() {
     let held = Held::of(&[1; 900]);
     let id = held.id;

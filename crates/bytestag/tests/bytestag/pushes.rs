@@ -120,6 +120,7 @@ fn a_get_requests_the_value_if_its_push_finds_no_place() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_get_requests_the_value_if_later_offers_displace_its_push() {
     let (mut bench, _, request) = adopting(DhtConfig::default());
     for number in 1..=4_096 {

@@ -58,6 +58,7 @@ fn get_linked(net: &mut Net, node: NodeIndex, id: ValueId, link: Key) -> Result<
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_value_that_no_node_has_room_for_is_fetched_from_its_publisher_while_that_is_online() {
     let mut net = Net::settled(60, 1, &without_room());
     for size in [10, 5_000] {
@@ -82,6 +83,7 @@ fn a_value_that_no_node_has_room_for_is_fetched_from_its_publisher_while_that_is
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn all_parts_are_found_by_their_link_long_before_they_are_published() {
     let mut net = Net::settled(100, 2, &without_room());
     let files = Files::new(200, 1_000);
@@ -106,6 +108,7 @@ fn all_parts_are_found_by_their_link_long_before_they_are_published() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn what_the_first_node_of_a_network_shares_is_found_when_sixty_have_joined() {
     let mut net = Net::settled(1, 3, &without_room());
     let files = Files::new(8, 1_000);

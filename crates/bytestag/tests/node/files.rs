@@ -30,6 +30,7 @@ fn write(path: &Path, bytes: &[u8]) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_directory_is_fetched_by_its_link_after_its_publisher_is_gone() {
     sim::run(1, async |_| {
         let directory = tempfile::tempdir().unwrap();
@@ -70,6 +71,7 @@ fn a_directory_is_fetched_by_its_link_after_its_publisher_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn twenty_megabytes_go_through_twenty_nodes_without_their_publisher() {
     let directory = tempfile::tempdir().unwrap();
     let shared = directory.path().join("films");
@@ -278,6 +280,7 @@ async fn planted_links_are_not_written_through() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn a_collection_whose_description_exceeds_a_value_is_fetched_whole() {
     let directory = tempfile::tempdir().unwrap();
     let shared = directory.path().join("many");
@@ -391,6 +394,7 @@ async fn sharer_and_fetcher() -> (DhtNode, DhtNode) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn a_large_file_is_fetched_without_a_datagram_over_the_limit() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("large.bin");
@@ -461,6 +465,7 @@ async fn equal_parts_are_fetched_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn a_folder_is_fetched_from_its_sharer_although_lookups_of_its_parts_miss_that() {
     let directory = tempfile::tempdir().unwrap();
     let shared = directory.path().join("notes");

@@ -86,6 +86,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "heavy: cargo xtask ci heavy runs it"]
         fn it_behaves_like_a_set(runs in prop::collection::vec((0..2_000u32, 1..600u32, 1..4usize), 0..12)) {
             let (mut index, mut set) = (Index::default(), BTreeSet::new());
             for (first, count, step) in runs {

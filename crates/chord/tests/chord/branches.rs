@@ -39,6 +39,7 @@ fn delete(net: &mut Net, node: NodeIndex, key: &str) -> Result<Option<Value>, Wr
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_later_write_or_deletion_wins_whichever_side_has_made_it() {
     for (seed, (nodes, cut_off)) in (0..).zip([(2, 1), (3, 1), (5, 2), (9, 1)]) {
         let (mut net, members) = ring(nodes, seed, &ChordConfig::default());
@@ -124,6 +125,7 @@ fn a_value_from_a_wrong_clock_beats_no_write_after_its_deletion() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_majority_that_never_met_the_lone_member_keeps_its_later_writes() {
     let config = ChordConfig::default();
     let (mut net, members) = ring(3, 1, &config);
@@ -157,6 +159,7 @@ fn a_write_that_has_waited_for_a_paused_owner_does_not_count_as_the_later_one() 
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_deleted_value_of_a_lone_member_does_not_return_with_an_old_store() {
     let (mut net, _) = ring(7, 1, &forgetful());
     let members = net.ring();
@@ -219,6 +222,7 @@ fn without_stores(seed: u64) -> (Net, Vec<NodeIndex>, Vec<NodeIndex>) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_write_beats_a_value_that_a_corrected_clock_has_left_in_the_future() {
     for (returning, size) in [(0, 10), (1, 10), (0, 50_000), (1, 50_000)] {
         let (mut net, away, left) = with_stores(7);
@@ -267,6 +271,7 @@ fn list(net: &mut Net, node: NodeIndex, from: Option<NodeId>) -> Result<Option<N
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_page_of_a_listing_ends_where_the_unknown_keys_begin() {
     for seed in 0..3 {
         let (mut net, _, left) = without_stores(seed);
@@ -279,6 +284,7 @@ fn a_page_of_a_listing_ends_where_the_unknown_keys_begin() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn keys_are_unknown_until_any_of_their_stores_returns() {
     for returning in 0..3 {
         let (mut net, away, left) = without_stores(returning as u64);
@@ -303,6 +309,7 @@ fn keys_are_unknown_until_any_of_their_stores_returns() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_store_that_returns_as_a_client_first_still_makes_its_keys_known() {
     let mut net = Net::new(1);
     net.paged = Some(ChordOptions::default());
@@ -325,6 +332,7 @@ fn a_store_that_returns_as_a_client_first_still_makes_its_keys_known() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_unknown_key_can_be_set_and_deleted_and_stays_deleted() {
     let (mut net, away, left) = without_stores(4);
     net.set(left[0], "key 0", "new").unwrap();
@@ -337,6 +345,7 @@ fn an_unknown_key_can_be_set_and_deleted_and_stays_deleted() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_operator_gives_up_the_missing_stores_on_any_member() {
     for operator in 0..2 {
         let (mut net, _, left) = without_stores(5);
@@ -351,6 +360,7 @@ fn an_operator_gives_up_the_missing_stores_on_any_member() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_without_a_store_passes_on_that_keys_are_unknown() {
     let (mut net, _, left) = without_stores(6);
     net.paged = None;
@@ -401,6 +411,7 @@ fn assert_rising(tokens: &[u64]) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn tokens_rise_across_a_restore_of_all_members_and_a_restart_without_stores() {
     for config in both_modes() {
         let (mut net, members) = ring(3, 2, &config);

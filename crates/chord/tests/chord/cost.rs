@@ -18,6 +18,7 @@ fn traffic(net: &mut Net, act: impl FnOnce(&mut Net)) -> [f64; 2] {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_set_in_a_ring_of_twenty_costs_fewer_than_twenty_messages() {
     let mut net = Net::settled(20, 1, &ChordConfig::default());
     net.run_for(60 * SECOND);
@@ -36,6 +37,7 @@ fn a_set_in_a_ring_of_twenty_costs_fewer_than_twenty_messages() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn idle_traffic_does_not_grow_with_the_keys() {
     let [empty, full] = [0, 3_000].map(|keys| {
         let mut net = Net::settled(20, 1, &ChordConfig::default());
@@ -53,6 +55,7 @@ fn idle_traffic_does_not_grow_with_the_keys() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_traffic_of_a_restart_follows_the_changed_keys() {
     for config in both_modes() {
         let [few, many] = [2_000, 12_000].map(|keys| {
@@ -87,6 +90,7 @@ fn the_traffic_of_a_restart_follows_the_changed_keys() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_restarts_at_once_offers_no_record_to_an_idle_ring() {
     let (mut net, members) = crate::chord::disks::ring(3, 1, &consistency());
     net.write_all(members[0], 3_000, 0);
@@ -102,6 +106,7 @@ fn a_member_that_restarts_at_once_offers_no_record_to_an_idle_ring() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_writes_more_than_a_thousand_keys_per_second() {
     let mut net = Net::settled(3, 1, &ChordConfig::default());
     let (node, begin) = (net.ring()[0], net.sim.elapsed());
@@ -113,6 +118,7 @@ fn a_node_writes_more_than_a_thousand_keys_per_second() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn versions_count_writes_and_not_time() {
     let mut net = Net::settled(1, 1, &ChordConfig::default());
     let node = net.ring()[0];
@@ -125,6 +131,7 @@ fn versions_count_writes_and_not_time() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_listing_of_few_keys_takes_one_request_per_owner() {
     let mut net = Net::settled(2, 1, &ChordConfig { replicas: 2, ..ChordConfig::default() });
     let node = net.ring()[0];
@@ -170,6 +177,7 @@ fn swaps_that_expect_the_same_value_share_a_round() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_leaves_sends_no_record_that_the_others_have() {
     for config in both_modes() {
         let mut net = Net::settled(4, 1, &config);
@@ -189,6 +197,7 @@ fn a_member_that_leaves_sends_no_record_that_the_others_have() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_replica_that_a_newcomer_replaces_offers_no_record() {
     let mut net = Net::settled(3, 1, &consistency());
     net.write_all(net.ring()[0], 10_000, 0);
@@ -238,6 +247,7 @@ fn deletions_of_one_key_share_a_round() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_leave_lasts_while_records_move_and_a_join_stops_no_range_meanwhile() {
     let config = consistency();
     let mut net = Net::settled(3, 1, &config);

@@ -15,6 +15,7 @@ fn successors(net: &Net, node: NodeIndex) -> usize {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_dials_further_successors_while_dials_of_failed_ones_hang() {
     for seed in 0..3 {
         let config = ChordConfig { shortcuts: 0, ..ChordConfig::default() };

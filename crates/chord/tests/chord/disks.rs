@@ -20,6 +20,7 @@ pub(crate) fn ring(nodes: usize, seed: u64, config: &ChordConfig) -> (Net, Vec<N
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn acknowledged_writes_survive_a_restart_of_the_whole_ring() {
     for config in both_modes() {
         for (seed, nodes) in (1..).zip([1, 2, 3, 5, 8]) {
@@ -98,6 +99,7 @@ fn is_unsaved<T>(read: &Result<T, ReadError>) -> bool {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn with_availability_no_read_shows_a_write_that_a_power_cut_takes_back() {
     for (seed, nodes) in [(1, 1), (2, 3), (3, 3)] {
         let (mut net, members) = with_unsaved_writes(nodes, seed);
@@ -143,6 +145,7 @@ fn fill(net: &mut Net, nodes: &[NodeIndex]) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn saved_keys_stay_readable_in_whatever_order_the_disks_fill() {
     for (seed, first) in [(1, 1), (2, 1), (3, 2), (4, 2)] {
         let (mut net, members) = ring(3, seed, &ChordConfig::default());
@@ -158,6 +161,7 @@ fn saved_keys_stay_readable_in_whatever_order_the_disks_fill() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_with_full_disks_know_that_they_are_replaced() {
     for seed in 1..4 {
         let (mut net, members) = ring(3, seed, &ChordConfig::default());
@@ -177,6 +181,7 @@ fn members_with_full_disks_know_that_they_are_replaced() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_recovery_gives_up_no_member_that_runs_with_a_full_disk() {
     let config =
         ChordConfig { partition: rs2p_chord::Partition::Consistency, ..ChordConfig::default() };

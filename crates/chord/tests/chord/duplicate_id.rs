@@ -7,6 +7,7 @@ use rs2p_simnet::Crash;
 use crate::chord::network::{Net, SECOND};
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_that_is_refused_for_its_id_answers_nothing_until_the_other_one_has_stopped() {
     let mut net = Net::settled(4, 1, &ChordConfig::default());
     net.fill(20);

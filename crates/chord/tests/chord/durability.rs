@@ -28,6 +28,7 @@ fn restart(net: &mut Net, node: NodeIndex, pause: Duration, keeps: bool) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_rolling_restart_loses_nothing() {
     for seed in 0..3 {
         let mut net = Net::settled(7, seed, &config());
@@ -45,6 +46,7 @@ fn in_ring(net: &Net, node: NodeIndex) -> bool {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_leave_one_after_the_other_and_the_last_but_one_loses_nothing() {
     for seed in 0..4 {
         let mut net = Net::settled(7, seed, &both_modes()[seed as usize % 2]);
@@ -97,6 +99,7 @@ fn calls_to_leave_and_to_join_that_cross_all_end() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_that_left_can_join_again() {
     let mut net = Net::settled(6, 5, &config());
     net.fill(40);
@@ -113,6 +116,7 @@ fn a_node_that_left_can_join_again() {
 
 /// The disk of a node was lost, but not its name.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_owner_that_has_lost_everything_is_filled() {
     let mut net = Net::settled(6, 7, &config());
     net.fill(50);
@@ -129,6 +133,7 @@ fn an_owner_that_has_lost_everything_is_filled() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_paused_replica_receives_the_writes_that_it_missed() {
     let mut net = Net::settled(5, 8, &config());
     net.fill(20);
@@ -154,6 +159,7 @@ fn a_paused_replica_receives_the_writes_that_it_missed() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn writes_survive_owners_that_fail_meanwhile() {
     for seed in 0..4 {
         let mut net = Net::settled(14, 20 + seed, &config());
@@ -180,6 +186,7 @@ fn writes_survive_owners_that_fail_meanwhile() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn tombstones_expire_and_their_keys_stay_deleted() {
     let age = std::time::Duration::from_secs(100);
     let config = ChordConfig { tombstone_age: age, ..config() };
@@ -220,6 +227,7 @@ fn ring_of(net: &mut Net, nodes: usize) -> Vec<NodeIndex> {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn rings_that_meet_become_one_and_all_that_both_had_is_readable() {
     for (seed, sizes) in [(1, (5, 5)), (2, (1, 5)), (3, (5, 1)), (4, (1, 1)), (5, (5, 5))] {
         let mut net = Net::new(seed);
@@ -252,6 +260,7 @@ fn rings_that_meet_become_one_and_all_that_both_had_is_readable() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_record_lies_with_its_owner_and_those_before_it() {
     let mut net = Net::settled(9, 10, &config());
     net.fill(40);
@@ -280,6 +289,7 @@ fn every_record_lies_with_its_owner_and_those_before_it() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_third_of_the_nodes_dies_and_every_key_is_still_there() {
     let mut net = Net::settled(30, 3, &ChordConfig::default());
     let members = net.members();
@@ -306,6 +316,7 @@ fn a_third_of_the_nodes_dies_and_every_key_is_still_there() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn mirrors_restore_a_range_that_has_lost_all_replicas() {
     for seed in 0..3 {
         let mut net = Net::settled(16, seed, &config());
@@ -321,6 +332,7 @@ fn mirrors_restore_a_range_that_has_lost_all_replicas() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn writes_have_three_replicas_soon_after_all_links_were_reset() {
     for seed in 0..4 {
         let mut net = Net::settled(12, seed, &both_modes()[seed as usize % 2]);
@@ -346,6 +358,7 @@ fn writes_have_three_replicas_soon_after_all_links_were_reset() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_lone_node_that_leaves_as_it_meets_a_ring_hands_over_its_records() {
     for seed in 0..60_u32 {
         let mut net = Net::new(seed.into());

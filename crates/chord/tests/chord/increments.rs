@@ -96,6 +96,7 @@ fn a_repeated_attempt_counts_once_also_after_a_restart() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn concurrent_increments_each_get_a_sum_of_their_own() {
     for config in both_modes() {
         let mut net = Net::settled(6, 1, &config);

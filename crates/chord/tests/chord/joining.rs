@@ -8,6 +8,7 @@ use rs2p_wire::Value;
 use crate::chord::network::{Net, SECOND, both_modes};
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn twenty_nodes_form_one_ring_and_find_all_keys() {
     let mut net = Net::settled(20, 1, &ChordConfig::default());
     let members = net.members();
@@ -24,6 +25,7 @@ fn twenty_nodes_form_one_ring_and_find_all_keys() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_range_stays_readable_while_a_joining_node_fetches_it() {
     for seed in 0..4 {
         let network = Network { bandwidth: Some(1 << 20), ..Network::default() };
@@ -66,6 +68,7 @@ fn a_joining_node_reports_the_ring_and_then_its_lease() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn nodes_that_joined_together_read_their_writes_at_once() {
     for seed in 60..100 {
         let mut net = Net::new(seed);
@@ -88,6 +91,7 @@ fn nodes_that_joined_together_read_their_writes_at_once() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn writes_that_come_while_a_node_joins_are_all_read_from_everywhere() {
     for seed in 0..5 {
         let config = ChordConfig::default();
@@ -131,6 +135,7 @@ fn a_node_without_an_address_stays_a_client() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn all_reads_are_current_while_many_nodes_join_at_once() {
     for (seed, (members, more)) in (0..).zip([(1, 1), (1, 4), (3, 3), (5, 5), (5, 20), (16, 32)]) {
         for config in both_modes() {
@@ -192,6 +197,7 @@ fn the_option_creates_overrides_the_seeds() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn records_that_move_over_a_slow_link_do_not_congest_it() {
     for seed in 0..3 {
         let network = Network { bandwidth: Some(50_000), ..Network::default() };

@@ -138,6 +138,7 @@ fn an_owner_fills_a_replica_to_twice_its_limit_at_most() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_owner_is_not_ready_while_too_much_waits_for_its_replicas() {
     let (mut bench, [replica]) = Bench::in_ring(ChordConfig::default(), [99]);
     let client = bench.client(50);
@@ -151,6 +152,7 @@ fn an_owner_is_not_ready_while_too_much_waits_for_its_replicas() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn replies_that_wait_for_the_disk_are_limited() {
     let mut bench = Bench::new(ChordConfig::default());
     bench.call(|chord, _| chord.acknowledge_saved());
@@ -238,6 +240,7 @@ fn lost_ranges_are_relayed_together_and_limited() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn extreme_options_neither_spin_nor_overflow() {
     for (span, count) in [(Duration::ZERO, 0), (Duration::MAX, usize::MAX)] {
         let mut bench = Bench::new(ChordConfig {
@@ -260,6 +263,7 @@ fn extreme_options_neither_spin_nor_overflow() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn links_of_distant_members_leave_room_for_neighbours() {
     let (mut bench, neighbours) = Bench::in_ring(ChordConfig::default(), [98, 99]);
     let client = bench.client(50);

@@ -35,6 +35,7 @@ fn longest_write(net: &mut Net, writer: NodeIndex) -> Duration {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_on_a_thin_line_withdraws_until_it_is_repaired() {
     for (config, nodes) in both_modes().into_iter().flat_map(|it| [(it.clone(), 3), (it, 5)]) {
         let mut control = local_ring(nodes, &config);
@@ -96,6 +97,7 @@ fn lose_two_replicas() -> (Net, NodeIndex, NodeIndex) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_heir_keeps_its_own_range_if_the_disk_of_its_only_other_voter_fails() {
     let (mut net, owner, heir) = lose_two_replicas();
     net.run_for(5 * SECOND);
@@ -111,6 +113,7 @@ fn an_heir_keeps_its_own_range_if_the_disk_of_its_only_other_voter_fails() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_has_withdrawn_votes_if_its_heir_has_no_other_quorum() {
     let (mut net, owner, heir) = lose_two_replicas();
     net.run_for(40 * SECOND);
@@ -119,6 +122,7 @@ fn a_member_that_has_withdrawn_votes_if_its_heir_has_no_other_quorum() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn no_line_counts_as_bad_if_all_are_thin() {
     for config in both_modes() {
         let mut net = local_ring(3, &config);

@@ -85,6 +85,7 @@ fn change(
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn waiters_get_the_lock_in_turn_and_without_polling() {
     for config in both_modes() {
         let mut net = Net::settled(4, 1, &config);
@@ -127,6 +128,7 @@ fn a_request_gives_up_after_its_wait_and_leaves_the_queue() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_holder_that_is_cut_off_loses_the_lock_before_another_gets_it() {
     // The holder is the owner of the lock, one of its replicas, or neither.
     for (seed, place) in [(3, 0), (4, 1), (5, 4)] {
@@ -178,6 +180,7 @@ fn a_new_owner_frees_the_lock_of_a_dead_holder_unasked() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_holder_keeps_its_lock_while_mirrors_restore_its_record() {
     for seed in 0..2 {
         let mut net = Net::settled(12, seed, &both_modes()[0]);
@@ -254,6 +257,7 @@ fn a_lock_is_independent_of_its_key_and_is_not_listed() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn waiters_are_limited_at_the_owner_and_at_their_node() {
     let (mut net, ring) = ring(1, 12);
     let requests = Vec::from_iter((0..4_096).map(|_| lock(&mut net, ring[0], None)));
@@ -278,6 +282,7 @@ fn a_lease_that_is_shorter_than_the_round_trips_is_an_error() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_token_outlives_the_member_that_has_requested_its_lock() {
     // That member is also the owner of the lock, or only one of its replicas.
     for (config, place) in both_modes().into_iter().flat_map(|it| [(it.clone(), 0), (it, 1)]) {

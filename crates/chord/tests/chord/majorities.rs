@@ -93,6 +93,7 @@ fn reads_write_nothing_after_a_rolling_restart() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_value_that_was_read_stays_although_a_missing_replica_has_a_later_incomplete_write() {
     for seed in 0..4 {
         let (mut net, [first, second, third]) = three(seed);
@@ -117,6 +118,7 @@ fn a_value_that_was_read_stays_although_a_missing_replica_has_a_later_incomplete
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn any_majority_serves_after_a_power_cut() {
     for (seed, (nodes, missing)) in (0..).zip([(3, 0), (3, 1), (3, 2), (5, 0), (5, 1), (8, 2)]) {
         let (mut net, mut ring) = ring(nodes, seed, Network::default(), &consistency());
@@ -135,6 +137,7 @@ fn any_majority_serves_after_a_power_cut() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_replica_that_was_down_makes_a_majority_with_either_other_one() {
     for (seed, (first, second)) in (0..).zip([(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)]) {
         let (mut net, ring) = three(seed);
@@ -205,6 +208,7 @@ fn restart_from_old_disk(seed: u64, restored: bool, is_second_up: bool) -> (Net,
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_old_disk_does_no_harm_while_the_other_replicas_run() {
     for seed in 0..6 {
         let (mut net, ring) = restart_from_old_disk(seed, false, true);
@@ -213,6 +217,7 @@ fn an_old_disk_does_no_harm_while_the_other_replicas_run() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_disk_that_is_declared_old_completes_no_majority_even_after_another_restart() {
     for seed in 0..3 {
         let (mut net, ring @ [old, current, _]) = restart_from_old_disk(seed, true, false);
@@ -308,6 +313,7 @@ fn recover(net: &mut Net, node: NodeIndex) -> (u64, u64) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_operator_recovers_a_lone_survivor_whether_or_not_it_has_restarted() {
     for (seed, restarts) in (0..).zip([false, true]) {
         let (mut net, ring @ [last, ..]) = three(seed);
@@ -333,6 +339,7 @@ fn an_operator_recovers_a_lone_survivor_whether_or_not_it_has_restarted() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn one_command_recovers_all_ranges() {
     for seed in 0..4 {
         let (mut net, ring) = ring(6, seed, Network::default(), &consistency());
@@ -431,6 +438,7 @@ fn run(seed: u64) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn no_order_of_failures_loses_a_write_or_blocks_a_range_for_good() {
     (0..6).for_each(run);
 }

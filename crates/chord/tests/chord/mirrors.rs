@@ -94,6 +94,7 @@ fn filled_without_mirrors(seed: u64) -> Net {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_option_turns_mirrors_off_until_the_members_restart_without_it() {
     for seed in 0..12 {
         let mut net = filled_without_mirrors(seed);
@@ -103,6 +104,7 @@ fn an_option_turns_mirrors_off_until_the_members_restart_without_it() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_that_turn_mirrors_on_one_after_the_other_write_all_of_them() {
     for seed in 0..4 {
         let mut net = filled_without_mirrors(seed);
@@ -120,6 +122,7 @@ fn members_that_turn_mirrors_on_one_after_the_other_write_all_of_them() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_mirror_is_one_copy_that_follows_its_range() {
     let config = ChordConfig::default();
     let (mut net, ring) = filled(3, &config);
@@ -135,6 +138,7 @@ fn a_mirror_is_one_copy_that_follows_its_range() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_mirror_is_written_again_after_its_holder_has_failed() {
     let config = ChordConfig::default();
     let (mut net, ring) = filled(4, &config);
@@ -154,6 +158,7 @@ fn a_mirror_is_written_again_after_its_holder_has_failed() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn earlier_keys_have_all_copies_while_the_network_has_legacy_peers() {
     for (config, mirrors) in both_modes().into_iter().zip([1, 0]) {
         let (mut net, ring) = filled(5, &config);
@@ -171,6 +176,7 @@ fn earlier_keys_have_all_copies_while_the_network_has_legacy_peers() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_drop_the_copies_in_their_stores_that_serve_nothing() {
     for (config, mirrors) in both_modes().into_iter().zip([1, 0]) {
         let (mut net, ring) = filled(6, &config);

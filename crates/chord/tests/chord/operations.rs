@@ -27,6 +27,7 @@ fn every_node_reads_a_write_at_once() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn concurrent_writes_leave_the_same_record_in_all_slots() {
     for seed in 0..5 {
         let mut net = Net::settled(8, seed, &ChordConfig::default());
@@ -54,6 +55,7 @@ fn concurrent_writes_leave_the_same_record_in_all_slots() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn concurrent_deltas_are_all_merged() {
     for seed in 0..5 {
         let mut net = Net::settled(8, seed, &ChordConfig::default());
@@ -95,6 +97,7 @@ fn pop_returns_the_value_and_deletes_it() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_write_during_a_pop_is_popped_or_stays() {
     let mut stayed = 0;
     for seed in 0..20_u32 {
@@ -164,6 +167,7 @@ fn operations_report_that_no_member_is_reachable() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_listing_contains_each_key_once() {
     let config = ChordConfig::default();
     for members in [1, 2, 7] {
@@ -222,6 +226,7 @@ fn compare_and_set_needs_the_current_value() {
 
 /// The owner fails at another moment of the operations in each run.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn one_of_concurrent_swaps_or_pops_succeeds_even_if_the_owner_fails() {
     for config in both_modes() {
         for seed in 0..16_u32 {
@@ -287,6 +292,7 @@ fn writes_of_one_node_take_effect_in_order_and_once_while_links_break() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn more_nodes_than_a_record_remembers_can_write_it_at_once() {
     let mut net = Net::settled(30, 20, &ChordConfig::default());
     let ring = net.ring();
@@ -302,6 +308,7 @@ fn more_nodes_than_a_record_remembers_can_write_it_at_once() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn writes_and_deletions_are_visible_at_once() {
     let mut net = Net::settled(8, 2, &ChordConfig::default());
     let members = net.members();

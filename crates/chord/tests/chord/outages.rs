@@ -48,6 +48,7 @@ fn longest_write(net: &mut Net, writer: NodeIndex) -> Duration {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_heir_serves_its_own_range_while_the_inherited_one_needs_a_slow_disk() {
     let (mut net, ring, _) = ring(5, 3);
     net.disks.get_mut(&ring[1]).unwrap().write_delay = 4 * SECOND;
@@ -59,6 +60,7 @@ fn an_heir_serves_its_own_range_while_the_inherited_one_needs_a_slow_disk() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_heir_whose_replies_wait_a_second_for_its_disk_makes_way_instead_of_claiming() {
     let (mut net, ring, _) = ring(5, 5);
     net.disks.get_mut(&ring[1]).unwrap().write_delay = SECOND * 11 / 10;
@@ -69,6 +71,7 @@ fn an_heir_whose_replies_wait_a_second_for_its_disk_makes_way_instead_of_claimin
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_heir_serves_between_its_attempts_with_a_voter_that_reports_but_promises_too_late() {
     for (tenths, restarts) in [12, 16, 20, 28].into_iter().flat_map(|it| [(it, false), (it, true)])
     {
@@ -114,6 +117,7 @@ fn an_heir_serves_its_own_range_while_a_voter_of_the_inherited_one_answers_only_
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_claim_does_not_wait_for_a_voter_that_has_restarted_since_its_report() {
     for step in 0..12 {
         let (mut net, ring, config) = ring(3, 3);
@@ -197,6 +201,7 @@ fn a_restarted_owner_waits_only_once_for_a_replica_that_it_cannot_dial() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_owner_makes_way_if_its_majority_includes_a_replica_that_has_restarted() {
     let (mut net, ring, config) = ring(5, 5);
     let _cut = net.sim.partition_between(&ring[..1], &ring[2..4]);
@@ -208,6 +213,7 @@ fn an_owner_makes_way_if_its_majority_includes_a_replica_that_has_restarted() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_lease_that_took_long_serves_before_its_replicas_change_again() {
     let (mut net, ring, _) = ring(7, 5);
     net.disks.get_mut(&ring[1]).unwrap().write_delay = SECOND * 3 / 5;
@@ -360,6 +366,7 @@ fn an_owner_that_hears_nobody_does_not_prolong_the_wait_for_its_lease() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_has_made_way_returns_although_it_has_granted_a_claim_that_fails() {
     for tenths in [26, 30, 34] {
         let (mut net, ring, _) = ring(9, 3);
@@ -376,6 +383,7 @@ fn a_member_that_has_made_way_returns_although_it_has_granted_a_claim_that_fails
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_keeps_restarting_leaves_its_range_to_its_heir_until_a_run_lasts() {
     for config in both_modes() {
         let (mut net, _) = disks::ring(3, 1, &config);
@@ -393,6 +401,7 @@ fn a_member_that_keeps_restarting_leaves_its_range_to_its_heir_until_a_run_lasts
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_takeover_needs_no_more_round_trips_with_more_voters() {
     let times = [4, 7].map(|replicas| {
         let latency = Latency::uniform(SECOND / 20, SECOND / 20);
@@ -425,6 +434,7 @@ fn a_restarted_owner_that_has_waited_for_a_dial_counts_its_own_disk_at_once() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_owner_that_restarts_behind_a_cut_makes_way_before_its_dials_have_failed() {
     let (mut net, ring, config) = ring(7, 5);
     let _cut = net.sim.partition_between(&ring[..1], &ring[2..5]);
@@ -436,6 +446,7 @@ fn an_owner_that_restarts_behind_a_cut_makes_way_before_its_dials_have_failed() 
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_without_a_lease_asks_a_withdrawn_replica_for_its_vote_at_once() {
     let (mut net, ring, config) = ring(7, 3);
     net.disks.get_mut(&ring[2]).unwrap().write_delay = SECOND * 11 / 10;

@@ -38,6 +38,7 @@ fn after_absence(nodes: usize, config: &ChordConfig) -> (Net, NodeIndex) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn with_consistency_an_outdated_copy_is_dropped() {
     for nodes in [3, 4, 6] {
         let (mut net, _) = after_absence(nodes, &both_modes()[1]);
@@ -53,6 +54,7 @@ fn with_consistency_an_outdated_copy_is_dropped() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn with_availability_it_is_withheld_until_an_operator_decides() {
     let config = ChordConfig { partition: Partition::Availability, ..ChordConfig::default() };
     for (nodes, offers) in [(2, true), (3, true), (3, false)] {
@@ -100,6 +102,7 @@ fn a_purge_takes_no_range_out_of_service_while_its_writes_are_slow() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn memory_follows_the_live_keys_after_ten_times_the_limit_of_short_lived_ones() {
     for config in both_modes() {
         let mut net = Net::settled(3, 1, &ChordConfig { max_records: 200, ..config });

@@ -56,6 +56,7 @@ fn saved_bytes(net: &Net, node: NodeIndex) -> usize {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn values_on_disk_survive_joins_a_crash_a_leave_and_a_restart_of_all() {
     for config in both_modes() {
         let (mut net, members) = ring(2, &config);
@@ -254,6 +255,7 @@ fn join_at_offered_place(net: &mut Net, config: &ChordConfig, first: NodeIndex) 
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_fullest_of_8_or_16_members_stores_at_most_half_more_than_the_mean() {
     for (seed, config) in (0..).zip(both_modes()) {
         let mut net = Net::new(seed);

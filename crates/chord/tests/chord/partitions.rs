@@ -12,6 +12,7 @@ fn consistency() -> ChordConfig {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn with_availability_both_sides_write_and_the_later_write_wins() {
     for (seed, (members, cut_off)) in (0..).zip([(2, 1), (3, 1), (5, 2), (8, 4)]) {
         let mut net = Net::settled(members, seed, &ChordConfig::default());
@@ -42,6 +43,7 @@ fn with_availability_both_sides_write_and_the_later_write_wins() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn with_consistency_only_the_side_with_most_replicas_serves_a_key() {
     for (seed, (members, cut_off)) in
         (0..).zip([(3, 1), (3, 2), (5, 1), (5, 2), (8, 1), (8, 4)].repeat(3))
@@ -93,6 +95,7 @@ fn with_consistency_a_replica_whose_disk_may_be_old_does_not_complete_a_majority
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_key_that_was_deleted_while_its_owner_was_cut_off_stays_out_of_listings() {
     for config in both_modes() {
         let mut net = Net::settled(5, 3, &config);
@@ -125,6 +128,7 @@ fn with_consistency_a_replica_that_restarts_as_a_client_stays_in_its_groups() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_single_replica_receives_what_was_written_while_it_was_paused() {
     for (seed, nodes) in (0..).zip([2, 2, 3, 5]) {
         let mut net =
@@ -161,6 +165,7 @@ fn after_forced_claim(nodes: usize, paused: usize, seed: u64, pause: u32) -> (Ne
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_single_replica_claims_its_range_back_after_a_forced_claim() {
     for (seed, (nodes, paused)) in (0..12).zip([(2, 1), (3, 1), (5, 2), (8, 3)].into_iter().cycle())
     {
@@ -177,6 +182,7 @@ fn a_single_replica_claims_its_range_back_after_a_forced_claim() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_single_replica_hands_over_its_records_after_a_forced_claim() {
     for (seed, (nodes, paused)) in (0..9).zip([(2, 1), (3, 1), (5, 2)].into_iter().cycle()) {
         for wait in [0, 1, 90] {
@@ -191,6 +197,7 @@ fn a_single_replica_hands_over_its_records_after_a_forced_claim() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_range_gets_one_group_again_after_a_partition() {
     for (seed, nodes) in (0..).zip([8, 12, 48]) {
         let mut net = Net::settled(nodes, seed, &ChordConfig::default());
@@ -212,6 +219,7 @@ fn every_range_gets_one_group_again_after_a_partition() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_return_of_an_isolated_member_causes_claims_only_near_it() {
     let mut net = Net::settled(16, 1, &ChordConfig::default());
     let ring = net.ring();
@@ -230,6 +238,7 @@ fn the_return_of_an_isolated_member_causes_claims_only_near_it() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn replicas_that_return_during_a_forced_claim_are_asked_before_the_range_is_served() {
     for seed in 0..3 {
         let config = ChordConfig::default();

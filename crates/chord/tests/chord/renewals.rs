@@ -170,6 +170,7 @@ fn watches_report_the_beginning_and_the_end_of_an_ephemeral_key_but_no_renewal()
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_ephemeral_key_outlives_its_owner_and_ends_with_its_holder() {
     for config in both_modes() {
         let (mut net, ring) = ring(5, &config);

@@ -89,6 +89,7 @@ fn a_receiver_reports_the_progress_of_large_messages() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn large_values_cross_slow_links_once() {
     for config in both_modes() {
         let config = ChordConfig { timeout: 3 * SECOND, ..config };
@@ -120,6 +121,7 @@ fn large_values_cross_slow_links_once() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_repeated_merge_returns_its_first_result_or_none() {
     let (mut bench, client) = Bench::with_client(ChordConfig::default());
     let merge = |writer, name| write("key", writer, 1, list![2, encoded(map(name, 1))]);

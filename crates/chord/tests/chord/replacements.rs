@@ -81,6 +81,7 @@ fn id(place: u8) -> NodeId {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_joining_member_gets_all_keys_although_its_source_hands_them_off_meanwhile() {
     for (config, leaves) in
         both_modes().into_iter().flat_map(|it| [(it.clone(), false), (it, true)])
@@ -158,6 +159,7 @@ fn replace_all_members(seed: u64) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn replacing_every_member_in_turn_loses_nothing() {
     (0..2).for_each(replace_all_members);
 }
@@ -182,6 +184,7 @@ fn the_last_member_serves_again_after_its_unjoin_has_failed() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn new_members_without_room_do_not_keep_the_only_replica_from_serving() {
     for (config, joiners) in both_modes().into_iter().flat_map(|it| [(it.clone(), 1), (it, 3)]) {
         let (mut net, members) = disks::ring(1, 1, &config);

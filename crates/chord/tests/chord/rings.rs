@@ -52,6 +52,7 @@ fn assert_one_ring(net: &mut Net) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn nodes_that_start_together_create_exactly_one_ring() {
     let lists: [&[&[u32]]; 5] = [
         &[&[0, 1, 2][..]; 5],
@@ -85,6 +86,7 @@ fn a_minority_of_the_seeds_creates_no_ring() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_without_seeds_and_disk_finds_its_ring_even_after_the_others_have_restarted() {
     for (seed, crash) in [(1, Crash::Process), (2, Crash::Host)] {
         // No member names it as a seed.
@@ -164,6 +166,7 @@ fn only_available_rings_merge() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_later_write_wins_between_rings_that_began_separately() {
     for (seed, sizes) in (0..).zip([[1, 1], [3, 1], [2, 2], [3, 5]]) {
         let (mut net, config) = (Net::new(seed), ChordConfig::default());

@@ -72,6 +72,7 @@ fn a_round_is_sent_again_only_after_a_poll_has_shown_that_it_was_dropped() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_replica_that_has_missed_more_than_the_backlog_is_brought_back_by_a_claim() {
     for (count, is_claimed) in [(10, false), (20, true)] {
         let (mut bench, [fast, silent]) = owner(ChordConfig::default());

@@ -114,12 +114,14 @@ fn run(seed: u64) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn reads_return_the_last_write_after_any_sequence_of_changes() {
     // In the single seeds, only a leaving owner knew its group.
     (0..20).chain([144, 291, 298, 330, 434]).for_each(run);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_leave_and_join_without_losses_after_a_partition() {
     // In the single seeds, a joining node obtained its range from an orphaned group.
     (24..36).chain([211, 322, 391, 394]).for_each(replace_one_side);

@@ -13,6 +13,7 @@ use crate::chord::network::{Net, SECOND, both_modes};
 use crate::chord::outages::time_until;
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_with_a_full_disk_leaves_its_range_to_the_others_until_it_has_room() {
     for (config, nodes) in both_modes().into_iter().flat_map(|it| [(it.clone(), 3), (it, 5)]) {
         let (mut net, members) = ring(nodes, 1, &config);
@@ -69,6 +70,7 @@ fn a_voter_asks_a_member_within_a_claimed_range_whether_it_still_is_one() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_only_a_bridge_connects_with_its_replicas_withdraws() {
     for config in both_modes() {
         let mut net = Net::settled(5, 2, &config);
@@ -90,6 +92,7 @@ fn a_member_that_only_a_bridge_connects_with_its_replicas_withdraws() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn no_range_has_fewer_copies_because_members_that_are_only_cut_off_have_withdrawn() {
     for config in both_modes() {
         let mut net = Net::settled(5, 2, &ChordConfig { replicas: 4, ..config });
@@ -116,6 +119,7 @@ fn a_member_that_is_cut_off_counts_itself_among_the_replicas_of_its_heir() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_heir_serves_a_new_lease_for_the_waiting_clients_and_then_makes_way_at_once() {
     let mut net = Net::settled(7, 2, &ChordConfig { replicas: 4, ..both_modes()[1].clone() });
     let ring = net.ring();
@@ -141,6 +145,7 @@ fn an_heir_serves_a_new_lease_for_the_waiting_clients_and_then_makes_way_at_once
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_has_made_way_returns_if_its_heir_cannot_serve_either() {
     let mut net = Net::settled(9, 2, &both_modes()[1]);
     let ring = net.ring_from("key");
@@ -159,6 +164,7 @@ fn a_member_that_has_made_way_returns_if_its_heir_cannot_serve_either() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_has_made_way_in_the_middle_of_a_claim_returns_too() {
     let (mut net, _) = ring(9, 2, &both_modes()[1]);
     let ring = net.ring_from("key");
@@ -178,6 +184,7 @@ fn a_member_that_has_made_way_in_the_middle_of_a_claim_returns_too() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_was_cut_off_serves_nothing_outdated_while_only_its_successor_is_back() {
     for seed in 1..6 {
         let mut net = Net::settled(5, seed, &ChordConfig::default());
@@ -200,6 +207,7 @@ fn a_member_that_was_cut_off_serves_nothing_outdated_while_only_its_successor_is
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_returns_on_a_slow_line_serves_nothing_outdated() {
     let lines = [500, 2_000, 8_000].map(Effect::Bandwidth).into_iter();
     let lines = lines.chain([2, 5, 10].map(|it| Effect::Delay(it * SECOND / 4)));
@@ -237,6 +245,7 @@ fn one_failing_disk_fails_no_write_while_another_replica_is_late() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_at_twice_its_limit_returns_when_the_keys_are_deleted() {
     // In the last case, the others have purged the tombstones. Mirrors that have missed them would stay.
     let cases = [(false, 3_600), (true, 3_600), (true, 5)];
@@ -284,6 +293,7 @@ fn one_full_replica_has_no_veto() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_lock_of_a_dead_holder_ends_although_a_member_keeps_restarting() {
     // The owner of the lock, and its predecessor.
     for position in [0, 3] {
@@ -318,6 +328,7 @@ fn block(net: &mut Net, from: &[NodeIndex], to: &[NodeIndex]) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_sound_majority_serves_beside_a_failed_disk_and_a_member_that_hardly_hears_it() {
     for (config, deaf) in both_modes().into_iter().flat_map(|it| [(it.clone(), 1), (it, 4)]) {
         let (mut net, members) = ring(5, 1, &ChordConfig { replicas: 5, ..config });
@@ -363,6 +374,7 @@ fn a_write_that_has_waited_in_a_link_does_not_revive_a_key_whose_deletion_is_for
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn neither_does_one_that_arrives_seconds_after_the_first_message_of_that_link() {
     repeat_a_forgotten_write_behind(400);
 }
@@ -391,6 +403,7 @@ fn repeat_a_forgotten_write_behind(reads: usize) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_with_a_full_disk_stays_away_while_other_voters_have_only_made_way() {
     let mut made_way = 0;
     for place in 1..5 {

@@ -123,6 +123,7 @@ fn read(key: &str, answers: [Value; 5]) -> Result<Option<Value>, ReadError> {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn one_honest_slot_outweighs_four_that_lie() {
     let key = key("name");
     let latest = sign(AUTHOR, &key, 5, "five");

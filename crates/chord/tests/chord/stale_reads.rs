@@ -6,6 +6,7 @@ use rs2p_simnet::{Crash, NodeIndex};
 use crate::chord::network::{Net, SECOND, both_modes};
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn after_a_pause() {
     in_small_rings(|net, _, owner, other| {
         net.sim.pause(owner);
@@ -17,6 +18,7 @@ fn after_a_pause() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn after_a_restart_from_an_old_disk() {
     in_small_rings(|net, config, owner, other| {
         let disk = net.snapshot(owner);
@@ -33,6 +35,7 @@ fn after_a_restart_from_an_old_disk() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn while_two_neighbours_cannot_reach_each_other() {
     in_small_rings(|net, _, owner, predecessor| {
         let cut = net.sim.partition_between(&[owner], &[predecessor]);

@@ -42,6 +42,7 @@ fn time_to_write(net: &mut Net, node: NodeIndex) -> Duration {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_takeover_neither_lists_nor_copies_the_range_before_it_serves() {
     for (seed, nodes) in (0..).zip([3, 5]) {
         let (mut net, ring) = slow_ring(nodes, seed, &consistency());
@@ -57,6 +58,7 @@ fn a_takeover_neither_lists_nor_copies_the_range_before_it_serves() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_heir_of_a_member_that_has_withdrawn_serves_before_it_copies_the_range() {
     let (mut net, ring) = slow_ring(6, 1, &ChordConfig { replicas: 5, ..consistency() });
     // The owner still votes for its heir.
@@ -67,6 +69,7 @@ fn the_heir_of_a_member_that_has_withdrawn_serves_before_it_copies_the_range() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn any_member_has_a_reply_within_two_seconds_of_a_freeze_or_a_crash() {
     let cases = [(3, 1), (3, 2), (5, 1), (5, 3), (5, 4), (8, 5)];
     for config in both_modes() {
@@ -93,6 +96,7 @@ fn any_member_has_a_reply_within_two_seconds_of_a_freeze_or_a_crash() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_takeover_outlasts_the_lease_of_the_owner_even_if_clocks_jump() {
     for seed in 0..6 {
         let (mut net, ring) = ring(3, seed, local(), &ChordConfig::default());
@@ -111,6 +115,7 @@ fn a_takeover_outlasts_the_lease_of_the_owner_even_if_clocks_jump() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_heir_serves_its_own_range_while_the_lease_of_the_failed_owner_expires() {
     for (seed, nodes) in (0..).zip([3, 4, 5]) {
         let (mut net, ring) = ring(nodes, seed, local(), &ChordConfig::default());
@@ -172,6 +177,7 @@ fn nor_for_one_that_a_claim_of_its_owner_has_ended() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_owner_that_crashes_whenever_it_has_a_lease_delays_writes_only_briefly() {
     for config in both_modes() {
         let (mut net, ring) = ring(4, 1, local(), &config);
@@ -226,6 +232,7 @@ fn a_predecessor_serves_the_range_of_a_new_member_that_waits_for_a_dial() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_heir_with_a_slow_disk_leaves_both_ranges_to_the_next_one() {
     for config in both_modes() {
         let (mut net, ring) = ring(6, 1, local(), &ChordConfig { replicas: 5, ..config });
@@ -269,6 +276,7 @@ fn a_forced_takeover_waits_for_no_lease_that_has_expired() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_suspects_a_peer_that_does_not_hear_it_although_that_peer_pings_it() {
     for seed in 0..4 {
         let (mut net, ring) = ring(4, seed, local(), &consistency());
@@ -281,6 +289,7 @@ fn a_node_suspects_a_peer_that_does_not_hear_it_although_that_peer_pings_it() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_takeover_finds_the_writes_that_only_one_survivor_has() {
     for (seed, (nodes, cut_off)) in (0..).zip([(3, 1), (3, 2), (5, 1), (5, 2)].repeat(2)) {
         let (mut net, ring) = ring(nodes, seed, Network::default(), &consistency());

@@ -213,6 +213,7 @@ fn a_new_owner_repeats_no_value_and_no_key() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn subscribers_end_with_the_last_values_while_members_join_fail_restart_and_leave() {
     for (seed, config) in (10..).zip(&both_modes()) {
         let mut net = Net::settled(5, seed, config);
@@ -267,6 +268,7 @@ fn subscribers_end_with_the_last_values_while_members_join_fail_restart_and_leav
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_slow_reader_delays_no_write_and_gets_the_last_values() {
     let config = ChordConfig::default();
     let mut net = Net::settled(1, 5, &config);
@@ -338,6 +340,7 @@ fn a_subscription_with_too_many_keys_ends_and_reports_that() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_owner_holds_a_limited_number_of_requests_and_still_serves_all_watches() {
     let config = ChordConfig::default();
     let mut net = Net::settled(1, 8, &config);
@@ -383,6 +386,7 @@ fn sets_of_one_key_share_rounds_and_each_has_its_version_and_its_event() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_watch_reports_a_write_only_when_a_disk_has_it() {
     let (mut net, members) = crate::chord::disks::ring(3, 1, &ChordConfig::default());
     net.set(members[0], "key", 1).unwrap();

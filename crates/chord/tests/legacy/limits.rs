@@ -7,6 +7,7 @@ use rs2p_wire::{SubFlag, Value};
 use crate::legacy::bench::{Bench, Kind, Tables, id, key_with, notify};
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn requests_of_legacy_peers_are_limited_by_number_and_bytes() {
     // The encoding of the large value has 1 MiB.
     let large = Value::Map(vec![(1.into(), Value::Binary(vec![0; (1 << 20) - 7]))]);
@@ -23,6 +24,7 @@ fn requests_of_legacy_peers_are_limited_by_number_and_bytes() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn answers_to_py2p_are_delayed_up_to_a_limit() {
     for (kind, delayed) in [(Kind::Py2p, 1_024), (Kind::Js2p, 0)] {
         let mut bench = Bench::member();
@@ -35,6 +37,7 @@ fn answers_to_py2p_are_delayed_up_to_a_limit() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn requests_beyond_those_that_may_wait_for_a_peer_succeed_later() {
     for (mut bench, limit) in [(Bench::member(), 1_024), (Bench::client(), 256)] {
         let key = key_with(5, true);
@@ -111,6 +114,7 @@ fn only_the_nearest_peers_receive_a_slot() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_slot_that_has_left_the_cache_gets_its_marker_again() {
     let mut bench = Bench::member();
     let peer = bench.connect(id(101), Kind::Py2p, Tables::new());

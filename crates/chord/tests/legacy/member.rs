@@ -19,6 +19,7 @@ fn a_write_costs_a_peer_no_read_and_a_read_costs_one_message() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn writes_and_deletions_of_both_sides_arrive_however_the_tables_are_divided() {
     for kind in KINDS {
         let mut bench = Bench::member();
@@ -40,6 +41,7 @@ fn writes_and_deletions_of_both_sides_arrive_however_the_tables_are_divided() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_last_write_wins_even_if_the_one_before_was_never_read() {
     let mut bench = Bench::member();
     let peer = bench.storing(Kind::Py2p);
@@ -55,6 +57,7 @@ fn the_last_write_wins_even_if_the_one_before_was_never_read() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_peer_that_has_missed_a_write_does_not_undo_it() {
     for ((key, shared), is_deleted) in layouts().flat_map(|it| [(it.clone(), false), (it, true)]) {
         let mut bench = Bench::member();
@@ -189,6 +192,7 @@ fn a_value_that_legacy_peers_cannot_read_is_neither_undone_nor_handed_over() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_last_member_hands_over_more_than_fits_into_a_send_queue() {
     let (mut bench, large) = (Bench::member(), Value::Binary(vec![1; 1_000_000]));
     let keys = ["a", "b", "c", "d"];

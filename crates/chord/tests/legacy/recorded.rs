@@ -87,6 +87,7 @@ fn the_owner_is_the_node_that_legacy_peers_choose() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_stores_a_slot_on_the_peer_that_legacy_peers_choose() {
     for row in list(&vectors("chord_hashes.json")["routing"]) {
         if row["own_leeching"] == true {

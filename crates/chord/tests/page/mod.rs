@@ -98,6 +98,7 @@ fn kind(message: &Message) -> Option<(u64, u64)> {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_message_on_the_page_is_one_that_a_node_sends_and_none_is_left_out() {
     let sent = network::messages();
     let sent: Vec<_> = sent.iter().filter_map(|it| Some((kind(it)?, it))).collect();

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::node::{Node, output, reserved_address};
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn nodes_of_every_layer_find_their_own_kind_and_nobody_else() {
     let seed = Node::start_as("seed", &[]);
     for layer in ["mesh", "sync", "chord"] {

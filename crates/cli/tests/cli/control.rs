@@ -23,6 +23,7 @@ fn run(node: &Node, args: &[&str]) -> (Option<i32>, String, String) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_script_reads_and_writes_the_keys_of_a_running_node() {
     let node = Node::start_sync(&[]);
     let ok = |data: &str| (Some(0), data.to_owned(), String::new());
@@ -68,6 +69,7 @@ fn the_commands_of_the_prompt_are_subcommands() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn any_file_comes_back_byte_by_byte() {
     let node = Node::start_sync(&[]);
     let files = [&b"\xff\x00binary\n"[..], b"text\n", b"two\nlines\n", b"json:[1]\n", b"\n"];
@@ -131,6 +133,7 @@ fn of_several_nodes_a_name_chooses_one() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn identity_and_data_outlive_kill_9_without_any_option() {
     let keeper = Node::start(&[]);
     let mut one = keeper.start_beside(&["sync"]);
@@ -183,6 +186,7 @@ fn watch_prints_the_changes_of_keys_that_begin_so() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_lock_is_held_by_one_process_at_a_time_and_released_at_its_end() {
     let one = Node::start_sync(&[]);
     let mut two = Node::start_sync(&["--connect", &one.address]);
@@ -266,6 +270,7 @@ fn a_client_speaks_json_lines_over_the_socket() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn nodes_that_name_each_other_form_a_network_whoever_starts_first() {
     let ports = [(); 3].map(|()| reserved_address().to_string());
     for layer in ["mesh", "sync", "chord"] {

@@ -92,6 +92,7 @@ fn ring_survives(count: usize) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_printed_commands_work_while_a_third_of_the_ring_dies_and_returns() {
     ring_survives(4);
 }
@@ -117,6 +118,7 @@ fn the_dashboard_moves_to_a_node_that_runs() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn no_signal_leaves_a_process_or_a_file_behind() {
     use Signal::{SIGHUP, SIGINT, SIGKILL, SIGTERM};
     for (signal, status) in [(SIGINT, Some(130)), (SIGTERM, Some(0)), (SIGHUP, Some(0))] {

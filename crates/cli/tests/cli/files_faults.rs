@@ -13,6 +13,7 @@ use self::valve::Valve;
 use super::node::{Node, output, reserved_address};
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_file_arrives_whole_while_half_of_its_holders_are_killed() {
     let network = Network::new();
     let (mut sharer, valve) = network.node_behind_valve(&[]);
@@ -44,6 +45,7 @@ fn a_file_arrives_whole_while_half_of_its_holders_are_killed() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_fetch_that_was_killed_receives_only_what_is_missing() {
     let network = Network::new();
     let (mut sharer, valve) = network.node_behind_valve(&[]);
@@ -73,6 +75,7 @@ fn a_fetch_that_was_killed_receives_only_what_is_missing() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_without_the_link_receives_nothing_of_a_file() {
     let network = Network::new();
     let mut member = network.node(None, &[]);

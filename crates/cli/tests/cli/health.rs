@@ -26,6 +26,7 @@ fn with_state<'a>(listing: &'a Value, state: &str) -> Vec<&'a Value> {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_waits_for_the_node_that_it_names_and_the_first_one_for_nobody() {
     let check = |layer: &str| {
         let address = reserved_address().to_string();
@@ -91,6 +92,7 @@ fn a_member_with_other_settings_than_its_ring_is_refused() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_shows_a_ring_with_its_client_and_then_the_lost_majority() {
     let options = ["--memory", "--partition", "consistency", "--create"];
     let mut nodes = Node::chord_ring_with(3, &options);
@@ -122,6 +124,7 @@ fn members_shows_a_ring_with_its_client_and_then_the_lost_majority() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_restarted_member_is_ready_when_the_others_count_on_it_again() {
     let directory = Rc::new(TempDir::new().unwrap());
     let mut nodes = Node::chord_ring_with(2, &["--memory", "--partition=consistency", "--create"]);

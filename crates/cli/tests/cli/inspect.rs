@@ -30,6 +30,7 @@ fn inspect(frame: &str) -> Output {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_message_of_the_originals_is_taken_apart() {
     let mut seen = 0;
     for file in ["messages_py2p", "messages_js2p"] {
@@ -55,6 +56,7 @@ fn every_message_of_the_originals_is_taken_apart() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_compressed_frame_is_taken_apart() {
     for case in cases(&vectors("compressed_frames")) {
         let Some(frame) = case["frame"].as_str() else { continue };
@@ -67,6 +69,7 @@ fn every_compressed_frame_is_taken_apart() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn networks_have_the_ids_that_the_originals_give_them() {
     let vectors = vectors("protocol_ids");
     let mut seen = 0;
@@ -89,6 +92,7 @@ fn networks_have_the_ids_that_the_originals_give_them() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn keys_have_the_positions_that_the_originals_give_them() {
     let vectors = vectors("chord_hashes");
     for case in vectors["hashes"].as_array().unwrap() {

@@ -37,6 +37,7 @@ fn text(bytes: &[u8]) -> &str {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn nodes_one_step_of_a_rotation_apart_connect_and_the_old_key_loses_access() {
     let keys = Keys::new();
     let (key, first) = (keys.path("key"), keys.copy("first"));

@@ -17,6 +17,7 @@ fn reports(mut node: Node, limit: &str, remedy: &str) -> Value {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_node_over_tcp_reports_that_it_has_too_many_peers() {
     for layer in ["mesh", "sync", "chord", "seed"] {
         let mut node = Node::start_as(layer, &["--memory", "--max-peers", "1"]);

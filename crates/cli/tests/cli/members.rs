@@ -93,6 +93,7 @@ fn a_read_is_repeated_on_another_member_and_a_write_is_not() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_lock_a_kept_key_and_a_watch_outlive_their_member() {
     for signal in [Signal::SIGKILL, Signal::SIGSTOP] {
         let network = Network::new();
@@ -138,6 +139,7 @@ fn a_lock_a_kept_key_and_a_watch_outlive_their_member() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_command_moves_neither_to_another_ring_nor_to_another_network() {
     let network = Network::new();
     let consistent = ["--memory", "--partition", "consistency"];

@@ -53,6 +53,7 @@ fn the_environment_alone_can_say_it_all() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn wrong_usage_is_status_2_with_the_reason() {
     let refused = |args: &[&str], reason: &str| {
         let done = output(args);

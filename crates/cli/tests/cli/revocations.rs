@@ -58,26 +58,31 @@ fn revocations_outlast_a_restart(layer: &str) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn revocations_outlast_the_restart_of_a_sync_node() {
     revocations_outlast_a_restart("sync");
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn revocations_outlast_the_restart_of_a_chord_node() {
     revocations_outlast_a_restart("chord");
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn revocations_outlast_the_restart_of_a_seed() {
     revocations_outlast_a_restart("seed");
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn revocations_outlast_the_restart_of_a_mesh_node() {
     revocations_outlast_a_restart("mesh");
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_excluded_node_reports_why_and_keeps_its_data_but_not_its_leases() {
     let keys = Keys::new();
     let key = keys.path("key");
@@ -119,6 +124,7 @@ fn an_excluded_node_reports_why_and_keeps_its_data_but_not_its_leases() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_running_node_spreads_the_revocations_of_its_key_file_and_reports_other_changes() {
     let keys = Keys::new();
     let (key, copy) = (keys.path("key"), keys.copy("copy"));

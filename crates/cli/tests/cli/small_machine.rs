@@ -45,6 +45,7 @@ fn occupy(node: &Node, line: &str, count: usize) -> Vec<UnixStream> {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn status_is_answered_however_many_clients_there_are() {
     for (ulimit, count, has_room) in
         [("-Sn 128", 150, true), ("-n 128", 150, false), ("-Sn 128", 270, false)]
@@ -74,6 +75,7 @@ fn what_cannot_be_decoded_in_the_memory_is_refused() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn pages_of_documents_end_early_and_miss_no_key() {
     let home = tempfile::tempdir().unwrap();
     let (mut node, _) = start(&home, LITTLE_MEMORY, &["sync", "--memory"]);

@@ -94,6 +94,7 @@ fn the_end_of_input_leaves_the_node_running() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_script_whose_events_are_read_after_quit_gets_all_or_fails() {
     const KEYS: usize = 8_000;
     let directory = TempDir::new().unwrap();

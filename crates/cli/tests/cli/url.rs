@@ -50,6 +50,7 @@ fn at(directory: &TempDir, url: &str, line: &str) -> Command {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_script_gets_the_same_by_url_as_by_the_control_socket() {
     const SCRIPT: &[(&str, i32)] = &[
         ("health --wait", 0),
@@ -104,6 +105,7 @@ fn a_script_gets_the_same_by_url_as_by_the_control_socket() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_mistake_gets_its_remedy_and_never_shows_the_token() {
     let (node, directory) = (Node::start_sync(&HTTP), TempDir::new().unwrap());
     let get = |url: &str| at(&directory, url, "get a");
@@ -223,6 +225,7 @@ fn an_endless_answer_is_refused_while_it_is_read() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn exports_imports_and_backups_pass_through_the_client() {
     let (mut from, mut to) = (Node::start_sync(&HTTP), Node::start_chord(&HTTP));
     // Several pages, batches and parts.
@@ -293,6 +296,7 @@ fn a_token_that_is_marked_no_backup_writes_and_gets_no_copy_of_the_store() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_self_signed_certificate_is_checked_reported_and_renewed() {
     let directory = TempDir::new().unwrap();
     let [cert, key] = ["cert", "key"].map(|it| directory.path().join(it).display().to_string());

@@ -68,6 +68,7 @@ fn assert_refuses(mut node: Node, protocol: &str) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_of_0dac5b3_that_is_dialled_is_refused_and_named() {
     for (command, protocol) in COMMANDS {
         let old = accepting("0dac5b3", command);

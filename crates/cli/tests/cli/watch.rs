@@ -38,6 +38,7 @@ impl Watch {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_slow_reader_gets_the_last_value_of_every_key() {
     let mut node = Node::start_sync(&["--memory"]);
     node.ask("update k-gone 1 other 1");
@@ -127,6 +128,7 @@ fn a_chord_node_reports_the_changes_of_the_whole_ring_also_across_its_restart() 
 
 #[cfg(unix)]
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_has_just_started_reports_each_key_that_is_added_after_its_answer() {
     use std::io::Write as _;
     use std::os::unix::net::UnixStream;

@@ -84,11 +84,13 @@ clear --all                    | ok          | ok          | DELETE ?all
 popitem                        | not_found   | not_found   |"#;
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn all_ways_into_a_sync_node_agree() {
     check("sync", 1);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn all_ways_into_a_chord_node_agree() {
     check("chord", 2);
 }

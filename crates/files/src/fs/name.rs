@@ -203,6 +203,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn any_names_make_a_path_below_the_directory() {
         let name = proptest::prop_oneof![
             ".*",

@@ -185,6 +185,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn many_equal_names_take_no_quadratic_time() {
         let all = paths(&vec!["same"; 100_000], true);
         assert_eq!(all[99_999], "same (100000)");

@@ -34,6 +34,7 @@ fn measure(bandwidth: u64, round_trip: Duration) -> (f64, Duration) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn other_messages_wait_briefly_while_a_transfer_fills_the_link() {
     // Bytes per second, the round trip, and the greatest added delay, in milliseconds.
     for (bandwidth, round_trip, added) in

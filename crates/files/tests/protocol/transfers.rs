@@ -101,6 +101,7 @@ fn a_node_fetches_its_own_share_without_peers() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_slow_disk_pauses_a_fetch_at_either_end() {
     let mut net = Net::with(100_000_000, SECOND / 100);
     let [holder, receiver] = net.add();

@@ -158,6 +158,7 @@ fn order() -> impl Strategy<Value = Vec<Index>> {
 
 proptest! {
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn the_nearest_nodes_are_found_exactly_if_all_answer(
         ids in ids(120),
         target in prop_oneof![any::<u16>(), 0..256_u16],
@@ -192,6 +193,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn whatever_nodes_do_a_lookup_ends_with_the_nearest_that_answered(
         nodes in prop::collection::btree_map(any::<u16>(), manner(), 1..100),
         target in prop_oneof![any::<u16>(), 0..64_u16],

@@ -162,6 +162,7 @@ impl Harness {
 
 proptest! {
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn a_table_does_what_a_list_of_nodes_would(
         own: u16,
         config in config(),

@@ -185,6 +185,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn whatever_happens_tables_and_links_agree_and_stay_bounded(steps in vec(step(), 1..120)) {
         let mut net = net();
         for step in steps {
@@ -195,6 +196,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn the_same_inputs_give_the_same_outputs_to_the_byte(steps in vec(step(), 1..60)) {
         let run = || {
             let mut net = net();

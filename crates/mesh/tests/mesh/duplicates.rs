@@ -86,6 +86,7 @@ fn connecting_to_a_second_node_with_the_id_of_a_peer_fails_and_says_why() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn in_a_network_of_ten_a_clone_that_joins_anywhere_is_reported_and_nobody_loses_a_peer_by_it() {
     for seed in 2..=9 {
         let mut net = Net::nodes([1]);

@@ -166,6 +166,7 @@ fn a_peers_list_is_only_taken_as_an_answer() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_stranger_that_sends_lists_while_a_node_joins_gets_no_more_than_its_share_of_dials() {
     let (victim, stranger) = (99, 11);
     let mut evil_links = 0;

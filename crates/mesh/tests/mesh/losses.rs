@@ -97,6 +97,7 @@ fn a_node_that_has_lost_everyone_rejoins_within_twenty_seconds_of_the_network_be
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_network_cut_in_two_grows_together_again() {
     let mut net = Net::new();
     net.add(1, MeshConfig::default());

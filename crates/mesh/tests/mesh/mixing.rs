@@ -204,6 +204,7 @@ fn a_swap_replaces_a_peer_by_one_of_its_peers_and_ends_its_link_two_seconds_late
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn peers_that_deliver_new_broadcasts_keep_their_links_while_another_one_delivers_none() {
     let mut net = Net::new();
     add_circle(&mut net, &[2, 3, 4, 5, 6]);

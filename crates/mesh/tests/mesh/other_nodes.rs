@@ -14,6 +14,7 @@ fn connections(net: &mut Net, number: u8) -> usize {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn two_networks_of_one_name_do_not_merge_when_an_address_is_used_again() {
     // Node 3 closes its links; or it falls silent, and is looked for all day.
     for is_silent in [false, true] {

@@ -178,6 +178,7 @@ fn a_list_that_makes_no_sense_does_no_harm() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn of_a_list_of_a_hundred_thousand_nodes_a_few_are_remembered() {
     let mut net = with_a_lister(IdEncoding::Bin);
     let entry = |number: u32| {

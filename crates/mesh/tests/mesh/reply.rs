@@ -292,6 +292,7 @@ fn a_message_to_a_node_with_many_peers_costs_little_more_than_a_broadcast() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_reply_among_160_nodes_costs_little_more_than_a_broadcast() {
     let mut net = Net::new();
     net.add(1, MeshConfig::default());

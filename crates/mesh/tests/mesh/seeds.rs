@@ -62,6 +62,7 @@ fn start_apart_and_meet(nodes: u32) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn sites_that_start_apart_meet_within_a_minute_by_few_dials() {
     start_apart_and_meet(60);
 }
@@ -78,6 +79,7 @@ fn a_seed_that_restarts_without_any_address_is_found_again() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn sites_meet_although_their_seeds_are_full() {
     let mut sim = Sim::new(1, Network::default());
     let [east, west] = sites(40);
@@ -97,6 +99,7 @@ fn sites_meet_although_their_seeds_are_full() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_single_node_that_names_the_other_site_connects_the_two() {
     let mut sim = Sim::new(1, Network::default());
     let [east, west] = sites(31);

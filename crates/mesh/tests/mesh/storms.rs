@@ -50,6 +50,7 @@ fn frames(net: &mut Net) -> usize {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_burst_larger_than_the_memory_for_ids_does_not_circulate_whatever_its_date() {
     for ahead in [-50, 0, 1, 15, 21, 3_600, 315_360_000] {
         for count in [SEEN, 3 * SEEN] {

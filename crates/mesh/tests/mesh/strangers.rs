@@ -27,6 +27,7 @@ fn send(net: &mut Net, from: u8, to: u8) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn messages_of_all_nodes_to_one_cost_a_few_frames_each_at_any_pace() {
     for pause in [0, 30, 2_000] {
         let mut net = tree();
@@ -107,6 +108,7 @@ fn the_size_of_a_broadcast_includes_its_signature_and_its_nonce() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn messages_of_all_nodes_to_one_cross_a_hub_that_reads_no_notices() {
     // The senders are peers of the hub, or each is behind such a peer.
     for spokes in [NODES, NODES / 2] {

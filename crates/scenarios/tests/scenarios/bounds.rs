@@ -62,6 +62,7 @@ fn no_bound_holds_in_a_run_without_operations() {
 
 /// Operations of earlier phases must not satisfy all bounds of a phase that has a workload of its own.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_phase_with_a_workload_fails_if_none_of_its_operations_completes() {
     for layer in CATALOG.layers() {
         let writes = match layer.name {

@@ -2,7 +2,7 @@
 
 use super::{CATALOG, outcome};
 
-/// Each row is `TEST: SCENARIO, NODES => SEEDS, ..;`. Its first run is an ordinary test, and the others are a
+/// Each row is `TEST: SCENARIO, NODES => SEEDS, ..;`. Its first run is a heavy test, and the others are a
 /// long one.
 macro_rules! scenarios {
     ($($test:ident: $name:literal, $($nodes:literal => $seeds:expr),+;)+) => {
@@ -17,6 +17,7 @@ macro_rules! scenarios {
         }
 
         $(#[test]
+        #[ignore = "heavy: cargo xtask ci heavy runs it"]
         fn $test() {
             assert_holds($name, &runs($name)[..1]);
         })+
@@ -109,6 +110,13 @@ scenarios! {
     files_partition: "files/partition", 6 => 1..3;
     files_byzantine: "files/byzantine", 6 => 1..4;
     files_chaos: "files/chaos", 5 => 1..3;
+}
+
+#[test]
+fn a_scenario_with_faults_holds_in_each_layer() {
+    for name in ["mesh/chaos", "sync/three", "chord/pauses", "kad/chaos", "files/crash"] {
+        assert_holds(name, &runs(name)[..1]);
+    }
 }
 
 #[test]

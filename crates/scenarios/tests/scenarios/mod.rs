@@ -37,6 +37,7 @@ fn source(name: &str) -> &'static str {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn full_replicas_with_equal_limits_agree() {
     // They have room for twice the limit, which is enough here.
     let full = outcome("sync/full", 4, 1, None);
@@ -86,6 +87,7 @@ fn a_swap_that_does_not_compare_violates_linearizability() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_run_is_the_same_every_time_and_on_every_thread() {
     let threads: Vec<_> =
         (0..2).map(|_| std::thread::spawn(|| outcome("mesh/core", 20, 5, None))).collect();
@@ -99,6 +101,7 @@ fn a_run_is_the_same_every_time_and_on_every_thread() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn frames_and_bare_messages_make_the_same_run() {
     let flood = source("mesh/flood");
     let framed = format!("fidelity = \"frames\"\n{flood}");

@@ -158,6 +158,7 @@ mod tests {
     // ANCHOR_END: faults
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn the_scenario_finds_the_planted_bug() {
         use rs2p_simnet::{Catalog, Settings, Trial as _};
 

@@ -134,6 +134,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn a_cluster_keeps_its_log_while_nodes_restart() {
         for seed in 1..=10 {
             let outcome = run(seed, None);

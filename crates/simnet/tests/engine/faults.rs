@@ -94,6 +94,7 @@ fn the_fault(outcome: &Outcome) -> &FaultOutcome {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn each_kind_of_fault_has_an_effect_whether_it_ends_or_not() {
     for kind in KINDS {
         for lasts in ["", "\nlasts = \"10 s\""] {
@@ -112,6 +113,7 @@ fn each_kind_of_fault_has_an_effect_whether_it_ends_or_not() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn each_kind_of_fault_that_hits_nobody_fails_the_run() {
     for kind in KINDS {
         for nobody in ["nodes = 0", "share = 0.0", "only = [77]"] {
@@ -139,6 +141,7 @@ fn a_fault_keeps_its_number_when_others_are_left_out() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn only_a_crash_that_ends_says_how_nodes_restart() {
     for (options, text) in [
         ("", "crash of a node, from 5.0 s on"),
@@ -154,6 +157,7 @@ fn only_a_crash_that_ends_says_how_nodes_restart() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_pair_of_nodes_is_cut_off_from_each_other_and_from_nobody_else() {
     // With two nodes there is nothing else to say; with a third one, messages get through.
     for (nodes, is_cut) in [("[0, 1]", true), ("[0]", true), ("[0, 77]", false)] {
@@ -194,6 +198,7 @@ fn a_fault_in_a_silent_network_hits_nothing() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_fault_on_top_of_another_has_its_effect_too() {
     for (under, over) in [
         ("kind = \"partition\"", "kind = \"pause\""),
@@ -220,6 +225,7 @@ fn a_byzantine_node_that_restarts_is_still_byzantine() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_same_seed_gives_the_same_outcome_and_a_fault_left_out_another() {
     let chaos = fault("kind = \"chaos\"\nfaults = 8");
     let (one, again, other) = (play(&chaos, 1), play(&chaos, 1), play(&chaos, 2));

@@ -23,6 +23,7 @@ fn mix(number: usize) -> usize {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_store_of_many_buckets_is_a_map_while_it_grows_and_shrinks() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);
@@ -70,6 +71,7 @@ fn a_store_of_many_buckets_is_a_map_while_it_grows_and_shrinks() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_store_with_scattered_changes_is_a_map_also_after_a_kill() {
     let (directory, killed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (mut store, mut model) = (open(&directory), BTreeMap::new());
@@ -116,6 +118,7 @@ fn a_store_with_scattered_changes_is_a_map_also_after_a_kill() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn overwrites_write_a_small_multiple_of_their_bytes_and_no_step_writes_much() {
     let directory = tempfile::tempdir().unwrap();
     let (store, disk) = (open(&directory), Disk::of_this_thread());
@@ -173,6 +176,7 @@ fn a_value_that_is_damaged_while_the_store_is_open_is_neither_read_nor_copied() 
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_bit_that_changes_anywhere_while_the_store_is_open_gives_no_wrong_answer() {
     Disk::of_this_thread().bypass_cache();
     let (original, directory) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -195,6 +199,7 @@ fn a_bit_that_changes_anywhere_while_the_store_is_open_gives_no_wrong_answer() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_longest_keys_and_named_values_fit_into_small_regions() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);
@@ -234,6 +239,7 @@ fn write(store: &Store, numbers: impl Iterator<Item = usize>, value: Option<&[u8
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_file_is_at_most_a_quarter_larger_than_its_entries() {
     for length in [700, 2049, 4097, 16_385, 262_145] {
         let directory = tempfile::tempdir().unwrap();
@@ -249,6 +255,7 @@ fn the_file_is_at_most_a_quarter_larger_than_its_entries() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_file_shrinks_after_deletions_and_at_the_next_opening() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory);
@@ -272,6 +279,7 @@ fn the_file_shrinks_after_deletions_and_at_the_next_opening() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn no_checkpoint_has_to_free_many_large_values() {
     let directory = tempfile::tempdir().unwrap();
     let (store, disk) = (open(&directory), Disk::of_this_thread());

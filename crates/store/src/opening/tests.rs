@@ -10,6 +10,7 @@ use crate::{Changes, Store};
 type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_write_that_a_power_failure_cut_is_there_as_a_whole_or_not_at_all() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a");

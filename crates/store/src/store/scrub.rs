@@ -199,6 +199,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn damage_that_nobody_reads_is_repaired_before_the_next_opening() {
         // The larger store exceeds the cache. The byte before a value belongs to the database.
         for (count, distance) in [(20, 20), (20, -1), (400, 20), (400, -1)] {

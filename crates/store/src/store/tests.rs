@@ -99,6 +99,7 @@ fn assert_recovers(images: &[Image], states: &[&State]) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_kill_at_any_step_of_the_creation_leaves_an_empty_store() {
     let bench = Bench::new();
     let images = bench.record(|| drop(bench.open()));
@@ -122,6 +123,7 @@ fn a_kill_at_any_step_of_a_retry_after_a_full_disk_loses_nothing() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_power_cut_during_a_write_leaves_all_of_it_or_nothing() {
     LENGTHS.into_iter().for_each(cut_power);
 }
@@ -196,6 +198,7 @@ fn a_kill_at_any_step_of_the_recovery_from_a_kill_loses_nothing() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_kill_while_a_deleted_file_is_written_again_leaves_all_entries_or_none() {
     let bench = Bench::new();
     let store = bench.filled();
@@ -218,6 +221,7 @@ fn ready_to_shrink(bench: &Bench, length: usize) -> (Store, Changes) {
 const COMPACTED: [usize; 2] = [5_000, 22_000];
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_kill_at_any_step_of_a_compaction_loses_nothing() {
     for length in COMPACTED {
         let bench = Bench::new();
@@ -233,6 +237,7 @@ fn a_kill_at_any_step_of_a_compaction_loses_nothing() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_error_at_any_step_of_a_compaction_loses_nothing() {
     for (length, step) in COMPACTED.into_iter().zip([1, 5]) {
         let first = Bench::new();
@@ -257,6 +262,7 @@ fn an_error_at_any_step_of_a_compaction_loses_nothing() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_kill_at_any_step_of_the_checkpoints_and_of_a_pass_loses_nothing() {
     let bench = Bench::new();
     let store = bench.open();
@@ -285,6 +291,7 @@ fn a_kill_at_any_step_of_the_checkpoints_and_of_a_pass_loses_nothing() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_kill_at_any_step_of_a_migration_loses_nothing() {
     for sample in EARLIER {
         let bench = Bench::new();
@@ -301,6 +308,7 @@ fn a_kill_at_any_step_of_a_migration_loses_nothing() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_file_that_cannot_be_migrated_is_used_as_it_is() {
     for (sample, format) in EARLIER.into_iter().zip(1..) {
         let mut unmigrated = 0;
@@ -327,6 +335,7 @@ fn a_file_that_cannot_be_migrated_is_used_as_it_is() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_kill_at_any_step_of_a_backup_leaves_a_whole_copy_or_none() {
     let (original, bench) = (Bench::new(), Bench::new());
     let store = original.filled();

@@ -199,6 +199,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn waiters_are_limited_for_each_lock_for_each_peer_and_in_all() {
         let mut tickets = Tickets::default();
         let mut fill = |slots: &mut dyn Iterator<Item = (usize, usize)>, peer| {

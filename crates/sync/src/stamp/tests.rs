@@ -193,6 +193,7 @@ proptest! {
 
     /// Nodes receive writes in any order and compare at any time, and their clocks differ by up to a minute.
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn no_write_returns_that_somebody_has_replaced(
         leasing in any::<bool>(),
         ahead in vec(-60..=60_i64, 2..5),

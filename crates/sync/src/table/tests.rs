@@ -36,6 +36,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn counts_and_lists_are_those_of_a_map(steps in vec(step(), 1..120)) {
         let (mut table, mut model) = (Table::new(7), BTreeMap::<Key, Record>::new());
         for step in steps {

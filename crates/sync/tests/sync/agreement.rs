@@ -21,6 +21,7 @@ fn what_one_sets_all_have() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn who_comes_late_gets_everything() {
     let config = SyncConfig::default();
     for mut sim in networks(4, &config) {
@@ -44,6 +45,7 @@ fn who_comes_late_gets_everything() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn whatever_a_network_of_broken_links_loses_all_agree_soon_after() {
     for (count, leasing, signs) in
         [(3, true, false), (5, false, false), (8, true, false), (3, true, true), (4, false, true)]

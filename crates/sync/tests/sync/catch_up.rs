@@ -34,6 +34,7 @@ fn len(sim: &Sim<SyncNode>, node: NodeIndex) -> usize {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_that_has_caught_up_holds_every_key_whoever_has_the_larger_id() {
     let mut orders = [0, 0];
     for (seed, keys) in (0..60).map(|seed| (seed, [1, 20, 500][seed as usize % 3])) {
@@ -66,6 +67,7 @@ fn a_node_that_has_caught_up_holds_every_key_whoever_has_the_larger_id() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn writes_of_others_do_not_keep_a_node_from_catching_up() {
     for seed in 0..20 {
         let mut sim = sim(seed);
@@ -87,6 +89,7 @@ fn writes_of_others_do_not_keep_a_node_from_catching_up() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_peer_that_vanishes_while_it_sends_is_not_waited_for() {
     for seed in 0..5 {
         let bandwidth = Some(1 << 17);

@@ -13,6 +13,7 @@ use crate::sync::nonsense::ask;
 use crate::sync::two::Two;
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_few_differences_in_a_large_table_cost_a_few_messages() {
     let mut two = Two::new();
     for number in 0..5_000 {
@@ -35,6 +36,7 @@ fn a_few_differences_in_a_large_table_cost_a_few_messages() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_empty_node_is_told_everything_and_little_else() {
     let mut two = Two::new();
     for number in 0..3_000 {
@@ -52,6 +54,7 @@ fn an_empty_node_is_told_everything_and_little_else() {
 
 /// Whichever of them has the larger id, and whether one or both lack something.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn differences_are_gone_within_a_second_after_they_connect() {
     for number in [1, 200] {
         for (here, there) in [(1, 0), (0, 1), (1, 1), (100, 100), (2_000, 1)] {
@@ -74,6 +77,7 @@ fn differences_are_gone_within_a_second_after_they_connect() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_slow_reader_of_a_large_table_gets_all_of_it_and_holds_up_no_writes() {
     let mut bench = Bench::new(SyncConfig::default());
     for number in 0..1_000 {
@@ -161,6 +165,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn two_nodes_agree_whatever_was_written_and_lost(steps in vec(step(), 1..80)) {
         let mut two = Two::new();
         for step in steps {

@@ -84,6 +84,7 @@ fn restart(sim: &mut Sim<SyncNode>, node: u32, seeds: &[u32]) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_key_that_was_deleted_and_set_again_keeps_its_value_when_an_old_node_returns() {
     for keys in [10, 200] {
         let mut sim = saved(keys);
@@ -99,6 +100,7 @@ fn a_key_that_was_deleted_and_set_again_keeps_its_value_when_an_old_node_returns
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_that_was_offline_for_too_long_brings_no_deleted_key_back_and_drops_none() {
     let mut sim = saved(100);
     delete_without(&mut sim, 7, 100);
@@ -109,6 +111,7 @@ fn a_node_that_was_offline_for_too_long_brings_no_deleted_key_back_and_drops_non
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_network_that_was_offline_as_a_whole_returns_with_everything() {
     let mut sim = saved(100);
     sim.crash(NodeIndex(7), Crash::Process);

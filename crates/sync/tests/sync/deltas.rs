@@ -56,6 +56,7 @@ fn assert_all_have(sim: &Sim<SyncNode>, count: usize) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn all_entries_reach_all_nodes_and_a_newcomer() {
     for pause in [1, 30, 400] {
         for mut sim in networks(4, &config()) {
@@ -163,6 +164,7 @@ fn a_delta_restarts_the_expiry_of_a_map_and_an_expired_one_passes_none_on() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn with_leases_the_deltas_of_nodes_that_take_a_free_key_at_once_all_count() {
     for mut sim in networks(12, &SyncConfig::default()) {
         add_entries(&mut sim, 0..3, 0);

@@ -472,6 +472,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn what_is_written_down_restores_the_same_node(
         writes in vec((0..12_u8, value(), 0..3_u8, 0..3_u64), 1..40),
         take_after in 0..40_usize,

@@ -19,6 +19,7 @@ use crate::sync::transitions::{FileId, Input, MessageId, Transitions};
 const ALL: &[Operation] = &[Set, Delta, Delete, Expire, Renew, Release, SetBehind];
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn two_nodes_agree_after_two_writes_in_any_order() {
     explore(Bounds {
         nodes: 2,

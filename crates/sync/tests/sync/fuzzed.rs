@@ -205,6 +205,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
         #[test]
+        #[ignore = "heavy: cargo xtask ci heavy runs it"]
         fn what_a_node_tells_adds_up_to_what_it_holds(input in vec(any::<u8>(), 0..800)) {
             sync(&input);
         }

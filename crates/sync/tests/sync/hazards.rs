@@ -136,6 +136,7 @@ fn an_empty_value_of_an_old_node_is_told_back_to_it() {
 
 /// More than there is room for on a link at once.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn all_that_was_deleted_meanwhile_is_told_to_who_comes_back() {
     const MANY: usize = 3_000;
     for kind in [Kind::Py2p, Kind::Js2p] {

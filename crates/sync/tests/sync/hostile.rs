@@ -131,6 +131,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn no_messages_of_hostile_peers_make_a_node_drop_a_key(
         steps in vec((0..3_usize, step()), 1..60),
     ) {
@@ -211,6 +212,7 @@ impl Tamper<SyncNode> for Liar {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_hostile_node_in_a_network_erases_nothing_in_memory_or_on_disks() {
     const HONEST: u32 = 5;
     let mut sim: Sim<Tampered<SyncNode>> =

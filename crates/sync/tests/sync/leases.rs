@@ -13,6 +13,7 @@ use crate::sync::bench::{Bench, Kind, LEASES, STATE, TERM, id};
 use crate::sync::network::{SECOND, agree, call, held, networks};
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn all_nodes_may_write_a_key_at_once_whose_lease_its_owner_has_ended() {
     for mut sim in networks(20, &SyncConfig::default()) {
         let (owner, other) = (NodeIndex(3), NodeIndex(17));

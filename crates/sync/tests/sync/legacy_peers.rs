@@ -133,6 +133,7 @@ fn py2p_is_not_told_of_an_owner_in_another_form_than_the_one_it_holds_of_the_sam
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_slow_old_peer_is_told_everything_in_its_time_and_holds_up_nobody() {
     for kind in OLD {
         let (mut bench, other) = Bench::with(Kind::Py2p);

@@ -375,6 +375,7 @@ fn the_requests_of_a_node_are_limited() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn each_of_a_thousand_locks_is_renewed_and_reacts_at_once() {
     let mut net = Net::new(PAIR, FAST);
     let mut lock_all = |node| {

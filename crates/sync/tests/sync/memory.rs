@@ -6,6 +6,7 @@ use rs2p_wire::{SubFlag, Value};
 use crate::sync::bench::{Bench, Kind};
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn values_take_little_more_memory_than_their_encoding_at_both_ends() {
     // As values, these take 32 bytes for each of the 500,000 elements.
     let value = Value::Array(vec![0.into(); 500_000]);

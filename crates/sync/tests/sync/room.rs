@@ -25,6 +25,7 @@ fn causes(two: &Two) -> [Vec<(DifferenceCause, bool)>; 2] {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn one_node_can_fill_the_dictionary_of_all_also_after_many_deletions() {
     for mut sim in networks(3, &config()) {
         for key in 0..300 {

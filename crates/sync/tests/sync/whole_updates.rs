@@ -53,6 +53,7 @@ fn a_fetch_reaches_readers_and_the_disk_in_one_step() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_update_that_the_peer_applies_during_a_fetch_is_fetched_whole() {
     let mut two = Two::new();
     update(&mut two.nodes[0], 'a');
@@ -138,6 +139,7 @@ fn a_peer_that_never_completes_its_answer_stages_no_more_than_a_full_replica() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_large_fetch_emits_an_event_for_each_key_before_the_node_has_caught_up() {
     let mut two = Two::new();
     for part in 0..10 {

@@ -231,6 +231,7 @@ fn an_offer_after_a_restart_replaces_no_value_that_the_node_has_missed() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_key_whose_lease_has_ended_meanwhile_is_withheld_on_no_node() {
     for (signs, is_stale, more) in
         [(false, true, 0), (true, true, 0), (false, false, 0), (false, true, 9_000)]
@@ -267,6 +268,7 @@ fn a_key_whose_lease_has_ended_meanwhile_is_withheld_on_no_node() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn more_old_records_than_one_fetch_probes_can_be_dropped() {
     let mut net = Net::new(false, FIRST);
     (0..5_000).for_each(|key| net.set(FIRST, &format!("old {key}"), 1));
@@ -392,6 +394,7 @@ proptest::proptest! {
     #![proptest_config(proptest::test_runner::Config::with_cases(100))]
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn after_any_absences_a_drop_on_all_nodes_leaves_what_was_written(
         steps in proptest::collection::vec((0..5, 0..KEYS, 1..12_usize), 1..24),
     ) {

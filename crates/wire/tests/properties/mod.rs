@@ -43,6 +43,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn elements_are_the_values_and_what_stands_behind_changes_none(
         parts in parts(),
         behind in strategies::value(),
@@ -65,12 +66,14 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn the_body_is_the_array_as_rmpv_writes_it(parts in parts()) {
         let message = parts.encode();
         prop_assert_eq!(message.body(), written(&parts.array()));
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn a_message_written_piece_by_piece_is_the_one_written_of_values(
         parts in parts(),
         payload in vec(writable(), 0..20),
@@ -97,6 +100,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn a_frame_with_one_bit_flipped_is_refused(parts in parts(), bit in any::<Index>()) {
         let mut bytes = parts.encode().frame().plain().to_vec();
         let bit = bit.index((bytes.len() - 4) * 8);
@@ -116,6 +120,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn a_good_head_before_arbitrary_bytes_is_judged_without_a_panic(
         head in parts(),
         claimed in 0..0xffff_u16,
@@ -144,6 +149,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn a_damaged_compressed_frame_is_judged_without_a_panic(
         parts in parts(),
         choice in 0..Compression::AVAILABLE.len(),
@@ -169,6 +175,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn a_stream_cut_anywhere_holds_the_same_messages(
         sent in vec((parts(), method()), 1..5),
         cuts in vec(any::<Index>(), 0..12),

@@ -31,6 +31,7 @@ fn every_method_of_both_references_is_understood() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn what_we_compress_reads_back_as_the_frame_it_was() {
     let file = load("compressed_frames");
     for case in cases(&file, "cases", 42) {

@@ -46,6 +46,7 @@ fn changed(edits: &[(&str, &str)]) -> Listing {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn each_kind_of_break_is_found() {
     let cases = [
         ("pub fn connect() {}", "", "removed: fn rs2p_x::connect()"),
@@ -70,6 +71,7 @@ fn each_kind_of_break_is_found() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn additions_moves_and_renames_with_an_alias_are_no_breaks() {
     let current = changed(&[
         ("inner", "moved"),

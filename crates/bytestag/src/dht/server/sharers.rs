@@ -201,6 +201,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
     fn networks_that_announce_too_much_only_displace_each_other() {
         let mut sharers = Sharers::default();
         sharers.insert(NOW, key(0), node(0, 1));

@@ -132,6 +132,7 @@ fn a_link_that_loses_two_in_a_hundred_is_filled_all_the_same() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_long_way_takes_a_few_round_trips_more() {
     let far = Link { delay: 50, rate: 100_000, queue: 1 << 20, loss: 0 };
     let (took, _) = transfer(&parts(8 << 20), far).unwrap();

@@ -458,6 +458,7 @@ fn check(nodes: usize, point: usize, restarts: u64, plans: &[Plan]) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_takeover_is_safe_with_two_restarts() {
     check(3, 0, 2, &[FIRST, plan(2, &[2, 1, 0], 2)]);
 }
@@ -468,11 +469,13 @@ fn two_claims_of_one_epoch_never_both_succeed() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_single_replica_moves_twice_without_a_loss() {
     check(3, 0, 0, &[plan(1, &[0], 0), plan(2, &[1], 1), plan(3, &[2], 2)]);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_retraction_hides_no_group_that_has_served() {
     let retracted = Plan { retracts: true, ..plan(3, &[1], 1) };
     check(2, 0, 0, &[plan(1, &[0], 0), plan(2, &[1], 1), retracted, plan(4, &[0], 0)]);

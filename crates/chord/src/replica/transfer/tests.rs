@@ -344,16 +344,19 @@ fn check(events: &[Action]) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_sender_that_hands_its_range_off_deletes_no_key_of_the_receiver() {
     check(&[Action::HandOff { key: 0 }, Action::HandOff { key: 1 }, Action::GetBack]);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_key_that_is_purged_during_a_transfer_stays_deleted() {
     check(&[Action::Overwrite, Action::Delete, Action::Purge]);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_record_that_another_node_has_sent_stays_although_the_sender_hands_it_off() {
     check(&[Action::Learn { key: 1 }, Action::HandOff { key: 1 }]);
 }

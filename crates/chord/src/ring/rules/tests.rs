@@ -255,6 +255,7 @@ fn the_view_of_a_distant_node_is_ignored() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn no_order_of_events_breaks_a_ring_of_five() {
     assert!(explore(12) > 10_000);
 }

@@ -8,6 +8,7 @@ use rand::{Rng as _, SeedableRng as _};
 use super::*;
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_seeds_break_nothing() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/seeds/chord");
     let seeds = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
@@ -15,6 +16,7 @@ fn the_seeds_break_nothing() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn random_steps_break_nothing_and_reach_claims_transfers_and_limits() {
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
     let mut runs = Vec::new();
@@ -29,6 +31,7 @@ fn random_steps_break_nothing_and_reach_claims_transfers_and_limits() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn undamaged_messages_are_well_formed() {
     let mut run = Run::new(0);
     for kind in 0..MESSAGES {

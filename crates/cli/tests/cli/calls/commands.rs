@@ -123,6 +123,7 @@ fn a_token_limits_the_calls_by_url_and_its_removal_ends_them() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_later_watcher_has_each_completed_write_before_it_has_caught_up() {
     let (one, two) = Node::sync_pair();
     for nodes in [vec![one, two], Node::chord_ring_with(2, &["--memory"])] {
@@ -150,6 +151,7 @@ fn a_reader_of_messages_gets_no_changes_of_keys() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_whose_output_is_not_read_still_serves_its_subscribers() {
     let home = tempfile::tempdir().unwrap();
     let mut command = crate::node::rs2p(&home, &["sync", "--memory", "--json"]);
@@ -168,6 +170,7 @@ fn a_node_whose_output_is_not_read_still_serves_its_subscribers() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_that_stops_refuses_new_calls_and_lets_a_holder_release_its_lock() {
     let ring = Node::chord_ring_with(3, &["--partition", "consistency"]);
     let mut client = Client::local(&ring[0]);

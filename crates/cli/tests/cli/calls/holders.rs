@@ -9,6 +9,7 @@ use super::{Client, SERVING, failure, socket};
 use crate::node::Node;
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn another_member_continues_and_releases_the_lock_of_one_that_is_killed() {
     let mut ring = Node::chord_ring_with(3, &["--partition", "consistency"]);
     let token = Client::local(&ring[2]).ask("hold job 30s")["token"].as_str().unwrap().to_owned();
@@ -24,6 +25,7 @@ fn another_member_continues_and_releases_the_lock_of_one_that_is_killed() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_new_owner_names_the_node_of_a_holder_before_any_renewal() {
     let mut ring = Node::chord_ring_with(3, &["--memory", "--partition", "consistency"]);
     // Some of these locks belong to the member that fails, and it has taken half of them.
@@ -100,6 +102,7 @@ fn a_silent_client_by_url_loses_its_lock_and_one_that_answers_keeps_it() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_kept_key_outlives_its_time_and_ends_with_its_holder() {
     let (one, two) = Node::sync_pair();
     for mut nodes in [vec![one, two], Node::chord_ring_with(2, &["--memory"])] {

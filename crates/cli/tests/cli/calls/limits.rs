@@ -10,6 +10,7 @@ use super::{Client, SERVING, failure, socket};
 use crate::node::Node;
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn idle_connections_and_waiters_keep_no_command_out() {
     let node = Node::start_chord(&SERVING);
     let http = Http::of(&node);
@@ -29,6 +30,7 @@ fn idle_connections_and_waiters_keep_no_command_out() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn one_connection_holds_a_thousand_locks_and_waits_for_a_thousand_more() {
     let node = Node::start_chord(&SERVING);
     let mut client = Client::local(&node);
@@ -59,6 +61,7 @@ fn a_call_beyond_a_limit_is_refused_at_once() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_connection_beyond_the_limit_is_refused_at_once() {
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, hard.min(10_240).max(soft), hard).unwrap();

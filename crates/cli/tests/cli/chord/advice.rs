@@ -18,6 +18,7 @@ fn ring() -> [Node; 3] {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn two_rings_are_counted_apart_and_both_show_their_records() {
     let mut old = Node::start_chord(&[CONSISTENT, "--create", "--memory"]);
     old.ask_until("set a 1", |it| it["reply"] == "set");
@@ -38,6 +39,7 @@ fn two_rings_are_counted_apart_and_both_show_their_records() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_whose_addresses_have_new_ids_need_a_restore_or_recover() {
     let [mut first, lost @ ..] = ring();
     first.ask_until("members", |it| it["tolerance"]["failures"] == 1);
@@ -64,6 +66,7 @@ fn the_remedy_for_a_failed_unjoin_is_join() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn addresses_that_cannot_lead_to_their_member_are_named() {
     let first = Node::start_chord(&[]);
     let listen = reserved_address();
@@ -84,6 +87,7 @@ fn addresses_that_cannot_lead_to_their_member_are_named() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn doctor_shows_no_error_from_the_start_of_a_healthy_ring() {
     for member in &ring() {
         until("a clean report", || {

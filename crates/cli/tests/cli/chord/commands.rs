@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::node::{Node, output};
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn what_one_node_sets_every_other_gets() {
     let mut nodes = Node::chord_ring(3);
     // The owner does not wait long for a third replica, whose disk can be busy.

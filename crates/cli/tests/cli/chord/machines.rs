@@ -9,6 +9,7 @@ use tempfile::TempDir;
 use crate::node::rs2p;
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn only_a_key_opens_a_node_to_other_machines_and_never_against_its_options() {
     let Some((_switch, [mut one, ..])) = machines() else { return };
     for (options, listen, announced) in [
@@ -42,6 +43,7 @@ fn a_member_announces_the_network_of_its_peers_and_not_that_of_its_default_route
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_that_cannot_reach_each_other_are_named() {
     let Some((_switch, [mut first, mut others @ ..])) = machines() else { return };
     let line = first.start(&format!("{FIRST} --key friends.key --partition consistency --create"));

@@ -17,6 +17,7 @@ fn log(mut node: Node) -> String {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_with_a_store_keeps_its_port_unless_that_is_in_use() {
     // Other tests could take the port.
     if !rs2p_testkit::Namespace::is_inside("") {
@@ -47,6 +48,7 @@ fn a_node_with_a_store_keeps_its_port_unless_that_is_in_use() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_has_had_a_ring_never_advises_creating_one() {
     for mode in ["--partition=consistency", "--partition=availability"] {
         let (home, first) = (home(), Node::start_chord(&[mode, "--create"]));
@@ -76,6 +78,7 @@ fn a_member_that_has_had_a_ring_never_advises_creating_one() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_restarted_member_names_the_address_of_a_seed_that_stays_down() {
     let (home, address, mode) = (home(), reserved_address().to_string(), "--partition=consistency");
     let first = Node::start_chord(&[mode, "--create", "--listen", &address]);

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::node::{Node, reserved_address};
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_reports_its_neighbours_and_its_lease() {
     let mut nodes = Node::chord_ring(3);
     let ids: Vec<_> = nodes.iter().map(|node| node.id.clone()).collect();
@@ -42,6 +43,7 @@ fn a_node_without_others_owns_the_whole_ring() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn unjoin_hands_over_and_the_node_goes_on_using_the_network() {
     let mut nodes = Node::chord_ring(3);
     for number in 0..20 {
@@ -79,6 +81,7 @@ fn a_leeching_node_reads_and_writes_and_stores_nothing() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn explain_shows_the_route_to_each_of_the_five_places() {
     let mut nodes = Node::chord_ring(3);
     let ids: Vec<_> = nodes.iter().map(|node| json!(node.id)).collect();
@@ -97,6 +100,7 @@ fn explain_shows_the_route_to_each_of_the_five_places() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn what_a_script_without_a_store_sets_is_there_when_it_has_quit() {
     // A takeover must not hide it if a range still needs the vote of a node that has left.
     let mut one = Node::start_chord(&["--partition=consistency", "--create"]);
@@ -137,6 +141,7 @@ fn a_node_with_connect_waits_until_another_node_creates_the_ring() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn three_members_with_the_same_seeds_create_one_consistent_ring() {
     let addresses = [(); 3].map(|()| reserved_address().to_string());
     let seeds = addresses.join(",");
@@ -165,6 +170,7 @@ fn the_first_node_at_a_seed_creates_the_ring_only_with_availability() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_last_of_three_members_answers_only_with_availability() {
     for (partition, awaited, outcome) in [("availability", 3, "value"), ("consistency", 2, "error")]
     {
@@ -201,6 +207,7 @@ fn a_member_needs_the_settings_of_its_ring_and_a_client_follows_them() {
 /// Multicast stays in a network namespace without a route out, in which the test runs itself.
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_that_find_each_other_in_the_local_network_divide_the_ring_evenly() {
     use rs2p_testkit::Namespace;
     if !Namespace::is_inside(Namespace::ONE_ADDRESS) {

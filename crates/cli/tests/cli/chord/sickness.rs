@@ -15,6 +15,7 @@ fn metric(node: &Node, name: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_has_missed_purged_deletions_withholds_its_keys_until_they_are_offered() {
     let directory = TempDir::new().unwrap();
     let start = |name: &str, more: &[&str]| {
@@ -73,6 +74,7 @@ fn health_and_metrics_call_a_member_full_exactly_when_it_refuses_keys() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_with_a_key_find_each_other_by_their_host_names() {
     let directory = TempDir::new().unwrap();
     let key = directory.path().join("key").display().to_string();
@@ -95,6 +97,7 @@ fn members_with_a_key_find_each_other_by_their_host_names() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn keys_whose_only_store_is_away_are_unknown_until_an_operator_gives_it_up() {
     let folder = tempfile::tempdir().unwrap();
     let start = |name: &str, more: &[&str]| {

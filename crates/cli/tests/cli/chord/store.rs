@@ -26,6 +26,7 @@ fn a_node_that_was_killed_comes_back_with_what_it_held() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_write_that_a_full_disk_lacks_is_exported_but_not_read() {
     let directory = TempDir::new().unwrap();
     let file = directory.path().join("store").to_str().unwrap().to_owned();
@@ -66,6 +67,7 @@ fn a_full_member_names_the_options_of_its_limits_and_reads_from_its_store() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_network_whose_nodes_all_end_comes_back() {
     let directory = TempDir::new().unwrap();
     let files =

@@ -19,6 +19,7 @@ pub(super) fn says(node: &Node, args: &[&str], parts: &[&str]) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn all_three_commands_count_failures_and_name_weak_members() {
     let first = Node::start_chord(&["--partition=consistency", "--create"]);
     let join = |more: &[&str]| {
@@ -39,6 +40,7 @@ fn all_three_commands_count_failures_and_name_weak_members() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_stopped_member_stays_listed_but_no_client_and_none_that_has_left() {
     let mut ring = Node::chord_ring(3);
     let mut client = Node::start_chord(&["--no-join", "--connect", &ring[0].address]);
@@ -62,6 +64,7 @@ fn a_new_node_of_a_dictionary_learns_which_one_is_down() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_last_member_of_an_available_ring_answers_everything_after_recover() {
     for (option, restarts) in [("--name=last", false), ("--name=last", true), ("--memory", false)] {
         let address = reserved_address().to_string();
@@ -89,6 +92,7 @@ fn the_last_member_of_an_available_ring_answers_everything_after_recover() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn unknown_keys_show_in_doctor_and_in_a_forced_export_and_a_watch_waits_for_them() {
     let options = ["chord", "--replicas=1", "--no-mirrors"];
     let (home, mut first) = (Rc::new(TempDir::new().unwrap()), Node::start_chord(&options[1..]));

@@ -20,6 +20,7 @@ fn feed(mut command: Command, input: &str, out: impl Into<Stdio>) -> (Option<i32
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn output_that_cannot_be_written_is_a_failure() {
     let mut node = Node::start_sync(&[]);
     node.ask("set a 1");

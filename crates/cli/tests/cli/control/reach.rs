@@ -68,6 +68,7 @@ fn a_node_sends_heartbeats_to_a_client_that_asks_for_them() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_is_reached_from_another_login_and_after_its_files_are_removed() {
     let home = Rc::new(TempDir::new().unwrap());
     let long = format!("boot/{}", "x".repeat(120));

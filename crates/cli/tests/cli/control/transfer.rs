@@ -70,6 +70,7 @@ fn numbered(count: usize, value: &str) -> String {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn all_types_go_from_a_dictionary_through_a_ring_and_back() {
     let types = r#"{"key":"","value":"007"}
 {"key":"--force","value":"two\nlines"}
@@ -93,6 +94,7 @@ fn all_types_go_from_a_dictionary_through_a_ring_and_back() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_ring_exports_the_keys_of_all_its_members() {
     let nodes = Node::chord_ring(3);
     let all = numbered(600, "x");
@@ -164,6 +166,7 @@ fn a_signed_record_stays_valid_and_never_goes_back() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_import_respects_leases_and_limits_and_takes_no_long_leases() {
     let network = Network::new();
     let mut owner = network.start("sync", &[]);
@@ -208,6 +211,7 @@ fn import_reads_saved_files_and_names_the_line_of_an_error() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_that_lacks_records_fails_to_export_and_keeps_the_last_file() {
     let network = Network::new();
     let mut full = network.start("sync", &[]);
@@ -237,6 +241,7 @@ fn a_node_that_lacks_records_fails_to_export_and_keeps_the_last_file() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_that_has_not_reached_its_network_exports_and_imports_nothing() {
     let closed = reserved_address();
     // Each command waits for the network first.
@@ -258,6 +263,7 @@ fn a_node_that_has_not_reached_its_network_exports_and_imports_nothing() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_export_fails_if_its_node_or_its_output_does() {
     let mut node = Network::new().start("sync", &[]);
     // More than a pipe and a page hold.
@@ -290,6 +296,7 @@ fn an_export_fails_if_its_node_or_its_output_does() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_backup_of_a_running_node_restores_its_id_and_data() {
     let network = Network::new();
     for layer in ["sync", "chord"] {
@@ -360,6 +367,7 @@ fn exports_of_etcd_and_consul_are_imported_whole_or_not_at_all() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn leased_keys_can_be_left_out_and_too_large_a_value_stops_an_import_before_it_writes() {
     let export = |triples: usize| {
         let kvs = json!([

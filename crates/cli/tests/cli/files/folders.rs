@@ -24,6 +24,7 @@ pub(super) fn fetch(top: &TempDir, args: &[&str]) -> (Option<i32>, Value) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_file_that_changes_or_vanishes_fails_without_its_neighbours_or_its_twin() {
     let top = machine();
     let at = |path| top.path().join(path);
@@ -56,6 +57,7 @@ fn a_receiver_learns_what_the_link_lacks() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn only_what_differs_is_sent_beside_an_earlier_copy_or_into_it() {
     let (here, there) = (machine(), TempDir::new().unwrap());
     let read = |path| fs::read(there.path().join(path)).unwrap();

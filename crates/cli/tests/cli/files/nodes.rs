@@ -22,6 +22,7 @@ pub(super) fn pair(layer: &str) -> (Node, Node) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn each_layer_shares_fetches_lists_and_unshares() {
     for layer in ["mesh", "sync", "chord"] {
         let (mut one, mut two) = pair(layer);
@@ -57,6 +58,7 @@ fn each_layer_shares_fetches_lists_and_unshares() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn subcommands_take_paths_from_their_own_directory_and_print_bare_data() {
     let (one, two) = pair("sync");
     let here = TempDir::new().unwrap();
@@ -126,6 +128,7 @@ fn a_changed_file_fails_alone_and_its_share_goes_on() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_shares_several_paths_without_what_is_excluded_and_updates_a_copy() {
     let (mut one, mut two) = pair("mesh");
     fs::write(one.directory().join("notes"), "first").unwrap();
@@ -152,6 +155,7 @@ fn a_node_shares_several_paths_without_what_is_excluded_and_updates_a_copy() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn nodes_carry_standard_input_to_standard_output_once() {
     let (mut one, mut two) = pair("mesh");
     let mut sharer = Process::with_input(&mut one.command(&["share", "-n", "mesh", "--once", "-"]));

@@ -54,6 +54,7 @@ fn even_a_quiet_script_is_warned_if_an_unnamed_node_publishes() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_sharer_is_warned_if_an_option_passes_over_its_node() {
     use rs2p_testkit::{Namespace, Process};
     if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
@@ -187,6 +188,7 @@ fn commas_and_braces_exclude_and_the_remaining_secrets_are_named() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_update_guards_secrets_and_files_with_other_names() {
     let top = machine();
     stdout(&mut rs2p(&top, &["network", "new", "k"]));
@@ -212,6 +214,7 @@ fn an_update_guards_secrets_and_files_with_other_names() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_export_replaces_no_secret_and_an_import_without_keys_warns() {
     let node = Node::start_sync(&["--store", "store"]);
     stdout(&mut node.command(&["network", "new", "k"]));

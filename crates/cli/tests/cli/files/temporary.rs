@@ -188,6 +188,7 @@ fn a_silent_connection_is_replaced() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_fetch_ends_with_its_sharer_and_that_of_a_new_link_keeps_what_has_arrived() {
     let top = machine();
     let (sharer, fetch) = stalled(&top);

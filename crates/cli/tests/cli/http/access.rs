@@ -174,6 +174,7 @@ fn the_dashboard_gets_the_refusals_and_the_names_of_the_members() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_token_file_that_can_be_read_grants_no_more_than_it_lists() {
     const TOKEN: &str = "a-token-of-an-application";
     let (commented, rule) = (format!("#{TOKEN}"), "#".repeat(20));
@@ -196,6 +197,7 @@ fn a_token_file_that_can_be_read_grants_no_more_than_it_lists() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_secret_is_refused_in_each_other_role() {
     let (node, client) = start("mesh", &[]);
     let path = |name: &str| node.directory().join(name);

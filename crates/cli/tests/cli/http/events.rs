@@ -77,6 +77,7 @@ fn watchers_that_share_a_prefix_each_get_all_keys_and_changes() {
 
 #[test]
 #[cfg(unix)]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_watch_reports_an_outage_and_is_caught_up_only_with_all_keys() {
     let mut ring = Node::chord_ring_with(
         2,

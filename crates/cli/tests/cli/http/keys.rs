@@ -107,6 +107,7 @@ fn a_conditional_write_applies_only_to_the_value_that_it_names() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn concurrent_conditional_writes_lose_no_increment() {
     fn increment(client: &Http) {
         until("an increment", || {

@@ -100,6 +100,7 @@ fn acquire(node: &mut Node) -> String {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn concurrent_requests_do_not_exceed_the_limit_of_locks() {
     let (mut node, client) = start("chord", &["--memory"]);
     acquire(&mut node);

@@ -10,6 +10,7 @@ use super::client::{occupy, start};
 use crate::node::{Node, reserved_address};
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_server_has_exactly_the_methods_and_statuses_of_its_document() {
     let (_one, sync) = start("sync", &["--memory", "--max-keys", "3"]);
     let mut check = Check { document: sync.get("/openapi.json").json(), seen: BTreeSet::new() };

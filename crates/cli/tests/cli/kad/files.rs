@@ -27,6 +27,7 @@ fn same(one: &Path, two: &Path) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_directory_is_fetched_from_others_once_its_publisher_is_gone() {
     let mut nodes = network(2);
     let directory = TempDir::new().unwrap();

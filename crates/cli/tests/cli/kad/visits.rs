@@ -5,6 +5,7 @@ use crate::node::{Node, script};
 
 /// The script of the tutorial, again and again.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_tenth_visit_is_like_the_first_and_leaves_no_trace() {
     let mut nodes = network(3);
     for visit in 0..10 {

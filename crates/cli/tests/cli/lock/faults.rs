@@ -36,6 +36,7 @@ fn signals_reach_the_command_which_keeps_the_lock() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_ring_without_a_majority_does_not_prolong_the_wait() {
     let mut ring =
         Node::chord_ring_with(2, &["--memory", "--partition", "consistency", "--timeout", "1h"]);
@@ -94,6 +95,7 @@ fn background_processes_keep_the_lock_after_the_command_has_ended() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_command_ends_before_the_lease_of_a_node_that_stops_is_killed_or_hangs() {
     let fault = |signal| {
         let (one, two) = Node::sync_pair();

@@ -28,6 +28,7 @@ fn start_with(machine: &mut Machine, more: &[&str]) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_named_node_of_any_kind_refuses_another_key_or_none_unless_it_adopts_the_store() {
     for command in ["sync", "chord", "seed", "mesh"] {
         let (mut machine, id) = at_work(&[command, "--name", "node"]);
@@ -53,6 +54,7 @@ fn a_named_node_of_any_kind_refuses_another_key_or_none_unless_it_adopts_the_sto
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_without_a_name_has_a_folder_for_each_key() {
     for command in ["sync", "chord"] {
         let (mut machine, id) = at_work(&[command]);
@@ -72,6 +74,7 @@ fn a_node_without_a_name_has_a_folder_for_each_key() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_named_node_that_changes_its_kind_reports_the_store_that_it_leaves() {
     let (mut machine, _) = at_work(&["sync", "--name", "node"]);
     start_with(&mut machine, &["--key", "work", "--no-leasing"]);
@@ -82,6 +85,7 @@ fn a_named_node_that_changes_its_kind_reports_the_store_that_it_leaves() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_store_keeps_its_data_when_its_network_stops_or_starts_signing() {
     let mut one = Machine::new(&["sync", "--key", "key"]);
     one.run(&["network", "new", "key"]);
@@ -102,6 +106,7 @@ fn a_store_keeps_its_data_when_its_network_stops_or_starts_signing() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_network_keeps_its_latest_data_when_it_gets_a_key() {
     for (args, kind) in [
         (&["sync"][..], &[][..]),

@@ -160,16 +160,19 @@ fn run_procedures(kind: &'static str, options: &[&'static str], count: usize) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_dictionary_keeps_every_record_through_the_procedures_of_the_manual() {
     run_procedures("sync", &[], 500);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_ring_keeps_every_record_through_the_procedures_of_the_manual() {
     run_procedures("chord", &[], 500);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_consistent_ring_keeps_every_record_through_the_procedures_of_the_manual() {
     run_procedures("chord", &["--partition", "consistency"], 500);
 }
@@ -200,6 +203,7 @@ mod long {
 
 /// The survivor and a member that is restored from its backup are no majority.
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_operator_recovers_a_consistent_ring_from_the_loss_of_a_majority() {
     let mut network = Network::start("chord", &["--partition", "consistency", "--timeout", "5s"]);
     network.import(0, paragraphs(20));
@@ -239,6 +243,7 @@ fn an_operator_recovers_a_consistent_ring_from_the_loss_of_a_majority() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_with_damaged_stores_wait_for_their_ring_instead_of_creating_one() {
     let mut network = Network::start("chord", &["--partition", "consistency", "--timeout", "2s"]);
     network.import(0, paragraphs(20));
@@ -257,6 +262,7 @@ fn members_with_damaged_stores_wait_for_their_ring_instead_of_creating_one() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_lone_member_begins_anew_only_when_its_damaged_store_is_moved_away() {
     let mut machine = Machine::new(&["chord", "--name", "config", "--timeout", "2s"]);
     machine.start();

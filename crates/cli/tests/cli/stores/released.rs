@@ -164,46 +164,55 @@ fn every_store_opens_twice(release: &str, count: usize) {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_store_of_0dac5b3_opens_with_its_id_and_all_data() {
     every_store_opens_twice("0dac5b3", 5);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_store_of_97e3e5a_opens_with_its_id_and_all_data() {
     every_store_opens_twice("97e3e5a", 7);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_store_of_0f8103c7_opens_with_its_id_and_all_data() {
     every_store_opens_twice("0f8103c7", 9);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_store_of_2763b6d5_opens_with_its_id_and_all_data() {
     every_store_opens_twice("2763b6d5", 15);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_store_of_cc0d9c19_opens_with_its_id_and_all_data() {
     every_store_opens_twice("cc0d9c19", 4);
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_ring_of_0f8103c7_starts_from_its_three_stores_and_takes_writes() {
     ring_starts_twice("0f8103c7/chord-ring");
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_ring_of_2763b6d5_starts_with_a_member_that_has_missed_purged_deletions() {
     ring_starts_twice("2763b6d5/chord-ring");
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_killed_ring_of_2763b6d5_starts_with_the_writes_in_its_logs() {
     ring_starts_twice("2763b6d5/chord-ring-killed");
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_killed_ring_of_cc0d9c19_starts_with_the_writes_in_its_logs() {
     ring_starts_twice("cc0d9c19/chord-ring-killed");
 }
@@ -245,6 +254,7 @@ fn a_chord_store_of_format_4_opens_with_its_id_and_all_data() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_store_keeps_its_id_and_all_data_when_it_becomes_a_shared_one() {
     #[tokio::main(flavor = "current_thread")]
     async fn share(sample: &Sample, leasing: bool, key: Option<String>) {
@@ -274,6 +284,7 @@ fn a_store_keeps_its_id_and_all_data_when_it_becomes_a_shared_one() {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn migrated_records_reach_new_nodes_and_yield_to_new_writes() {
     for name in ["0dac5b3/sync-no-leasing", "0dac5b3/seed"] {
         for key in [&[][..], &["--key", "throwaway.key"]] {

@@ -7,11 +7,13 @@ use serde_json::json;
 use super::machine::Machine;
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_records_of_a_damaged_dictionary_reach_a_new_one() {
     write_damage_salvage_import("sync");
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_records_of_a_damaged_ring_reach_a_new_one() {
     write_damage_salvage_import("chord");
 }

@@ -7,6 +7,7 @@ use serde_json::json;
 use super::machine::Machine;
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_dictionary_full_of_large_values_has_a_file_within_a_quarter_of_its_limit() {
     fill(&[(66_000, SIGNED)]);
 }

@@ -136,6 +136,7 @@ fn a_file_that_cannot_be_used_is_told_with_what_to_do() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_disk_that_is_full_is_told_by_writes_by_status_and_at_the_end() {
     let file = File::new();
     let directory = TempDir::new().unwrap();

@@ -55,6 +55,7 @@ impl Stale {
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn status_doctor_and_the_log_name_withheld_keys_until_they_are_dropped() {
     let mut stale = Stale::new();
     let sync = &stale.node.ask("status")["sync"];

@@ -149,6 +149,7 @@ fn only_nodes_that_are_really_nearer_make_a_life_shorter() {
 
 #[cfg(feature = "net")]
 #[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn values_of_any_size_fill_a_file_to_a_quarter_above_the_capacity_at_most() {
     use rs2p_store::Store;
 
