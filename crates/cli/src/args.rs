@@ -3,7 +3,7 @@
 mod node_overview;
 mod overview;
 pub(crate) mod pages;
-#[cfg(all(test, unix, feature = "http", not(feature = "nat")))]
+#[cfg(all(test, unix, feature = "http"))]
 mod reference;
 pub(crate) mod settings;
 mod synonyms;
@@ -47,6 +47,7 @@ fn explain(error: clap::Error, words: &[OsString]) -> clap::Error {
             overview::short(command())
         }
         ErrorKind::InvalidSubcommand => return synonyms::suggest(error, command(), words),
+        ErrorKind::UnknownArgument if has("set") => return synonyms::name_the_time(error),
         _ => return error,
     };
     program.try_get_matches_from(words).err().unwrap_or(error)

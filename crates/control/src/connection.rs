@@ -3,6 +3,9 @@
 //! The client asks the node for heartbeats, so a command can take as long as it needs, and silence
 //! for the time limit is a failure.
 
+#[cfg(test)]
+mod tests;
+
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};

@@ -29,10 +29,16 @@ pub fn help(commands: &[&CommandSpec], note: &str, name: Option<&str>) -> Answer
         return Err(unknown(name.unwrap_or_default(), commands));
     }
     let mut output = listed(chosen.iter().copied());
+    let (for_programs, chosen): (Vec<&CommandSpec>, _) =
+        chosen.into_iter().partition(|spec| name.is_none() && spec.is_for_programs());
     let width = chosen.iter().map(|spec| spec.usage().len()).max().unwrap_or(0);
     for spec in chosen {
         let usage = format!("{:width$}", spec.usage());
         output = output.line([(Style::Bold, usage), (Style::Plain, format!("  {}", spec.help))]);
+    }
+    if !for_programs.is_empty() {
+        let names = Vec::from_iter(for_programs.iter().map(|spec| spec.name)).join(", ");
+        output = output.line([(Style::Plain, format!("For programs: {names}"))]);
     }
     if name.is_none() {
         let text = format!("Words are quoted as in a shell. {note}");
@@ -102,6 +108,7 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("dial", "connect"),
     ("connect", "join"),
     ("download", "fetch"),
+    ("receive", "fetch"),
     ("upload", "share"),
     ("add", "set"),
     ("add", "share"),
@@ -116,6 +123,20 @@ const SYNONYMS: &[(&str, &str)] = &[
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn people_see_the_daily_commands_first_and_those_for_programs_on_one_line() {
+        for layer in ["sync", "chord"] {
+            let output = help(&commands_of(layer), "", None).unwrap();
+            let text = output.to_text(false);
+            let names = Vec::from_iter(text.lines().filter_map(|line| line.split(' ').next()));
+            assert_eq!(names[..2], ["set", "get"]);
+            assert!(!names.contains(&"set_if") && text.contains(", set_if, "), "{text}");
+            assert!(
+                output.read::<Help>().unwrap().commands.iter().any(|it| it.command == "set_if")
+            );
+        }
+    }
 
     #[test]
     fn a_mistyped_command_gets_the_one_that_was_meant() {

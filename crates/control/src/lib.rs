@@ -16,6 +16,7 @@ pub mod line;
 pub mod places;
 pub mod presence;
 pub mod search;
+pub mod slips;
 pub mod tables;
 
 pub mod calls;

@@ -88,6 +88,11 @@ impl CommandSpec {
         self.parameters.iter().filter(|it| it.role == Role::Argument)
     }
 
+    /// Whether no person needs the command: it is neither a subcommand nor one of a session.
+    pub fn is_for_programs(&self) -> bool {
+        !self.is_subcommand && self.parser.is_some()
+    }
+
     /// What its first argument can be completed to.
     pub fn completes(&self) -> Completes {
         self.arguments().next().map_or(Completes::Nothing, |it| it.completes)

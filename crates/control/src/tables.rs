@@ -31,9 +31,10 @@ pub fn commands_of(layer: &str) -> Vec<&'static CommandSpec> {
     let of_mesh = mesh::COMMANDS.iter().chain(files::COMMANDS);
     match layer {
         "sync" => {
-            let is_shared =
-                |spec: &&CommandSpec| sync::COMMANDS.iter().all(|own| own.name != spec.name);
-            let own = sync::COMMANDS.iter().chain(dictionary::COMMANDS.iter().filter(is_shared));
+            let shared = dictionary::COMMANDS
+                .iter()
+                .map(|spec| if spec.name == sync::DEL.name { &sync::DEL } else { spec });
+            let own = [&sync::SET].into_iter().chain(shared).chain(sync::COMMANDS);
             own.chain(dictionary::TRANSFER).chain(of_mesh).collect()
         }
         "chord" => {

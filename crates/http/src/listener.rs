@@ -1,5 +1,8 @@
 //! The listening socket, from the start of a node to its end.
 
+#[cfg(test)]
+mod tests;
+
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;

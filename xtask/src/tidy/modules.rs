@@ -101,7 +101,7 @@ const CLI_CLIENT: Layers = &[
 ];
 
 const CONTROL: Layers = &[
-    &["help"],
+    &["help", "slips"],
     &["connection", "tables"],
     &["line", "stream"],
     &["spec"],

@@ -4,6 +4,8 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Command, Error};
+use rs2p_control::values::expiry;
+use rs2p_control::words::quote;
 
 /// Suggests the command with the same meaning, if there is one. clap compares only the spelling.
 pub(super) fn suggest(mut error: Error, program: Command, words: &[OsString]) -> Error {
@@ -11,6 +13,21 @@ pub(super) fn suggest(mut error: Error, program: Command, words: &[OsString]) ->
         let tip = format!("did you mean `rs2p {line}`?");
         error.remove(ContextKind::SuggestedSubcommand);
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
+}
+
+/// Suggests the options that take a time, if `set` has got one after its value.
+pub(super) fn name_the_time(mut error: Error) -> Error {
+    if let Some(ContextValue::String(time)) = error.get(ContextKind::InvalidArg)
+        && expiry(time).is_ok()
+    {
+        let time = quote(time);
+        let tips = [
+            format!("--expire {time} deletes the value after that time"),
+            format!("--lease {time} keeps other nodes from writing the key for that time"),
+        ];
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips.map(Into::into).into()));
     }
     error
 }

@@ -10,6 +10,7 @@ use rs2p_control::line::words_of;
 use rs2p_control::names::{CANDIDATES, WATCH};
 use rs2p_control::output::Output;
 use rs2p_control::replies::Candidates;
+use rs2p_control::slips;
 use rs2p_host::streams::input::{Input, Inputs};
 use rs2p_host::streams::printer::{Format, Printer};
 use tokio::sync::Mutex;
@@ -117,6 +118,9 @@ async fn converse(
             }
             has_input = false;
             continue;
+        }
+        if is_terminal && let Some(advice) = slips::advice(&words) {
+            printer.print(Output::note(&advice)).await;
         }
         let goes_on = commands.iter().any(|spec| spec.name == name && spec.in_background);
         stops |= name == "stop";

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use rs2p_control::error::Error;
 use rs2p_control::names::{BACKUP_STREAM, EXPORT_PAGE, HOLD, IMPORT_LINES};
+use rs2p_control::slips;
 use rs2p_control::tables::by_url;
 use rs2p_host::config::url::hide_options;
 
@@ -264,6 +265,11 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
                 let text = "is sent as a part of the message: put options before the text";
                 // Nobody may read remarks.
                 let _ = writeln!(io::stderr(), "warning: `{option}` {text}");
+            }
+            if !target.quiet
+                && let Some(advice) = slips::unsent_file(invocation.name, &invocation.arguments)
+            {
+                crate::term::stdout::warn(&advice);
             }
             ask::ask(&target, &invocation.into_words()?).await
         }

@@ -44,7 +44,6 @@ pub(crate) struct Args {
     transport: TransportName,
 
     /// Relay of the network for --transport iroh
-    #[cfg(feature = "nat")]
     #[arg(long, value_name = "URL", env = "RS2P_RELAY")]
     relay: Option<String>,
 
@@ -144,6 +143,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         .enable_all()
         .build()
         .map_err(Error::failed)?;
+    rs2p_host::config::network::require(args.transport)?;
     let key = args.key.as_deref().map(read_key).transpose()?;
     let mut report = Report::default();
     if let Some(exposure) = args.key.as_deref().and_then(exposure) {

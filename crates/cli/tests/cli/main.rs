@@ -14,6 +14,7 @@ mod demo;
 mod entries;
 mod files;
 mod files_faults;
+mod first_contact;
 #[cfg(target_os = "linux")]
 mod fleet;
 mod health;

@@ -6,26 +6,29 @@ use crate::parameter::{EXPIRY, KEY, LEASE, LEASE_OF_WRITE, VALUE, switch};
 use crate::spec::CommandSpec;
 use crate::tables::dictionary::{WITHHELD, on_key};
 
+pub(super) const SET: CommandSpec = on_key(
+    "set",
+    &[
+        KEY,
+        VALUE,
+        LEASE_OF_WRITE,
+        EXPIRY,
+        switch(FORCE).meaning("Set the key even if another node has its lease"),
+    ],
+    "set a key, and lock it for other nodes",
+)
+.parses(Command::parse_set);
+
+/// Takes the place of the `del` of other dictionaries.
+pub(super) const DEL: CommandSpec = on_key(
+    "del",
+    &[KEY, switch(FORCE).meaning("Delete the key even if another node has its lease")],
+    "delete a key (also: delete)",
+)
+.parses(Command::parse_del);
+
 /// Commands that other dictionaries do not have.
 pub(super) const COMMANDS: &[CommandSpec] = &[
-    on_key(
-        "set",
-        &[
-            KEY,
-            VALUE,
-            LEASE_OF_WRITE,
-            EXPIRY,
-            switch(FORCE).meaning("Set the key even if another node has its lease"),
-        ],
-        "set a key, and lock it for other nodes",
-    )
-    .parses(Command::parse_set),
-    on_key(
-        "del",
-        &[KEY, switch(FORCE).meaning("Delete the key even if another node has its lease")],
-        "delete a key (also: delete)",
-    )
-    .parses(Command::parse_del),
     on_key("entry", &[KEY], "show a key's value, owner, age and lease")
         .parses(|it| Ok(Command::Entry(it.key()?)))
         .reads(),

@@ -51,6 +51,8 @@ pub struct Home {
     folder: Option<PathBuf>,
     /// Its name among the running nodes; nothing where there is no place for a socket.
     pub presence: Option<Presence>,
+    /// Whether the node has run without a network key until this start.
+    gets_key: bool,
     _folder_lock: Option<File>,
 }
 
@@ -87,6 +89,10 @@ impl Home {
                  that path. Only a node that needs no store can use --memory instead"
             ))
         })?;
+        let home = home.map(|home| Self {
+            gets_key: home.folder().is_some_and(|folder| request.start.adds_key_in(folder)),
+            ..home
+        });
         home.ok_or_else(|| {
             let name = request.name.unwrap_or(request.start.network);
             Error::failed(format!(
@@ -96,6 +102,18 @@ impl Home {
         })
     }
 
+    /// The place of a node that has no files, and that no other process can find.
+    pub fn nowhere(name: String) -> Self {
+        Self {
+            name,
+            store: None,
+            folder: None,
+            presence: None,
+            gets_key: false,
+            _folder_lock: None,
+        }
+    }
+
     /// The node's own folder, if it keeps its data in one.
     pub fn folder(&self) -> Option<&Path> {
         self.folder.as_deref()
@@ -103,6 +121,14 @@ impl Home {
 
     /// Records that the node has started, so that it gets this folder again.
     pub fn record(&self, start: &Start<'_>) {
+        if self.gets_key {
+            tracing::warn!(
+                "this node takes over the store of `{}`, which has run without a key: its data now \
+                 belongs to the network of this key, and needs --key. For a separate, empty node, \
+                 add --name NAME",
+                self.name
+            );
+        }
         if let Some(Err(error)) = self.folder.as_deref().map(|folder| start.record(folder)) {
             tracing::warn!(
                 "cannot record the options of the node `{}` in its folder: {error}",
@@ -130,7 +156,7 @@ fn without_socket(places: &Places, request: &Request<'_>, name: String) -> Resul
         }
         _ => {}
     }
-    Ok(Home { name, store, folder: None, presence: None, _folder_lock: held })
+    Ok(Home { store, _folder_lock: held, ..Home::nowhere(name) })
 }
 
 /// A free place; nothing if the name asked for is taken.
@@ -224,6 +250,7 @@ fn hold(
         store,
         folder: None,
         presence: Some(presence),
+        gets_key: false,
         _folder_lock: folder,
     }))
 }

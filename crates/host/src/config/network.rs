@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use rs2p_base::net::{Tcp, Tls, Transport, WebSocket, resolve};
 use rs2p_base::{Endpoint, NetworkKey};
-use rs2p_control::error::Error;
+use rs2p_control::error::{Error, ErrorKind};
 use sha2::{Digest as _, Sha256};
 
 use crate::config::options::{MeshOptions, TransportName};
@@ -40,7 +40,6 @@ pub fn transport(options: &MeshOptions) -> Result<Arc<dyn Transport>, Error> {
         TransportName::Tcp => Arc::new(Tcp),
         TransportName::Tls => Arc::new(Tls::unverified(Tcp).map_err(Error::failed)?),
         TransportName::Ws => Arc::new(websocket(options)),
-        #[cfg(feature = "nat")]
         TransportName::Iroh => iroh(options.relay.as_deref(), options.port_forwarding)?.transport,
     })
 }
@@ -69,9 +68,22 @@ pub fn iroh(relay: Option<&str>, maps_port: bool) -> Result<Relayed, Error> {
 
 #[cfg(not(feature = "nat"))]
 pub fn iroh(_: Option<&str>, _: bool) -> Result<Relayed, Error> {
-    let text =
-        "this needs the transport iroh, which this build lacks: install rs2p with `--features nat`";
-    Err(Error::new(rs2p_control::error::ErrorKind::Unsupported, text))
+    Err(lacks_iroh())
+}
+
+/// Fails if this build lacks the transport.
+pub fn require(transport: TransportName) -> Result<(), Error> {
+    if transport == TransportName::Iroh && !cfg!(feature = "nat") {
+        return Err(lacks_iroh());
+    }
+    Ok(())
+}
+
+fn lacks_iroh() -> Error {
+    let text = "this needs the transport iroh, which this build lacks: repeat the command that has \
+                installed rs2p with `--features nat`, as in `cargo install --locked --git URL rs2p-cli \
+                --features nat`";
+    Error::new(ErrorKind::Unsupported, text)
 }
 
 /// The transport of `--transport ws` and of `--websocket`.
@@ -81,7 +93,6 @@ pub(crate) fn websocket(options: &MeshOptions) -> WebSocket {
 
 /// What another node needs to use the same transport.
 pub(crate) fn transport_options(options: &MeshOptions) -> String {
-    #[cfg(feature = "nat")]
     if options.transport == TransportName::Iroh {
         let relay = options
             .relay
@@ -101,7 +112,6 @@ pub fn encryption(options: &MeshOptions) -> &'static str {
     match (&options.key, options.transport) {
         (Some(_), _) => "noise",
         (None, TransportName::Tls) => "tls",
-        #[cfg(feature = "nat")]
         (None, TransportName::Iroh) => "iroh",
         (None, _) => "plaintext",
     }
@@ -112,7 +122,6 @@ pub(crate) async fn check_listening(options: &MeshOptions, listen: &Endpoint) ->
     if options.key.is_some() || options.insecure {
         return Ok(());
     }
-    #[cfg(feature = "nat")]
     if options.transport == TransportName::Iroh {
         return Err(exposed("its address"));
     }

@@ -158,7 +158,6 @@ pub struct MeshOptions {
     pub transport: TransportName,
 
     /// Relay of the network for --transport iroh [default: the public ones of iroh's authors]
-    #[cfg(feature = "nat")]
     #[arg(long, env = "RS2P_RELAY", value_name = "URL")]
     pub relay: Option<String>,
 
@@ -195,8 +194,7 @@ pub enum TransportName {
     Tcp,
     Tls,
     Ws,
-    /// Addresses are public keys, which work behind routers.
-    #[cfg(feature = "nat")]
+    /// Addresses are public keys, which work behind routers; needs a build with the feature `nat`.
     Iroh,
 }
 

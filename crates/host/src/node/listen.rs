@@ -39,7 +39,6 @@ impl Listening {
             address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)).into();
         }
         // Peers dial its public key.
-        #[cfg(feature = "nat")]
         if options.transport == crate::config::options::TransportName::Iroh {
             return Self { address, port: KeptPort::default(), announced: None };
         }

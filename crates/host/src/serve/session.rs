@@ -21,7 +21,7 @@ use rs2p_control::replies::data::OfKey;
 use rs2p_control::replies::files::Identity;
 use rs2p_control::replies::{Cancelled, Candidates, Grant, Records};
 use rs2p_control::stream::Subject;
-use rs2p_control::{key, words};
+use rs2p_control::{key, slips, words};
 use tokio::sync::OwnedRwLockWriteGuard;
 use tokio::task::{JoinSet, spawn_blocking};
 
@@ -52,6 +52,8 @@ pub struct Client {
     locks: Vec<OwnedRwLockWriteGuard<()>>,
     /// Whether commands can rely on the network by now.
     is_ready: bool,
+    /// Whether a script has got its one warning of a [slip](slips).
+    is_advised: bool,
 }
 
 /// Who gives the commands.
@@ -97,6 +99,7 @@ impl Client {
             watching: JoinSet::new(),
             locks: Vec::new(),
             is_ready: false,
+            is_advised: false,
         }
     }
 
@@ -206,6 +209,13 @@ impl Client {
         {
             self.reply(refusal.to_output(line)).await;
             return ControlFlow::Break(End::Quit);
+        }
+        if !self.is_advised
+            && !matches!(self.kind, Kind::Process)
+            && let Some(advice) = slips::advice(&words)
+        {
+            self.is_advised = !is_terminal;
+            tracing::warn!("{advice}");
         }
         match help::built_in(&words) {
             Some(Built::Quit) => {

@@ -4,6 +4,8 @@ pub mod entry;
 pub mod layers;
 mod revocations;
 pub mod settings;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 

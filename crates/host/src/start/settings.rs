@@ -7,6 +7,7 @@ use rs2p_control::error::Error;
 
 use crate::config::home::{Keep, Request, Start};
 use crate::config::key_file::read_key;
+use crate::config::network;
 use crate::config::options::{MeshOptions, NodeOptions};
 
 /// What a session needs to know beside its node.
@@ -38,6 +39,7 @@ impl<'a> Settings<'a> {
         store: Option<&'a Path>,
     ) -> Result<Self, Error> {
         let MeshOptions { node, connect, bootstrap, subnet, key, adopt_store, .. } = options;
+        network::require(options.transport)?;
         let key = key.as_deref().map(read_key).transpose()?;
         Ok(Self {
             node,

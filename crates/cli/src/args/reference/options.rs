@@ -59,5 +59,5 @@ const INTRODUCTION: &str = "\
 
 These are the options of `rs2p sync`, `chord`, `kad`, `mesh` and `seed`. Each is also a variable, and a key of the
 [configuration file](../operations/cli.md#configuration-file). [The command line](../operations/cli.md#options) has the
-syntax of sizes and durations, and the options of a build with the feature `nat`.
+syntax of sizes and durations, and which options need the feature `nat`.
 ";

@@ -129,9 +129,7 @@ impl Setting {
         let matches = command.try_get_matches_from(words).map_err(|error| {
             let text = error.to_string();
             let reason = text.lines().next().unwrap_or_default().trim_start_matches("error: ");
-            let needs_nat = !cfg!(feature = "nat") && id == "transport" && values == ["iroh"];
-            let remedy = if needs_nat { ": it needs a build with the feature `nat`" } else { "" };
-            wrong(format!("{origin}: {reason}{remedy}"))
+            wrong(format!("{origin}: {reason}"))
         })?;
         let is_off = is_off(&matches, &id);
         Ok(Self { id, values, origin, source, is_off })

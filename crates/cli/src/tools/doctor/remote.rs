@@ -188,7 +188,6 @@ fn transport(args: &Args) -> Result<Arc<dyn Transport>, Error> {
         TransportName::Tcp => Arc::new(Tcp),
         TransportName::Tls => Arc::new(Tls::unverified(Tcp).map_err(Error::failed)?),
         TransportName::Ws => Arc::new(WebSocket::new(Tcp)),
-        #[cfg(feature = "nat")]
         TransportName::Iroh => {
             rs2p_host::config::network::iroh(args.relay.as_deref(), false)?.transport
         }

@@ -99,6 +99,14 @@ impl Start<'_> {
         Some(Record::read(folder)?.kind).filter(|kind| has_store(kind) && !has_store(self.kind))
     }
 
+    /// Whether this start brings the first key to a store in the folder.
+    pub(super) fn adds_key_in(&self, folder: &Path) -> bool {
+        let was_open = |record: Record| record.network.is_some() && record.keys.is_empty();
+        self.key.is_some()
+            && folder.join(self.kind).exists()
+            && Record::read(folder).is_some_and(was_open)
+    }
+
     fn lacks_key_of(&self, record: &Record) -> bool {
         !record.keys.is_empty() && !self.has_key_of(record)
     }

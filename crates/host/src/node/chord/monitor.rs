@@ -11,7 +11,7 @@ use rs2p_mesh::MeshSocket;
 
 use super::ChordNode;
 use super::place::{REJOIN, cause, ids, place};
-use crate::node::listen::is_loopback;
+use crate::node::listen::{HIDDEN, is_hidden};
 use crate::node::monitor::metrics::{events, set};
 use crate::node::monitor::{Health, Monitored, State};
 use crate::node::withheld;
@@ -51,11 +51,8 @@ impl Monitored for ChordNode {
             let failures = self.spare_replicas().unwrap_or(0);
             health.tolerance =
                 Some(Tolerance { failures, whole_ring: false, durable_replicas: None });
-            if self.is_hidden() {
-                health.warn(
-                    "this member announces a loopback address, so it is unreachable for members on other \
-                     machines: start it with --listen 0.0.0.0:PORT, or with --advertise",
-                );
+            if is_hidden(self.socket.mesh()) {
+                health.warn(HIDDEN);
             }
         }
         if let Some(gap) = self.gap_of(&status) {
@@ -166,18 +163,6 @@ impl ChordNode {
 
     fn spare_replicas(&self) -> Option<usize> {
         self.chord()?.read(Chord::spare_replicas).ok()?
-    }
-
-    /// Whether it has dialled another machine, but only its own machine can dial it.
-    fn is_hidden(&self) -> bool {
-        let is_hidden = self.socket.mesh().node().read(|node| {
-            let mesh = node.mesh();
-            let mut dialled = mesh.peers().filter(|peer| peer.outgoing);
-            mesh.local().advertised().is_some_and(is_loopback)
-                && dialled
-                    .any(|peer| mesh.link(peer.link).is_some_and(|it| !is_loopback(it.remote())))
-        });
-        is_hidden.unwrap_or(false)
     }
 }
 

@@ -245,6 +245,11 @@ fn other_ring(other: &OtherRing) -> reply::OtherRing {
 pub(super) fn cause(problem: &NotServing) -> String {
     match problem {
         NotServing::OtherRing(other) => other.cause(),
+        NotServing::AwaitsSeeds { answered, seeds } => format!(
+            "this node waits for more members, because a new ring needs {} of the {seeds} nodes of \
+             --connect, and has {answered}",
+            seeds / 2 + 1
+        ),
         problem => problem.to_string(),
     }
 }

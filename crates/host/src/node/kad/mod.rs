@@ -31,7 +31,7 @@ use tokio::sync::{Mutex as AsyncMutex, watch};
 use crate::config::options::KadOptions;
 use crate::node::files::arguments;
 use crate::node::layer::{self, Layer};
-use crate::node::listen::{KeptPort, dialable, is_loopback, warn_of_a_local_name};
+use crate::node::listen::{KeptPort, dialable, is_loopback, warn_if_hidden, warn_of_a_local_name};
 use crate::node::mesh::listen_failure;
 use crate::node::operands;
 use crate::streams::progress::Progress;
@@ -78,6 +78,9 @@ impl KadNode {
         let logs_notices = notice::are_events_hidden(node);
         let mut listen = listen_for(&node.listen, node.is_listen_given, join);
         warn_of_a_local_name(&listen).await;
+        let warning = "this node listens on a loopback address, from which it reaches no other machine: \
+            start it with --listen 0.0.0.0:PORT";
+        warn_if_hidden(&listen, join.clone(), warning);
         let port = KeptPort::restore(store.as_deref(), &mut listen, UdpSocket::bind).await;
         let seeds = join.iter().cloned();
         let mut builder = DhtNode::builder().listen(listen).seeds(seeds);

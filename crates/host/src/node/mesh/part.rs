@@ -33,7 +33,7 @@ use super::status::{
 use crate::classify::classify;
 use crate::config::key_file::read_key;
 use crate::config::network;
-use crate::config::options::MeshOptions;
+use crate::config::options::{MeshOptions, TransportName};
 use crate::node::files::{self, FilesPart};
 use crate::node::layer::{self, unsupported};
 use crate::node::monitor::clock::MachineClock;
@@ -114,18 +114,13 @@ impl MeshPart {
         let started = Instant::now();
         let key = options.key.as_deref().map(read_key).transpose()?;
         let encryption = network::encryption(options);
-        let maps_port = options.port_forwarding;
+
         // iroh maps its own port.
-        #[cfg(feature = "nat")]
-        let maps_port =
-            maps_port && options.transport != crate::config::options::TransportName::Iroh;
+        let maps_port = options.port_forwarding && options.transport != TransportName::Iroh;
         let port_mapping = maps_port.then(|| PortMapping::open(&socket));
-        let relay = cfg_select! {
-            feature = "nat" => options.relay.clone(),
-            _ => None,
-        };
+
         Ok(Self {
-            files: FilesPart::new(&socket, relay),
+            files: FilesPart::new(&socket, options.relay.clone()),
             port_mapping: port_mapping.into(),
             invitation: super::invitation::line(command, options, &socket),
             started,

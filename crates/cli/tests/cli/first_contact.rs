@@ -1,0 +1,82 @@
+//! The slips of a new user: each command keeps its meaning, and the program says what was probably meant.
+
+use std::fs;
+
+use rs2p_testkit::{feed, run};
+use tempfile::TempDir;
+
+use super::node::{Node, output, reserved_address, rs2p, script};
+
+#[test]
+fn sending_the_name_of_a_file_sends_the_name_and_suggests_a_share() {
+    let (one, mut two) = Node::pair();
+    fs::write(one.directory().join("photo.jpg"), "pixels").unwrap();
+    let done = feed(&mut one.command(&["send", "photo.jpg"]), "");
+    let remarks = String::from_utf8(done.stderr).unwrap();
+    assert!(
+        done.status.success() && remarks.contains("rs2p share --temporary photo.jpg"),
+        "{remarks}"
+    );
+    assert_eq!(two.event("message")["packets"][0], "photo.jpg");
+}
+
+#[test]
+fn a_time_after_a_value_is_a_lease_and_the_expiry_is_suggested() {
+    let (data, remarks) = script(&["sync"], "set a b 10m\nset c d 10m\nttl a\n");
+    assert_eq!(data, "never\n");
+    assert_eq!(remarks.matches("--expire=10m").count(), 1, "{remarks}");
+
+    let done = output(&["set", "a", "b", "10m"]);
+    let error = String::from_utf8(done.stderr).unwrap();
+    assert_eq!(done.status.code(), Some(2));
+    assert!(error.contains("--expire 10m") && error.contains("--lease 10m"), "{error}");
+}
+
+#[test]
+fn a_first_key_takes_over_the_store_and_warns_once() {
+    let home = TempDir::new().unwrap();
+    let warns = |args: &[&str], script: &str| {
+        let done = feed(&mut rs2p(&home, args), format!("{script}get colour\nquit\n"));
+        assert_eq!(done.stdout, b"green\n", "{done:?}");
+        String::from_utf8(done.stderr).unwrap().contains("takes over the store of `sync`")
+    };
+    run(&mut rs2p(&home, &["network", "new", "friends.key"]));
+    assert!(!warns(&["sync"], "set colour green\n"));
+    assert!(warns(&["sync", "--key", "friends.key"], ""));
+    assert!(!warns(&["sync", "--key", "friends.key"], ""));
+}
+
+#[test]
+fn the_first_member_says_how_many_members_a_new_ring_needs() {
+    let all = [(); 3].map(|()| reserved_address().to_string());
+    let mut first = Node::start_chord(&[
+        "--partition",
+        "consistency",
+        "--listen",
+        &all[0],
+        "--connect",
+        &all.join(","),
+    ]);
+    first.ask_until("status", |status| {
+        let cause = status["chord"]["problem"]["what"].as_str().unwrap();
+        cause.ends_with("a new ring needs 2 of the 3 nodes of --connect, and has 1")
+    });
+}
+
+#[test]
+#[cfg(not(feature = "nat"))]
+fn a_build_without_nat_says_how_to_get_it() {
+    for line in [
+        "sync --transport iroh",
+        "chord --relay http://127.0.0.1:1 --transport iroh",
+        "doctor --transport iroh 127.0.0.1:1",
+        "share --temporary --transport iroh .",
+    ] {
+        let done = output(&Vec::from_iter(line.split(' ')));
+        let error = String::from_utf8(done.stderr).unwrap();
+        assert!(
+            done.status.code() == Some(2) && error.contains("rs2p-cli --features nat"),
+            "{line}: {error}"
+        );
+    }
+}
