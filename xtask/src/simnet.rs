@@ -50,7 +50,7 @@ fn build_options(arguments: &[OsString]) -> Vec<&'static str> {
     };
     let mut options = if has(RELEASE) {
         // The ring asserts its local invariants.
-        vec![RELEASE, "--config=profile.release.package.rs2p-chord.debug-assertions=true"]
+        vec!["--profile=dist", "--config=profile.dist.package.rs2p-chord.debug-assertions=true"]
     } else {
         vec!["--profile=optimized"]
     };
@@ -73,6 +73,6 @@ mod tests {
         assert_eq!(options("--showcase"), ["--profile=optimized", "--no-default-features"]);
         assert_eq!(options("mesh/flood --real 5"), ["--profile=optimized"]);
         assert_eq!(options("mesh/flood --real=5"), ["--profile=optimized"]);
-        assert_eq!(options("--runs 100 --release")[0], "--release");
+        assert_eq!(options("--runs 100 --release")[0], "--profile=dist");
     }
 }
