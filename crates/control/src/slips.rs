@@ -42,12 +42,7 @@ pub fn unsent_file(command: &str, arguments: &[String]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
-    use crate::output::printable;
-    use crate::parameter::EXPIRY;
-    use crate::values::Lease;
-    use crate::words::quote;
+    use super::*;
 
     fn advise(words: &[&str]) -> Option<String> {
         advice(&Vec::from_iter(words.iter().map(ToString::to_string)))

@@ -1,5 +1,7 @@
 //! Files with secrets: the key of a network, and that of its administrator.
 
+#![expect(clippy::print_stderr, reason = "a key is read before the log has started")]
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};

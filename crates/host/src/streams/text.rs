@@ -121,6 +121,7 @@ impl<R: Read> Lines<R> {
     }
 
     /// The next line, without its ending; `None` at the end of the file.
+    #[expect(clippy::should_implement_trait, reason = "callers pass its error on with `?`")]
     pub fn next(&mut self) -> Result<Option<String>, TextError> {
         if self.is_skipping {
             self.next_bytes()?;

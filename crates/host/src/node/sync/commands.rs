@@ -257,7 +257,7 @@ impl Dictionary for SyncNode {
         let saved = saved.map_err(|error| self.refused_without_force(error))?;
         Ok(Reply::Saving(
             reply.line([remark(done)]),
-            async { Ok(saved.wait().await.map_err(classify)?) }.boxed(),
+            async { saved.wait().await.map_err(classify) }.boxed(),
         ))
     }
 
