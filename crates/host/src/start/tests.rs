@@ -11,7 +11,11 @@ use super::layers::Plan;
 use super::*;
 
 fn options<T: Args + FromArgMatches>() -> T {
-    let command = T::augment_args(clap::Command::new("node")).mut_args(|arg| arg.env(None));
+    let command = T::augment_args(clap::Command::new("node")).mut_args(|arg| {
+        // The program gives each kind of node its default subnet.
+        let arg = if arg.get_id() == "subnet" { arg.default_value("test") } else { arg };
+        arg.env(None)
+    });
     T::from_arg_matches(&command.get_matches_from(["node", "--memory", "--listen", "127.0.0.1:0"]))
         .unwrap()
 }

@@ -23,6 +23,7 @@ async fn a_client_by_url_has_the_rights_of_its_token_until_the_server_stops() {
     let matches = command.get_matches_from([
         "node",
         "--memory",
+        "--subnet=test",
         "--listen",
         "127.0.0.1:0",
         "--http",
