@@ -37,6 +37,7 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<ExitCode, Box<dy
         .arg("--")
         .args(args.arguments.iter().filter(|word| *word != RELEASE))
         .env("SIMNET_COMMAND", "cargo xtask simnet")
+        .envs((!has(&args.arguments, "--real")).then_some((WITHOUT_PROCESSES, "1")))
         .status()?;
     let code = status.code().and_then(|code| u8::try_from(code).ok());
     // Without a status of its own it was ended by a signal.
@@ -45,20 +46,20 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<ExitCode, Box<dy
 
 /// The options of cargo that build what these arguments need.
 fn build_options(arguments: &[OsString]) -> Vec<&'static str> {
-    let has = |option| {
-        arguments.iter().any(|word| word.to_string_lossy().split('=').next() == Some(option))
-    };
-    let mut options = if has(RELEASE) {
+    if has(arguments, RELEASE) {
         // The ring asserts its local invariants.
         vec!["--profile=dist", "--config=profile.dist.package.rs2p-chord.debug-assertions=true"]
     } else {
         vec!["--profile=optimized"]
-    };
-    if !has("--real") {
-        options.push("--no-default-features");
     }
-    options
 }
+
+fn has(arguments: &[OsString], option: &str) -> bool {
+    arguments.iter().any(|word| word.to_string_lossy().split('=').next() == Some(option))
+}
+
+/// With this variable, `rs2p-scenarios` is built without its code for real processes.
+pub(crate) const WITHOUT_PROCESSES: &str = "SIMNET_WITHOUT_PROCESSES";
 
 const RELEASE: &str = "--release";
 
@@ -68,11 +69,10 @@ mod tests {
 
     #[test]
     fn only_the_arguments_that_need_them_select_a_release_build_and_real_processes() {
-        let options =
-            |line: &str| build_options(&Vec::from_iter(line.split(' ').map(OsString::from)));
-        assert_eq!(options("--showcase"), ["--profile=optimized", "--no-default-features"]);
-        assert_eq!(options("mesh/flood --real 5"), ["--profile=optimized"]);
-        assert_eq!(options("mesh/flood --real=5"), ["--profile=optimized"]);
-        assert_eq!(options("--runs 100 --release")[0], "--profile=dist");
+        let words = |line: &str| Vec::from_iter(line.split(' ').map(OsString::from));
+        assert_eq!(build_options(&words("--showcase")), ["--profile=optimized"]);
+        assert_eq!(build_options(&words("--runs 100 --release"))[0], "--profile=dist");
+        let lines = ["--release", "mesh/flood --real 5", "mesh/flood --real=5"];
+        assert_eq!(lines.map(|line| has(&words(line), "--real")), [false, true, true]);
     }
 }

@@ -181,7 +181,6 @@ mod files;
 mod harness;
 mod kad;
 mod mesh;
-#[cfg(feature = "real")]
 mod real;
 mod runner;
 mod sync;
@@ -190,7 +189,6 @@ pub use chord::ChordLayer;
 pub use files::FilesLayer;
 pub use kad::KadLayer;
 pub use mesh::MeshLayer;
-#[cfg(feature = "real")]
 pub use real::{Both, Interrupts, MAX_PROCESSES, RealError, RealRequest, real};
 pub use runner::RealRunner;
 pub use sync::SyncLayer;

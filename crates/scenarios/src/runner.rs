@@ -1,4 +1,4 @@
-//! The options for real processes. A build without the feature `real` also lists them in its help.
+//! The options for real processes.
 
 use std::path::PathBuf;
 
@@ -32,15 +32,13 @@ pub struct RealRunner {
 }
 
 impl Runner for RealRunner {
-    #[cfg(feature = "real")]
     fn run(&self, invocation: &Invocation<'_>) -> Option<Result<bool, ProgramError>> {
-        Some(self.compare(invocation, self.real?))
-    }
-
-    #[cfg(not(feature = "real"))]
-    fn run(&self, _: &Invocation<'_>) -> Option<Result<bool, ProgramError>> {
-        let remedy = "--real needs a build with the feature `real` of rs2p-scenarios";
-        self.real.map(|_| Err(ProgramError::Usage(remedy.to_owned())))
+        let nodes = self.real?;
+        if crate::real::IS_LEFT_OUT {
+            let remedy = "--real needs a build without the variable SIMNET_WITHOUT_PROCESSES";
+            return Some(Err(ProgramError::Usage(remedy.to_owned())));
+        }
+        Some(self.compare(invocation, nodes))
     }
 }
 

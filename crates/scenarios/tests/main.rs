@@ -4,6 +4,5 @@ mod byzantine;
 mod chaos;
 mod other_builds;
 mod program;
-#[cfg(feature = "real")]
 mod real;
 mod scenarios;

@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use super::{Outcome, Verdict};
+use crate::simnet::WITHOUT_PROCESSES;
 use crate::step::{Step, StepError};
 use crate::test::{Report, cargo_test, steady, targets_without};
 use crate::workspace::Workspace;
@@ -12,10 +13,10 @@ use crate::workspace::Workspace;
 /// Runs the simulations in an optimized build, and the other tests in the build of `cargo xtask test`.
 pub(super) fn check(workspace: &Workspace) -> Verdict {
     let root = &workspace.root;
-    let (optimized, plain) = (optimized_targets(), targets_without(workspace, OTHER_PROGRAMS));
-    let rest = without(names(&plain, root)?, &names(&optimized, root)?);
+    let plain = targets_without(workspace, OTHER_PROGRAMS);
+    let rest = without(names(ignored(&plain), root)?, &names(optimized(), root)?);
 
-    let mut report = Report::of(&[steady(ignored(&optimized))], root);
+    let mut report = Report::of(&[steady(optimized())], root);
     // Without a name, all tests would run.
     if !rest.is_empty() {
         let step = cargo_test("heavy", &format!("--no-fail-fast {plain} -- --ignored --exact"));
@@ -26,9 +27,11 @@ pub(super) fn check(workspace: &Workspace) -> Verdict {
 }
 
 /// Without default features, the layers have no code for sockets and stores, which is slow to optimize.
-fn optimized_targets() -> String {
+fn optimized() -> Step {
     let targets = OPTIMIZED.iter().map(|name| format!(" -p rs2p-{name} --test {name}"));
-    format!("--profile optimized --no-default-features{}", targets.collect::<String>())
+    let targets: String = targets.collect();
+    let step = ignored(&format!("--profile optimized --no-default-features{targets}"));
+    step.env(WITHOUT_PROCESSES, "1").arg("--skip").arg("real::")
 }
 
 fn ignored(targets: &str) -> Step {
@@ -36,8 +39,8 @@ fn ignored(targets: &str) -> Step {
     OTHER_MODULES.iter().fold(step, |step, module| step.arg("--skip").arg(*module))
 }
 
-fn names(targets: &str, root: &Path) -> Result<Vec<String>, StepError> {
-    let list = ignored(targets).arg("--list").capture(root)?;
+fn names(step: Step, root: &Path) -> Result<Vec<String>, StepError> {
+    let list = step.arg("--list").capture(root)?;
     Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
 }
 

@@ -2,7 +2,7 @@
 //! moment between its call and its result (Herlihy and Wing, 1990). Only what users see is used.
 
 #[cfg(test)]
-#[cfg(all(target_os = "linux", feature = "real"))]
+#[cfg(target_os = "linux")]
 mod long;
 mod register;
 #[cfg(test)]

@@ -18,7 +18,6 @@ mod options;
 mod persistence;
 mod progress;
 mod reads;
-#[cfg(feature = "real")]
 mod real;
 mod results;
 mod signed;

@@ -17,7 +17,6 @@ use super::truth::{Key, WriteId, numbered, numbered_delta};
 use crate::harness::locks::LockWorkload;
 use crate::harness::population::Population;
 use crate::harness::workload::{choose, fixed, is_in_swarm, number, short_text, size};
-#[cfg(feature = "real")]
 use crate::real::to_json;
 
 /// What users do: they read, write, and look up where keys lie.
@@ -296,7 +295,6 @@ impl Plan {
     }
 
     /// The same as a command of `rs2p chord`.
-    #[cfg(feature = "real")]
     pub(super) fn command(self, number: WriteId, expected: Option<&Value>) -> Vec<String> {
         let word = |value: &Value| format!("json:{}", to_json(value));
         let value = word(&self.value(number));

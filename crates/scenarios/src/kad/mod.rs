@@ -14,7 +14,6 @@ mod operations;
 mod options;
 mod persistence;
 mod phase;
-#[cfg(feature = "real")]
 mod real;
 mod tampers;
 mod truth;

@@ -4,7 +4,6 @@ mod broadcasts;
 mod byzantine;
 mod evidence;
 mod figures;
-#[cfg(feature = "real")]
 mod real;
 mod tampers;
 

@@ -281,6 +281,9 @@ pub fn real(
     progress: &mut dyn FnMut(f64),
 ) -> Result<Both, RealError> {
     let summary = Catalog::of::<AllProtocols>().check(&request.source)?;
+    if IS_LEFT_OUT {
+        return Err(RealError::Layer { name: summary.layer });
+    }
     let run = match &*summary.layer {
         SyncLayer::NAME => run_layer::<SyncLayer>,
         ChordLayer::NAME => run_layer::<ChordLayer>,
@@ -290,6 +293,10 @@ pub fn real(
     };
     run(request, interrupts, progress)
 }
+
+/// Whether the build has no code for processes. `cargo xtask simnet` asks for that unless it needs them. A feature
+/// would take the code from users who turn off default features.
+pub(crate) const IS_LEFT_OUT: bool = option_env!("SIMNET_WITHOUT_PROCESSES").is_some();
 
 /// Runs a scenario of a layer.
 fn run_layer<L: RealLayer>(

@@ -9,7 +9,6 @@ mod locks;
 mod persistence;
 mod phase;
 mod progress;
-#[cfg(feature = "real")]
 mod real;
 mod replicas;
 mod tampers;

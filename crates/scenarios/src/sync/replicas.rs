@@ -54,7 +54,6 @@ impl Replicas {
     }
 
     /// A node has lost its memory.
-    #[cfg(feature = "real")]
     pub(super) fn clear(&mut self, node: NodeIndex) {
         if let Some(replica) = self.nodes.get_mut(node.0 as usize) {
             *replica = Replica::default();

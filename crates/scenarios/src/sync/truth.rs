@@ -85,7 +85,6 @@ impl Record {
     const EXPIRED: u64 = 5;
 
     /// What is known from outside of the value with this number; `None` stands for a deletion.
-    #[cfg(any(test, feature = "real"))]
     pub(super) fn of_number(number: Option<WriteId>) -> Self {
         let value = number.map_or(Value::Nil, |number| numbered(number, 0));
         let (owner, expiry, is_expired) = (Vec::new(), None, false);
@@ -216,13 +215,11 @@ impl Truth {
     }
 
     /// The author of a write held this until then.
-    #[cfg(feature = "real")]
     pub(super) fn follow(&mut self, id: WriteId, over: Option<WriteId>) {
         self.writes[id as usize].over = over;
     }
 
     /// A write was rejected: no replica contains it.
-    #[cfg(feature = "real")]
     pub(super) fn withdraw(&mut self, id: WriteId) {
         self.writes[id as usize].known_by.clear();
     }
@@ -326,7 +323,6 @@ impl Truth {
     }
 
     /// A node has lost its memory.
-    #[cfg(feature = "real")]
     pub(super) fn forget(&mut self, node: NodeIndex) {
         self.writes.iter_mut().for_each(|write| write.forget(node));
     }
