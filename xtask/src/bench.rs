@@ -126,8 +126,8 @@ fn program(root: &Path) -> Result<PathBuf, Box<dyn Error>> {
     if let Some(program) = env::var_os("RS2P_BIN") {
         return Ok(program.into());
     }
-    Step::new("build", "cargo build --release -p rs2p-cli --target-dir target").run(root)?;
-    Ok(root.join("target/release/rs2p"))
+    Step::new("build", "cargo build --profile dist -p rs2p-cli --target-dir target").run(root)?;
+    Ok(root.join("target/dist/rs2p"))
 }
 
 /// The programs run in other directories. A bare name is left to `PATH`.
