@@ -36,10 +36,16 @@ fn write_damage_salvage_import(layer: &str) {
     fs::write(old.path("records"), r#"{"key":"k3","value":3,"expires":9000000000}"#).unwrap();
     old.run(&["import", "records"]);
     old.run(&["lock_acquire", "job", "1m"]);
-    // A grant does not wait for the disk, and a kill during a write would leave the end of the log unmarked.
+    // A grant does not wait for the disk, but a deletion does.
     old.run(&["del", "k2"]);
     let (expected, export) = (old.export().unwrap(), old.run(&["export"]));
+    // A kill during a write would leave the end of the log unmarked. A copy is what a kill at its moment leaves.
+    old.until("a moment between two writes", |old| {
+        fs::copy(old.path("store"), old.path("copy")).unwrap();
+        old.try_run(&["salvage", "copy"]).status.success()
+    });
     old.kill();
+    fs::rename(old.path("copy"), old.path("store")).unwrap();
     let sorted = |text: &str| std::collections::BTreeSet::from_iter(text.lines().map(String::from));
     assert_eq!(sorted(&old.run(&["salvage", "store"])), sorted(&export));
 
