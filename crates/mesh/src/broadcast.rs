@@ -1,47 +1,56 @@
 //! Broadcast: sends, admits and relays messages for all nodes. See `docs/protocol/mesh.md`.
 //!
-//! Every node relays to all of its peers. A spanning tree would need fewer frames, but one hostile
-//! relay could delay a broadcast.
+//! Payloads follow a [`tree`], and the other links carry ids. A node keeps its [`recent`] broadcasts, and is
+//! [`offering`] them to peers, which are [`fetching`] what the tree has not brought. Authors give each broadcast a
+//! [`number`], so that the [`ledger`] notices what is lost all the same. Peers that know no trees get every payload.
 
 mod admission;
-mod authored;
-mod backlogs;
 mod backpressure;
 #[cfg(feature = "plain")]
 mod batch;
-mod flood;
-mod gaps;
+mod fetching;
+mod gossip;
+mod ledger;
+mod number;
+mod offering;
+mod recent;
 mod seen;
+mod spread;
+mod tree;
+mod word;
 
-use rs2p_base::{CloseReason, Fanout, Identity, Link, LinkId, NodeId, Time};
+use rs2p_base::{Fanout, Identity, Link, LinkId, NodeId, Time};
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, SubFlag, Value};
 
-use self::admission::{is_expected, is_expired};
-use self::authored::Authored;
-use self::backlogs::Backlogs;
-pub(crate) use self::backpressure::{check_room, on_stalled_due};
-use self::backpressure::{receivers, send_to_peers};
-use self::gaps::Gaps;
+use self::admission::is_expected;
+pub(crate) use self::backpressure::on_stalled_due;
+use self::backpressure::{check_room, receivers};
+use self::gossip::Gossip;
+use self::number::Number;
 use self::seen::Seen;
 pub(crate) use self::seen::SeenCache;
+use self::spread::Source;
+use self::word::Word;
 use crate::context::Cx;
-use crate::context::notice::{Gap, Mark};
 use crate::error::SendError;
 use crate::event::{PeerKind, Receipt};
-use crate::membership::Peers;
+use crate::membership::{Membership, Peers};
+use crate::messages::is_for_applications;
 use crate::status::BROADCAST_RATE;
 
 /// The broadcasts that a node has seen, and what it needs to send its own.
 #[derive(Debug)]
 pub(crate) struct Broadcast {
     seen: SeenCache,
-    authored: Authored,
-    backlogs: Backlogs,
-    gaps: Gaps,
+    gossip: Gossip,
+    /// Tells this life of the node from its others.
+    instance: u32,
+    /// The number of this node's last broadcast.
+    last: Number,
     /// Signs this node's broadcasts.
     signer: Option<Box<Identity>>,
     relayed_above: Vec<SubFlag>,
-    /// Distinguishes equal broadcasts of one second.
+    /// Distinguishes equal broadcasts of one second that have no number.
     next_nonce: u64,
     /// Whether the send queue of a peer was full when this node last sent a broadcast.
     is_anyone_behind: bool,
@@ -49,20 +58,29 @@ pub(crate) struct Broadcast {
 
 impl Broadcast {
     pub(crate) fn new(
+        cx: &Cx,
+        instance: u32,
         seen: SeenCache,
         signer: Option<Identity>,
         relayed_above: Vec<SubFlag>,
     ) -> Self {
         Self {
             seen,
-            authored: Authored::default(),
-            backlogs: Backlogs::default(),
-            gaps: Gaps::default(),
+            gossip: Gossip::default(),
+            instance,
+            last: Number::zero(cx.local().id_text().as_bytes(), instance),
             signer: signer.map(Box::new),
             relayed_above,
             next_nonce: 0,
             is_anyone_behind: false,
         }
+    }
+
+    /// Checks whether a broadcast or whisper can be sent now.
+    pub(crate) fn check_room(&self, cx: &Cx, peers: &Peers) -> Result<(), SendError> {
+        check_room(cx, peers, |link| {
+            self.gossip.tree().branch(link).is_none_or(|it| it.carries(true))
+        })
     }
 
     /// Sends a payload to all peers, which do not relay it.
@@ -73,7 +91,7 @@ impl Broadcast {
         now: Time,
         payload: &[Value],
     ) -> Result<Receipt, SendError> {
-        check_room(cx, peers)?;
+        self.check_room(cx, peers)?;
         let mut forms: [Option<Fanout>; 2] = [None, None];
         let mut receipt: Option<Receipt> = None;
         let (receivers, skipped) = receivers(cx, peers, now);
@@ -105,16 +123,42 @@ impl Broadcast {
         payload: &[Value],
     ) -> Result<Receipt, SendError> {
         cx.clock.update(now, cx.has_key, || peers.links(&cx.links), &mut cx.problems);
-        let message = self.encode_broadcast(cx, peers, now, kind, payload)?;
-        Ok(self.send_own(cx, peers, now, message))
+        let flag = payload.first().and_then(Value::as_u64).map(SubFlag::from);
+        if kind != MainFlag::Broadcast || !self.has_numbers(flag) {
+            let message = self.encode_broadcast(cx, peers, now, kind, payload)?;
+            return Ok(self.send_own(cx, peers, now, message, None));
+        }
+        let mut number = self.last;
+        let message = encode_numbered(cx, peers, now, &mut number, payload)?;
+        let message = self.distinct(cx, now, message)?;
+        Ok(self.send_own(cx, peers, now, message, Some(number)))
     }
 
-    fn send_own(&mut self, cx: &mut Cx, peers: &Peers, now: Time, message: Message) -> Receipt {
-        self.authored.on_sent(&message);
-        let (receipt, is_any_full) = send_to_peers(cx, peers, &mut self.backlogs, now, message);
-        self.is_anyone_behind = is_any_full;
+    fn send_own(
+        &mut self,
+        cx: &mut Cx,
+        peers: &Peers,
+        now: Time,
+        message: Message,
+        number: Option<Number>,
+    ) -> Receipt {
+        if let Some(number) = number {
+            self.last = number;
+            self.gossip.on_arrived(cx, now, number);
+        }
         cx.counts.sent += 1;
-        receipt
+        self.spread(cx, peers, now, message, Source::Application(number), &|_, _| true)
+    }
+
+    /// Whether such broadcasts are meant for the applications of all nodes. A layer that relays by itself can
+    /// leave nodes out.
+    fn has_numbers(&self, flag: Option<SubFlag>) -> bool {
+        is_for_applications(flag) && !self.is_relayed_above(flag)
+    }
+
+    fn number_of(&self, cx: &Cx, message: &Message) -> Option<Number> {
+        let limits = &cx.local().config().limits;
+        self.has_numbers(message.sub_flag()).then(|| Number::read(message, limits))?
     }
 
     /// Sends a broadcast to the peers for which `may` returns `true`.
@@ -182,36 +226,40 @@ impl Broadcast {
         cx: &mut Cx,
         peers: &mut Peers,
         now: Time,
-        (link, from): (LinkId, NodeId),
+        from: NodeId,
         message: &Message,
     ) -> bool {
         let (clock, written, id) = (cx.network_time(now).as_secs(), message.time(), message.id());
-        match self.seen.look(now, clock, written, &id) {
-            Seen::Yes => {
-                cx.counts.duplicates += 1;
-                self.gaps.on_duplicate(link);
-                return false;
-            }
-            Seen::Maybe => {
-                cx.counts.expired += 1;
-                self.gaps.on_doubted(cx, now, link, message);
-                return false;
-            }
-            Seen::No => {}
+        let seen = self.seen.look(now, clock, written, &id);
+        if seen == Seen::Yes {
+            cx.counts.duplicates += 1;
+            return false;
+        }
+        let number = self.number_of(cx, message);
+        // Where the ids no longer tell a copy, the numbers do.
+        let can_be_copy = match number {
+            Some(number) if seen == Seen::Maybe => !self.gossip.lacks(number),
+            Some(number) => self.seen.may_have_dropped(written) && self.gossip.has_had(number),
+            None => seen == Seen::Maybe,
+        };
+        if can_be_copy {
+            cx.counts.expired += 1;
+            self.on_dropped(cx, now, message);
+            return false;
         }
         // A node with a single peer relays nothing.
         if peers.len() > 1 && !peers.charge(now, from, cx.bounds.broadcast_interval) {
             cx.counts.over_rate += 1;
             cx.report_limit(now, &BROADCAST_RATE, peers.link_to(from));
-            self.gaps.on_dropped(cx, &self.seen, now, link, message);
+            self.on_dropped(cx, now, message);
             return false;
         }
-        let is_new = self.seen.insert(now, clock, written, &id);
-        if is_new {
-            peers.count_news(from);
-            self.gaps.on_arrived(now, link, message);
+        self.seen.insert(now, clock, written, &id);
+        peers.count_news(from);
+        if let Some(number) = number {
+            self.gossip.on_arrived(cx, now, number);
         }
-        is_new
+        true
     }
 
     /// Whether a broadcast is worth a look at its payload.
@@ -223,61 +271,49 @@ impl Broadcast {
         message: &Message,
     ) -> bool {
         let is_expected = is_expected(cx, now, link, message);
-        if !is_expected && is_expired(cx, now, message) {
-            self.gaps.on_expired(cx, &self.seen, now, link, message);
+        if !is_expected {
+            self.on_dropped(cx, now, message);
         }
         is_expected
     }
 
-    pub(crate) fn on_established(&mut self, cx: &Cx, link: LinkId) {
-        self.gaps.on_established(cx, link);
-    }
-
-    /// A link has become that of a peer.
-    pub(crate) fn on_admitted(&mut self, cx: &mut Cx, peers: &Peers, now: Time, link: LinkId) {
-        self.backlogs.report(cx, peers, now);
-        self.authored.on_admitted(cx, now, link);
-    }
-
-    pub(crate) fn start(&mut self, now: Time) {
-        self.gaps.start(now);
-    }
-
-    /// A list of ids costs its peer as much as a broadcast. Beyond the rate, only the loss counts.
-    pub(crate) fn on_gap(
-        &mut self,
-        cx: &mut Cx,
-        peers: &mut Peers,
-        now: Time,
-        (link, from): (LinkId, NodeId),
-        gap: Gap,
-        marks: &[Mark],
-    ) {
-        if peers.charge(now, from, cx.bounds.broadcast_interval) {
-            self.gaps.on_gap(cx, &self.seen, now, link, gap, marks);
-        } else {
-            cx.counts.over_rate += 1;
-            cx.report_limit(now, &BROADCAST_RATE, Some(link));
-            self.gaps.on_gap(cx, &self.seen, now, link, Gap::Unlisted, &[]);
+    fn on_dropped(&mut self, cx: &mut Cx, now: Time, message: &Message) {
+        if let Some(number) = self.number_of(cx, message) {
+            self.gossip.on_dropped(cx, now, number);
         }
     }
 
-    pub(crate) fn on_loss(&mut self, cx: &mut Cx, now: Time, link: LinkId, noticed: u64) {
-        self.gaps.on_loss(cx, now, link, noticed);
+    pub(crate) fn on_established(&mut self, cx: &Cx, link: LinkId) {
+        self.gossip.on_established(cx, link);
     }
 
-    pub(crate) fn on_gaps_due(&mut self, cx: &mut Cx, peers: &Peers, now: Time) {
-        self.gaps.on_due(cx, &self.seen, peers, now);
+    pub(crate) fn on_peers_changed(&mut self, cx: &mut Cx, members: &Membership, now: Time) {
+        self.gossip.follow(cx, members, now);
     }
 
-    pub(crate) fn report_backlogs(&mut self, cx: &mut Cx, peers: &Peers, now: Time) {
-        self.backlogs.report(cx, peers, now);
+    pub(crate) fn on_welcome(&mut self, cx: &Cx, now: Time, link: LinkId) {
+        self.gossip.on_welcome(cx, now, link);
     }
 
-    pub(crate) fn on_closed(&mut self, cx: &mut Cx, now: Time, link: LinkId, reason: &CloseReason) {
-        self.gaps.on_closed(link);
-        self.authored.on_closed(link, reason);
-        self.backlogs.on_closed(cx, now, link, reason);
+    pub(crate) fn on_closed(&mut self, cx: &mut Cx, members: &Membership, now: Time, link: LinkId) {
+        self.gossip.on_closed(cx, members, now, link);
+    }
+
+    /// Takes a notice that no other part knows.
+    pub(crate) fn on_notice(&mut self, cx: &mut Cx, now: Time, link: LinkId, message: &Message) {
+        let word = Word::read(message, &cx.local().config().limits);
+        match word.filter(|_| self.gossip.tree().branch(link).is_some()) {
+            Some(word) => self.gossip.on_word(cx, &self.seen, now, link, word),
+            None => cx.counts.malformed += 1,
+        }
+    }
+
+    pub(crate) fn on_tree_due(&mut self, cx: &mut Cx, now: Time) {
+        self.gossip.review_tree(cx, now);
+    }
+
+    pub(crate) fn on_gossip_due(&mut self, cx: &mut Cx, now: Time) {
+        self.gossip.on_tick(cx, &self.seen, now);
     }
 
     /// Whether the layer above relays messages with this sub-flag.
@@ -301,4 +337,17 @@ impl Broadcast {
     pub(crate) fn is_anyone_behind(&self) -> bool {
         self.is_anyone_behind
     }
+}
+
+/// Advances a number, and encodes a broadcast with it.
+fn encode_numbered(
+    cx: &Cx,
+    peers: &Peers,
+    now: Time,
+    number: &mut Number,
+    payload: &[Value],
+) -> Result<Message, SendError> {
+    *number = number.next(cx.local().id_text().as_bytes(), cx.network_time(now));
+    let encoding = peers.broadcast_encoding();
+    cx.encode_with_trailer(now, MainFlag::Broadcast, encoding, payload, &number.trailer())
 }

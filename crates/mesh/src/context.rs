@@ -48,10 +48,10 @@ pub(crate) enum Timer {
     Lookup(RequestId),
     /// It is time to report on a seed, or to dial it.
     Seeds,
-    /// Slow peers are due to learn what they were not sent.
-    Backlogs,
-    /// Missing broadcasts have had time to arrive from other peers.
-    Gaps,
+    /// A node may take a position in the tree again, or a link no longer carries payloads.
+    Tree,
+    /// It is time to offer, fetch, report or forget broadcasts.
+    Gossip,
     /// It has to show whether this link, which is kept of two, works.
     Settle(LinkId),
     /// It is time to look for a peer that has fallen silent.
@@ -138,10 +138,23 @@ impl Cx {
         encoding: IdEncoding,
         payload: &[Value],
     ) -> Result<Message, SendError> {
+        self.encode_with_trailer(now, kind, encoding, payload, &[])
+    }
+
+    /// A message of this node's own, with encoded values behind it.
+    pub(crate) fn encode_with_trailer(
+        &self,
+        now: Time,
+        kind: MainFlag,
+        encoding: IdEncoding,
+        payload: &[Value],
+        trailer: &[u8],
+    ) -> Result<Message, SendError> {
         let local = self.local();
         let (id, limits) = (local.id_text(), &local.config().limits);
         let time = self.network_time(now).as_secs();
-        let message = Message::encode(kind, encoding, id, time, payload, limits)?;
+        let message =
+            Message::encode_with_trailer(kind, encoding, id, time, payload, trailer, limits)?;
         if kind == MainFlag::Broadcast {
             self.check_broadcast_size(&message)?;
         }

@@ -85,7 +85,8 @@ impl Mesh {
         let instance = instance(seed, advertised.as_ref());
         let mut local =
             LocalNode::new(id, protocol, advertised, config.link).with_instance(instance);
-        for capability in config.capabilities.iter().chain(&[Capability::NOTICES]) {
+        for capability in config.capabilities.iter().chain(&[Capability::NOTICES, Capability::TREE])
+        {
             local = local.with_capability(*capability);
         }
         for version in [Self::VERSION].iter().chain(versions) {
@@ -97,10 +98,11 @@ impl Mesh {
         cx.timers.set(Timer::Dial, (!config.seeds.is_empty()).then(Time::default));
         let seen = SeenCache::new(config.max_seen, secret);
         let gate = Gate::new(config.allowed);
+        let broadcast = Broadcast::new(&cx, instance, seen, config.signer, config.relayed_above);
         Self {
             cx,
             membership: Membership::new(config.max_addresses, config.seeds, gate),
-            broadcast: Broadcast::new(seen, config.signer, config.relayed_above),
+            broadcast,
             unicast: Unicast::new(secret),
             hooks: Hooks::default(),
             started: None,
@@ -165,16 +167,17 @@ impl Mesh {
     fn start(&mut self, now: Time) {
         if self.started.is_none() {
             self.started = Some(now);
-            self.broadcast.start(now);
             self.membership.watch_seeds(&mut self.cx, now);
         }
     }
 
     /// Handles the events of the links, and passes their other outputs on.
     fn drain(&mut self, now: Time) {
-        while !self.hooks.is_busy()
-            && let Some(output) = self.cx.links.poll_output()
-        {
+        while !self.hooks.is_busy() {
+            if self.membership.peers_mut().take_change() {
+                self.broadcast.on_peers_changed(&mut self.cx, &self.membership, now);
+            }
+            let Some(output) = self.cx.links.poll_output() else { return };
             match output.into_event() {
                 Ok(event) => self.on_link_event(now, event),
                 Err(output) => {
@@ -182,7 +185,6 @@ impl Mesh {
                         && let Some(peer) = self.cx.links.get(*link).and_then(Link::peer)
                     {
                         let id = peer.id;
-                        self.broadcast.on_closed(&mut self.cx, now, *link, reason);
                         self.membership.lose_peer(&mut self.cx, now, id, *link, reason);
                     }
                     self.cx.output.push_back(output);
@@ -193,9 +195,6 @@ impl Mesh {
 
     fn on_link_event(&mut self, now: Time, event: LinkEvent) {
         let Self { cx, membership, broadcast, .. } = self;
-        if let LinkEvent::Closed { link, reason, .. } = &event {
-            broadcast.on_closed(cx, now, *link, reason);
-        }
         match event {
             LinkEvent::Established { link } => {
                 cx.links.confirm_clock_skew(link);
@@ -207,14 +206,17 @@ impl Mesh {
                 cx.problems.note(now, format_args!("{link}: {error}"));
                 membership.on_malformed(cx, now, link);
             }
+            event @ LinkEvent::Closed { link, .. } => {
+                membership.on_link_ended(cx, now, event);
+                broadcast.on_closed(cx, membership, now, link);
+            }
             event => membership.on_link_ended(cx, now, event),
         }
     }
 
     fn admit(&mut self, now: Time, link: LinkId) {
-        let Self { cx, membership, broadcast, unicast, .. } = self;
+        let Self { cx, membership, unicast, .. } = self;
         if let Some(peer) = membership.admit(cx, now, link) {
-            broadcast.on_admitted(cx, membership.peers(), now, link);
             unicast.send_deferred(cx, membership, now, peer);
             membership.on_admitted(cx, now, link);
         }
@@ -265,24 +267,21 @@ impl Mesh {
             return;
         }
         match Notice::read(received.message(), &received.limits) {
-            Some(Notice::Welcome(seeds)) => membership.on_welcome(cx, peer, seeds),
+            Some(Notice::Welcome(seeds)) => {
+                broadcast.on_welcome(cx, now, link);
+                membership.on_welcome(cx, peer, seeds);
+            }
             Some(Notice::Seed(key, ticket, drawn)) => {
                 membership.on_ticket(cx, now, link, key, (ticket, drawn))
             }
-            Some(Notice::Gap(gap, marks)) => {
-                broadcast.on_gap(cx, membership.peers_mut(), now, (link, peer), gap, &marks);
-            }
-            Some(Notice::Loss(noticed)) => broadcast.on_loss(cx, now, link, noticed),
             Some(Notice::Unmergeable(id)) => unicast.stop_merging(cx, membership.peers(), now, id),
-            Some(Notice::Drain) => {
-                broadcast.report_backlogs(cx, membership.peers(), now);
-                Notice::Drained.send(cx, now, [link]);
-            }
+            Some(Notice::Drain) => Notice::Drained.send(cx, now, [link]),
             Some(Notice::Drained) => membership.on_drained(now, link),
             Some(Notice::Found(address, id)) => {
                 unicast.on_announced(cx, membership, now, link, (address, id))
             }
-            None => cx.counts.malformed += 1,
+            None if Notice::is_retired(received.message(), &received.limits) => {}
+            None => broadcast.on_notice(cx, now, link, received.message()),
         }
     }
 
@@ -312,8 +311,7 @@ impl Mesh {
                 return None;
             }
         };
-        if is_broadcast
-            && !broadcast.admit(cx, membership.peers_mut(), now, (link, neighbour.id), &message)
+        if is_broadcast && !broadcast.admit(cx, membership.peers_mut(), now, neighbour.id, &message)
         {
             return None;
         }
@@ -365,8 +363,8 @@ impl Mesh {
             Timer::Admission(link) => membership.end_admission(cx, link, None),
             Timer::Stalled => on_stalled_due(cx, membership.peers(), now),
             Timer::Seeds => membership.on_seeds_due(cx, now),
-            Timer::Backlogs => broadcast.report_backlogs(cx, membership.peers(), now),
-            Timer::Gaps => broadcast.on_gaps_due(cx, membership.peers(), now),
+            Timer::Tree => broadcast.on_tree_due(cx, now),
+            Timer::Gossip => broadcast.on_gossip_due(cx, now),
             Timer::Deferred(request) => unicast.on_deferred_due(cx, request),
             Timer::Lookup(request) => {
                 unicast.on_lookup_due(cx, membership.peers(), broadcast, now, request)

@@ -92,13 +92,28 @@ impl Message {
         payload: &[Value],
         limits: &Limits,
     ) -> Result<Self, EncodeError> {
+        Self::encode_with_trailer(kind, sender_encoding, sender, time, payload, &[], limits)
+    }
+
+    /// As [`encode`](Self::encode), with the bytes of a [`trailer`](Self::trailer).
+    #[doc(hidden)]
+    pub fn encode_with_trailer(
+        kind: MainFlag,
+        sender_encoding: IdEncoding,
+        sender: &str,
+        time: u64,
+        payload: &[Value],
+        trailer: &[u8],
+        limits: &Limits,
+    ) -> Result<Self, EncodeError> {
         let count = payload.len() + 3;
         let length = DIGEST
             + array_head_len(count)
             + unsigned_len(kind.into())
             + id_len(sender, sender_encoding)
             + unsigned_len(time)
-            + encoded_len_of(payload, 1, limits)?;
+            + encoded_len_of(payload, 1, limits)?
+            + trailer.len();
         let limit = limits.frame.min(limits.decompressed);
         if length > limit as usize {
             return Err(EncodeError::TooLong { length, limit });
@@ -109,6 +124,7 @@ impl Message {
         for value in payload {
             writer.value(value);
         }
+        writer.append(trailer);
         let message = writer.seal();
         debug_assert_eq!(message.frame.plain().len(), room);
         Ok(message)

@@ -232,6 +232,11 @@ impl MessageWriter {
         self.pieces.value(value);
     }
 
+    /// Bytes behind the complete payload.
+    pub(crate) fn append(&mut self, bytes: &[u8]) {
+        self.pieces.bytes(bytes);
+    }
+
     fn count(&mut self) {
         // One too many is found with those that are missing, when the array ends.
         self.missing = self.missing.wrapping_sub(1);

@@ -30,17 +30,21 @@ impl Capability {
     /// Nodes with a network key announce it.
     pub const NO_DIGEST: Self = Self(0xb2);
 
-    /// The node reads the notices of the mesh: about seeds, missed broadcasts, and addresses.
+    /// The node reads the notices of the mesh: about seeds and addresses.
     #[doc(hidden)]
     pub const NOTICES: Self = Self(0xb3);
+
+    /// The node takes part in the mesh's tree of broadcasts, and fetches those that it lacks.
+    #[doc(hidden)]
+    pub const TREE: Self = Self(0xb4);
 
     /// The [kind](crate::KeyKind) of the node's key.
     pub(crate) const SIGNING_KEY: Self = Self(0xb0);
     pub(crate) const TRUSTING_KEY: Self = Self(0xb1);
 
     /// Links and the mesh act on these. They are out of the reach of [`new`](Self::new), whose numbers programs may use.
-    const RESERVED: [Self; 4] =
-        [Self::SIGNING_KEY, Self::TRUSTING_KEY, Self::NO_DIGEST, Self::NOTICES];
+    const RESERVED: [Self; 5] =
+        [Self::SIGNING_KEY, Self::TRUSTING_KEY, Self::NO_DIGEST, Self::NOTICES, Self::TREE];
 
     /// Codes of capabilities: above everything that the protocol reserves, and a single byte.
     const CODES: Range<u64> = 0x40..0x80;

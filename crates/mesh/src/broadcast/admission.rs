@@ -29,7 +29,7 @@ pub(super) fn is_expected(cx: &mut Cx, now: Time, link: LinkId, message: &Messag
 }
 
 /// Whether a broadcast is too old for the duplicate cache to recognise it.
-pub(super) fn is_expired(cx: &Cx, now: Time, message: &Message) -> bool {
+fn is_expired(cx: &Cx, now: Time, message: &Message) -> bool {
     let written = Time::from_secs(message.time());
     written + SeenCache::WINDOW < cx.network_time(now).whole_secs()
 }

@@ -7,25 +7,45 @@
 
 use std::time::Duration;
 
-use rs2p_base::{CloseReason, Fanout, Link, LinkId, QueueFull, Time};
-use rs2p_wire::{MainFlag, Message};
+use rs2p_base::{CloseReason, Link, LinkId, QueueFull, Time};
+use rs2p_wire::Message;
 
-use super::backlogs::Backlogs;
 use crate::context::{Cx, Timer};
 use crate::error::SendError;
-use crate::event::Receipt;
 use crate::membership::Peers;
 
 /// A peer is skipped when its send queue contains so many times the soft limit: 4 MiB by default.
 const SKIPPED_FROM: usize = 16;
+/// A relay skips a peer whose queue would exceed so many times the soft limit: 15 MiB by default.
+/// The driver closes the link at 16 MiB.
+const RELAYED_UP_TO: usize = 60;
+/// From so many times the soft limit on, even ids wait.
+const OFFERED_UP_TO: usize = 61;
 /// A peer whose queue is full is disconnected when it has read nothing for so long.
 const STALLED: Duration = Duration::from_secs(1);
 
-/// Checks whether most peers, or most dialled ones, have room in their send queues.
-pub(crate) fn check_room(cx: &Cx, peers: &Peers) -> Result<(), SendError> {
+/// Checks whether most peers have room for a whisper, and most of those for which `carries` returns `true` for a
+/// broadcast.
+pub(super) fn check_room(
+    cx: &Cx,
+    peers: &Peers,
+    carries: impl Fn(LinkId) -> bool,
+) -> Result<(), SendError> {
+    if peers.is_empty() {
+        return Err(SendError::NoPeers);
+    }
+    if peers.links(&cx.links).any(|link| link.check_room().is_err()) {
+        check_most(cx, peers, &|_| true)?;
+        check_most(cx, peers, &carries)?;
+    }
+    Ok(())
+}
+
+/// Checks whether most of some peers, or most dialled ones among them, have room in their send queues.
+fn check_most(cx: &Cx, peers: &Peers, counts: &dyn Fn(LinkId) -> bool) -> Result<(), QueueFull> {
     let mut full = None;
     let (mut all, mut dialled) = (Majority::default(), Majority::default());
-    for peer in peers.values() {
+    for peer in peers.values().filter(|peer| counts(peer.link())) {
         let room = cx.links.get(peer.link()).map_or(Ok(()), Link::check_room);
         all.add(room.is_ok());
         if peer.is_outgoing() {
@@ -34,8 +54,7 @@ pub(crate) fn check_room(cx: &Cx, peers: &Peers) -> Result<(), SendError> {
         full = full.or(room.err());
     }
     match full {
-        _ if peers.is_empty() => Err(SendError::NoPeers),
-        Some(full) if !all.has_room() && !dialled.has_room() => Err(full.into()),
+        Some(full) if !all.has_room() && !dialled.has_room() => Err(full),
         _ => Ok(()),
     }
 }
@@ -63,46 +82,18 @@ pub(crate) fn on_stalled_due(cx: &mut Cx, peers: &Peers, now: Time) {
     cx.timers.set(Timer::Stalled, next);
 }
 
-/// Sends a message of this node to all peers that are not far behind. Also returns whether
-/// the send queue of any peer was full.
-pub(super) fn send_to_peers(
-    cx: &mut Cx,
-    peers: &Peers,
-    backlogs: &mut Backlogs,
-    now: Time,
-    message: Message,
-) -> (Receipt, bool) {
-    let mut receipt = Receipt { id: message.id(), peers: 0, skipped: 0 };
-    let is_broadcast = message.kind() == MainFlag::Broadcast;
-    let full_from = if is_broadcast { backlogs.begin(cx, &message) } else { 0 };
-    let mut fanout = Fanout::new(message);
-    let mut is_any_full = false;
-    let mut last = None;
-    for peer in peers.values() {
-        if let Some(link) = cx.links.get(peer.link()).filter(|link| link.queued() >= full_from) {
-            let room = link.check_room();
-            is_any_full |= room.is_err();
-            let is_skipped = room.is_err_and(is_far_behind);
-            if is_broadcast {
-                backlogs.note(cx, now, peer.link(), fanout.message(), is_skipped);
-            }
-            if is_skipped {
-                receipt.skipped += 1;
-                continue;
-            }
-        }
-        if let Some(link) = last.replace(peer.link()) {
-            cx.links.send_by(now, link, &mut fanout, &mut cx.output);
-        }
-        receipt.peers += 1;
-    }
-    if let Some(link) = last {
-        cx.links.send_last(now, link, fanout, &mut cx.output);
-    }
-    if is_any_full {
-        watch_full_queues(cx, now, receipt.skipped);
-    }
-    (receipt, is_any_full)
+/// Whether a link takes the payload of another node's broadcast.
+pub(super) fn has_room_to_relay(cx: &Cx, link: LinkId, message: &Message) -> bool {
+    has_room(cx, link, message.body().len(), RELAYED_UP_TO)
+}
+
+pub(super) fn has_room_for_ids(cx: &Cx, link: LinkId) -> bool {
+    has_room(cx, link, 0, OFFERED_UP_TO)
+}
+
+fn has_room(cx: &Cx, link: LinkId, bytes: usize, times_the_limit: usize) -> bool {
+    let is_over = |it: QueueFull| it.queued + bytes > it.limit.saturating_mul(times_the_limit);
+    cx.links.get(link).is_some_and(|link| !link.check_room().is_err_and(is_over))
 }
 
 /// The links to all peers that are not far behind, and how many are.
@@ -112,19 +103,19 @@ pub(super) fn receivers(cx: &mut Cx, peers: &Peers, now: Time) -> (Vec<LinkId>, 
     let skipped = links().filter(is_skipped).count();
     let receivers = links().filter(|link| !is_skipped(link)).map(Link::id).collect();
     if skipped > 0 {
-        watch_full_queues(cx, now, skipped);
+        cx.counts.skipped += skipped as u64;
+        watch_full_queues(cx, now);
     }
     (receivers, skipped)
 }
 
-fn watch_full_queues(cx: &mut Cx, now: Time, skipped: usize) {
-    cx.counts.skipped += skipped as u64;
+pub(super) fn watch_full_queues(cx: &mut Cx, now: Time) {
     if cx.timers.get(&Timer::Stalled).is_none() {
         cx.timers.set(Timer::Stalled, Some(now + STALLED));
     }
 }
 
-fn is_far_behind(full: QueueFull) -> bool {
+pub(super) fn is_far_behind(full: QueueFull) -> bool {
     full.queued / SKIPPED_FROM >= full.limit
 }
 

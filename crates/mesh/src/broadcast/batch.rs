@@ -1,9 +1,9 @@
 //! Broadcasts that share one signature.
 
 use rs2p_base::{KeyKind, Time, sign_batch};
-use rs2p_wire::{MainFlag, Message, Value};
+use rs2p_wire::{Message, Value};
 
-use super::Broadcast;
+use super::{Broadcast, encode_numbered};
 use crate::context::Cx;
 use crate::event::Receipt;
 use crate::membership::Peers;
@@ -22,12 +22,10 @@ impl Broadcast {
         let is_allowed = cx.local().key_kind() == KeyKind::Signing;
         let signer = self.signer.as_ref().filter(|_| is_allowed && payloads.len() >= 2)?;
         cx.clock.update(now, cx.has_key, || peers.links(&cx.links), &mut cx.problems);
-        let (limits, encoding) = (cx.local().config().limits, peers.broadcast_encoding());
-        let encode = |payload| cx.encode(now, MainFlag::Broadcast, encoding, payload).ok();
-        let mut messages: Vec<_> = payloads.map(encode).collect::<Option<_>>()?;
-        // The ids of all messages depend on each of them, so one nonce makes the batch distinct.
-        self.next_nonce += 1;
-        messages[0] = messages[0].with_nonce(self.next_nonce, &limits).ok()?;
+        let (limits, mut number) = (cx.local().config().limits, self.last);
+        // A number counts only when its message is sent.
+        let encode = |payload| encode_numbered(cx, peers, now, &mut number, payload).ok();
+        let messages: Vec<_> = payloads.map(encode).collect::<Option<_>>()?;
         let signed = sign_batch(signer, cx.local().protocol_text(), &messages, &limits).ok()?;
         signed.iter().all(|message| cx.check_broadcast_size(message).is_ok()).then_some(signed)
     }
@@ -41,6 +39,7 @@ impl Broadcast {
         message: Message,
     ) -> Receipt {
         self.seen.insert(now, cx.network_time(now).as_secs(), message.time(), &message.id());
-        self.send_own(cx, peers, now, message)
+        let number = self.number_of(cx, &message);
+        self.send_own(cx, peers, now, message, number)
     }
 }

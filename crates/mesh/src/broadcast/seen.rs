@@ -8,6 +8,13 @@ use rand::{Rng as _, SeedableRng as _};
 use rs2p_base::Time;
 use rs2p_wire::MessageId;
 
+/// The part of an id that identifies a broadcast.
+pub(crate) type Prefix = [u8; 16];
+
+pub(crate) fn prefix(id: &MessageId) -> Prefix {
+    id.as_bytes().first_chunk().copied().unwrap_or_default()
+}
+
 /// Remembers broadcasts, so that each is delivered and relayed once.
 ///
 /// An id is kept for at least [`SeenCache::KEEP`] by the clock of this node, whatever time its author
@@ -111,16 +118,15 @@ impl SeenCache {
     }
 
     /// As [`contains`](Self::contains), by the part of an id that is hashed.
-    pub(crate) fn contains_prefix(&self, prefix: [u8; 16]) -> bool {
+    pub(crate) fn contains_prefix(&self, prefix: Prefix) -> bool {
         let mut id = [0; 32];
         id[..16].copy_from_slice(&prefix);
         self.contains(&id.into())
     }
 
-    /// Whether a broadcast with this timestamp would still be here if it had arrived.
-    pub(crate) fn would_remember(&self, clock: u64, written: u64) -> bool {
-        clock.abs_diff(written) < Self::KEEP.as_secs() - Self::AHEAD
-            && self.dropped.is_none_or(|(dates, _)| written > dates.latest)
+    /// Whether the id of a broadcast with this timestamp may have been dropped early, however long ago.
+    pub(crate) fn may_have_dropped(&self, written: u64) -> bool {
+        self.dropped.is_some_and(|(dates, _)| written <= dates.latest)
     }
 
     #[inline]

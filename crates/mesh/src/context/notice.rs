@@ -12,8 +12,6 @@ pub(crate) enum Notice {
     Welcome(Vec<SeedKey>),
     /// A node is a peer of this seed, or offers to dial it. That node's time identifies copies.
     Seed(SeedKey, Ticket, Time),
-    /// The receiver may lack these broadcasts.
-    Gap(Gap, Vec<Mark>),
     /// The sender closes the link once all that is queued on it has arrived.
     Drain,
     /// The answer to [`Drain`](Self::Drain).
@@ -22,8 +20,6 @@ pub(crate) enum Notice {
     Found(Endpoint, NodeId),
     /// Requests for this node cross a peer that does not pass on [`Found`](Self::Found).
     Unmergeable(NodeId),
-    /// The sender has missed broadcasts that it cannot list. The first node noticed in this second.
-    Loss(u64),
 }
 
 /// A hash of a seed's address.
@@ -38,53 +34,21 @@ impl Ticket {
     pub(crate) const LINKED: Self = Self(0);
 }
 
-/// What the sender knows about the broadcasts that it lists.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Gap {
-    /// They exist, and the receiver probably has them.
-    Possible = 0,
-    /// It has skipped them, or their link has failed.
-    Skipped = 1,
-    /// It has also dropped others, which it cannot list.
-    Unlisted = 2,
-}
-
-/// Identifies a broadcast.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Mark {
-    /// The first half of its id.
-    pub(crate) prefix: [u8; 16],
-    /// Its timestamp.
-    pub(crate) written: u64,
-}
-
-impl Mark {
-    const BYTES: usize = 24;
-
-    #[inline]
-    pub(crate) fn of(message: &Message) -> Self {
-        let prefix = message.id().as_bytes().first_chunk().copied().unwrap_or_default();
-        Self { prefix, written: message.time() }
-    }
-
-    fn read(bytes: &[u8]) -> Option<Self> {
-        Some(Self {
-            prefix: *bytes.first_chunk()?,
-            written: u64::from_be_bytes(*bytes.last_chunk()?),
-        })
-    }
-}
-
 impl Notice {
     pub(crate) const MAX_SEEDS: usize = 32;
-    pub(crate) const MAX_MARKS: usize = 256;
 
     /// Whether the peer of a link reads notices.
     pub(crate) fn is_read_by(link: &Link) -> bool {
         link.peer().is_some_and(|peer| peer.can(Capability::NOTICES))
     }
 
-    /// Returns `None` for an invalid notice, and for one of a later release.
+    /// Whether it is a report of lost broadcasts, which only nodes without trees send and read.
+    pub(crate) fn is_retired(message: &Message, limits: &Limits) -> bool {
+        let kind = || message.elements(limits).ok()?.nth(1)?.as_u64();
+        matches!(kind(), Some(2 | 7))
+    }
+
+    /// Returns `None` for an invalid notice, and for one of another kind.
     pub(crate) fn read(message: &Message, limits: &Limits) -> Option<Self> {
         let mut packets = message.elements(limits).ok()?;
         Some(match packets.nth(1)?.as_u64()? {
@@ -97,21 +61,10 @@ impl Notice {
                 let ticket = Ticket(packets.next()?.as_u64()?.try_into().ok()?);
                 Self::Seed(key, ticket, Time::from_millis(packets.next()?.as_u64()?))
             }
-            2 => {
-                let gap = match packets.next()?.as_u64()? {
-                    0 => Gap::Possible,
-                    1 => Gap::Skipped,
-                    2 => Gap::Unlisted,
-                    _ => return None,
-                };
-                let marks = packets.next()?.text_bytes()?.chunks_exact(Mark::BYTES);
-                Self::Gap(gap, marks.take(Self::MAX_MARKS).filter_map(Mark::read).collect())
-            }
             3 => Self::Drain,
             4 => Self::Drained,
             5 => read_listed(&packets.next()?).map(|(address, id)| Self::Found(address, id))?,
             6 => Self::Unmergeable(NodeId::from_text(packets.next()?.text_bytes()?).ok()?),
-            7 => Self::Loss(packets.next()?.as_u64()?),
             _ => return None,
         })
     }
@@ -136,11 +89,6 @@ impl Notice {
             Self::Seed(key, ticket, drawn) => {
                 vec![1.into(), Value::Binary(key.into()), ticket.0.into(), drawn.as_millis().into()]
             }
-            Self::Gap(gap, marks) => {
-                let bytes = |it: &Mark| it.prefix.into_iter().chain(it.written.to_be_bytes());
-                let marks = Value::Binary(marks.iter().flat_map(bytes).collect());
-                vec![2.into(), (*gap as u8).into(), marks]
-            }
             Self::Drain => vec![3.into()],
             Self::Drained => vec![4.into()],
             Self::Found(address, id) => {
@@ -148,7 +96,6 @@ impl Notice {
                 vec![5.into(), Value::Array(vec![address.to_value(), id])]
             }
             Self::Unmergeable(id) => vec![6.into(), IdEncoding::Bin.value(&id.to_string())],
-            Self::Loss(noticed) => vec![7.into(), (*noticed).into()],
         }
     }
 }
@@ -164,23 +111,17 @@ mod tests {
 
     #[test]
     fn notices_have_these_bytes() {
-        let mark = Mark { prefix: *b"0123456789abcdef", written: 7 };
         let found = Notice::Found("1.2.3.4:5".parse().unwrap(), "2sei".parse().unwrap());
-        let golden: [(Notice, &[u8]); 8] = [
+        let golden: [(Notice, &[u8]); 6] = [
             (Notice::Welcome(vec![*b"seed key"]), b"#\x00\xc4\x08seed key"),
             (
                 Notice::Seed(*b"seed key", Ticket(9), Time::from_millis(7)),
                 b"#\x01\xc4\x08seed key\x09\x07",
             ),
-            (
-                Notice::Gap(Gap::Skipped, vec![mark]),
-                b"#\x02\x01\xc4\x180123456789abcdef\0\0\0\0\0\0\0\x07",
-            ),
             (Notice::Drain, b"#\x03"),
             (Notice::Drained, b"#\x04"),
             (found, b"#\x05\x92\x92\xa71.2.3.4\x05\xc4\x042sei"),
             (Notice::Unmergeable("2sei".parse().unwrap()), b"#\x06\xc4\x042sei"),
-            (Notice::Loss(9), b"#\x07\x09"),
         ];
         for (notice, bytes) in golden {
             let message = message(&notice);
@@ -194,8 +135,5 @@ mod tests {
         let read = |notice| Notice::read(&message(&notice), &Limits::default());
         let welcome = |count| Notice::Welcome(vec![[1; 8]; count]);
         assert_eq!(read(welcome(1_000)), Some(welcome(Notice::MAX_SEEDS)));
-        let gap =
-            |count| Notice::Gap(Gap::Possible, vec![Mark { prefix: [1; 16], written: 1 }; count]);
-        assert_eq!(read(gap(1_000)), Some(gap(Notice::MAX_MARKS)));
     }
 }

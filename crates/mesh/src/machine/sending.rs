@@ -4,7 +4,6 @@ use rs2p_base::{Fanout, Link, LinkId, NodeId, QueueFull, RequestId, Signature, T
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, SubFlag, Value};
 
 use super::Mesh;
-use crate::broadcast::check_room;
 use crate::error::SendError;
 use crate::event::{PeerKind, Receipt, Received};
 use crate::messages::payload;
@@ -96,13 +95,13 @@ impl Mesh {
 
     /// Checks whether a broadcast or whisper would be sent now. It would if most peers have room in
     /// their send queues, or most of those that this node dialled. Inbound peers can therefore not
-    /// block a node.
+    /// block a node. The same has to hold among the peers that get the payload of a broadcast, not just its id.
     ///
     /// # Errors
     /// There are no peers, or the send queues of most of them are full. A driver reports
     /// [`Input::Flushed`](rs2p_base::Input::Flushed) when a peer has read something.
     pub fn check_room(&self) -> Result<(), SendError> {
-        check_room(&self.cx, self.membership.peers())
+        self.broadcast.check_room(&self.cx, self.membership.peers())
     }
 
     /// Whether the send queue of a peer was full when this node last sent a broadcast.

@@ -206,6 +206,12 @@ impl Membership {
         }
     }
 
+    /// The links that this node has opened by itself beyond those that it needs, as for direct messages, in order.
+    pub(crate) fn spare_links(&self, cx: &Cx) -> Vec<LinkId> {
+        let newer = self.dialled.iter().skip(cx.bounds.max_outgoing.max(2) + self.rewire.extra);
+        newer.filter(|(_, dialled)| !dialled.by_hand).map(|(link, _)| *link).collect()
+    }
+
     fn has_too_many_links(&self, cx: &Cx) -> bool {
         let leaving = self.dialled.values().filter(|dialled| dialled.is_retiring).count();
         self.peers.outgoing() > cx.bounds.max_outgoing + leaving

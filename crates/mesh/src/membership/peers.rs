@@ -16,6 +16,8 @@ pub(crate) struct Peers {
     peers: VecMap<NodeId, Peer>,
     /// Whether there are peers, and all of them run js2p.
     are_all_js: bool,
+    /// Whether a peer or its link has changed since this was last taken.
+    has_changed: bool,
 }
 
 impl Peers {
@@ -45,6 +47,11 @@ impl Peers {
         if self.are_all_js { IdEncoding::Str } else { IdEncoding::Bin }
     }
 
+    /// Whether a peer has come, gone or changed its link since the last call.
+    pub(crate) fn take_change(&mut self) -> bool {
+        std::mem::take(&mut self.has_changed)
+    }
+
     /// Charges a new broadcast to the budget of a peer. Returns `false` if that is used up.
     pub(crate) fn charge(&mut self, now: Time, id: NodeId, interval: Duration) -> bool {
         self.peers.get_mut(&id).is_none_or(|peer| peer.budget.take(now, interval))
@@ -59,13 +66,13 @@ impl Peers {
 
     pub(super) fn insert(&mut self, links: &Links, id: NodeId, peer: Peer) -> Option<Peer> {
         let before = self.peers.insert(id, peer);
-        self.choose_encoding(links);
+        self.on_changed(links);
         before
     }
 
     pub(super) fn remove(&mut self, links: &Links, id: NodeId) {
         self.peers.remove(&id);
-        self.choose_encoding(links);
+        self.on_changed(links);
     }
 
     pub(super) fn get_mut(&mut self, id: &NodeId) -> Option<&mut Peer> {
@@ -76,7 +83,8 @@ impl Peers {
         self.peers.values_mut()
     }
 
-    fn choose_encoding(&mut self, links: &Links) {
+    fn on_changed(&mut self, links: &Links) {
+        self.has_changed = true;
         self.are_all_js = !self.peers.is_empty() && self.links(links).all(is_js);
     }
 }

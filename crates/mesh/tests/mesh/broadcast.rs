@@ -235,9 +235,7 @@ fn two_equal_broadcasts_within_a_second_are_two_messages_that_old_peers_can_read
         let heard = net.old(number).heard_of(SubFlag::Broadcast);
         assert_eq!(heard.iter().map(Message::id).collect::<BTreeSet<_>>(), ids);
         // The array ends where it says; a number stands behind it, which both references ignore.
-        let first = heard[0].body();
-        assert!(heard[1..].iter().all(|copy| copy.body().starts_with(first)));
-        assert_eq!(heard.iter().map(|it| it.body().len() - first.len()).max(), Some(1));
+        assert!(heard.iter().all(|it| it.trailer(&Limits::default()).is_some()));
         for message in &heard {
             assert_eq!(message.payload(&Limits::default()).unwrap()[1].as_str(), Some("same"));
         }

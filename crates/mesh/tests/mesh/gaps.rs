@@ -1,4 +1,4 @@
-//! A node that misses broadcasts of a burst reports that, and no other node does.
+//! A node fetches the broadcasts that it lacks, or reports them. No other node reports any.
 
 use std::num::NonZeroU32;
 
@@ -44,16 +44,14 @@ fn outcome(net: &mut Net, number: u8) -> (u64, u64) {
 }
 
 #[test]
-fn a_slow_reader_and_the_node_behind_it_count_what_a_relay_has_skipped() {
+fn a_slow_reader_and_the_node_behind_it_fetch_what_a_relay_has_skipped() {
     let (mut net, link) = line();
     burst(&mut net, 500);
     assert_eq!(outcome(&mut net, 2), (500, 0));
     net.release(link);
     net.run_for(20_000);
-    for number in [3, 4] {
-        let (received, missed) = outcome(&mut net, number);
-        assert!(missed > 0 && received + missed == 500, "{received} and {missed}");
-    }
+    assert!(net.mesh(2).status(net.now).counts.skipped > 0);
+    assert_eq!([3, 4].map(|number| outcome(&mut net, number)), [(500, 0); 2]);
     assert_eq!([1, 2].map(|number| outcome(&mut net, number)), [(0, 0); 2]);
     assert_eq!(net.peer_numbers(3), [2, 4]);
 }
@@ -70,7 +68,7 @@ fn what_another_peer_has_delivered_is_not_missed() {
 }
 
 #[test]
-fn a_reader_that_was_disconnected_learns_of_its_loss_when_it_returns() {
+fn a_reader_that_was_disconnected_fetches_its_loss_when_it_returns() {
     let (mut net, _) = line();
     burst(&mut net, 20);
     net.run_for(15_000);
@@ -78,11 +76,11 @@ fn a_reader_that_was_disconnected_learns_of_its_loss_when_it_returns() {
     assert_eq!(net.peer_numbers(2), [1]);
     net.connect(2, 3);
     net.run_for(20_000);
-    assert_eq!([3, 4].map(|number| outcome(&mut net, number)), [(0, 17); 2]);
+    assert_eq!([3, 4].map(|number| outcome(&mut net, number)), [(20, 0); 2]);
 }
 
 #[test]
-fn a_broadcast_into_a_dead_link_is_missed_when_its_sender_returns() {
+fn a_broadcast_into_a_dead_link_arrives_when_its_sender_returns() {
     let (mut net, held) = line();
     net.release(held);
     burst(&mut net, 2);
@@ -93,7 +91,7 @@ fn a_broadcast_into_a_dead_link_is_missed_when_its_sender_returns() {
     net.run_for(1_000);
     net.connect(1, 2);
     net.run_for(20_000);
-    assert_eq!([2, 3, 4].map(|number| outcome(&mut net, number)), [(2, 1); 3]);
+    assert_eq!([2, 3, 4].map(|number| outcome(&mut net, number)), [(3, 0); 3]);
 }
 
 #[test]
@@ -142,7 +140,7 @@ fn a_link_that_gives_way_delivers_its_queue_first() {
 }
 
 #[test]
-fn a_loss_that_is_too_old_to_list_reaches_the_nodes_behind_the_reader_once() {
+fn a_loss_that_is_too_old_to_fetch_reaches_the_nodes_behind_the_reader_once() {
     // The larger burst ends the link.
     for (count, pause) in [(2, 98_000), (2, 110_000), (20, 110_000)] {
         let (mut net, link) = line();
@@ -159,8 +157,11 @@ fn a_loss_that_is_too_old_to_list_reaches_the_nodes_behind_the_reader_once() {
         }
         net.run_for(60_000);
         assert_eq!([1, 2].map(|number| outcome(&mut net, number).1), [0; 2]);
-        assert!(outcome(&mut net, 3).1 > 0);
-        assert_eq!([4, 5, 6].map(|number| outcome(&mut net, number)), [(0, 1); 3], "{pause}");
+        assert_eq!(
+            [3, 4, 5, 6].map(|number| outcome(&mut net, number)),
+            [(0, count); 4],
+            "{pause}"
+        );
     }
 }
 
@@ -177,7 +178,7 @@ fn a_broadcast_in_the_other_direction_hides_no_loss() {
     net.call(5, |mesh, now| mesh.broadcast(now, ["back".into()])).unwrap();
     net.release(link);
     net.run_for(60_000);
-    assert_eq!([4, 5].map(|number| outcome(&mut net, number)), [(2, 1), (1, 1)]);
+    assert_eq!([4, 5].map(|number| outcome(&mut net, number)), [(2, 2), (1, 2)]);
 }
 
 #[test]
@@ -193,7 +194,7 @@ fn a_reader_that_returns_after_an_hour_with_other_links_has_missed_nothing() {
 }
 
 #[test]
-fn a_peer_whose_clock_is_behind_causes_no_report() {
+fn the_broadcasts_of_a_peer_whose_clock_is_behind_are_missed() {
     for seconds in [62, 99, 150] {
         let mut net = Net::new();
         net.set_ahead(1, -seconds);
@@ -203,7 +204,7 @@ fn a_peer_whose_clock_is_behind_causes_no_report() {
         burst(&mut net, 2);
         net.run_for(20_000);
         assert_eq!(net.mesh(2).status(net.now).counts.expired, 2);
-        assert_eq!([2, 3].map(|number| outcome(&mut net, number)), [(0, 0); 2]);
+        assert_eq!([2, 3].map(|number| outcome(&mut net, number)), [(0, 2); 2]);
     }
 }
 
@@ -216,4 +217,48 @@ fn a_slow_queue_is_not_mistaken_for_a_clock_that_is_behind() {
     net.release(link);
     net.run_for(20_000);
     assert_eq!(outcome(&mut net, 3), (1, 2));
+}
+
+#[test]
+fn a_partition_of_any_length_ends_in_delivery_or_a_report_although_the_author_has_gone() {
+    for (seconds, expected) in [(1, (5, 0)), (50, (5, 0)), (70, (0, 5)), (86_400, (0, 5))] {
+        let (mut net, link) = line();
+        net.add(5, passive());
+        net.connect(5, 2);
+        net.cut(link);
+        burst(&mut net, 5);
+        net.stop(1);
+        net.run_for(1_000 * seconds);
+        net.connect(2, 4);
+        net.run_for(20_000);
+        assert_eq!([3, 4].map(|number| outcome(&mut net, number)), [expected; 2], "{seconds} s");
+    }
+}
+
+#[test]
+fn a_newcomer_expects_nothing_earlier_but_shows_the_parts_that_it_joins_their_loss() {
+    let (mut net, link) = line();
+    net.cut(link);
+    burst(&mut net, 5);
+    net.add(5, passive());
+    net.connect(5, 4);
+    net.connect(5, 1);
+    net.run_for(20_000);
+    assert_eq!([3, 4, 5].map(|number| outcome(&mut net, number)), [(0, 5), (0, 5), (0, 0)]);
+    burst(&mut net, 1);
+    net.run_for(20_000);
+    assert_eq!([3, 4, 5].map(|number| outcome(&mut net, number)), [(1, 0); 3]);
+}
+
+#[test]
+fn an_author_that_restarts_under_its_id_causes_no_report() {
+    let (mut net, link) = line();
+    net.release(link);
+    burst(&mut net, 3);
+    net.stop(1);
+    net.add(1, passive());
+    net.connect(1, 2);
+    burst(&mut net, 2);
+    net.run_for(20_000);
+    assert_eq!([1, 2, 4].map(|number| outcome(&mut net, number)), [(0, 0), (5, 0), (5, 0)]);
 }

@@ -16,6 +16,7 @@ mod harness;
 mod hearsay;
 mod isolation;
 mod known_peers;
+mod liars;
 mod losses;
 mod mixing;
 mod network_time;
@@ -30,6 +31,7 @@ mod seeds;
 mod storms;
 mod strangers;
 mod surplus;
+mod tree;
 mod versions;
 
 use std::collections::BTreeSet;

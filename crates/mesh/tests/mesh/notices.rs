@@ -1,9 +1,6 @@
 //! Limits on the notices that a node passes on.
 
-use std::num::NonZeroU32;
-
 use rs2p_base::Capability;
-use rs2p_mesh::MeshConfig;
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Value};
 
 use crate::mesh::harness::Net;
@@ -17,7 +14,7 @@ const GAP: u8 = 2;
 /// Node 1 between the scripted peers 2 and 3, and the key of their absent seed.
 fn relay() -> (Net, Value) {
     let mut net = Net::new();
-    let mut config = MeshConfig { broadcast_rate: NonZeroU32::new(5).unwrap(), ..seeded(&[9]) };
+    let mut config = seeded(&[9]);
     config.link.keepalive_interval = None;
     net.add(1, config);
     for number in [2, 3] {
@@ -26,21 +23,21 @@ fn relay() -> (Net, Value) {
         net.dial_by_old(number, 1);
     }
     net.run_for(1_000);
-    let key = passed(&net, WELCOME)[0][0].clone();
+    let key = received(&net, 3, WELCOME)[0][0].clone();
     send(&mut net, 3, WELCOME, vec![key.clone()]);
     net.run_for(100);
     (net, key)
 }
 
-fn send(net: &mut Net, from: u8, kind: u8, packets: Vec<Value>) {
+pub(super) fn send(net: &mut Net, from: u8, kind: u8, packets: Vec<Value>) {
     let payload = [vec![NOTICE.into(), kind.into()], packets].concat();
     let message = net.old(from).message(net.now, MainFlag::Whisper, &payload);
     net.say(from, &message);
 }
 
-/// The packets of the notices that peer 3 has received.
-fn passed(net: &Net, kind: u8) -> Vec<Vec<Value>> {
-    let payloads = net.old(3).heard.iter().map(|(.., it)| it.payload(&Limits::default()).unwrap());
+/// The packets of the notices that a scripted peer has received.
+pub(super) fn received(net: &Net, by: u8, kind: u8) -> Vec<Vec<Value>> {
+    let payloads = net.old(by).heard.iter().map(|(.., it)| it.payload(&Limits::default()).unwrap());
     let head = [Value::from(NOTICE), kind.into()];
     payloads.filter_map(|it| Some(it.strip_prefix(&head)?.to_vec())).collect()
 }
@@ -52,7 +49,7 @@ fn a_ticket_that_returns_after_its_round_is_dropped_and_postpones_nothing() {
         send(&mut net, 2, SEED, vec![key.clone(), 0.into(), 7.into()]);
         net.run_for(5_000);
     }
-    let are_offers = passed(&net, SEED).into_iter().map(|it| it[1].as_u64() != Some(0));
+    let are_offers = received(&net, 3, SEED).into_iter().map(|it| it[1].as_u64() != Some(0));
     assert_eq!(Vec::from_iter(are_offers), [false, true]);
 }
 
@@ -63,18 +60,15 @@ fn a_round_passes_on_few_offers_and_still_the_report() {
         send(&mut net, 2, SEED, vec![key.clone(), ticket.into(), 7.into()]);
     }
     net.run_for(1_000);
-    let tickets = passed(&net, SEED).into_iter().filter_map(|it| it[1].as_u64());
+    let tickets = received(&net, 3, SEED).into_iter().filter_map(|it| it[1].as_u64());
     assert_eq!(Vec::from_iter(tickets), [99, 98, 97, 96, 95, 94, 93, 92, 0]);
 }
 
 #[test]
-fn lists_of_missed_broadcasts_count_towards_the_rate_of_their_peer() {
+fn a_list_of_missed_broadcasts_from_a_node_without_trees_is_ignored() {
     let (mut net, _) = relay();
-    for number in 0..30 {
-        let mark = [&[number; 16][..], &net.now.as_secs().to_be_bytes()].concat();
-        send(&mut net, 2, GAP, vec![1.into(), Value::Binary(mark)]);
-    }
-    net.run_for(3_000);
-    assert_eq!(net.mesh(1).status(net.now).counts.over_rate, 20);
-    assert!(matches!(&passed(&net, GAP)[0][1], Value::Binary(marks) if marks.len() == 10 * 24));
+    send(&mut net, 2, GAP, vec![1.into(), Value::Binary(vec![1; 24])]);
+    net.run_for(20_000);
+    assert_eq!(net.mesh(1).status(net.now).counts.malformed, 0);
+    assert!(received(&net, 3, GAP).is_empty());
 }

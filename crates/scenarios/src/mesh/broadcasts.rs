@@ -25,9 +25,9 @@ pub(super) struct Broadcasts<K> {
 }
 
 #[derive(Debug)]
-struct Broadcast {
-    at: Duration,
-    from: NodeIndex,
+pub(super) struct Broadcast {
+    pub(super) at: Duration,
+    pub(super) from: NodeIndex,
     /// Who could be reached when it was sent.
     reachable: NodeSet,
     /// By node: the number of links that delivered it; 0 for nodes that have not received it.
@@ -85,6 +85,11 @@ impl<K: Ord + fmt::Display> Broadcasts<K> {
         self.times.begin_phase();
         self.hops.begin_phase();
         self.slowest = None;
+    }
+
+    /// Those of all phases.
+    pub(super) fn all(&self) -> &[Broadcast] {
+        &self.broadcasts
     }
 
     /// A node has sent a broadcast.
@@ -245,6 +250,11 @@ impl<K: Ord + fmt::Display> Broadcasts<K> {
 impl Broadcast {
     /// Within this time, a node that starts has a peer.
     const HANDSHAKE: Duration = Duration::from_secs(1);
+
+    /// Whether a node has sent or received it.
+    pub(super) fn is_known_to(&self, node: NodeIndex) -> bool {
+        node == self.from || self.hops.get(node.0 as usize).is_some_and(|hops| *hops > 0)
+    }
 
     /// How many should have heard it by now, and how many of them did.
     fn heard(&self, nodes: &impl Population) -> (u64, u64) {

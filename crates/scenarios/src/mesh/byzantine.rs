@@ -13,7 +13,7 @@ pub(super) const BEHAVIOURS: &[(&str, &str)] = behaviours![
         "one of drop, delay, lie, omit, reorder, replay and flood, another one on each node"
     ),
     ("forge", "one of corrupt, mutate, misdate, impersonate and equivocate, likewise"),
-    ("drop", "relays no broadcasts"),
+    ("drop", "offers the broadcasts of others, but sends none of them"),
     ("delay", "relays each broadcast five seconds late"),
     ("corrupt", "changes the text of the broadcasts that it relays"),
     ("lie", "lists addresses at which no node is"),

@@ -7,6 +7,8 @@ figures! {
     "heard_by_all", Result, "share", "Broadcasts that all reachable nodes received";
     "untold", Result, "nodes", "Nodes that missed a broadcast and reported no loss";
     "alarmed", Result, "nodes", "Nodes that reported a loss and missed no broadcast";
+    "unnoticed", Result, "nodes", "Nodes that lack a broadcast of any phase, reachable or not, and have not reported it";
+    "needless", Result, "nodes", "Nodes that have reported a loss and lack no broadcast of any phase";
     "p50_ms", Result, "ms", "Broadcast latency, median";
     "p99_ms", Result, "ms", "Broadcast latency, 99th percentile";
     "max_ms", Result, "ms", "Broadcast latency, maximum";

@@ -5,6 +5,7 @@ mod byzantine;
 mod evidence;
 mod figures;
 mod real;
+mod reports;
 mod tampers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +27,7 @@ use crate::describe;
 use crate::harness::population::Population;
 use crate::harness::traffic::{ENDLESS, Traffic};
 use broadcasts::Broadcasts;
+use reports::Reports;
 
 type Boxed = Box<dyn Tamper<Mesh> + Send>;
 type Verdict = Result<(), (&'static str, Broken)>;
@@ -55,6 +57,7 @@ pub struct MeshLayer {
     duplicates: BTreeSet<NodeIndex>,
     /// Nodes that have reported missed broadcasts in this phase.
     told: BTreeSet<NodeIndex>,
+    reports: Reports,
     has_slow_readers: bool,
 }
 
@@ -285,6 +288,7 @@ impl Trial for MeshLayer {
             traffic: Traffic::default(),
             duplicates: BTreeSet::new(),
             told: BTreeSet::new(),
+            reports: Reports::default(),
             has_slow_readers: false,
         }
     }
@@ -309,6 +313,7 @@ impl Trial for MeshLayer {
             self.ids.resize(index + 1, id);
         }
         self.ids[index] = id;
+        self.reports.on_start(init.node);
         Mesh::new(id, &self.protocol, Some(init.address), config, init.seed)
     }
 
@@ -386,7 +391,12 @@ impl Trial for MeshLayer {
                     }
                 }
             }
-            MeshEvent::Missed { .. } => {
+            MeshEvent::Connected(_) => {
+                self.reports.on_connected(node, world.sim.elapsed());
+                Ok(())
+            }
+            MeshEvent::Missed { count, .. } => {
+                self.reports.on_missed(node, world.sim.elapsed(), count);
                 self.told.insert(node);
                 Ok(())
             }
@@ -422,6 +432,8 @@ impl Trial for MeshLayer {
         let incomplete = self.broadcasts.incomplete(world);
         figures.insert("untold", incomplete.difference(&self.told).count() as f64);
         figures.insert("alarmed", self.told.difference(&incomplete).count() as f64);
+        figures.insert("unnoticed", self.reports.unnoticed(world, &self.broadcasts).len() as f64);
+        figures.insert("needless", self.reports.needless(world, &self.broadcasts) as f64);
         figures.insert("unsent", self.unsent as f64);
         figures.insert("forged", self.forged as f64);
         figures.insert("duplicates", self.duplicates.len() as f64);
@@ -431,6 +443,7 @@ impl Trial for MeshLayer {
     fn explain(&mut self, world: &World<Mesh>, figure: &str) -> Option<Evidence> {
         match figure {
             "heard" | "heard_by_all" | "untold" => evidence::missed(world, &self.broadcasts),
+            "unnoticed" => self.reports.unnoticed(world, &self.broadcasts).into_iter().next(),
             "p50_ms" | "p99_ms" | "max_ms" => evidence::slowest(&self.broadcasts),
             "copies" | "relayed" | "hops" | "hops_max" => {
                 evidence::relayed(world, &self.broadcasts)

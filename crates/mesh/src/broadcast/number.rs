@@ -1,0 +1,128 @@
+//! The numbers that authors give their broadcasts.
+
+use rs2p_base::Time;
+use rs2p_wire::{Element, Limits, Message};
+
+/// The broadcasts of one author since its start: a hash of its id and its life.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Series(pub(super) u64);
+
+impl Series {
+    fn of(sender: &[u8], life: u32) -> Self {
+        let (words, _) = sender.as_chunks();
+        Self(words.iter().fold(life.into(), |hash, word| mix(hash, u64::from_be_bytes(*word))))
+    }
+}
+
+/// One broadcast of a series.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Mark {
+    /// The first is 1.
+    pub(super) number: u64,
+    /// The network time of its author. It never falls within a series.
+    pub(super) written: Time,
+}
+
+/// What the trailer of a broadcast says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Number {
+    pub(super) series: Series,
+    pub(super) mark: Mark,
+    life: u32,
+    /// Milliseconds since the previous broadcast of the series.
+    pause: u32,
+}
+
+impl Number {
+    /// The type of its extension in MessagePack.
+    const TYPE: u8 = 78;
+
+    /// What precedes the first broadcast of an author.
+    pub(super) fn zero(sender: &[u8], life: u32) -> Self {
+        Self { series: Series::of(sender, life), mark: Mark::default(), life, pause: 0 }
+    }
+
+    /// The number of the author's next broadcast. A time that has gone back begins a new series.
+    pub(super) fn next(self, sender: &[u8], written: Time) -> Self {
+        let last = match written < self.mark.written {
+            true => Self::zero(sender, self.life.wrapping_add(1)),
+            false => self,
+        };
+        let pause = written.as_millis() - last.mark.written.as_millis();
+        let mark = Mark { number: last.mark.number + 1, written };
+        Self { mark, pause: u32::try_from(pause).unwrap_or(u32::MAX), ..last }
+    }
+
+    /// The broadcast before this one. Its time shows a node that has just joined whether to expect it.
+    pub(super) fn previous(self) -> Option<Mark> {
+        let Mark { number, written } = self.mark;
+        let written = Time::from_millis(written.as_millis().saturating_sub(self.pause.into()));
+        (number > 1).then(|| Mark { number: number - 1, written })
+    }
+
+    pub(super) fn read(message: &Message, limits: &Limits) -> Option<Self> {
+        let Element::Ext(kind, bytes) = message.trailer(limits)? else { return None };
+        let bits = u128::from_be_bytes(bytes.try_into().ok()?);
+        let (life, number) = ((bits >> 96) as u32, (bits >> 48) as u64 & MAX_NUMBER);
+        let (millis, pause) = ((bits >> 32) as u16, bits as u32);
+        let written = message.time().checked_mul(1_000)?.checked_add(millis.into())?;
+        let mark = Mark { number, written: Time::from_millis(written) };
+        let series = Series::of(message.sender(), life);
+        (kind as u8 == Self::TYPE).then_some(Self { series, mark, life, pause })
+    }
+
+    /// The trailer of a message that is dated in the second of this number.
+    pub(super) fn trailer(self) -> [u8; 18] {
+        let bits = u128::from(self.life) << 96
+            | u128::from(self.mark.number) << 48
+            | u128::from(self.mark.written.as_millis() % 1_000) << 32
+            | u128::from(self.pause);
+        let mut trailer = [0; 18];
+        trailer[..2].copy_from_slice(&[0xd8, Self::TYPE]);
+        trailer[2..].copy_from_slice(&bits.to_be_bytes());
+        trailer
+    }
+}
+
+/// Numbers have 48 bits: nine years of a million broadcasts a second.
+pub(super) const MAX_NUMBER: u64 = (1 << 48) - 1;
+
+/// Adds a word to a hash that all nodes compute alike. It withstands no attack, and need not: a
+/// collision does no more harm than a lie about a number.
+pub(super) fn mix(hash: u64, word: u64) -> u64 {
+    let product = u128::from(hash ^ word) * 0x9e37_79b9_7f4a_7c15;
+    (product >> 64) as u64 ^ product as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use rs2p_wire::{IdEncoding, MainFlag};
+
+    use super::*;
+
+    const AUTHOR: &str = "2seiabcdefgh";
+
+    fn number_after(times: &[u64]) -> Number {
+        let next = |last: Number, at: &u64| last.next(AUTHOR.as_bytes(), Time::from_millis(*at));
+        times.iter().fold(Number::zero(AUTHOR.as_bytes(), 9), next)
+    }
+
+    #[test]
+    fn a_number_has_these_bytes() {
+        let (number, limits) = (number_after(&[7_001, 7_005]), Limits::default());
+        assert_eq!(&number.trailer(), b"\xd8N\0\0\0\x09\0\0\0\0\0\x02\0\x05\0\0\0\x04");
+        let (kind, encoding, trailer) = (MainFlag::Broadcast, IdEncoding::Bin, number.trailer());
+        let message =
+            Message::encode_with_trailer(kind, encoding, AUTHOR, 7, &[0.into()], &trailer, &limits);
+        assert_eq!(Number::read(&message.unwrap(), &limits), Some(number));
+        assert_eq!(number.previous(), Some(number_after(&[7_001]).mark));
+        assert_eq!(number.series, Series(0x3cf1_9607_989b_593f));
+    }
+
+    #[test]
+    fn a_time_that_goes_back_begins_a_new_series() {
+        let (before, after) = (number_after(&[5, 9]), number_after(&[5, 9, 8]));
+        assert_ne!(before.series, after.series);
+        assert_eq!(after.previous(), None);
+    }
+}

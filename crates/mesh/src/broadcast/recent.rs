@@ -1,0 +1,81 @@
+//! The latest broadcasts, which peers can fetch.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use rs2p_base::Time;
+use rs2p_wire::Message;
+
+use super::seen::SeenCache;
+
+/// Broadcasts in the order of their arrival. Each keeps its *place* in that order.
+#[derive(Debug, Default)]
+pub(super) struct Recent {
+    kept: VecDeque<Kept>,
+    /// The place of the oldest.
+    first: u64,
+    weight: usize,
+}
+
+#[derive(Debug)]
+pub(super) struct Kept {
+    pub(super) message: Message,
+    /// The time in its number, if it has one.
+    pub(super) written: Option<Time>,
+    arrived: Time,
+}
+
+impl Kept {
+    /// The least [weight](Self::weight).
+    pub(super) const OVERHEAD: usize = 256;
+
+    /// About the bytes that it takes in memory.
+    pub(super) fn weight(&self) -> usize {
+        self.message.body().len() + Self::OVERHEAD
+    }
+}
+
+impl Recent {
+    /// The most that is kept, beside the latest broadcast.
+    pub(super) const MAX_WEIGHT: usize = 32 << 20;
+
+    pub(super) fn places(&self) -> Range<u64> {
+        self.first..self.first + self.kept.len() as u64
+    }
+
+    pub(super) fn get(&self, place: u64) -> Option<&Kept> {
+        self.kept.get(usize::try_from(place.checked_sub(self.first)?).ok()?)
+    }
+
+    /// Keeps a broadcast, and returns its weight.
+    pub(super) fn push(&mut self, now: Time, message: Message, written: Option<Time>) -> usize {
+        while self.weight > Self::MAX_WEIGHT {
+            self.drop_oldest();
+        }
+        let kept = Kept { message, written, arrived: now };
+        let weight = kept.weight();
+        self.weight += weight;
+        self.kept.push_back(kept);
+        weight
+    }
+
+    /// Drops what no node would accept any more.
+    pub(super) fn expire(&mut self, now: Time) {
+        while self.kept.front().is_some_and(|it| it.arrived + SeenCache::WINDOW <= now) {
+            self.drop_oldest();
+        }
+        self.kept.shrink_to(2 * self.kept.len());
+    }
+
+    /// When all that is kept has expired.
+    pub(super) fn poll_timeout(&self) -> Option<Time> {
+        self.kept.back().map(|it| it.arrived + SeenCache::WINDOW)
+    }
+
+    fn drop_oldest(&mut self) {
+        if let Some(oldest) = self.kept.pop_front() {
+            self.weight -= oldest.weight();
+            self.first += 1;
+        }
+    }
+}
