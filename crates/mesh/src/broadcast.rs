@@ -226,7 +226,7 @@ impl Broadcast {
         cx: &mut Cx,
         peers: &mut Peers,
         now: Time,
-        from: NodeId,
+        (link, from): (LinkId, NodeId),
         message: &Message,
     ) -> bool {
         let (clock, written, id) = (cx.network_time(now).as_secs(), message.time(), message.id());
@@ -255,7 +255,7 @@ impl Broadcast {
             return false;
         }
         self.seen.insert(now, clock, written, &id);
-        peers.count_news(from);
+        peers.count_news(link, message.sender());
         if let Some(number) = number {
             self.gossip.on_arrived(cx, now, number);
         }
@@ -306,6 +306,11 @@ impl Broadcast {
             Some(word) => self.gossip.on_word(cx, &self.seen, now, link, word),
             None => cx.counts.malformed += 1,
         }
+    }
+
+    /// Whether a link carries no payloads, so that its end disturbs no broadcast.
+    pub(crate) fn is_lazy(&self, link: LinkId) -> bool {
+        self.gossip.tree().branch(link).is_some_and(|branch| !branch.carries(false))
     }
 
     pub(crate) fn on_tree_due(&mut self, cx: &mut Cx, now: Time) {

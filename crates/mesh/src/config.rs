@@ -23,7 +23,11 @@ use crate::gate::PeerMatch;
 /// | decompressed size of a broadcast | 64 for each received byte, if it exceeds 64 KiB | as for connections; relays send it uncompressed as well | it is dropped | `oversized` |
 /// | new broadcasts of a peer (`broadcast_rate`) | 50,000 per second, twice as many at once | more than a processor core can relay to eight peers | they are dropped, and can arrive from other peers | `over_rate` |
 /// | remembered broadcasts | see `max_seen` | 2 MiB | the older half is forgotten; for 30 s, broadcasts with the same dates are dropped, unless they are at most 2 s old | `expired` |
-/// | messages that wait for a slow peer | 16 times `soft_send_limit`: 4 MiB; 15 MiB for relayed ones | a peer that is a little slower misses nothing | it is skipped, and reports `MeshEvent::Missed` | `skipped` |
+/// | messages that wait for a slow peer | 16 times `soft_send_limit`: 4 MiB; 15 MiB for relayed ones | a peer that is a little slower misses nothing | it gets their ids, and fetches them or reports `MeshEvent::Missed` | `skipped` |
+/// | broadcasts that are kept for peers to fetch | 32 MiB, for 60 s, fixed | twice a send queue; no node accepts older ones | the oldest is dropped | |
+/// | offered broadcasts that a node waits for | 262,144, in equal shares; 12 MiB of one peer | the peer keeps little more | it asks for them at once | |
+/// | authors whose numbers a node follows; each restart counts as another | 16,384, fixed | under 2 MiB | the quarter that has been silent longest is forgotten, and losses of that age go unreported | |
+/// | gaps in those numbers | 65,536, fixed | | further ones are reported at once | |
 /// | time for which a peer reads nothing while others do | 1 s; legacy peers 10 s | most interruptions are shorter | it is disconnected | `reason="slow_reader"` |
 /// | addresses of other nodes (`max_addresses`) | 64, without seeds | some for each peer | those of the source that named most are dropped | |
 /// | addresses from one source | 16 | more than a node dials | more are ignored | |

@@ -62,11 +62,11 @@ pub enum MeshEvent {
         /// How long the isolation lasted.
         after: Duration,
     },
-    /// This node has missed broadcasts of applications or custom protocols, because it or a relay
-    /// received them too slowly. They are not sent again.
+    /// This node has missed broadcasts of applications or custom protocols, and no peer has them any more. It
+    /// or a relay was cut off or too slow, or has dropped them.
     ///
-    /// If in doubt, the node reports a loss: if a peer has dropped more than it can list, or if
-    /// the copy from another peer is seconds late.
+    /// This covers the broadcasts that rs2p nodes have sent since this node had its first peer. One that is many
+    /// seconds late can be reported, and still arrive.
     #[non_exhaustive]
     Missed {
         /// How many it can identify, and at least 1. There can be more.
@@ -301,9 +301,9 @@ impl fmt::Debug for Received {
 pub struct Receipt {
     /// The message's id.
     pub id: MessageId,
-    /// How many peers it was sent to.
+    /// How many peers it was sent to. Of a broadcast, most get only the id, and the payload from another node.
     pub peers: usize,
     /// How many peers it was not sent to, because they read too slowly. A broadcast can still reach them
-    /// through others.
+    /// through others, or when they catch up.
     pub skipped: usize,
 }

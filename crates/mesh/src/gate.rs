@@ -51,6 +51,8 @@ impl From<IpAddr> for PeerMatch {
 }
 
 /// The application's decision about a received message.
+///
+/// Nodes that a dropped broadcast does not reach can report it as [missed](crate::MeshEvent::Missed).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// Deliver it, and relay it if it is a broadcast.

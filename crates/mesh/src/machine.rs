@@ -311,7 +311,8 @@ impl Mesh {
                 return None;
             }
         };
-        if is_broadcast && !broadcast.admit(cx, membership.peers_mut(), now, neighbour.id, &message)
+        if is_broadcast
+            && !broadcast.admit(cx, membership.peers_mut(), now, (link, neighbour.id), &message)
         {
             return None;
         }
@@ -354,7 +355,7 @@ impl Mesh {
             Timer::Ask => membership.ask_for_more(cx, now),
             Timer::Settle(link) => membership.on_settle_due(cx, now, link),
             Timer::LostPeers => membership.redial_lost(cx, now),
-            Timer::Rewire => membership.begin_rewire(cx, now),
+            Timer::Rewire => membership.begin_rewire(cx, now, &|link| broadcast.is_lazy(link)),
             Timer::Retire(link) => membership.on_retire_due(cx, now, link),
             Timer::DuplicateLink(link) => cx.links.close(now, link, CloseReason::DuplicateLink),
             Timer::SecondLink(link) => membership.on_second_link_due(cx, now, link),

@@ -200,14 +200,19 @@ impl Ledger {
 
     /// Extends a series to a broadcast that exists, and expects what that adds.
     fn learn(&mut self, times: Times, series: Series, mark: Mark) {
-        let is_expected = mark.written >= times.joined.max(self.forgotten);
+        let since = times.joined.max(self.forgotten);
+        let is_expected = mark.written >= since;
         self.version += 1;
         let added = match self.series.get_mut(&series) {
             Some(known) if mark.number > known.last.number => {
                 known.version = self.version;
                 std::mem::replace(&mut known.last, mark).number + 1..mark.number + 1
             }
-            Some(known) if mark.number < known.first.number && is_expected => {
+            // Between an unexpected broadcast and an expected one, it is open which ones to expect.
+            Some(known)
+                if mark.number < known.first.number
+                    && (is_expected || known.first.written < since) =>
+            {
                 mark.number..std::mem::replace(&mut known.first, mark).number
             }
             Some(_) => 0..0,

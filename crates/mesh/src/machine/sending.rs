@@ -240,6 +240,8 @@ impl Mesh {
     /// `may` returns `true`. The caller should call [`check_room`](Self::check_room) first. Without
     /// peers, nothing is sent. Returns the final message, with its signature.
     ///
+    /// The message gets no number, so a node that lacks it does not report [`Missed`](crate::MeshEvent::Missed).
+    ///
     /// # Errors
     /// The message exceeds a limit, or some nodes could not decode it. Nothing was sent.
     pub fn finish_broadcast(

@@ -95,13 +95,18 @@ impl Membership {
     }
 
     /// Asks a peer whom it is linked to: one of those is to take its place.
-    pub(crate) fn begin_rewire(&mut self, cx: &mut Cx, now: Time) {
+    pub(crate) fn begin_rewire(
+        &mut self,
+        cx: &mut Cx,
+        now: Time,
+        is_lazy: &dyn Fn(LinkId) -> bool,
+    ) {
         self.rewire.with = None;
         if self.peers.is_empty() {
             self.rewire = Rewire::default();
             return;
         }
-        let candidates = self.choose_candidates(cx, now);
+        let candidates = self.choose_candidates(cx, now, is_lazy);
         if self.rewire.extra_until <= now {
             self.rewire.extra = 0;
         }
@@ -218,13 +223,20 @@ impl Membership {
     }
 
     /// The links that can be replaced now: those to peers that have not delivered any new broadcast lately. If
-    /// all have, the newer half. Hostile nodes list only each other, so a link to one of them never leads back
+    /// all have, the newer half, and of that the lazy links if it has any.
+    ///
+    /// Hostile nodes list only each other, so a link to one of them never leads back
     /// to an honest node. If useful links could be replaced by such links, a node would lose all of them in time.
     ///
     /// Hostile nodes can also outrun honest peers for a while, and then stop. So in the older half, a peer counts
     /// as useful if it has ever delivered a new broadcast (compare the anchors in Heilman et al., "Eclipse attacks
     /// on Bitcoin's peer-to-peer network", 2015).
-    fn choose_candidates(&mut self, cx: &Cx, now: Time) -> Vec<LinkId> {
+    fn choose_candidates(
+        &mut self,
+        cx: &Cx,
+        now: Time,
+        is_lazy: &dyn Fn(LinkId) -> bool,
+    ) -> Vec<LinkId> {
         let mut candidates: Vec<LinkId> = self.replaceable(cx, now).collect();
         candidates.sort_by_key(|link| self.dialled.get(link).map(|dialled| dialled.since));
         let (older, newer) = candidates.split_at(candidates.len() / 2);
@@ -238,7 +250,8 @@ impl Membership {
             peer.news /= 2;
         }
         idle.sort_unstable();
-        if idle.is_empty() { newer.to_vec() } else { idle }
+        let lazy = Vec::from_iter(newer.iter().copied().filter(|link| is_lazy(*link)));
+        [idle, lazy].into_iter().find(|links| !links.is_empty()).unwrap_or_else(|| newer.to_vec())
     }
 
     /// Links that may give way at all: those that this node opened by itself to rs2p nodes, for the old

@@ -57,9 +57,10 @@ impl Peers {
         self.peers.get_mut(&id).is_none_or(|peer| peer.budget.take(now, interval))
     }
 
-    /// Records that a peer was the first to deliver a broadcast.
-    pub(crate) fn count_news(&mut self, id: NodeId) {
-        if let Some(peer) = self.peers.get_mut(&id) {
+    /// Records that a peer was the first to deliver a broadcast. Its author counts too, whichever way it took.
+    pub(crate) fn count_news(&mut self, link: LinkId, author: &[u8]) {
+        let author = beginning(author);
+        for peer in self.peers.values_mut().filter(|it| it.link == link || it.beginning == author) {
             peer.news = peer.news.saturating_add(1);
         }
     }
@@ -111,7 +112,7 @@ pub(crate) struct Peer {
     /// New broadcasts that it can pass to this node.
     budget: BroadcastBudget,
     pub(super) penalty: Penalty,
-    /// New broadcasts that came from it first; halved from time to time.
+    /// New broadcasts that it has written, or that came from it first; halved from time to time.
     pub(super) news: u32,
     /// Whether `news` has ever been above zero when it was halved.
     pub(super) has_delivered: bool,

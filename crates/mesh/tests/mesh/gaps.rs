@@ -63,7 +63,6 @@ fn what_another_peer_has_delivered_is_not_missed() {
     burst(&mut net, 300);
     net.release(link);
     net.run_for(20_000);
-    assert!(net.mesh(2).status(net.now).counts.skipped > 0);
     assert_eq!(outcome(&mut net, 3), (300, 0));
 }
 
@@ -130,8 +129,9 @@ fn a_link_that_gives_way_delivers_its_queue_first() {
     }
     let link = net.link(Who::Node(2), Who::Node(3));
     net.hold(link);
-    burst(&mut net, 5);
-    net.run_for(6_000);
+    // Unlike a broadcast, a whisper has no other way.
+    (0..5).for_each(|_| _ = net.call(2, |mesh, now| mesh.whisper(now, ["x".into()])).unwrap());
+    net.run_for(6_100);
     assert_eq!(outcome(&mut net, 3), (0, 0));
     net.release(link);
     net.run_for(3_000);

@@ -88,14 +88,14 @@ fn a_message_to_a_node_that_refuses_its_sender_fails() {
 }
 
 #[test]
-fn the_size_of_a_broadcast_includes_its_signature_and_its_nonce() {
+fn the_size_of_a_broadcast_includes_its_signature_and_its_number() {
     for signer in [None, Some(Identity::from_secret([7; 32]))] {
         let mut net = Net::new();
         let config = MeshConfig { max_broadcast: 0, signer, ..passive() };
         (1..=2).for_each(|number| net.add(number, config.clone()));
         net.connect(1, 2);
         let mut sent = 0;
-        for size in (830..960).flat_map(|size| [size; 2]) {
+        for size in (812..942).flat_map(|size| [size; 2]) {
             match net.call(1, |mesh, now| mesh.broadcast(now, ["x".repeat(size).into()])) {
                 Ok(_) => sent += 1,
                 Err(error) => assert!(matches!(error, SendError::BroadcastTooLarge { .. })),
