@@ -16,8 +16,24 @@ const PROGRAMS: &[(&str, &str)] = &[
 const SEEDS: &str = "it runs the scenarios of today's crate with seeds that suited the release's; \
     `cargo xtask test` runs them with today's";
 
+const REPAIRED: &str = "it expects a broadcast to be lost or late that a node now fetches";
+const COUNTED: &str = "it expects a loss to go unreported, or to be counted too low";
+const FLOOD: &str = "it depends on the flood's notices or paths, which no application sees";
+const NUMBER: &str = "it counts the bytes behind a broadcast's payload, which now has a number";
+
 /// A test program, a part of the names of tests, and the reason.
 const TESTS: &[(&str, &str, &str)] = &[
+    ("rs2p-mesh/mesh", "a_slow_reader_and_the_node_behind_it_count", REPAIRED),
+    ("rs2p-mesh/mesh", "a_reader_that_was_disconnected_learns", REPAIRED),
+    ("rs2p-mesh/mesh", "a_broadcast_into_a_dead_link_is_missed", REPAIRED),
+    ("rs2p-mesh/mesh", "a_link_that_gives_way_delivers", REPAIRED),
+    ("rs2p-mesh/mesh", "a_peer_whose_clock_is_behind_causes_no_report", COUNTED),
+    ("rs2p-mesh/mesh", "a_loss_that_is_too_old_to_list", COUNTED),
+    ("rs2p-mesh/mesh", "a_broadcast_in_the_other_direction_hides", COUNTED),
+    ("rs2p-mesh/mesh", "what_another_peer_has_delivered", FLOOD),
+    ("rs2p-mesh/mesh", "lists_of_missed_broadcasts_count", FLOOD),
+    ("rs2p-mesh/mesh", "two_equal_broadcasts_within_a_second", NUMBER),
+    ("rs2p-mesh/mesh", "the_size_of_a_broadcast_includes", NUMBER),
     ("rs2p-scenarios/scenarios", "byzantine::", SEEDS),
     ("rs2p-scenarios/scenarios", "chaos::", SEEDS),
     ("rs2p-scenarios/scenarios", "scenarios::", SEEDS),
