@@ -141,7 +141,7 @@ pub trait Dictionary: Transfer + Sync {
     /// Why the node may lack records of its network, and what to do about it.
     fn lack(&self) -> Done<Option<String>>;
 
-    /// The same for a listing, which can afford to wait for the latest peers.
+    /// Why a listing may lack records. It first waits for the latest peers.
     async fn gap(&self) -> Done<Option<String>>;
 
     /// Why changes of other nodes do not reach this one at the moment.

@@ -15,7 +15,7 @@ impl Host {
         (health.readiness(), Affiliation { network: Some(self.network.clone()), ring: health.ring })
     }
 
-    /// The same, and each later change of that.
+    /// The node's readiness and affiliation, and each later change of them.
     pub fn readiness(&self) -> watch::Receiver<(Readiness, Affiliation)> {
         self.update_readiness();
         self.calls.readiness.subscribe()
