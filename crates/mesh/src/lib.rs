@@ -28,6 +28,7 @@
 //! | --- | --- |
 //! | start a node, send and receive | `MeshSocket`, `MeshBuilder` (feature `net`, on by default) |
 //! | read a message | [`Received`], [`Value`] |
+//! | list the nodes that are online | `Presence` (feature `serde`) |
 //! | follow peers | [`MeshEvent`] |
 //! | encrypt a network, or set limits | `NetworkKey`, [`MeshConfig`] |
 //! | send messages by topic | [`Topics`] |
@@ -68,6 +69,8 @@ mod messages;
 mod net;
 mod network_time;
 mod node;
+#[cfg(feature = "serde")]
+mod presence;
 mod protocol;
 mod protocols;
 mod retry;
@@ -106,6 +109,8 @@ pub use net::lock_guard::LockGuard;
 pub use net::locking::{LockPhase, LockProtocol};
 #[cfg(feature = "port-mapping")]
 pub use net::port_mapping::PortMapping;
+#[cfg(all(feature = "plain", feature = "serde"))]
+pub use net::presence::{PresenceEvent, PresenceWatch};
 #[cfg(feature = "plain")]
 pub use net::saving::SaveError;
 #[cfg(feature = "plain")]
@@ -113,6 +118,8 @@ pub use net::socket::MeshSocket;
 #[cfg(feature = "plain")]
 pub use net::start_error::StartError;
 pub use node::{MeshNode, NodeEvent};
+#[cfg(feature = "serde")]
+pub use presence::{Presence, metadata::PresenceError};
 pub use protocol::durable::{Changeset, Durability, Durable, Stored};
 #[doc(hidden)]
 pub use protocol::durable::{FileEvent, Placement};

@@ -5,6 +5,8 @@ mod encryption;
 mod hostile;
 mod mesh;
 mod missed;
+#[cfg(feature = "serde")]
+mod presence;
 mod protocols;
 mod queues;
 mod socket;

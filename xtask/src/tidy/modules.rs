@@ -162,7 +162,7 @@ const FILES: Layers = &[
 const MESH: Layers = &[
     &["deprecated", "retry"],
     &["net"],
-    &["node", "protocols", "revocations", "topics"],
+    &["node", "presence", "protocols", "revocations", "topics"],
     &["protocol"],
     &["init"],
     &["machine"],
@@ -181,7 +181,7 @@ const MESH: Layers = &[
 
 const MESH_NET: Layers = &[
     &["builder", "builder_options"],
-    &["hooks", "lan", "locking", "port_mapping", "saving"],
+    &["hooks", "lan", "locking", "port_mapping", "presence", "saving"],
     &["handle"],
     &["ready"],
     &["socket"],

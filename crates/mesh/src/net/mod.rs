@@ -18,6 +18,8 @@ mod part;
 mod pending;
 #[cfg(feature = "port-mapping")]
 pub(crate) mod port_mapping;
+#[cfg(feature = "serde")]
+pub(crate) mod presence;
 mod ready;
 pub(crate) mod saving;
 mod share;
