@@ -328,7 +328,7 @@ impl<T: 'static> Protocol for Presence<T> {
         if self.partners.is_empty() {
             self.partners.send_heartbeats(cx);
         }
-        if !self.is_ready && self.own_roll_call.is_none() || cx.mesh().peer_count() == 1 {
+        if (!self.is_ready && self.own_roll_call.is_none()) || cx.mesh().peer_count() == 1 {
             self.is_ready = false;
             self.call_roll(cx);
         }
@@ -373,3 +373,30 @@ const ANSWER_SLOT: Duration = Duration::from_millis(20);
 const RENEWAL: Duration = Duration::from_secs(2);
 /// Without a partner, only a missing announcement shows a member's crash.
 const RENEWAL_WITHOUT_PARTNER: Duration = Duration::from_millis(200);
+
+#[cfg(test)]
+mod tests {
+    use rs2p_simnet::{Network, Sim};
+
+    use super::*;
+    use crate::node::MeshNode;
+
+    #[test]
+    fn a_reported_loss_is_repaired_before_the_next_announcement() {
+        let mut sim = Sim::<MeshNode<Presence<u8>>>::new(1, Network::default());
+        let [one, two] = [(); 2].map(|()| {
+            sim.add(|init| {
+                let mesh = MeshInit::new("presence", init.address, init.seed).seeds(init.first);
+                MeshNode::new(mesh, Presence::new(&0).unwrap())
+            })
+        });
+        sim.run_for(10 * TICK);
+        sim.call(two, |node, now| {
+            (node.own, node.next_announcement) = (Metadata::encode(&1).ok(), now + 60 * TICK);
+        });
+        let missed = MeshEvent::Missed { count: 1 };
+        sim.call(one, |node, now| node.with(now, |presence, cx| presence.on_event(cx, &missed)));
+        sim.run_for(3 * TICK);
+        assert!(sim.all(|node| node.members().into_values().sum::<u8>() == 1));
+    }
+}
