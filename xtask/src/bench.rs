@@ -22,6 +22,7 @@ use crate::workspace::Workspace;
     cargo xtask bench wire\n  \
     cargo xtask bench --http\n  \
     cargo xtask bench --peers\n  \
+    cargo xtask bench --peers presence -- 1000   # so many simulated members\n  \
     cargo xtask bench --peers etcd               # needs etcd, in PATH or as ETCD_BIN\n  \
     cargo xtask bench --peers hiqlite            # overwrites through both libraries\n  \
     cargo xtask bench --peers scale              # a million keys, and nine members\n  \
@@ -31,9 +32,9 @@ use crate::workspace::Workspace;
     cargo xtask bench --peers files -- large=50  # with a file of 50 MB\n  \
     cargo xtask bench wire -- decode --quick     # words for criterion: a filter, a flag")]
 pub(crate) struct Args {
-    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, etcd, hiqlite, scale, data or files.
+    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, senders, presence, etcd, hiqlite, scale, data or files.
     name: Option<String>,
-    /// Compare encrypted nodes with rust-libp2p's gossipsub, chitchat, etcd, hiqlite and croc, in place of the others.
+    /// Compare encrypted nodes with rust-libp2p's gossipsub, iroh-gossip, chitchat, etcd, hiqlite and croc, in place of the others.
     ///
     /// RS2P_BIN names the program to compare with etcd and croc, in place of a release build.
     #[arg(long)]
@@ -84,12 +85,13 @@ fn peers(args: &Args, root: &Path) -> Result<(), Box<dyn Error>> {
     let words: Vec<&str> = args.name.iter().chain(&args.words).map(String::as_str).collect();
     let (libraries, processes): (&[&str], _) = match words.first().copied() {
         None => (&["peers", "hiqlite"], true),
-        Some("broadcasts" | "convergence") => (&["peers"], false),
+        Some("broadcasts" | "convergence" | "senders" | "presence") => (&["peers"], false),
         Some("hiqlite") => (&["hiqlite"], false),
         Some("etcd" | "scale" | "data") => (&[], true),
         Some("files") => return files::Cases::parse(&words[1..])?.run(&program(root)?, root),
         Some(other) => {
-            let all = "broadcasts, convergence, etcd, hiqlite, scale, data, files";
+            let all =
+                "broadcasts, convergence, senders, presence, etcd, hiqlite, scale, data, files";
             return Err(format!("no comparison `{other}`; there are: {all}").into());
         }
     };

@@ -1,10 +1,16 @@
-//! Compares encrypted rs2p nodes with gossipsub and chitchat: `cargo xtask bench --peers`.
+//! Compares rs2p with gossipsub, iroh-gossip and chitchat: `cargo xtask bench --peers`.
 //!
-//! All nodes run in one thread, over loopback. The libraries take turns, and the tables have medians.
+//! Nodes run in one thread, over loopback, and the libraries take turns. `broadcasts` and `convergence`
+//! report medians. `senders` and `presence` run once, and count all loopback traffic of a Linux machine.
 
 mod chitchat;
 mod gossipsub;
+mod iroh;
+mod meter;
+mod presence;
 mod rs2p;
+mod senders;
+mod simulated;
 
 use std::error::Error;
 use std::hash::{BuildHasher as _, RandomState};
@@ -17,9 +23,11 @@ use crate::rs2p::Call;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
+/// The size of the networks of `senders` and `presence`.
+const NODES: usize = 24;
 const ROUNDS: usize = 5;
 /// A run that loses a message would never end.
-const DEADLINE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_secs(180);
 
 /// Broadcasts from one node to another.
 #[derive(Clone, Copy)]
@@ -61,10 +69,26 @@ impl Writes {
 fn main() -> Result<()> {
     let convergence = Writes { nodes: 8, keys: 1000 };
     match std::env::args().nth(1).as_deref() {
-        None => compare_all_broadcasts().and_then(|()| compare_convergence(convergence)),
+        None => {
+            compare_all_broadcasts()?;
+            compare_convergence(convergence)?;
+            if cfg!(target_os = "linux") {
+                senders::compare()?;
+                presence::compare()?;
+            }
+            Ok(())
+        }
         Some("broadcasts") => compare_all_broadcasts(),
         Some("convergence") => compare_convergence(convergence),
-        Some(other) => Err(format!("no comparison {other}; use broadcasts or convergence").into()),
+        Some("senders") => senders::compare(),
+        Some("presence") => match std::env::args().nth(2) {
+            Some(nodes) => simulated::measure(nodes.parse()?),
+            None => presence::compare(),
+        },
+        Some(other) => {
+            let all = "broadcasts, convergence, senders or presence";
+            Err(format!("no comparison {other}; use {all}").into())
+        }
     }
 }
 
@@ -132,7 +156,7 @@ fn medians<const N: usize>(runs: [&dyn Fn() -> Result<Duration>; N]) -> Result<[
 }
 
 /// Each run has a runtime of its own, whose end stops its nodes.
-fn run(measurement: impl Future<Output = Result<Duration>>) -> Result<Duration> {
+fn run<T>(measurement: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async { tokio::time::timeout(DEADLINE, measurement).await? })
 }

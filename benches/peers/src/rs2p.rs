@@ -1,12 +1,15 @@
-//! Nodes of rs2p with a network key, and otherwise default options.
+//! Nodes of rs2p with default options. All have a network key, except for those with presence.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use rs2p_mesh::{MeshSocket, NetworkKey, Value};
+use rs2p_mesh::{Handle, MeshSocket, NetworkKey, Presence, RecvError, Value};
 use rs2p_sync::{Replica, SyncSocket};
 use tokio::time::{Instant, sleep};
 
-use crate::{Broadcasts, Result, Writes};
+use crate::presence::{METADATA, Member};
+use crate::senders::Harness;
+use crate::{Broadcasts, NODES, Result, Writes};
 
 /// Whether each message or key is a call of its own.
 #[derive(Clone, Copy)]
@@ -65,4 +68,47 @@ pub(crate) async fn converge(load: Writes, signed: bool, call: Call) -> Result<D
         reader.wait_for(|replica: &Replica| (replica.len() == load.keys).then_some(())).await?;
     }
     Ok(start.elapsed())
+}
+
+pub(crate) async fn network(harness: &mut Harness) -> Result<()> {
+    let key = NetworkKey::generate()?.with_signatures(harness.signed);
+    let mut seed: Option<SocketAddr> = None;
+    for _ in 0..NODES {
+        let node =
+            MeshSocket::builder().key(key.clone()).seeds(Vec::from_iter(seed)).start().await?;
+        node.ready().await?;
+        seed = seed.or(node.address());
+
+        let (sender, (mut payloads, deliveries)) = (node.clone(), harness.add_node());
+        tokio::spawn(async move {
+            while let Some(payload) = payloads.recv().await {
+                if let Err(error) = sender.send_bytes(payload).await {
+                    eprintln!("rs2p has not sent a broadcast: {error}");
+                }
+            }
+        });
+        tokio::spawn(async move {
+            loop {
+                match node.recv().await {
+                    Ok(message) => message.bytes().iter().for_each(|it| deliveries.count(it)),
+                    Err(RecvError::Closed) => return,
+                    Err(error) => eprintln!("rs2p: {error}"),
+                }
+            }
+        });
+    }
+    Ok(())
+}
+
+impl Member for Handle<Presence<String>> {
+    async fn start(seed: Option<SocketAddr>) -> Result<(Self, SocketAddr)> {
+        let presence = Presence::new(&METADATA.to_owned())?;
+        let node = MeshSocket::builder().seeds(Vec::from_iter(seed)).host(presence).await?;
+        let address = node.mesh().address().ok_or("a node does not listen")?;
+        Ok((node, address))
+    }
+
+    async fn count(&self) -> Result<usize> {
+        Ok(self.members()?.len())
+    }
 }
