@@ -57,6 +57,8 @@ mod error;
 mod flags;
 mod frame;
 mod id;
+#[cfg(feature = "serde")]
+mod id_serde;
 mod limits;
 mod message;
 mod raw_value;
