@@ -70,6 +70,16 @@ impl Encoder<&Message> for FrameCodec {
     }
 }
 
+/// For the sink of `Framed::split`, which outlives the messages that it sends. A call without a message has to name
+/// one of the two item types: `SinkExt::<Message>::close(&mut link)`.
+impl Encoder<Message> for FrameCodec {
+    type Error = CodecError;
+
+    fn encode(&mut self, message: Message, dst: &mut BytesMut) -> Result<(), CodecError> {
+        self.encode(&message, dst)
+    }
+}
+
 /// Why a stream of messages ended.
 #[derive(Debug, Error)]
 #[non_exhaustive]
