@@ -4,6 +4,7 @@ use std::future::Future;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use thiserror::Error;
 use tracing::debug;
@@ -33,6 +34,8 @@ where
 {
     /// A port that is free for one address may be in use for another.
     const ATTEMPTS: usize = 20;
+    /// A node whose last handle was just dropped keeps its port until its tasks have run.
+    const PAUSE: Duration = Duration::from_millis(10);
     let unresolved = |source| ListenError { address: endpoint.clone(), source };
     let mut addresses = resolve(endpoint).await.map_err(unresolved)?;
     if let [any] = addresses[..]
@@ -44,12 +47,11 @@ where
     let mut attempt = 1;
     loop {
         match bind_to_one_port(&addresses, &bind).await {
-            Err(error)
-                if error.source.kind() == io::ErrorKind::AddrInUse
-                    && endpoint.port() == 0
-                    && attempt < ATTEMPTS =>
-            {
+            Err(error) if error.source.kind() == io::ErrorKind::AddrInUse && attempt < ATTEMPTS => {
                 attempt += 1;
+                if endpoint.port() != 0 {
+                    tokio::time::sleep(PAUSE).await;
+                }
             }
             result => return result,
         }
