@@ -137,6 +137,11 @@ impl SendQueue {
         self.finished.notified().await;
     }
 
+    /// The bytes that were pushed, and are not written yet.
+    pub(super) fn unwritten(&self) -> usize {
+        self.lock().bytes
+    }
+
     /// Frames are written: their bytes no longer count, `unshared` of them towards the common memory.
     pub(super) fn written(&self, bytes: usize, unshared: usize) {
         let mut inner = self.lock();

@@ -4,7 +4,9 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -15,6 +17,7 @@ use tokio::time::{Instant, timeout};
 use super::decompression::DecompressionBudget;
 use super::driver::Driver;
 use super::send_queue::{Queued, SendQueue};
+use super::system::System;
 use crate::link::out_frame::OutFrame;
 use crate::machine::{CloseReason, Input};
 use rs2p_machine::LinkId;
@@ -51,14 +54,19 @@ impl Outbound {
         let written = {
             let write = self.write();
             tokio::pin!(write);
-            tokio::select! {
+            // A simulated host that crashes writes nothing more.
+            let is_due = !System::current().is_simulated();
+            let mut last = LastWrite { write, queue: &queue, is_due };
+            let written = tokio::select! {
                 biased;
-                written = &mut write => written,
+                written = &mut last.write => written,
                 () = queue.closed() => {
-                    let in_time = Box::pin(timeout(flush, write)).await;
+                    let in_time = Box::pin(timeout(flush, &mut last.write)).await;
                     in_time.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
                 }
-            }
+            };
+            last.is_due = false;
+            written
         };
         if let Err(error) = written {
             self.driver.lost(self.link, CloseReason::Io(error.to_string().into()));
@@ -142,6 +150,29 @@ impl Outbound {
         self.driver.input(Input::Flushed { link: self.link, bytes: sent.weight });
         self.driver.flushed.notify_waiters();
         Ok(())
+    }
+}
+
+/// Writes what the socket takes without waiting, if the runtime drops the task. That happens when `main` returns.
+struct LastWrite<'a, F: Future> {
+    write: Pin<&'a mut F>,
+    queue: &'a SendQueue,
+    is_due: bool,
+}
+
+impl<F: Future> Drop for LastWrite<'_, F> {
+    fn drop(&mut self) {
+        if !self.is_due || self.queue.unwritten() == 0 || std::thread::panicking() {
+            return;
+        }
+        let _ = self.write.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        let bytes = self.queue.unwritten();
+        if bytes > 0 {
+            tracing::warn!(
+                bytes,
+                "the runtime has ended with unsent messages: await `close` first"
+            );
+        }
     }
 }
 
