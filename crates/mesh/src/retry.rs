@@ -15,7 +15,8 @@ impl Retryable for SendError {
             Self::Message(_)
             | Self::BroadcastTooLarge { .. }
             | Self::Unreadable(_)
-            | Self::NoSender => Retry::Never,
+            | Self::NoSender
+            | Self::OwnId => Retry::Never,
         }
     }
 }

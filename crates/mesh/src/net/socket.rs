@@ -60,6 +60,7 @@ use crate::status::MeshStatus;
 /// | The receiver of `send_to` is full, or has banned this node | `DeliverError::Refused` |
 /// | No node answers at an address | `ConnectError::Dial` |
 /// | The node there belongs to another subnet, or uses another transport | `ConnectError::Closed`, which names both networks |
+/// | The receiver of `send_to` is this node | `SendError::OwnId` |
 /// | The receiver of a reply is not found | `DeliverError::NotFound` after 10 s |
 ///
 /// # Closures
