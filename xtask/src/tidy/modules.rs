@@ -183,7 +183,7 @@ const MESH_NET: Layers = &[
     &["builder", "builder_options"],
     &["hooks", "lan", "locking", "port_mapping", "presence", "saving"],
     &["handle"],
-    &["ready"],
+    &["ready", "values"],
     &["socket"],
     &["advertised", "batch", "inbox", "lock_guard", "share"],
     &["file"],

@@ -2,16 +2,20 @@
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_core::Stream as _;
-use rs2p_mesh::{KeyValueStore, LiveStore, Typed, WatchEvent, from_unsorted_packet, to_packet};
+use rs2p_mesh::{
+    EphemeralStore, KeyValueStore, LiveStore, Typed, WatchEvent, from_unsorted_packet, to_packet,
+};
 use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::event::Acknowledgement;
 use crate::net::error::ChordError;
+use crate::net::expiry::KeyGuard;
 use crate::net::socket::ChordSocket;
 use crate::net::walk::Items;
 use crate::net::watch::Watch;
@@ -108,6 +112,19 @@ impl KeyValueStore for ChordSocket {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<(Bytes, Value), ChordError>>> {
         Pin::new(items).poll_next(cx)
+    }
+}
+
+impl EphemeralStore for ChordSocket {
+    type Guard = KeyGuard;
+
+    async fn write_ephemeral(
+        &self,
+        key: &[u8],
+        value: Value,
+        ttl: Duration,
+    ) -> Result<KeyGuard, ChordError> {
+        self.set_ephemeral(key, value, ttl).await
     }
 }
 

@@ -94,6 +94,22 @@ impl MeshSocket {
         Ok(())
     }
 
+    /// As [`on_message`](Self::on_message), for an `async move` closure that captures values, such as an `Arc`. Each
+    /// message gets a clone of `act`, so calls share only what their clones share.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn on_message_cloned<F>(
+        &self,
+        takes: impl Fn(&Received) -> bool + Send + 'static,
+        act: impl FnOnce(Self, Received) -> F + Clone + Send + 'static,
+    ) -> Result<(), MeshError>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.on_message(takes, move |node, message| act.clone()(node, message))
+    }
+
     fn hook(&self, install: impl FnOnce(&mut Mesh)) -> Result<(), MeshError> {
         let node = self.node().downgrade();
         self.node().after_inputs(Box::new(move || {

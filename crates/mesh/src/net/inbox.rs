@@ -1,9 +1,14 @@
 //! The queue of messages that the application has not read yet.
 
 use std::borrow::Cow;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, Wake, Waker, ready};
 
 use rs2p_base::net::{EventStream, Node, RecvError, Stopped, StreamConfig};
-use tokio::sync::Mutex;
+use tokio::sync::Notify;
+use tokio::sync::futures::OwnedNotified;
 
 use crate::event::{MeshEvent, Received};
 use crate::net::Hosting;
@@ -14,7 +19,32 @@ use crate::protocols::AnyEvent;
 ///
 /// Until the first one is read, nobody may ever read them: the node then waits for no reader.
 #[derive(Debug)]
-pub(crate) struct Inbox(Mutex<Reader>);
+pub(crate) struct Inbox {
+    reader: Mutex<Reader>,
+    /// Serves concurrent calls of `recv` in their order. A `Stream` takes no turn: its caller can stop polling it.
+    turn: tokio::sync::Mutex<()>,
+    arrived: Arc<Notify>,
+    /// Notifies `arrived`, because the queue itself wakes only one task.
+    waker: Waker,
+}
+
+/// One reader's wait for the next message. A clone does not wait yet.
+#[derive(Debug, Default)]
+pub(crate) struct Wait(Option<Pin<Box<OwnedNotified>>>);
+
+impl Clone for Wait {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+struct WakeAll(Arc<Notify>);
+
+impl Wake for WakeAll {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_waiters();
+    }
+}
 
 #[derive(Debug)]
 struct Reader {
@@ -32,15 +62,52 @@ impl Inbox {
         if config.events == StreamConfig::default().events {
             messages = messages.stretching();
         }
-        Ok(Self(Mutex::new(Reader { messages, config: Some(config) })))
+        let reader = Mutex::new(Reader { messages, config: Some(config) });
+        let arrived = Arc::new(Notify::new());
+        let waker = Arc::new(WakeAll(arrived.clone())).into();
+        Ok(Self { reader, turn: tokio::sync::Mutex::default(), arrived, waker })
     }
 
     pub(crate) async fn recv(&self) -> Result<Received, RecvError> {
-        self.0.lock().await.messages().recv().await
+        let (_turn, mut wait) = (self.turn.lock().await, Wait::default());
+        poll_fn(|cx| self.poll_recv(&mut wait, cx)).await
     }
 
     pub(crate) async fn recv_many(&self, limit: usize) -> Result<Vec<Received>, RecvError> {
-        self.0.lock().await.messages().recv_many(limit).await
+        let (_turn, mut wait) = (self.turn.lock().await, Wait::default());
+        poll_fn(|cx| self.poll(&mut wait, cx, |it, cx| pin!(it.recv_many(limit)).poll(cx))).await
+    }
+
+    pub(crate) fn poll_recv(
+        &self,
+        wait: &mut Wait,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<Received, RecvError>> {
+        self.poll(wait, cx, |messages, cx| pin!(messages.recv()).poll(cx))
+    }
+
+    fn poll<T>(
+        &self,
+        Wait(wait): &mut Wait,
+        cx: &mut Context<'_>,
+        take: impl Fn(&mut EventStream<Received>, &mut Context<'_>) -> Poll<T>,
+    ) -> Poll<T> {
+        let mut reader = self.reader.lock().unwrap_or_else(PoisonError::into_inner);
+        loop {
+            let taken = take(reader.messages(), &mut Context::from_waker(&self.waker));
+            if taken.is_ready() {
+                *wait = None;
+                return taken;
+            }
+            match wait {
+                // The next round finds a message that has arrived just before this line.
+                None => *wait = Some(Box::pin(self.arrived.clone().notified_owned())),
+                Some(arrived) => {
+                    ready!(arrived.as_mut().poll(cx));
+                    *wait = None;
+                }
+            }
+        }
     }
 }
 

@@ -25,6 +25,8 @@ pub(crate) mod saving;
 mod share;
 pub(crate) mod socket;
 pub(crate) mod start_error;
+#[cfg(feature = "serde")]
+mod values;
 
 use crate::node::MeshNode;
 use crate::protocols::Protocols;

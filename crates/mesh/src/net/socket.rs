@@ -1,11 +1,14 @@
 //! The async handle to a mesh node.
 
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_core::Stream;
 use rs2p_base::net::{
     Connection, EventStream, Node, RecvError, StopCause, Stopped, StreamConfig, TrafficCount,
 };
@@ -20,7 +23,7 @@ use crate::machine::Mesh;
 use crate::messages::payload;
 use crate::net::Hosting;
 use crate::net::batch::Batch;
-use crate::net::inbox::{Inbox, mesh_event};
+use crate::net::inbox::{Inbox, Wait, mesh_event};
 use crate::net::share::{Common, Share};
 use crate::node::NodeEvent;
 use crate::protocols::AnyEvent;
@@ -81,6 +84,7 @@ use crate::status::MeshStatus;
 pub struct MeshSocket {
     node: Node<Hosting>,
     inbox: Arc<Inbox>,
+    wait: Wait,
     is_anyone_behind: Arc<AtomicBool>,
     id: NodeId,
     address: Option<SocketAddr>,
@@ -104,6 +108,7 @@ impl MeshSocket {
         Ok(Self {
             node,
             inbox,
+            wait: Wait::default(),
             is_anyone_behind: Arc::default(),
             id,
             address,
@@ -132,7 +137,17 @@ impl MeshSocket {
             let (node, common) = node.upgrade().zip(common.upgrade())?;
             let (inbox, is_anyone_behind) = (inbox.clone(), is_anyone_behind.clone());
             let (addresses, share) = (addresses.clone(), None);
-            Some(Self { node, inbox, is_anyone_behind, id, address, addresses, common, share })
+            Some(Self {
+                node,
+                inbox,
+                wait: Wait::default(),
+                is_anyone_behind,
+                id,
+                address,
+                addresses,
+                common,
+                share,
+            })
         }
     }
 
@@ -309,7 +324,8 @@ impl MeshSocket {
         P: IntoIterator<Item = Value> + Send,
     {
         let mut batch = Batch::default();
-        let mut messages = messages.into_iter();
+        // The compiler cannot prove that a future is `Send` if it holds an iterator with a borrowing closure.
+        let mut messages: Box<dyn Iterator<Item = P> + Send + '_> = Box::new(messages.into_iter());
         let mut sent = 0;
         loop {
             // The caller's iterator runs outside of the node.
@@ -338,20 +354,6 @@ impl MeshSocket {
     /// As [`send`](Self::send).
     pub async fn send_bytes(&self, bytes: impl Into<Vec<u8>>) -> Result<Receipt, MeshError> {
         self.send([Value::Binary(bytes.into())]).await
-    }
-
-    /// Serializes a value with `serde`, and sends it to every node of the network, where
-    /// [`Received::parse`] returns it.
-    ///
-    /// # Errors
-    /// The type cannot be represented in MessagePack; or as [`send`](Self::send).
-    #[cfg(feature = "serde")]
-    pub async fn send_as<T>(&self, value: &T) -> Result<Receipt, MeshError>
-    where
-        T: serde::Serialize + ?Sized,
-    {
-        let packet = crate::typed::to_packet(value)?;
-        self.send([packet]).await
     }
 
     /// As [`send`](Self::send), without waiting.
@@ -540,5 +542,18 @@ impl MeshSocket {
     pub async fn close(&self) {
         // The store has logged what it lacks, and the driver why it has stopped.
         let _ = self.try_close().await;
+    }
+}
+
+/// The results of [`recv`](MeshSocket::recv), until the node has stopped.
+impl Stream for MeshSocket {
+    type Item = Result<Received, RecvError>;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let Self { inbox, wait, .. } = self.get_mut();
+        Poll::Ready(match ready!(inbox.poll_recv(wait, cx)) {
+            Err(RecvError::Closed) => None,
+            result => Some(result),
+        })
     }
 }

@@ -6,6 +6,7 @@ use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_core::Stream;
@@ -166,6 +167,23 @@ impl<S: LiveStore, T: Serialize + DeserializeOwned> Typed<S, T> {
     }
 }
 
+impl<S: EphemeralStore, T: Serialize + DeserializeOwned> Typed<S, T> {
+    /// Sets a key that exists for as long as the guard does, and at most for `ttl` after this node has failed. The
+    /// guard reports its key with the prefix.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set), and as the socket's `set_ephemeral`.
+    pub async fn set_ephemeral(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: &T,
+        ttl: Duration,
+    ) -> Result<S::Guard, S::Error> {
+        let key = self.key(key);
+        self.store.write_ephemeral(&key, encode(&key, value)?, ttl).await
+    }
+}
+
 impl<S: Clone, T> Clone for Typed<S, T> {
     fn clone(&self) -> Self {
         Self { store: self.store.clone(), prefix: self.prefix.clone(), values: PhantomData }
@@ -308,6 +326,20 @@ pub trait LiveStore: KeyValueStore {
         let event = |(key, value)| WatchEvent::Changed(Change::new(key, value), None);
         Self::poll_change(changes, cx).map(|change| change.map(event))
     }
+}
+
+/// A store whose keys can end with their writer: a ring. Only the crates of rs2p implement it.
+pub trait EphemeralStore: KeyValueStore {
+    /// Keeps a key in the store.
+    type Guard: Send;
+
+    #[doc(hidden)]
+    fn write_ephemeral(
+        &self,
+        key: &[u8],
+        value: Value,
+        ttl: Duration,
+    ) -> impl Future<Output = Result<Self::Guard, Self::Error>> + Send;
 }
 
 fn encode<T: Serialize>(key: &[u8], value: &T) -> Result<Value, ConvertError> {
