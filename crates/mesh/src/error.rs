@@ -137,6 +137,16 @@ pub enum DeliverError {
         /// The receiver.
         to: NodeId,
     },
+    /// A handler has stopped waiting for its reply, because messages of other nodes wait for the handler. The node
+    /// still sends the reply if it reaches the receiver in time.
+    #[error(
+        "{to} is not reached yet, and other messages wait for this handler: the reply can still arrive; to await the result, reply in a task"
+    )]
+    #[non_exhaustive]
+    StillSearching {
+        /// The receiver.
+        to: NodeId,
+    },
     /// The message could not be sent once the node was reached.
     #[error(transparent)]
     Send(#[from] SendError),

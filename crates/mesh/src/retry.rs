@@ -49,6 +49,7 @@ impl Retryable for DeliverError {
             Self::NotFound { .. } => Retry::Safe,
             // A line that fails at this moment looks the same, and can have carried the message.
             Self::Refused { .. } => Retry::IfIdempotent,
+            Self::StillSearching { .. } => Retry::IfIdempotent,
             Self::Send(error) => error.retry(),
         }
     }

@@ -95,12 +95,9 @@ impl Unicast {
         if membership.peers().is_empty() {
             return Err(SendError::NoPeers);
         }
-        let limit = cx.bounds.max_deferred;
-        if self.deferred.len() >= limit {
-            return Err(SendError::TooManyDeferred { limit });
-        }
         // Judged now, while the caller can be told.
         cx.encode(now, MainFlag::Whisper, IdEncoding::Bin, &payload)?;
+        self.make_room(cx, to)?;
         let request = cx.request_id();
         self.deferred.insert(request, Deferred { to, payload });
         cx.timers.set(Timer::Deferred(request), Some(now + cx.bounds.defer));
@@ -121,6 +118,29 @@ impl Unicast {
             known.into_iter().for_each(|address| self.dial(cx, membership, to, address));
         }
         Ok(request)
+    }
+
+    /// Keeps unreachable nodes from taking all places. At the limit, the first message for a node displaces the newest
+    /// one of the node for which most wait.
+    fn make_room(&mut self, cx: &mut Cx, to: NodeId) -> Result<(), SendError> {
+        let limit = cx.bounds.max_deferred;
+        if self.deferred.len() < limit {
+            return Ok(());
+        }
+        let full = SendError::TooManyDeferred { limit };
+        if self.lookups.contains_key(&to) || self.lookups.len() >= limit {
+            return Err(full);
+        }
+        let mut receivers = BTreeMap::new();
+        for (request, deferred) in &self.deferred {
+            let (count, newest) = receivers.entry(deferred.to).or_insert((0_usize, *request));
+            (*count, *newest) = (*count + 1, *request);
+        }
+        let Some((2.., request)) = receivers.into_values().max() else { return Err(full) };
+        self.deferred.remove(&request);
+        cx.timers.set(Timer::Deferred(request), None);
+        cx.emit(MeshEvent::Delivered { request, result: Err(full.into()) });
+        Ok(())
     }
 
     /// A node has become a peer: sends what waits for it.

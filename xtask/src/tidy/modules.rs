@@ -185,7 +185,7 @@ const MESH_NET: Layers = &[
     &["handle"],
     &["ready", "values"],
     &["socket"],
-    &["advertised", "batch", "inbox", "lock_guard", "share"],
+    &["advertised", "backlog", "batch", "inbox", "lock_guard", "share"],
     &["file"],
     &["pending", "start_error"],
     &["part"],

@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::Poll;
 
 use rs2p_base::net::{Node, RecvError, Stopped, StreamConfig, System};
@@ -12,6 +13,7 @@ use crate::event::{MeshEvent, PeerInfo, Received};
 use crate::gate::Verdict;
 use crate::machine::Mesh;
 use crate::net::Hosting;
+use crate::net::backlog::Backlog;
 use crate::net::inbox::{mesh_event, weight};
 use crate::net::socket::MeshSocket;
 use crate::node::NodeEvent;
@@ -53,6 +55,12 @@ impl MeshSocket {
     /// message. `takes` runs like the closure of [`accept_links_if`](Self::accept_links_if). If it panics, the handler
     /// does not take the message. Within `sim::run`, a panic of either fails the test.
     ///
+    /// While messages of other nodes wait, a [`reply`](Self::reply) in `act` waits at most 2 s for a connection, and
+    /// half as long for each further unreachable sender. It then fails with
+    /// [`StillSearching`](crate::DeliverError::StillSearching), and continues in the background.
+    ///
+    /// An `async` closure that captures values needs [`on_message_cloned`](Self::on_message_cloned).
+    ///
     /// # Errors
     /// The node has stopped.
     pub fn on_message<F>(
@@ -64,21 +72,23 @@ impl MeshSocket {
         F: Future<Output = ()> + Send + 'static,
     {
         let (handler, system) = self.call(|mesh, _| (mesh.request_id(), System::current()))?;
+        let backlog = Arc::new(Backlog::default());
         let taken = move |event: &NodeEvent<AnyEvent>| match mesh_event(event) {
             Some(MeshEvent::Taken { handler: by, message }) if *by == handler => {
-                Some(message.clone())
+                Some(backlog.enqueue(message.clone()))
             }
             _ => None,
         };
         let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
-        let mut messages = self.node().subscribe(config, taken, weight)?.stretching();
+        let mut messages =
+            self.node().subscribe(config, taken, |turn| weight(turn.message()))?.stretching();
         let takes = move |it: &Received| contain(|| takes(it)) == Some(true);
         self.hook(|mesh| mesh.forward_messages(handler, takes))?;
         let upgrade = self.downgrade();
         let handle = async move {
             loop {
-                let message = match messages.recv().await {
-                    Ok(message) => message,
+                let turn = match messages.recv().await {
+                    Ok(turn) => turn,
                     Err(RecvError::Lagged(missed)) => {
                         tracing::warn!(missed, "a handler was too slow for its messages");
                         continue;
@@ -86,8 +96,8 @@ impl MeshSocket {
                     Err(RecvError::Closed) => return,
                 };
                 let Some(socket) = upgrade() else { return };
-                let mut acting = pin!(async { act(socket, message).await });
-                poll_fn(|cx| contain(|| acting.as_mut().poll(cx)).unwrap_or(Poll::Ready(()))).await;
+                let message = turn.message().clone();
+                turn.run(contained(async { act(socket, message).await })).await;
             }
         };
         system.spawn_on(handle, self.node().runtime());
@@ -133,6 +143,12 @@ fn answer_questions(node: &Node<Hosting>) -> Result<(), Stopped> {
         node.call(|node, now| node.with_mesh(now, |mesh| mesh.answer(now, answer)))?;
     }
     Ok(())
+}
+
+/// `None` if the future panics: see [`contain`].
+pub(super) async fn contained<F: Future>(future: F) -> Option<F::Output> {
+    let mut future = pin!(future);
+    poll_fn(|cx| contain(|| future.as_mut().poll(cx).map(Some)).unwrap_or(Poll::Ready(None))).await
 }
 
 /// `None` if the closure panics. The panic hook has printed the message by then. A simulation gets the panic, so

@@ -1,6 +1,7 @@
 //! The async side: the builder and the handles of a node on real sockets.
 
 mod advertised;
+mod backlog;
 pub(crate) mod batch;
 pub(crate) mod builder;
 pub(crate) mod builder_options;

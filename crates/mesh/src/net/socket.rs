@@ -13,15 +13,16 @@ use rs2p_base::net::{
     Connection, EventStream, Node, RecvError, StopCause, Stopped, StreamConfig, TrafficCount,
 };
 use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, Time};
-use rs2p_wire::{MainFlag, MessageId, SubFlag, Value};
+use rs2p_wire::{MainFlag, MessageId, SubFlag, Value, memory_size};
 
-use crate::error::{MeshError, SendError};
+use crate::error::{DeliverError, MeshError, SendError};
 use crate::event::{MeshEvent, PeerInfo, Receipt, Received};
 use crate::gate::PeerMatch;
 use crate::known_peers::KnownPeer;
 use crate::machine::Mesh;
 use crate::messages::payload;
 use crate::net::Hosting;
+use crate::net::backlog::Turn;
 use crate::net::batch::Batch;
 use crate::net::inbox::{Inbox, Wait, mesh_event};
 use crate::net::share::{Common, Share};
@@ -64,7 +65,7 @@ use crate::status::MeshStatus;
 /// | No node answers at an address | `ConnectError::Dial` |
 /// | The node there belongs to another subnet, or uses another transport | `ConnectError::Closed`, which names both networks |
 /// | The receiver of `send_to` is this node | `SendError::OwnId` |
-/// | The receiver of a reply is not found | `DeliverError::NotFound` after 10 s |
+/// | The receiver of a reply is not found | `DeliverError::NotFound` after 10 s. In a handler for which other senders wait, `DeliverError::StillSearching` after 2 s |
 ///
 /// # Closures
 ///
@@ -432,7 +433,9 @@ impl MeshSocket {
         to: NodeId,
         packets: impl IntoIterator<Item = Value>,
     ) -> Result<MessageId, MeshError> {
-        let mut packets = Some(Vec::from_iter(packets));
+        let packets = Vec::from_iter(packets);
+        let turn = Turn::of(to).map(|turn| (turn, packets.iter().map(memory_size).sum()));
+        let mut packets = Some(packets);
         loop {
             let room = |machine: &mut Hosting, _| machine.mesh().has_room_for(to).then_some(());
             self.node.retry_when_flushed(room).await?;
@@ -441,7 +444,12 @@ impl MeshSocket {
                 let packets = packets.take_if(|_| mesh.has_room_for(to)).ok_or(None)?;
                 mesh.send_to(now, to, packets).map_err(Some)
             };
-            match self.request(begin).await? {
+            let delivery = self.request(begin);
+            let ended = match &turn {
+                Some((turn, bytes)) => turn.limit(&self.node, to, *bytes, delivery).await,
+                None => Some(delivery.await),
+            };
+            match ended.ok_or(DeliverError::StillSearching { to })?? {
                 Ok(MeshEvent::Delivered { result, .. }) => return Ok(result?),
                 Ok(_) => return Err(MeshError::Stopped(Stopped)),
                 Err(Some(error)) => return Err(error.into()),
