@@ -31,7 +31,7 @@
 //! | list the nodes that are online | `Presence` (feature `serde`) |
 //! | follow peers | [`MeshEvent`] |
 //! | encrypt a network, or set limits | `NetworkKey`, [`MeshConfig`] |
-//! | send messages by topic | [`Topics`] |
+//! | publish values by topic | `Topic` (feature `serde`) |
 //! | write your own protocol | [`Protocol`], [`Context`] |
 //! | have a router forward the node's port | `PortMapping` (feature `port-mapping`) |
 //! | run without I/O, as in the simulator | [`Mesh`], [`MeshNode`] |
@@ -117,6 +117,8 @@ pub use net::saving::SaveError;
 pub use net::socket::MeshSocket;
 #[cfg(feature = "plain")]
 pub use net::start_error::StartError;
+#[cfg(all(feature = "plain", feature = "serde"))]
+pub use net::topic::{Subscription, Topic, TopicError};
 pub use node::{MeshNode, NodeEvent};
 #[cfg(feature = "serde")]
 pub use presence::{Presence, metadata::PresenceError};

@@ -1,6 +1,6 @@
 //! Messages by topic.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rs2p_base::NodeId;
 use rs2p_wire::{MessageId, Value, memory_size};
@@ -11,6 +11,9 @@ use crate::protocol::{Context, Protocol};
 
 /// Publishes messages on topics, and reports those on the topics that the application subscribes
 /// to.
+///
+/// Applications use it through `MeshSocket::topic` (feature `serde`), which waits for room and reports losses. The
+/// methods here suit custom protocols and nodes without I/O.
 ///
 /// All nodes relay the messages of all topics. Use separate networks for topics that must not share
 /// bandwidth.
@@ -38,6 +41,8 @@ use crate::protocol::{Context, Protocol};
 #[derive(Clone, Debug, Default)]
 pub struct Topics {
     subscribed: BTreeSet<String>,
+    /// The number of open streams for each topic that has any.
+    streams: BTreeMap<String, usize>,
 }
 
 /// A message about a topic.
@@ -84,6 +89,36 @@ impl Topics {
     }
 }
 
+#[cfg(all(feature = "plain", feature = "serde"))]
+impl Topics {
+    pub(crate) fn open_stream(&mut self, topic: &str) {
+        *self.streams.entry(topic.to_owned()).or_default() += 1;
+    }
+
+    pub(crate) fn close_stream(&mut self, topic: &str) {
+        match self.streams.get_mut(topic) {
+            Some(count @ 2..) => *count -= 1,
+            _ => _ = self.streams.remove(topic),
+        }
+    }
+
+    /// As [`publish`](Self::publish), but the streams of this node receive the message, too.
+    pub(crate) fn publish_everywhere(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        topic: &str,
+        packet: Value,
+    ) -> Result<Receipt, SendError> {
+        let copy = self.streams.contains_key(topic).then(|| vec![packet.clone()]);
+        let receipt = self.publish(cx, topic, [packet])?;
+        if let Some(packets) = copy {
+            let sender = Some(cx.id());
+            cx.emit(TopicMessage { topic: topic.to_owned(), id: receipt.id, sender, packets });
+        }
+        Ok(receipt)
+    }
+}
+
 impl Protocol for Topics {
     const NAME: &'static str = "topics";
     type Event = TopicMessage;
@@ -97,7 +132,8 @@ impl Protocol for Topics {
         let mut packets = message.packets().into_iter();
         let topic = packets.next();
         let topic = topic.as_ref().and_then(Value::as_str);
-        if let Some(topic) = topic.filter(|topic| self.subscribed.contains(*topic)) {
+        let is_wanted = |it: &&str| self.subscribed.contains(*it) || self.streams.contains_key(*it);
+        if let Some(topic) = topic.filter(is_wanted) {
             cx.emit(TopicMessage {
                 topic: topic.to_owned(),
                 id: message.id(),

@@ -33,7 +33,7 @@ impl ConvertError {
         self.key.as_deref()
     }
 
-    fn new(context: &'static str, reason: impl Display) -> Self {
+    pub(crate) fn new(context: &'static str, reason: impl Display) -> Self {
         // The reason can quote a peer's text.
         let reason = reason.to_string().replace(char::is_control, "\u{fffd}");
         Self { key: None, context, reason }

@@ -180,7 +180,7 @@ const MESH: Layers = &[
 ];
 
 const MESH_NET: Layers = &[
-    &["builder", "builder_options"],
+    &["builder", "builder_options", "topic"],
     &["hooks", "lan", "locking", "port_mapping", "presence", "saving"],
     &["handle"],
     &["ready", "values"],

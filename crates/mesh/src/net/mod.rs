@@ -27,6 +27,8 @@ mod share;
 pub(crate) mod socket;
 pub(crate) mod start_error;
 #[cfg(feature = "serde")]
+pub(crate) mod topic;
+#[cfg(feature = "serde")]
 mod values;
 
 use crate::node::MeshNode;

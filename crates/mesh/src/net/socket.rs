@@ -302,10 +302,11 @@ impl MeshSocket {
         &self,
         packets: impl IntoIterator<Item = Value>,
     ) -> Result<Receipt, MeshError> {
-        let send = |mesh: &mut Mesh, now, payload: Vec<Value>| {
-            mesh.broadcast_unasked(now, MainFlag::Broadcast, &payload)
+        let payload = payload(SubFlag::Broadcast, packets);
+        let send = move |node: &mut Hosting, now| {
+            node.with_mesh(now, |mesh| mesh.broadcast_unasked(now, MainFlag::Broadcast, &payload))
         };
-        self.when_there_is_room(payload(SubFlag::Broadcast, packets), send).await
+        self.when_there_is_room(send).await
     }
 
     /// Broadcasts many messages in order, and waits like [`send`](Self::send). It locks the node
@@ -375,7 +376,9 @@ impl MeshSocket {
         &self,
         packets: impl IntoIterator<Item = Value>,
     ) -> Result<Receipt, MeshError> {
-        self.when_there_is_room(Vec::from_iter(packets), Mesh::whisper).await
+        let packets = Vec::from_iter(packets);
+        let send = |node: &mut Hosting, now| node.with_mesh(now, |mesh| mesh.whisper(now, packets));
+        self.when_there_is_room(send).await
     }
 
     /// A node does not wait for a few slow peers. But a task that sends without a pause can keep the tasks
@@ -386,20 +389,18 @@ impl MeshSocket {
         }
     }
 
-    /// The packets are collected, because a caller's iterator must not run within the node.
-    async fn when_there_is_room(
+    /// Calls `send` once most peers have room. It runs within the node, so it must not use a caller's iterator.
+    pub(super) async fn when_there_is_room<R>(
         &self,
-        packets: Vec<Value>,
-        send: fn(&mut Mesh, Time, Vec<Value>) -> Result<Receipt, SendError>,
-    ) -> Result<Receipt, MeshError> {
+        send: impl FnOnce(&mut Hosting, Time) -> Result<R, SendError>,
+    ) -> Result<R, MeshError> {
         self.let_others_run().await;
-        let mut packets = Some(packets);
+        let mut send = Some(send);
         let attempt = |machine: &mut Hosting, now| match machine.mesh().check_room() {
             Err(SendError::QueueFull(_)) => None,
             Err(error) => Some(Err(error)),
             Ok(()) => {
-                let packets = packets.take()?;
-                let receipt = machine.with_mesh(now, |mesh| send(mesh, now, packets));
+                let receipt = send.take()?(machine, now);
                 self.is_anyone_behind.store(machine.mesh().is_anyone_behind(), Ordering::Relaxed);
                 Some(receipt)
             }

@@ -1,0 +1,211 @@
+//! The async handle to one topic, with values of the application's type.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::future::poll_fn;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use futures_core::Stream;
+use rs2p_base::net::{EventStream, RecvError, Stopped, StreamConfig};
+use rs2p_base::{NodeId, Retry, Retryable};
+use rs2p_wire::Value;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use thiserror::Error;
+
+use crate::error::MeshError;
+use crate::event::{MeshEvent, Receipt};
+use crate::net::handle::Handle;
+use crate::net::socket::MeshSocket;
+use crate::node::NodeEvent;
+use crate::protocols::AnyEvent;
+use crate::topics::Topics;
+use crate::typed::{ConvertError, from_first, to_packet};
+
+impl MeshSocket {
+    /// The handle to a topic whose values have the type `T`. From now on, the node runs [`Topics`]. Needs the feature
+    /// `serde`.
+    #[must_use]
+    pub fn topic<T>(&self, name: impl AsRef<str>) -> Topic<T> {
+        // If the node has stopped, each operation of the handle reports that.
+        let _ = self.node().call(|node, _| {
+            if node.get::<Topics>().is_none() {
+                **node = std::mem::take(&mut **node).and(Topics::default());
+            }
+        });
+        Topic { topics: Handle::new(self.clone()), name: name.as_ref().into(), values: PhantomData }
+    }
+}
+
+/// Publishes values to all subscribers of a name: see [`MeshSocket::topic`]. It keeps the node running.
+///
+/// ```
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let one = rs2p_mesh::MeshSocket::builder().start().await?;
+/// let two = rs2p_mesh::MeshSocket::builder().start().await?;
+/// two.connect(one.address().ok_or("it listens")?).await?;
+///
+/// let mut prices = one.topic::<u32>("prices").subscribe()?;
+/// two.topic::<u32>("prices").publish(&42).await?;
+/// assert_eq!(prices.recv().await?, (two.id(), 42));
+/// # Ok(())
+/// # }
+/// ```
+pub struct Topic<T> {
+    topics: Handle<Topics>,
+    name: Arc<str>,
+    values: PhantomData<fn(T) -> T>,
+}
+
+impl<T> Topic<T> {
+    /// Sends a value to all subscriptions, including those of this node. It waits while one of the latter is full, or
+    /// the send queues of most peers are. Cancel safe: the value is sent completely or not at all.
+    ///
+    /// # Errors
+    /// As [`MeshSocket::send_as`]. No subscription receives the value then.
+    pub async fn publish(&self, value: &T) -> Result<Receipt, MeshError>
+    where
+        T: Serialize,
+    {
+        let packet = to_packet(value)?;
+        self.topics.mesh().node().wait_for_readers().await;
+        self.topics.when_there_is_room(|it, cx| it.publish_everywhere(cx, &self.name, packet)).await
+    }
+
+    /// Receives all values that arrive from now on. Each subscription has its own copy of them.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn subscribe(&self) -> Result<Subscription<T>, Stopped> {
+        Ok(Subscription { arrivals: open(&self.topics, &self.name)?, topic: self.clone() })
+    }
+}
+
+impl<T> Clone for Topic<T> {
+    fn clone(&self) -> Self {
+        Self { topics: self.topics.clone(), name: self.name.clone(), values: PhantomData }
+    }
+}
+
+impl<T> fmt::Debug for Topic<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Topic").field(&self.name).finish()
+    }
+}
+
+/// The values of a [`Topic`], each with its author, who is authenticated only in networks whose members sign. It is a
+/// [`Stream`] that ends when the node is closed. It keeps the node running, and dropping it unsubscribes.
+///
+/// Its queue has the default limits of [the inbox](MeshSocket::recv). While it is full, publishers wait. If the
+/// application reads nothing for a second then, it drops its oldest values and reports [`TopicError::Lagged`].
+pub struct Subscription<T> {
+    arrivals: EventStream<Arrival>,
+    topic: Topic<T>,
+}
+
+impl<T: DeserializeOwned> Subscription<T> {
+    /// Waits for the next value. Cancel safe.
+    ///
+    /// # Errors
+    /// Values were lost, or one is not a `T`: the subscription continues. Or the node has stopped.
+    pub async fn recv(&mut self) -> Result<(NodeId, T), TopicError> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await.ok_or(Stopped)?
+    }
+}
+
+impl<T: DeserializeOwned> Stream for Subscription<T> {
+    type Item = Result<(NodeId, T), TopicError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        Poll::Ready(match ready!(Pin::new(&mut self.arrivals).poll_next(cx)) {
+            Some(Ok(Arrival::Message(sender, packets))) => {
+                Some(decode(sender, packets).map_err(|cause| TopicError::Invalid { sender, cause }))
+            }
+            Some(Ok(Arrival::Missed(count))) => Some(Err(TopicError::Missed(count))),
+            Some(Err(RecvError::Lagged(count))) => Some(Err(TopicError::Lagged(count))),
+            Some(Err(RecvError::Closed)) | None => None,
+        })
+    }
+}
+
+impl<T> Drop for Subscription<T> {
+    fn drop(&mut self) {
+        let name = self.topic.name.clone();
+        self.topic.topics.on_drop(move |topics, _| topics.close_stream(&name));
+    }
+}
+
+impl<T> fmt::Debug for Subscription<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Subscription").field(&self.topic.name).finish()
+    }
+}
+
+/// Why a [`Subscription`] returned no value. It continues after all errors but `Stopped`.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum TopicError {
+    /// The subscription was not read in time, and has dropped this many items.
+    #[error("{0} messages were dropped: read the subscription sooner")]
+    Lagged(u64),
+    /// The node has [missed](MeshEvent::Missed) this many broadcasts. Their topics are unknown, so all subscriptions
+    /// report them.
+    #[error("this node has missed {0} broadcasts, which may belong to this topic")]
+    Missed(u64),
+    /// A message does not have the topic's type.
+    #[error("{cause}: use the same type for a topic on all nodes")]
+    #[non_exhaustive]
+    Invalid {
+        /// The author, if the message names a valid id.
+        sender: Option<NodeId>,
+        /// How the message differs.
+        cause: ConvertError,
+    },
+    /// The node has stopped.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
+impl Retryable for TopicError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::Lagged(_) | Self::Missed(_) | Self::Invalid { .. } => Retry::Safe,
+            Self::Stopped(_) => Retry::Never,
+        }
+    }
+}
+
+/// An item in the queue of a subscription.
+enum Arrival {
+    Message(Option<NodeId>, Vec<Value>),
+    Missed(u64),
+}
+
+fn open(topics: &Handle<Topics>, name: &Arc<str>) -> Result<EventStream<Arrival>, Stopped> {
+    let own = name.clone();
+    let select = move |event: Cow<'_, NodeEvent<AnyEvent>>| match &*event {
+        NodeEvent::Protocol(event) => {
+            let message = event.of::<Topics>().filter(|message| message.topic == *own)?;
+            Some((event.size, Arrival::Message(message.sender, message.packets.clone())))
+        }
+        NodeEvent::Mesh(MeshEvent::Missed { count, .. }) => Some((0, Arrival::Missed(*count))),
+        NodeEvent::Mesh(_) => None,
+    };
+    let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
+    let arrivals = topics.mesh().node().subscribe_sized(config, select)?.stretching();
+    topics.with(|topics, _| topics.open_stream(name))?;
+    Ok(arrivals)
+}
+
+fn decode<T: DeserializeOwned>(
+    sender: Option<NodeId>,
+    packets: Vec<Value>,
+) -> Result<(NodeId, T), ConvertError> {
+    let anonymous =
+        || ConvertError::new("the message has no author", "its sender is not a node id");
+    Ok((sender.ok_or_else(anonymous)?, from_first(packets)?))
+}
