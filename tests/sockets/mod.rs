@@ -3,6 +3,7 @@
 
 mod closures;
 mod locks;
+mod ordinary_code;
 mod outside_tokio;
 mod stopping;
 mod time_limits;

@@ -184,8 +184,8 @@ pub use rs2p_mesh::{
 };
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{
-    ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedEvent, TypedItems, TypedWatch,
-    from_packet, to_packet, to_positional_packet,
+    ConvertError, EphemeralStore, KeyValueStore, LiveStore, Typed, TypedChange, TypedEvent,
+    TypedItems, TypedWatch, from_packet, to_packet, to_positional_packet,
 };
 #[cfg(feature = "plain")]
 pub use rs2p_mesh::{

@@ -100,7 +100,8 @@ impl ChordSocket {
     /// As [`update`](Self::update) and [`set_with`](Self::set_with).
     pub async fn update_with<K: AsRef<[u8]>, V: Into<Value>>(
         &self,
-        items: impl IntoIterator<Item = (K, V)>,
+        // With a type parameter for the iterator, the future is `Send` also if that has a borrowing closure.
+        items: impl IntoIterator<Item = (K, V), IntoIter = impl Iterator<Item = (K, V)>>,
         options: WriteOptions,
     ) -> Result<Option<usize>, ChordError> {
         let items = items.into_iter();

@@ -234,7 +234,8 @@ impl ChordSocket {
     /// that can pass is a [`ChordError::Partial`].
     pub async fn update<K: AsRef<[u8]>, V: Into<Value>>(
         &self,
-        items: impl IntoIterator<Item = (K, V)>,
+        // With a type parameter for the iterator, the future is `Send` also if that has a borrowing closure.
+        items: impl IntoIterator<Item = (K, V), IntoIter = impl Iterator<Item = (K, V)>>,
     ) -> Result<Option<usize>, ChordError> {
         self.update_with(items, WriteOptions::new()).await
     }
