@@ -32,6 +32,7 @@
 //! | follow peers | [`MeshEvent`] |
 //! | encrypt a network, or set limits | `NetworkKey`, [`MeshConfig`] |
 //! | publish values by topic | `Topic` (feature `serde`) |
+//! | ask one node or all, and answer | `Service` (feature `serde`) |
 //! | write your own protocol | [`Protocol`], [`Context`] |
 //! | have a router forward the node's port | `PortMapping` (feature `port-mapping`) |
 //! | run without I/O, as in the simulator | [`Mesh`], [`MeshNode`] |
@@ -73,6 +74,8 @@ mod node;
 mod presence;
 mod protocol;
 mod protocols;
+#[cfg(all(feature = "plain", feature = "serde"))]
+mod requests;
 mod retry;
 mod revocations;
 mod scope;
@@ -113,6 +116,8 @@ pub use net::port_mapping::PortMapping;
 pub use net::presence::{PresenceEvent, PresenceWatch};
 #[cfg(feature = "plain")]
 pub use net::saving::SaveError;
+#[cfg(all(feature = "plain", feature = "serde"))]
+pub use net::service::{Answers, Service};
 #[cfg(feature = "plain")]
 pub use net::socket::MeshSocket;
 #[cfg(feature = "plain")]
@@ -127,6 +132,8 @@ pub use protocol::durable::{Changeset, Durability, Durable, Stored};
 pub use protocol::durable::{FileEvent, Placement};
 pub use protocol::{Context, Protocol};
 pub use protocols::{AnyEvent, Protocols};
+#[cfg(all(feature = "plain", feature = "serde"))]
+pub use requests::error::RequestError;
 pub use revocations::Revocations;
 pub use scope::Scope;
 #[doc(hidden)]

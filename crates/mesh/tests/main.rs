@@ -1,5 +1,6 @@
 //! The integration tests of `rs2p-mesh`. They form one program, which builds faster than several.
 
+mod applications;
 mod builder;
 mod encryption;
 mod hostile;

@@ -162,7 +162,7 @@ const FILES: Layers = &[
 const MESH: Layers = &[
     &["deprecated", "retry"],
     &["net"],
-    &["node", "presence", "protocols", "revocations", "topics"],
+    &["node", "presence", "protocols", "requests", "revocations", "topics"],
     &["protocol"],
     &["init"],
     &["machine"],
@@ -180,7 +180,7 @@ const MESH: Layers = &[
 ];
 
 const MESH_NET: Layers = &[
-    &["builder", "builder_options", "topic"],
+    &["builder", "builder_options", "service", "topic"],
     &["hooks", "lan", "locking", "port_mapping", "presence", "saving"],
     &["handle"],
     &["ready", "values"],

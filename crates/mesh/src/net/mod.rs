@@ -23,6 +23,8 @@ pub(crate) mod port_mapping;
 pub(crate) mod presence;
 mod ready;
 pub(crate) mod saving;
+#[cfg(feature = "serde")]
+pub(crate) mod service;
 mod share;
 pub(crate) mod socket;
 pub(crate) mod start_error;

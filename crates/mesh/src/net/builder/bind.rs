@@ -62,6 +62,10 @@ impl MeshBuilder {
             if startup.is_needed() {
                 protocols = protocols.and(startup);
             }
+            #[cfg(feature = "serde")]
+            {
+                protocols = protocols.and(crate::requests::Requests::default());
+            }
             let mut seed = [0; 8];
             match self.rng_seed {
                 Some(given) => seed = given.to_le_bytes(),

@@ -1,0 +1,298 @@
+//! The async handle to one service: asks other nodes, and runs the handler of this one.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::future::poll_fn;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use futures_core::Stream;
+use rs2p_base::NodeId;
+use rs2p_base::net::{EventStream, RecvError, Stopped, StreamConfig, System};
+use rs2p_wire::Value;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::net::handle::Handle;
+use crate::net::hooks::contained;
+use crate::net::socket::MeshSocket;
+use crate::node::NodeEvent;
+use crate::protocol::Protocol as _;
+use crate::protocols::AnyEvent;
+use crate::requests::error::RequestError;
+use crate::requests::message::{MAX_TIMEOUT, Refusal};
+use crate::requests::{Call, MAX_ANSWERS, RequestEvent, Requests};
+use crate::typed::{from_unsorted_packet, to_packet};
+
+impl MeshSocket {
+    /// The handle to a service with requests of the type `Q` and answers of the type `A`. Needs the feature `serde`.
+    #[must_use]
+    pub fn service<Q, A>(&self, name: impl AsRef<str>) -> Service<Q, A> {
+        let untyped = Untyped {
+            requests: Handle::new(self.clone()),
+            name: name.as_ref().into(),
+            timeout: Duration::from_secs(10),
+            concurrency: 64,
+        };
+        Service { untyped, types: PhantomData }
+    }
+}
+
+/// Sends and answers the requests of one name: see [`MeshSocket::service`]. It keeps the node running.
+///
+/// ```
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let one = rs2p_mesh::MeshSocket::builder().start().await?;
+/// let two = rs2p_mesh::MeshSocket::builder().start().await?;
+/// two.connect(one.address().ok_or("it listens")?).await?;
+///
+/// one.service("length").serve(async |_asker, text: String| text.len())?;
+/// let length = two.service::<String, usize>("length");
+/// assert_eq!(length.ask(one.id(), &"hello".into()).await?, 5);
+/// # Ok(())
+/// # }
+/// ```
+///
+/// A request is never repeated, so a handler runs at most once for it. `docs/protocol/requests.md` lists the limits.
+pub struct Service<Q, A> {
+    untyped: Untyped,
+    types: PhantomData<fn(Q) -> A>,
+}
+
+impl<Q, A> Service<Q, A> {
+    /// Sets the time limit for the requests of this handle, including the time to connect. Default 10 s; a longer time
+    /// than one hour counts as one hour.
+    #[must_use]
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.untyped.timeout = timeout.min(MAX_TIMEOUT);
+        self
+    }
+
+    /// Sets how many requests [`serve`](Self::serve) handles at a time. Default 64; 0 counts as 1.
+    #[must_use]
+    pub fn concurrency(mut self, limit: usize) -> Self {
+        self.untyped.concurrency = limit.max(1);
+        self
+    }
+
+    /// Answers requests until the node stops. Each runs in a task of its own, with a clone of `handler`, which receives
+    /// the asker's id and the request. Askers take turns if more requests wait than may run.
+    ///
+    /// The handler's future is dropped at the asker's time limit, so spawn work that has to finish. If it panics, the
+    /// asker gets [`RequestError::Failed`]; within `sim::run`, the test fails. A handle that it owns keeps the node
+    /// running until it is closed.
+    ///
+    /// # Errors
+    /// The node already serves this name, or has stopped.
+    pub fn serve<F>(
+        &self,
+        handler: impl FnOnce(NodeId, Q) -> F + Clone + Send + 'static,
+    ) -> Result<(), RequestError>
+    where
+        Q: DeserializeOwned,
+        A: Serialize,
+        F: Future<Output = A> + Send + 'static,
+    {
+        self.untyped.serve(Box::new(move |asker, value| {
+            let handler = handler.clone();
+            Box::pin(async move {
+                let answer = from_unsorted_packet(value).map(|request| handler(asker, request));
+                let answer = answer.map_err(|error| Refusal::Invalid(error.to_string()))?.await;
+                to_packet(&answer).map_err(|error| Refusal::Failed(error.to_string()))
+            })
+        }))
+    }
+}
+
+impl<Q: Serialize, A: DeserializeOwned> Service<Q, A> {
+    /// Asks one node, which can be this one, and connects to it first if necessary. If the future is dropped, the
+    /// handler may run all the same.
+    ///
+    /// # Errors
+    /// Each [`RequestError`] states whether the handler can have run.
+    pub async fn ask(&self, node: NodeId, request: &Q) -> Result<A, RequestError> {
+        let value = to_packet(request).map_err(RequestError::not_sent)?;
+        Ok(decode(self.untyped.ask(node, value).await?)?.1)
+    }
+
+    /// Asks all nodes that serve the name, including this one. Each connects to this node for its answer, so a node
+    /// that cannot be dialled gets only the answers of its peers. Waits and cancels like [`MeshSocket::send`].
+    ///
+    /// # Errors
+    /// As [`MeshSocket::send_as`]; or the send queues stay full until the time limit. No handler runs then.
+    pub async fn ask_all(&self, request: &Q) -> Result<Answers<A>, RequestError> {
+        let value = to_packet(request).map_err(RequestError::not_sent)?;
+        Ok(Answers { open: Some(self.untyped.ask_all(value).await?), values: PhantomData })
+    }
+}
+
+impl<Q, A> Clone for Service<Q, A> {
+    fn clone(&self) -> Self {
+        Self { untyped: self.untyped.clone(), types: PhantomData }
+    }
+}
+
+impl<Q, A> fmt::Debug for Service<Q, A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Service").field(&self.untyped.name).finish()
+    }
+}
+
+/// The answers to [`Service::ask_all`], at most one of each node. It is a [`Stream`] that ends at the time limit,
+/// whether or not all nodes have answered. Drop it when you have enough.
+pub struct Answers<A> {
+    open: Option<(EventStream<RequestEvent>, CallGuard)>,
+    values: PhantomData<fn() -> A>,
+}
+
+impl<A: DeserializeOwned> Answers<A> {
+    /// The next answer and its sender; `None` at the end. Answers can follow an error. Cancel safe.
+    pub async fn next(&mut self) -> Option<Result<(NodeId, A), RequestError>> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+}
+
+impl<A: DeserializeOwned> Stream for Answers<A> {
+    type Item = Result<(NodeId, A), RequestError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let Some((events, _)) = &mut self.open else { return Poll::Ready(None) };
+        Poll::Ready(match ready!(Pin::new(events).poll_next(cx)) {
+            Some(Ok(RequestEvent::Answer(_, answer))) => Some(answer.and_then(decode)),
+            Some(Err(RecvError::Lagged(count))) => Some(Err(RequestError::Lagged(count))),
+            Some(Ok(_expired)) => {
+                self.open = None;
+                None
+            }
+            Some(Err(RecvError::Closed)) | None => {
+                self.open = None;
+                Some(Err(Stopped.into()))
+            }
+        })
+    }
+}
+
+impl<A> fmt::Debug for Answers<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Answers").finish_non_exhaustive()
+    }
+}
+
+fn decode<A: DeserializeOwned>(
+    (node, value): (NodeId, Value),
+) -> Result<(NodeId, A), RequestError> {
+    let invalid = |error| RequestError::InvalidAnswer(node, error);
+    Ok((node, from_unsorted_packet(value).map_err(invalid)?))
+}
+
+/// The part of a service that is compiled once for all types.
+#[derive(Clone)]
+struct Untyped {
+    requests: Handle<Requests>,
+    name: Arc<str>,
+    timeout: Duration,
+    concurrency: usize,
+}
+
+type Handler = Box<dyn Fn(NodeId, Value) -> Handling + Send>;
+type Handling = Pin<Box<dyn Future<Output = Result<Value, Refusal>> + Send>>;
+
+impl Untyped {
+    fn serve(&self, handler: Handler) -> Result<(), RequestError> {
+        // The protocol emits no more jobs than may run.
+        let all = StreamConfig { events: usize::MAX, bytes: usize::MAX, backpressure: false };
+        let name = self.name.clone();
+        let mut jobs =
+            self.events(all, move |it| matches!(it, RequestEvent::Job(of, ..) if *of == name))?;
+        let system = self.requests.with(|requests, _| {
+            requests.serve(self.name.clone(), self.concurrency).map(|()| System::current())
+        })??;
+        let node = self.requests.mesh().node();
+        let (weak, spawner) = (node.downgrade(), system.clone());
+        let dispatch = async move {
+            while let Ok(RequestEvent::Job(name, ticket, value)) = jobs.recv().await {
+                let Some(node) = weak.upgrade() else { return };
+                let (left, weak) = (ticket.deadline.since(node.now()), node.downgrade());
+                let handling = contained(handler(ticket.asker, value));
+                spawner.spawn(async move {
+                    let panicked = || Err(Refusal::Failed("it has panicked".into()));
+                    let result = tokio::time::timeout(left, handling).await.ok();
+                    let result = result.map(|ended| ended.unwrap_or_else(panicked));
+                    let Some(node) = weak.upgrade() else { return };
+                    // A node that has stopped sends no answer.
+                    let _ = node.call(|node, now| {
+                        node.with(now, |all, cx| {
+                            all.with(cx, |it: &mut Requests, cx| {
+                                it.finish(cx, &name, ticket, result)
+                            })
+                        })
+                    });
+                });
+            }
+        };
+        system.spawn_on(dispatch, node.runtime());
+        Ok(())
+    }
+
+    async fn ask(&self, node: NodeId, value: Value) -> Result<(NodeId, Value), RequestError> {
+        let guard = self.begin()?;
+        let ended = self.requests.request(|requests, cx| {
+            requests.ask(cx, guard.call, Some(node), &self.name, self.timeout, value)
+        });
+        match ended.await?.map_err(RequestError::not_sent)? {
+            RequestEvent::Answer(_, answer) => answer,
+            _expired => Err(RequestError::Timeout(self.timeout)),
+        }
+    }
+
+    async fn ask_all(
+        &self,
+        value: Value,
+    ) -> Result<(EventStream<RequestEvent>, CallGuard), RequestError> {
+        let (guard, node) = (self.begin()?, self.requests.mesh().node());
+        let (call, deadline) = (guard.call, node.now() + self.timeout);
+        let config = StreamConfig { events: MAX_ANSWERS + 1, ..StreamConfig::default() };
+        let events =
+            self.events(config, move |it| Requests::completes(it) == Some(call.request))?;
+        let sent = self.requests.when_there_is_room(|requests, cx| {
+            requests.ask(cx, call, None, &self.name, deadline.since(cx.now()), value)
+        });
+        let sent = node.within(self.timeout, sent).await;
+        sent.ok_or(RequestError::Timeout(self.timeout))?.map_err(RequestError::not_sent)?;
+        Ok((events, guard))
+    }
+
+    fn begin(&self) -> Result<CallGuard, Stopped> {
+        let call = self.requests.with(|_, cx| Call::new(cx))?;
+        Ok(CallGuard { requests: self.requests.clone(), call })
+    }
+
+    fn events(
+        &self,
+        config: StreamConfig,
+        is_wanted: impl Fn(&RequestEvent) -> bool + Send + 'static,
+    ) -> Result<EventStream<RequestEvent>, Stopped> {
+        let select = move |event: Cow<'_, NodeEvent<AnyEvent>>| {
+            let NodeEvent::Protocol(event) = &*event else { return None };
+            Some((event.size, event.of::<Requests>().filter(|it| is_wanted(it))?.clone()))
+        };
+        self.requests.mesh().node().subscribe_sized(config, select)
+    }
+}
+
+/// Cancels a request when its caller stops waiting.
+struct CallGuard {
+    requests: Handle<Requests>,
+    call: Call,
+}
+
+impl Drop for CallGuard {
+    fn drop(&mut self) {
+        let call = self.call;
+        self.requests.on_drop(move |requests, cx| requests.cancel(cx, call));
+    }
+}

@@ -1,0 +1,80 @@
+//! The errors of requests.
+
+use std::time::Duration;
+
+use rs2p_base::net::Stopped;
+use rs2p_base::{NodeId, Retry, Retryable};
+use thiserror::Error;
+
+use super::message::Refusal;
+use crate::error::MeshError;
+use crate::typed::ConvertError;
+
+/// Why an operation of a [`Service`](crate::Service) failed. For errors of your own, answer with a `Result`.
+#[derive(Clone, Debug, Error)]
+#[non_exhaustive]
+pub enum RequestError {
+    /// The request was not sent, so no handler has run.
+    #[error(transparent)]
+    NotSent(MeshError),
+    /// No answer has arrived in time. The handler may have run, or can still run.
+    #[error("no answer within {0:?}: the node is slow or offline, or its program has no services")]
+    Timeout(Duration),
+    /// The node does not serve this name.
+    #[error("{0} has no handler for this service: call `serve` there, or ask another node")]
+    NoHandler(NodeId),
+    /// Too many requests wait at the node. The handler has not run.
+    #[error("too many requests wait at {0}: retry later")]
+    Busy(NodeId),
+    /// The node expects another type of request. The handler has not run.
+    #[error("{0} cannot read the request: {1}; use the same types on all nodes")]
+    InvalidRequest(NodeId, String),
+    /// The handler has run, but its answer has another type.
+    #[error("cannot read the answer of {0}: {1}; use the same types on all nodes")]
+    InvalidAnswer(NodeId, ConvertError),
+    /// The handler has panicked, or its answer cannot be sent.
+    #[error("the handler of {0} has failed: {1}")]
+    Failed(NodeId, String),
+    /// A stream of [`Answers`](crate::Answers) was full, and has dropped this many.
+    #[error("{0} answers were dropped: read them sooner, or ask fewer nodes")]
+    Lagged(u64),
+    /// This node already has a handler for the name, which stays.
+    #[error("this node already serves that name: call `serve` once")]
+    AlreadyServed,
+    /// This node has stopped. The handler may have run.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
+impl RequestError {
+    pub(crate) fn not_sent(cause: impl Into<MeshError>) -> Self {
+        match cause.into() {
+            MeshError::Stopped(stopped) => Self::Stopped(stopped),
+            cause => Self::NotSent(cause),
+        }
+    }
+
+    pub(super) fn refused(node: NodeId, refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::NoHandler => Self::NoHandler(node),
+            Refusal::Busy => Self::Busy(node),
+            Refusal::Invalid(reason) => Self::InvalidRequest(node, reason),
+            Refusal::Failed(reason) => Self::Failed(node, reason),
+        }
+    }
+}
+
+impl Retryable for RequestError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::NotSent(cause) if cause.retry() == Retry::Never => Retry::Never,
+            // A node that has just started can lack its handler.
+            Self::NotSent(_) | Self::Busy(_) | Self::NoHandler(_) => Retry::Safe,
+            Self::Timeout(_) | Self::Failed(..) | Self::Lagged(_) => Retry::IfIdempotent,
+            Self::InvalidRequest(..)
+            | Self::InvalidAnswer(..)
+            | Self::AlreadyServed
+            | Self::Stopped(_) => Retry::Never,
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Topics deliver each value, or report its loss.
+
+use std::collections::BTreeSet;
+
+use rs2p_mesh::{MeshError, MeshSocket, SendError, Stopped, TopicError, Topics, sim};
+use tokio::time::sleep;
+
+use super::{SECOND, eventually, mesh, pair};
+
+/// The first node publishes without a pause, and both subscribe.
+async fn burst(nodes: [MeshSocket; 2], count: usize) {
+    let topics = nodes.map(|node| node.topic::<(usize, String)>("burst"));
+    let readers = topics.each_ref().map(|topic| {
+        let mut values = topic.subscribe().unwrap();
+        tokio::spawn(async move {
+            let mut seen = BTreeSet::new();
+            while seen.len() < count {
+                assert!(seen.insert(values.recv().await.unwrap().1.0));
+            }
+        })
+    });
+    for number in 0..count {
+        topics[0].publish(&(number, "x".repeat(100))).await.unwrap();
+    }
+    for reader in readers {
+        eventually(reader).await.unwrap();
+    }
+}
+
+#[test]
+fn a_burst_beyond_all_queues_loses_nothing() {
+    sim::run(1, async |sim| burst(mesh(&sim).await, 5_000).await);
+}
+
+#[tokio::test]
+#[ignore = "heavy: 100,000 messages"]
+async fn a_long_burst_loses_nothing_on_one_thread() {
+    burst(pair().await, 100_000).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "heavy: 100,000 messages"]
+async fn a_long_burst_loses_nothing_on_several_threads() {
+    burst(pair().await, 100_000).await;
+}
+
+#[test]
+fn an_unread_subscription_is_bounded_and_counts_its_losses() {
+    sim::run(1, async |sim| {
+        let topics = mesh::<2>(&sim).await.map(|node| node.topic::<u64>("a"));
+        let unread = topics.each_ref().map(|topic| topic.subscribe().unwrap());
+        for number in 0..3_000 {
+            topics[0].publish(&number).await.unwrap();
+        }
+        sleep(10 * SECOND).await;
+        for mut values in unread {
+            assert_eq!(values.recv().await, Err(TopicError::Lagged(3_000 - 1_024)));
+            for _ in 0..1_024 {
+                eventually(values.recv()).await.unwrap();
+            }
+        }
+    });
+}
+
+#[test]
+fn values_from_behind_a_partition_arrive_or_are_reported() {
+    sim::run(1, async |sim| {
+        let [author, _peer, reader, _other] = mesh(&sim).await;
+        let mut values = reader.topic::<u8>("a").subscribe().unwrap();
+        sim.partition([&sim.host("h0"), &sim.host("h1")]);
+        author.topic("a").publish(&7).await.unwrap();
+        sleep(70 * SECOND).await;
+        sim.heal();
+        let first = eventually(values.recv()).await;
+        assert!(matches!(first, Ok((_, 7)) | Err(TopicError::Missed(1..))), "{first:?}");
+    });
+}
+
+#[test]
+fn a_subscription_outlasts_its_sibling_and_a_value_of_another_type() {
+    sim::run(1, async |sim| {
+        let [one, two] = mesh(&sim).await;
+        let mut values = one.topic::<u8>("a").subscribe().unwrap();
+        drop(one.topic::<u8>("a").subscribe());
+        two.topic("b").publish(&1).await.unwrap();
+        two.topic("a").publish(&"text").await.unwrap();
+        assert!(
+            matches!(values.recv().await, Err(TopicError::Invalid { sender, .. }) if sender == Some(two.id()))
+        );
+        let untyped = two.protocol::<Topics>().unwrap();
+        untyped.with(|topics, cx| topics.publish(cx, "a", [2.into()])).unwrap().unwrap();
+        assert_eq!(values.recv().await, Ok((two.id(), 2)));
+        two.close().await;
+        sleep(SECOND).await;
+        assert!(matches!(
+            one.topic("a").publish(&3).await,
+            Err(MeshError::Send(SendError::NoPeers))
+        ));
+        one.close().await;
+        assert_eq!(values.recv().await, Err(Stopped.into()));
+    });
+}
