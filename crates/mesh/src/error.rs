@@ -47,7 +47,7 @@ pub enum SendError {
     /// The message cannot be answered, because its sender is not a valid node id.
     #[error("the sender of that message is no node id, so it cannot be answered")]
     NoSender,
-    /// The receiver is this node itself.
+    /// The receiver of `MeshSocket::send_to` is this node itself.
     #[error("the receiver is this node itself: handle the message locally")]
     OwnId,
 }

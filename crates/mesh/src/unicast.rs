@@ -85,9 +85,6 @@ impl Unicast {
         to: NodeId,
         payload: Vec<Value>,
     ) -> Result<RequestId, SendError> {
-        if to == cx.id() {
-            return Err(SendError::OwnId);
-        }
         if membership.peers().contains_key(&to) {
             let request = cx.request_id();
             return whisper_to(cx, membership, now, to, request, &payload).map(|()| request);
