@@ -91,6 +91,10 @@ impl Topics {
 
 #[cfg(all(feature = "plain", feature = "serde"))]
 impl Topics {
+    pub(crate) fn has_streams(&self) -> bool {
+        !self.streams.is_empty()
+    }
+
     pub(crate) fn open_stream(&mut self, topic: &str) {
         *self.streams.entry(topic.to_owned()).or_default() += 1;
     }

@@ -48,7 +48,8 @@ impl MeshSocket {
     }
 
     /// Calls `act` for each message that `takes` accepts; [`recv`](Self::recv) does not return it. Of
-    /// several handlers, the first that accepts a message gets it.
+    /// several handlers, the first that accepts a message gets it. Handlers see no messages of a `Service`, and none of
+    /// topics while the node has a `Subscription`.
     ///
     /// `act` runs in its own task, for one message at a time, and receives a handle to the node. If
     /// it falls behind, peers wait, as for [`recv`](Self::recv). If it panics, the handler continues with the next
@@ -83,6 +84,11 @@ impl MeshSocket {
         let mut messages =
             self.node().subscribe(config, taken, |turn| weight(turn.message()))?.stretching();
         let takes = move |it: &Received| contain(|| takes(it)) == Some(true);
+        #[cfg(feature = "serde")]
+        let takes = {
+            let node = self.node().downgrade();
+            move |it: &Received| !is_reserved(&node, it) && takes(it)
+        };
         self.hook(|mesh| mesh.forward_messages(handler, takes))?;
         let upgrade = self.downgrade();
         let handle = async move {
@@ -133,6 +139,20 @@ impl MeshSocket {
         })?;
         Ok(())
     }
+}
+
+/// Whether a service or a subscription waits for a message. A handler that takes everything must not starve those.
+#[cfg(feature = "serde")]
+fn is_reserved(node: &rs2p_base::net::WeakNode<Hosting>, message: &Received) -> bool {
+    use crate::protocol::Protocol as _;
+    use crate::requests::Requests;
+    use crate::topics::Topics;
+
+    if message.is_of(Topics::NAME) {
+        let has_streams = |node: &Hosting| node.get().is_some_and(Topics::has_streams);
+        return node.upgrade().is_some_and(|node| node.read(has_streams) == Ok(true));
+    }
+    message.is_of(Requests::NAME)
 }
 
 fn answer_questions(node: &Node<Hosting>) -> Result<(), Stopped> {

@@ -105,3 +105,16 @@ fn messages_for_an_unreachable_node_leave_a_place_for_another() {
         assert!(many.pop().unwrap().await.unwrap().starts_with("could not reach"));
     });
 }
+
+#[test]
+fn a_handler_that_takes_everything_leaves_topics_and_requests_alone() {
+    sim::run(1, async |sim| {
+        let [one, two] = mesh(&sim).await;
+        one.on_message(|_| true, async |_, _| {}).unwrap();
+        one.service("echo").serve(async |_, number: u8| number).unwrap();
+        let mut values = one.topic::<u8>("a").subscribe().unwrap();
+        two.topic("a").publish(&1).await.unwrap();
+        assert_eq!(eventually(values.recv()).await, Ok((two.id(), 1)));
+        assert_eq!(two.service::<u8, u8>("echo").ask(one.id(), &2).await.unwrap(), 2);
+    });
+}
