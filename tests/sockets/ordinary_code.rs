@@ -26,7 +26,7 @@ async fn a_task_passes_borrowing_iterators() {
             .await
             .unwrap();
         assert_eq!(ring.get_many(keys.iter().map(|it| it.as_str())).await.unwrap(), [Some(value)]);
-        let dht = DhtNode::builder().listen("127.0.0.1:0").start().await.unwrap();
+        let dht = DhtNode::builder().listen_on("127.0.0.1:0").start().await.unwrap();
         assert!(dht.join(keys.iter().map(|it| it.as_str())).await.is_err(), "it lacks a port");
     });
     soon(task).await.unwrap();
