@@ -4,11 +4,9 @@
 //! `cargo run --example mesh -- serve` starts a node that replies to each `ping`.
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
 
-// ANCHOR: use
 use std::error::Error;
 
-use rs2p_mesh::{MeshEvent, MeshSocket, Topics};
-// ANCHOR_END: use
+use rs2p_mesh::{MeshEvent, MeshSocket};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -18,11 +16,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
         println!("type `send ping` in:  rs2p mesh --connect {address}");
         return serve(&node).await;
     }
-    ask().await?;
-    publish().await
+    ask().await
 }
 
-// ANCHOR: ask
 /// Broadcasts a question, and receives the reply.
 async fn ask() -> Result<(), Box<dyn Error>> {
     // Nodes connect to nodes of the same subnet. By default, each listens on a free local port.
@@ -46,7 +42,6 @@ async fn ask() -> Result<(), Box<dyn Error>> {
     assert_eq!(answer.packets()[0].as_u64(), Some(42));
     Ok(())
 }
-// ANCHOR_END: ask
 
 /// Replies to each `ping`, and prints the peers that connect and disconnect.
 async fn serve(node: &MeshSocket) -> Result<(), Box<dyn Error>> {
@@ -68,29 +63,11 @@ async fn serve(node: &MeshSocket) -> Result<(), Box<dyn Error>> {
     }
 }
 
-/// Publishes a message to a node that subscribes to its topic.
-async fn publish() -> Result<(), Box<dyn Error>> {
-    let ada = MeshSocket::builder().host(Topics::default()).await?;
-    let bob = MeshSocket::builder().host(Topics::default()).await?;
-    let mut news = bob.events()?;
-    bob.with(|topics, _| topics.subscribe("news"))?;
-
-    ada.mesh().connect(bob.mesh().address().ok_or("bob does not listen")?).await?;
-    ada.with(|topics, cx| topics.publish(cx, "news", ["hello".into()]))??;
-    println!("bob receives {}", news.recv().await?.packets[0]);
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::time::Duration;
     use tokio::time::timeout;
-
-    #[tokio::test]
-    async fn a_subscriber_receives_the_news() {
-        timeout(Duration::from_secs(30), publish()).await.unwrap().unwrap();
-    }
 
     #[tokio::test]
     async fn the_question_and_its_reply_arrive() {

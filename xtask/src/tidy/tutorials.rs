@@ -13,7 +13,7 @@ const CRATES: [(&str, &[&str]); 11] = [
     ("files", &["rs2p"]),
     ("kad", &["rs2p_bytestag"]),
     ("leader", &["rs2p"]),
-    ("mesh", &["rs2p_mesh"]),
+    ("mesh", &["rs2p_mesh", "serde"]),
     ("node", &["rs2p"]),
     ("simulate", &["rs2p_machine", "rs2p_simnet", "bytes", "rand", "gossip"]),
     ("sync", &["rs2p_sync"]),
