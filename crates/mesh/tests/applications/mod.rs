@@ -1,5 +1,6 @@
 //! What applications build on: topics, requests and handlers.
-#![cfg(all(test, feature = "serde", feature = "sim"))]
+#![cfg(all(feature = "serde", feature = "sim"))]
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod handlers;
 mod ordinary_code;
