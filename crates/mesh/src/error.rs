@@ -47,6 +47,9 @@ pub enum SendError {
     /// The message cannot be answered, because its sender is not a valid node id.
     #[error("the sender of that message is no node id, so it cannot be answered")]
     NoSender,
+    /// The receiver of `MeshSocket::send_to` is this node itself.
+    #[error("the receiver is this node itself: handle the message locally")]
+    OwnId,
 }
 
 /// Peers refuse this node because another node runs with its id: a node's file was copied, or its
@@ -131,6 +134,16 @@ pub enum DeliverError {
     )]
     #[non_exhaustive]
     Refused {
+        /// The receiver.
+        to: NodeId,
+    },
+    /// A handler has stopped waiting for its reply, because messages of other nodes wait for the handler. The node
+    /// still sends the reply if it reaches the receiver in time.
+    #[error(
+        "{to} is not reached yet, and other messages wait for this handler: the reply can still arrive; to await the result, reply in a task"
+    )]
+    #[non_exhaustive]
+    StillSearching {
         /// The receiver.
         to: NodeId,
     },

@@ -28,9 +28,11 @@
 //! | --- | --- |
 //! | start a node, send and receive | `MeshSocket`, `MeshBuilder` (feature `net`, on by default) |
 //! | read a message | [`Received`], [`Value`] |
+//! | list the nodes that are online | `Presence` (feature `serde`) |
 //! | follow peers | [`MeshEvent`] |
 //! | encrypt a network, or set limits | `NetworkKey`, [`MeshConfig`] |
-//! | send messages by topic | [`Topics`] |
+//! | publish values by topic | `Topic` (feature `serde`) |
+//! | ask one node or all, and answer | `Service` (feature `serde`) |
 //! | write your own protocol | [`Protocol`], [`Context`] |
 //! | have a router forward the node's port | `PortMapping` (feature `port-mapping`) |
 //! | run without I/O, as in the simulator | [`Mesh`], [`MeshNode`] |
@@ -68,8 +70,12 @@ mod messages;
 mod net;
 mod network_time;
 mod node;
+#[cfg(feature = "serde")]
+mod presence;
 mod protocol;
 mod protocols;
+#[cfg(all(feature = "plain", feature = "serde"))]
+mod requests;
 mod retry;
 mod revocations;
 mod scope;
@@ -106,18 +112,28 @@ pub use net::lock_guard::LockGuard;
 pub use net::locking::{LockPhase, LockProtocol};
 #[cfg(feature = "port-mapping")]
 pub use net::port_mapping::PortMapping;
+#[cfg(all(feature = "plain", feature = "serde"))]
+pub use net::presence::{PresenceEvent, PresenceWatch};
 #[cfg(feature = "plain")]
 pub use net::saving::SaveError;
+#[cfg(all(feature = "plain", feature = "serde"))]
+pub use net::service::{Answers, Service};
 #[cfg(feature = "plain")]
 pub use net::socket::MeshSocket;
 #[cfg(feature = "plain")]
 pub use net::start_error::StartError;
+#[cfg(all(feature = "plain", feature = "serde"))]
+pub use net::topic::{Subscription, Topic, TopicError};
 pub use node::{MeshNode, NodeEvent};
+#[cfg(feature = "serde")]
+pub use presence::{Presence, metadata::PresenceError};
 pub use protocol::durable::{Changeset, Durability, Durable, Stored};
 #[doc(hidden)]
 pub use protocol::durable::{FileEvent, Placement};
 pub use protocol::{Context, Protocol};
 pub use protocols::{AnyEvent, Protocols};
+#[cfg(all(feature = "plain", feature = "serde"))]
+pub use requests::error::RequestError;
 pub use revocations::Revocations;
 pub use scope::Scope;
 #[doc(hidden)]
@@ -129,8 +145,8 @@ pub use topics::{TopicMessage, Topics};
 pub use typed::from_unsorted_packet;
 #[cfg(feature = "serde")]
 pub use typed::{
-    ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedEvent, TypedItems, TypedWatch,
-    from_packet, to_packet, to_positional_packet,
+    ConvertError, EphemeralStore, KeyValueStore, LiveStore, Typed, TypedChange, TypedEvent,
+    TypedItems, TypedWatch, from_packet, to_packet, to_positional_packet,
 };
 pub use versions::IncompatibleNode;
 

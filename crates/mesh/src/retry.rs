@@ -15,7 +15,8 @@ impl Retryable for SendError {
             Self::Message(_)
             | Self::BroadcastTooLarge { .. }
             | Self::Unreadable(_)
-            | Self::NoSender => Retry::Never,
+            | Self::NoSender
+            | Self::OwnId => Retry::Never,
         }
     }
 }
@@ -48,6 +49,7 @@ impl Retryable for DeliverError {
             Self::NotFound { .. } => Retry::Safe,
             // A line that fails at this moment looks the same, and can have carried the message.
             Self::Refused { .. } => Retry::IfIdempotent,
+            Self::StillSearching { .. } => Retry::IfIdempotent,
             Self::Send(error) => error.retry(),
         }
     }

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use self::reader::{Order, Reader};
-pub use self::view::{KeyValueStore, LiveStore, Typed, TypedItems};
+pub use self::view::{EphemeralStore, KeyValueStore, LiveStore, Typed, TypedItems};
 pub use self::watch::{TypedChange, TypedEvent, TypedWatch};
 
 /// A value cannot be converted to or from a message.
@@ -33,7 +33,7 @@ impl ConvertError {
         self.key.as_deref()
     }
 
-    fn new(context: &'static str, reason: impl Display) -> Self {
+    pub(crate) fn new(context: &'static str, reason: impl Display) -> Self {
         // The reason can quote a peer's text.
         let reason = reason.to_string().replace(char::is_control, "\u{fffd}");
         Self { key: None, context, reason }

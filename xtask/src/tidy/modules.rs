@@ -162,7 +162,7 @@ const FILES: Layers = &[
 const MESH: Layers = &[
     &["deprecated", "retry"],
     &["net"],
-    &["node", "protocols", "revocations", "topics"],
+    &["node", "presence", "protocols", "requests", "revocations", "topics"],
     &["protocol"],
     &["init"],
     &["machine"],
@@ -180,12 +180,12 @@ const MESH: Layers = &[
 ];
 
 const MESH_NET: Layers = &[
-    &["builder", "builder_options"],
-    &["hooks", "lan", "locking", "port_mapping", "saving"],
+    &["builder", "builder_options", "service", "topic"],
+    &["hooks", "lan", "locking", "port_mapping", "presence", "saving"],
     &["handle"],
-    &["ready"],
+    &["ready", "values"],
     &["socket"],
-    &["advertised", "batch", "inbox", "lock_guard", "share"],
+    &["advertised", "backlog", "batch", "inbox", "lock_guard", "share"],
     &["file"],
     &["pending", "start_error"],
     &["part"],

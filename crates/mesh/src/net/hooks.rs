@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::Poll;
 
 use rs2p_base::net::{Node, RecvError, Stopped, StreamConfig, System};
@@ -12,6 +13,7 @@ use crate::event::{MeshEvent, PeerInfo, Received};
 use crate::gate::Verdict;
 use crate::machine::Mesh;
 use crate::net::Hosting;
+use crate::net::backlog::Backlog;
 use crate::net::inbox::{mesh_event, weight};
 use crate::net::socket::MeshSocket;
 use crate::node::NodeEvent;
@@ -46,12 +48,19 @@ impl MeshSocket {
     }
 
     /// Calls `act` for each message that `takes` accepts; [`recv`](Self::recv) does not return it. Of
-    /// several handlers, the first that accepts a message gets it.
+    /// several handlers, the first that accepts a message gets it. Handlers see no messages of a `Service`, and none of
+    /// topics while the node has a `Subscription`.
     ///
     /// `act` runs in its own task, for one message at a time, and receives a handle to the node. If
     /// it falls behind, peers wait, as for [`recv`](Self::recv). If it panics, the handler continues with the next
     /// message. `takes` runs like the closure of [`accept_links_if`](Self::accept_links_if). If it panics, the handler
     /// does not take the message. Within `sim::run`, a panic of either fails the test.
+    ///
+    /// While messages of other nodes wait, a [`reply`](Self::reply) in `act` waits at most 2 s for a connection, and
+    /// half as long for each further unreachable sender. It then fails with
+    /// [`StillSearching`](crate::DeliverError::StillSearching), and continues in the background.
+    ///
+    /// An `async` closure that captures values needs [`on_message_cloned`](Self::on_message_cloned).
     ///
     /// # Errors
     /// The node has stopped.
@@ -64,21 +73,28 @@ impl MeshSocket {
         F: Future<Output = ()> + Send + 'static,
     {
         let (handler, system) = self.call(|mesh, _| (mesh.request_id(), System::current()))?;
+        let backlog = Arc::new(Backlog::default());
         let taken = move |event: &NodeEvent<AnyEvent>| match mesh_event(event) {
             Some(MeshEvent::Taken { handler: by, message }) if *by == handler => {
-                Some(message.clone())
+                Some(backlog.enqueue(message.clone()))
             }
             _ => None,
         };
         let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
-        let mut messages = self.node().subscribe(config, taken, weight)?.stretching();
+        let mut messages =
+            self.node().subscribe(config, taken, |turn| weight(turn.message()))?.stretching();
         let takes = move |it: &Received| contain(|| takes(it)) == Some(true);
+        #[cfg(feature = "serde")]
+        let takes = {
+            let node = self.node().downgrade();
+            move |it: &Received| !is_reserved(&node, it) && takes(it)
+        };
         self.hook(|mesh| mesh.forward_messages(handler, takes))?;
         let upgrade = self.downgrade();
         let handle = async move {
             loop {
-                let message = match messages.recv().await {
-                    Ok(message) => message,
+                let turn = match messages.recv().await {
+                    Ok(turn) => turn,
                     Err(RecvError::Lagged(missed)) => {
                         tracing::warn!(missed, "a handler was too slow for its messages");
                         continue;
@@ -86,12 +102,28 @@ impl MeshSocket {
                     Err(RecvError::Closed) => return,
                 };
                 let Some(socket) = upgrade() else { return };
-                let mut acting = pin!(async { act(socket, message).await });
-                poll_fn(|cx| contain(|| acting.as_mut().poll(cx)).unwrap_or(Poll::Ready(()))).await;
+                let message = turn.message().clone();
+                turn.run(contained(async { act(socket, message).await })).await;
             }
         };
         system.spawn_on(handle, self.node().runtime());
         Ok(())
+    }
+
+    /// As [`on_message`](Self::on_message), for an `async move` closure that captures values, such as an `Arc`. Each
+    /// message gets a clone of `act`, so calls share only what their clones share.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn on_message_cloned<F>(
+        &self,
+        takes: impl Fn(&Received) -> bool + Send + 'static,
+        act: impl FnOnce(Self, Received) -> F + Clone + Send + 'static,
+    ) -> Result<(), MeshError>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.on_message(takes, move |node, message| act.clone()(node, message))
     }
 
     fn hook(&self, install: impl FnOnce(&mut Mesh)) -> Result<(), MeshError> {
@@ -109,6 +141,20 @@ impl MeshSocket {
     }
 }
 
+/// Whether a service or a subscription waits for a message. A handler that takes everything must not starve those.
+#[cfg(feature = "serde")]
+fn is_reserved(node: &rs2p_base::net::WeakNode<Hosting>, message: &Received) -> bool {
+    use crate::protocol::Protocol as _;
+    use crate::requests::Requests;
+    use crate::topics::Topics;
+
+    if message.is_of(Topics::NAME) {
+        let has_streams = |node: &Hosting| node.get().is_some_and(Topics::has_streams);
+        return node.upgrade().is_some_and(|node| node.read(has_streams) == Ok(true));
+    }
+    message.is_of(Requests::NAME)
+}
+
 fn answer_questions(node: &Node<Hosting>) -> Result<(), Stopped> {
     while node.read(|node| node.mesh().has_question())?
         && let Some(question) = node.call(|node, now| node.with_mesh(now, Mesh::take_question))?
@@ -117,6 +163,12 @@ fn answer_questions(node: &Node<Hosting>) -> Result<(), Stopped> {
         node.call(|node, now| node.with_mesh(now, |mesh| mesh.answer(now, answer)))?;
     }
     Ok(())
+}
+
+/// `None` if the future panics: see [`contain`].
+pub(super) async fn contained<F: Future>(future: F) -> Option<F::Output> {
+    let mut future = pin!(future);
+    poll_fn(|cx| contain(|| future.as_mut().poll(cx).map(Some)).unwrap_or(Poll::Ready(None))).await
 }
 
 /// `None` if the closure panics. The panic hook has printed the message by then. A simulation gets the panic, so

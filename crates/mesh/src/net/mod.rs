@@ -1,6 +1,7 @@
 //! The async side: the builder and the handles of a node on real sockets.
 
 mod advertised;
+mod backlog;
 pub(crate) mod batch;
 pub(crate) mod builder;
 pub(crate) mod builder_options;
@@ -18,11 +19,19 @@ mod part;
 mod pending;
 #[cfg(feature = "port-mapping")]
 pub(crate) mod port_mapping;
+#[cfg(feature = "serde")]
+pub(crate) mod presence;
 mod ready;
 pub(crate) mod saving;
+#[cfg(feature = "serde")]
+pub(crate) mod service;
 mod share;
 pub(crate) mod socket;
 pub(crate) mod start_error;
+#[cfg(feature = "serde")]
+pub(crate) mod topic;
+#[cfg(feature = "serde")]
+mod values;
 
 use crate::node::MeshNode;
 use crate::protocols::Protocols;

@@ -1,26 +1,30 @@
 //! The async handle to a mesh node.
 
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_core::Stream;
 use rs2p_base::net::{
     Connection, EventStream, Node, RecvError, StopCause, Stopped, StreamConfig, TrafficCount,
 };
 use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, Time};
-use rs2p_wire::{MainFlag, MessageId, SubFlag, Value};
+use rs2p_wire::{MainFlag, MessageId, SubFlag, Value, memory_size};
 
-use crate::error::{MeshError, SendError};
+use crate::error::{DeliverError, MeshError, SendError};
 use crate::event::{MeshEvent, PeerInfo, Receipt, Received};
 use crate::gate::PeerMatch;
 use crate::known_peers::KnownPeer;
 use crate::machine::Mesh;
 use crate::messages::payload;
 use crate::net::Hosting;
+use crate::net::backlog::Turn;
 use crate::net::batch::Batch;
-use crate::net::inbox::{Inbox, mesh_event};
+use crate::net::inbox::{Inbox, Wait, mesh_event};
 use crate::net::share::{Common, Share};
 use crate::node::NodeEvent;
 use crate::protocols::AnyEvent;
@@ -60,7 +64,8 @@ use crate::status::MeshStatus;
 /// | The receiver of `send_to` is full, or has banned this node | `DeliverError::Refused` |
 /// | No node answers at an address | `ConnectError::Dial` |
 /// | The node there belongs to another subnet, or uses another transport | `ConnectError::Closed`, which names both networks |
-/// | The receiver of a reply is not found | `DeliverError::NotFound` after 10 s |
+/// | The receiver of `send_to` is this node | `SendError::OwnId` |
+/// | The receiver of a reply is not found | `DeliverError::NotFound` after 10 s. In a handler for which other senders wait, `DeliverError::StillSearching` after 2 s |
 ///
 /// # Closures
 ///
@@ -80,6 +85,7 @@ use crate::status::MeshStatus;
 pub struct MeshSocket {
     node: Node<Hosting>,
     inbox: Arc<Inbox>,
+    wait: Wait,
     is_anyone_behind: Arc<AtomicBool>,
     id: NodeId,
     address: Option<SocketAddr>,
@@ -103,6 +109,7 @@ impl MeshSocket {
         Ok(Self {
             node,
             inbox,
+            wait: Wait::default(),
             is_anyone_behind: Arc::default(),
             id,
             address,
@@ -131,7 +138,17 @@ impl MeshSocket {
             let (node, common) = node.upgrade().zip(common.upgrade())?;
             let (inbox, is_anyone_behind) = (inbox.clone(), is_anyone_behind.clone());
             let (addresses, share) = (addresses.clone(), None);
-            Some(Self { node, inbox, is_anyone_behind, id, address, addresses, common, share })
+            Some(Self {
+                node,
+                inbox,
+                wait: Wait::default(),
+                is_anyone_behind,
+                id,
+                address,
+                addresses,
+                common,
+                share,
+            })
         }
     }
 
@@ -285,10 +302,11 @@ impl MeshSocket {
         &self,
         packets: impl IntoIterator<Item = Value>,
     ) -> Result<Receipt, MeshError> {
-        let send = |mesh: &mut Mesh, now, payload: Vec<Value>| {
-            mesh.broadcast_unasked(now, MainFlag::Broadcast, &payload)
+        let payload = payload(SubFlag::Broadcast, packets);
+        let send = move |node: &mut Hosting, now| {
+            node.with_mesh(now, |mesh| mesh.broadcast_unasked(now, MainFlag::Broadcast, &payload))
         };
-        self.when_there_is_room(payload(SubFlag::Broadcast, packets), send).await
+        self.when_there_is_room(send).await
     }
 
     /// Broadcasts many messages in order, and waits like [`send`](Self::send). It locks the node
@@ -308,7 +326,8 @@ impl MeshSocket {
         P: IntoIterator<Item = Value> + Send,
     {
         let mut batch = Batch::default();
-        let mut messages = messages.into_iter();
+        // The compiler cannot prove that a future is `Send` if it holds an iterator with a borrowing closure.
+        let mut messages: Box<dyn Iterator<Item = P> + Send + '_> = Box::new(messages.into_iter());
         let mut sent = 0;
         loop {
             // The caller's iterator runs outside of the node.
@@ -339,20 +358,6 @@ impl MeshSocket {
         self.send([Value::Binary(bytes.into())]).await
     }
 
-    /// Serializes a value with `serde`, and sends it to every node of the network, where
-    /// [`Received::parse`] returns it.
-    ///
-    /// # Errors
-    /// The type cannot be represented in MessagePack; or as [`send`](Self::send).
-    #[cfg(feature = "serde")]
-    pub async fn send_as<T>(&self, value: &T) -> Result<Receipt, MeshError>
-    where
-        T: serde::Serialize + ?Sized,
-    {
-        let packet = crate::typed::to_packet(value)?;
-        self.send([packet]).await
-    }
-
     /// As [`send`](Self::send), without waiting.
     ///
     /// # Errors
@@ -371,7 +376,9 @@ impl MeshSocket {
         &self,
         packets: impl IntoIterator<Item = Value>,
     ) -> Result<Receipt, MeshError> {
-        self.when_there_is_room(Vec::from_iter(packets), Mesh::whisper).await
+        let packets = Vec::from_iter(packets);
+        let send = |node: &mut Hosting, now| node.with_mesh(now, |mesh| mesh.whisper(now, packets));
+        self.when_there_is_room(send).await
     }
 
     /// A node does not wait for a few slow peers. But a task that sends without a pause can keep the tasks
@@ -382,20 +389,18 @@ impl MeshSocket {
         }
     }
 
-    /// The packets are collected, because a caller's iterator must not run within the node.
-    async fn when_there_is_room(
+    /// Calls `send` once most peers have room. It runs within the node, so it must not use a caller's iterator.
+    pub(super) async fn when_there_is_room<R>(
         &self,
-        packets: Vec<Value>,
-        send: fn(&mut Mesh, Time, Vec<Value>) -> Result<Receipt, SendError>,
-    ) -> Result<Receipt, MeshError> {
+        send: impl FnOnce(&mut Hosting, Time) -> Result<R, SendError>,
+    ) -> Result<R, MeshError> {
         self.let_others_run().await;
-        let mut packets = Some(packets);
+        let mut send = Some(send);
         let attempt = |machine: &mut Hosting, now| match machine.mesh().check_room() {
             Err(SendError::QueueFull(_)) => None,
             Err(error) => Some(Err(error)),
             Ok(()) => {
-                let packets = packets.take()?;
-                let receipt = machine.with_mesh(now, |mesh| send(mesh, now, packets));
+                let receipt = send.take()?(machine, now);
                 self.is_anyone_behind.store(machine.mesh().is_anyone_behind(), Ordering::Relaxed);
                 Some(receipt)
             }
@@ -429,7 +434,12 @@ impl MeshSocket {
         to: NodeId,
         packets: impl IntoIterator<Item = Value>,
     ) -> Result<MessageId, MeshError> {
-        let mut packets = Some(Vec::from_iter(packets));
+        if to == self.id {
+            return Err(SendError::OwnId.into());
+        }
+        let packets = Vec::from_iter(packets);
+        let turn = Turn::of(to).map(|turn| (turn, packets.iter().map(memory_size).sum()));
+        let mut packets = Some(packets);
         loop {
             let room = |machine: &mut Hosting, _| machine.mesh().has_room_for(to).then_some(());
             self.node.retry_when_flushed(room).await?;
@@ -438,7 +448,12 @@ impl MeshSocket {
                 let packets = packets.take_if(|_| mesh.has_room_for(to)).ok_or(None)?;
                 mesh.send_to(now, to, packets).map_err(Some)
             };
-            match self.request(begin).await? {
+            let delivery = self.request(begin);
+            let ended = match &turn {
+                Some((turn, bytes)) => turn.limit(&self.node, to, *bytes, delivery).await,
+                None => Some(delivery.await),
+            };
+            match ended.ok_or(DeliverError::StillSearching { to })?? {
                 Ok(MeshEvent::Delivered { result, .. }) => return Ok(result?),
                 Ok(_) => return Err(MeshError::Stopped(Stopped)),
                 Err(Some(error)) => return Err(error.into()),
@@ -539,5 +554,18 @@ impl MeshSocket {
     pub async fn close(&self) {
         // The store has logged what it lacks, and the driver why it has stopped.
         let _ = self.try_close().await;
+    }
+}
+
+/// The results of [`recv`](MeshSocket::recv), until the node has stopped.
+impl Stream for MeshSocket {
+    type Item = Result<Received, RecvError>;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let Self { inbox, wait, .. } = self.get_mut();
+        Poll::Ready(match ready!(inbox.poll_recv(wait, cx)) {
+            Err(RecvError::Closed) => None,
+            result => Some(result),
+        })
     }
 }
