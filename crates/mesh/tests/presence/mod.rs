@@ -1,5 +1,7 @@
 //! Presence: the list under faults, and its handle.
 
+#![cfg(test)]
+
 mod faults;
 #[cfg(feature = "sim")]
 mod handle;
