@@ -68,7 +68,7 @@ mod walk;
 mod writer;
 
 #[cfg(feature = "codec")]
-pub use codec::{CodecError, FrameCodec};
+pub use codec::{CodecError, FrameCodec, OwnedFrameCodec};
 pub use compression::Compression;
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::{Encoded, IdForm};
