@@ -37,7 +37,7 @@ use crate::gate::PeerMatch;
 /// | answers with a peers list | one per second to each peer | py2p can ask thousands of times | the request is ignored | `rate_limited` |
 /// | requests for addresses whose answers are relayed | 1,024, for 20 s | twice the time for which a node waits | the oldest is forgotten | |
 /// | different answers to such a request | 3 | a wrong one does not suppress the correct one | they are dropped | |
-/// | replies that wait for an address | see `max_deferred` | | the call fails | |
+/// | replies that wait for an address | see `max_deferred` | | the call fails, but the first one for a node displaces the newest of the node for which most wait | |
 /// | correction of the clock | 1 h if two peers agree, or what three quarters of at least three peers agree on | time zones | it is reported | |
 /// | penalties of a peer | 100 points, which decay by one per second; an invalid or rejected message costs 10 | ten of them within seconds are no accident | its address, or with a key its id, is banned for ten minutes | `refused` |
 /// | bans | 1,024 | 100 KiB | the one that ends first is dropped | |

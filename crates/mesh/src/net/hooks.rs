@@ -48,7 +48,7 @@ impl MeshSocket {
     }
 
     /// Calls `act` for each message that `takes` accepts; [`recv`](Self::recv) does not return it. Of
-    /// several handlers, the first that accepts a message gets it. Handlers see no messages of a `Service`, and none of
+    /// several handlers, the first that accepts a message gets it. Handlers see no messages of a `Service` or of `Presence`, and none of
     /// topics while the node has a `Subscription`.
     ///
     /// `act` runs in its own task, for one message at a time, and receives a handle to the node. If
@@ -141,9 +141,10 @@ impl MeshSocket {
     }
 }
 
-/// Whether a service or a subscription waits for a message. A handler that takes everything must not starve those.
+/// Whether presence, a service or a subscription waits for a message. A handler that takes everything must not starve those.
 #[cfg(feature = "serde")]
 fn is_reserved(node: &rs2p_base::net::WeakNode<Hosting>, message: &Received) -> bool {
+    use crate::presence::Presence;
     use crate::protocol::Protocol as _;
     use crate::requests::Requests;
     use crate::topics::Topics;
@@ -152,7 +153,7 @@ fn is_reserved(node: &rs2p_base::net::WeakNode<Hosting>, message: &Received) -> 
         let has_streams = |node: &Hosting| node.get().is_some_and(Topics::has_streams);
         return node.upgrade().is_some_and(|node| node.read(has_streams) == Ok(true));
     }
-    message.is_of(Requests::NAME)
+    message.is_of(Requests::NAME) || message.is_of(Presence::<()>::NAME)
 }
 
 fn answer_questions(node: &Node<Hosting>) -> Result<(), Stopped> {

@@ -64,16 +64,18 @@ fn an_unread_subscription_is_bounded_and_counts_its_losses() {
 
 #[test]
 fn values_from_behind_a_partition_arrive_or_are_reported() {
-    sim::run(1, async |sim| {
-        let [author, _peer, reader, _other] = mesh(&sim).await;
-        let mut values = reader.topic::<u8>("a").subscribe().unwrap();
-        sim.partition([&sim.host("h0"), &sim.host("h1")]);
-        author.topic("a").publish(&7).await.unwrap();
-        sleep(70 * SECOND).await;
-        sim.heal();
-        let first = eventually(values.recv()).await;
-        assert!(matches!(first, Ok((_, 7)) | Err(TopicError::Missed(1..))), "{first:?}");
-    });
+    for (seconds, expected) in [(20, Ok(7)), (600, Err(TopicError::Missed(1)))] {
+        sim::run(1, async |sim| {
+            let [author, _peer, reader, _other] = mesh(&sim).await;
+            let mut values = reader.topic::<u8>("a").subscribe().unwrap();
+            sim.partition([&sim.host("h0"), &sim.host("h1")]);
+            author.topic("a").publish(&7).await.unwrap();
+            sleep(seconds * SECOND).await;
+            sim.heal();
+            sleep(120 * SECOND).await;
+            assert_eq!(eventually(values.recv()).await.map(|(_, value)| value), expected);
+        });
+    }
 }
 
 #[test]
