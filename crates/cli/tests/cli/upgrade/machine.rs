@@ -58,6 +58,11 @@ impl Machine {
         &self.node.as_ref().unwrap().ready
     }
 
+    /// Takes the next event of this name from its node.
+    pub(super) fn event(&mut self, name: &str) -> Value {
+        self.node.as_mut().unwrap().event(name)
+    }
+
     pub(super) fn home(&self) -> &Path {
         self.home.path()
     }

@@ -1,5 +1,6 @@
 //! Today's program beside that of the newest release, which the variable `RS2P_RELEASED` names.
 
+mod broadcasts;
 mod clients;
 mod holders;
 mod increments;
