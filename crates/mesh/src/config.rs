@@ -21,7 +21,7 @@ use crate::gate::PeerMatch;
 /// | lists of revocations of which none contains another (`Revocations::MAX_LISTS`) | 32, fixed | they fit into one value of a store | the list is not adopted, and `status` reports it until the administrator revokes all nodes with one key file | |
 /// | size of a broadcast | see `max_broadcast` | every node sends it to several others | own ones fail; those of others are dropped | `oversized` |
 /// | decompressed size of a broadcast | 64 for each received byte, if it exceeds 64 KiB | as for connections; relays send it uncompressed as well | it is dropped | `oversized` |
-/// | new broadcasts of a peer (`broadcast_rate`) | 50,000 per second, twice as many at once | more than a processor core can relay to eight peers | they are dropped, and can arrive from other peers | `over_rate` |
+/// | new broadcasts of a peer (`broadcast_rate`) | 400,000 per second, twice as many at once | one link of the tree can carry the broadcasts of all nodes | they are dropped, and can arrive from other peers | `over_rate` |
 /// | remembered broadcasts | see `max_seen` | 2 MiB | the older half is forgotten; for 30 s, broadcasts with the same dates are dropped, unless they are at most 2 s old | `expired` |
 /// | messages that wait for a slow peer | 16 times `soft_send_limit`: 4 MiB; 15 MiB for relayed ones | a peer that is a little slower misses nothing | it gets their ids, and fetches them or reports `MeshEvent::Missed` | `skipped` |
 /// | broadcasts that are kept for peers to fetch | 32 MiB, for 60 s, fixed | twice a send queue; no node accepts older ones | the oldest is dropped | |
@@ -79,8 +79,7 @@ pub struct MeshConfig {
     pub max_broadcast: usize,
     /// Maximum number of new broadcasts per second that the node accepts from one peer, with bursts
     /// of twice as many. It drops the excess, which can still arrive from other peers. A node with
-    /// a single peer relays nothing, and has no such limit. Default 50,000, which is more than a
-    /// processor core can relay to eight peers.
+    /// a single peer relays nothing, and has no such limit. Default 400,000.
     pub broadcast_rate: NonZeroU32,
     /// Maximum number of messages that wait for their receiver's address. Default 1,024.
     pub max_deferred: usize,
@@ -147,7 +146,7 @@ impl Default for MeshConfig {
             max_addresses: 64,
             max_seen: 131_072,
             max_broadcast: 1 << 20,
-            broadcast_rate: NonZeroU32::MIN.saturating_add(49_999),
+            broadcast_rate: NonZeroU32::MIN.saturating_add(399_999),
             max_deferred: 1_024,
             defer: Duration::from_secs(10),
             allowed: None,

@@ -281,7 +281,7 @@ impl<T: 'static> Presence<T> {
 }
 
 impl<T: 'static> Protocol for Presence<T> {
-    const NAME: &'static str = "presence";
+    const NAME: &'static str = "rs2p.presence";
     type Event = NodeId;
     type Timer = ();
 

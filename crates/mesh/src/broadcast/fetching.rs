@@ -122,7 +122,10 @@ impl Source {
         let mut places = Vec::new();
         self.offers.retain(|offer| {
             if !seen.contains_prefix(offer.id) {
-                if now.since(*asked.get(&offer.id).unwrap_or(&offer.at)) < wait {
+                // A large payload takes longer than its id: a second for each megabyte.
+                let transfer = Duration::from_micros(offer.weight as u64);
+                let waited = now.since(*asked.get(&offer.id).unwrap_or(&offer.at));
+                if !wait.is_zero() && waited < LONGEST.min(wait + transfer) {
                     return true;
                 }
                 if asked.len() < MAX_ASKED {
