@@ -101,9 +101,9 @@ mod tests {
         routes.note(now, b"a", Some(LinkId(1)));
         routes.note(now, b"b", None);
         assert_eq!(back(&mut routes, 100, "a", 5), [1]);
-        assert_eq!(back(&mut routes, 100, "a", 5), []);
-        assert_eq!(back(&mut routes, 100, "b", 5), [], "this node asked itself");
-        assert_eq!(back(&mut routes, 100, "c", 5), [], "nobody asked");
+        assert!(back(&mut routes, 100, "a", 5).is_empty());
+        assert!(back(&mut routes, 100, "b", 5).is_empty(), "this node asked itself");
+        assert!(back(&mut routes, 100, "c", 5).is_empty(), "nobody asked");
         // Repeated requests are answered again, and each link once.
         routes.note(now, b"a", Some(LinkId(1)));
         routes.note(now, b"a", Some(LinkId(2)));
@@ -124,7 +124,7 @@ mod tests {
         let mut routes = Routes::new(7);
         routes.note(Time::from_secs(100), b"a", Some(LinkId(1)));
         assert_eq!(back(&mut routes, 120, "a", 1), [1]);
-        assert_eq!(back(&mut routes, 121, "a", 2), []);
+        assert!(back(&mut routes, 121, "a", 2).is_empty());
         for number in 0..10_000_u32 {
             routes.note(Time::from_secs(121), &number.to_be_bytes(), Some(LinkId(2)));
             assert!(routes.routes.len() <= Routes::LIMIT);
