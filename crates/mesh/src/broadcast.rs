@@ -313,6 +313,11 @@ impl Broadcast {
         self.gossip.tree().branch(link).is_some_and(|branch| !branch.carries(false))
     }
 
+    #[cfg(feature = "plain")]
+    pub(crate) fn send_last_words(&mut self, cx: &mut Cx, now: Time) {
+        self.gossip.send_last_words(cx, now);
+    }
+
     pub(crate) fn on_tree_due(&mut self, cx: &mut Cx, now: Time) {
         self.gossip.review_tree(cx, now);
     }

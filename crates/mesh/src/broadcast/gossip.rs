@@ -151,6 +151,18 @@ impl Gossip {
         self.tick_soon(cx, now);
     }
 
+    /// Sends this node's latest broadcasts to the peers that may have only their ids, and the heads for any others.
+    #[cfg(feature = "plain")]
+    pub(super) fn send_last_words(&mut self, cx: &mut Cx, now: Time) {
+        let words = self.recent.last_words(now, cx.local().id_text().as_bytes());
+        self.offerings.retain(|link, offering| {
+            if !words.is_empty() {
+                offering.send_last_words(cx, now, *link, &words, &self.ledger);
+            }
+            true
+        });
+    }
+
     fn times(&self, cx: &Cx, now: Time) -> Times {
         let joined = cx.network_time(self.joined.unwrap_or(now));
         Times { now, network: cx.network_time(now), joined }

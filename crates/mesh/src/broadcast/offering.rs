@@ -154,6 +154,27 @@ impl Offering {
         }
     }
 
+    /// Sends these broadcasts unasked, and the heads, unless the peer has been sent every payload.
+    #[cfg(feature = "plain")]
+    pub(super) fn send_last_words(
+        &mut self,
+        cx: &mut Cx,
+        now: Time,
+        link: LinkId,
+        words: &[&Kept],
+        ledger: &Ledger,
+    ) {
+        if self.owes() || self.credit > 0 || self.is_serving() {
+            for Kept { message, .. } in words {
+                if has_room_to_relay(cx, link, message) {
+                    cx.links.send(now, link, &mut Fanout::new(message.clone()));
+                }
+            }
+            self.owe_heads();
+            self.offer_heads(cx, now, link, ledger);
+        }
+    }
+
     /// Takes at least one owed place. Returns `None` if the peer has all that were taken.
     fn next_batch(&mut self, recent: &Recent, known: &[Prefix]) -> Option<Offered> {
         let mut offered = Offered { base: self.owed.0.front()?.start, ..Offered::default() };

@@ -59,6 +59,22 @@ impl Recent {
         weight
     }
 
+    /// The broadcasts of an author that peers have had no time to fetch: those of the last 5 s, up to 1 MiB and one more.
+    #[cfg(feature = "plain")]
+    pub(super) fn last_words(&self, now: Time, author: &[u8]) -> Vec<&Kept> {
+        let latest = self.kept.iter().rev().take_while(|it| now.since(it.arrived).as_secs() < 5);
+        let (mut words, mut weight) = (Vec::new(), 0);
+        for kept in latest.filter(|it| it.message.sender() == author) {
+            words.push(kept);
+            weight += kept.weight();
+            if weight > 1 << 20 {
+                break;
+            }
+        }
+        words.reverse();
+        words
+    }
+
     /// Drops what no node would accept any more.
     pub(super) fn expire(&mut self, now: Time) {
         while self.kept.front().is_some_and(|it| it.arrived + SeenCache::WINDOW <= now) {

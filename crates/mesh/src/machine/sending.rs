@@ -110,6 +110,13 @@ impl Mesh {
         self.broadcast.is_anyone_behind()
     }
 
+    /// The node is about to stop, and so will answer no request for its latest broadcasts.
+    #[cfg(feature = "plain")]
+    pub(crate) fn send_last_words(&mut self, now: Time) {
+        self.broadcast.send_last_words(&mut self.cx, now);
+        self.drain(now);
+    }
+
     /// The number of broadcast ids kept for duplicate suppression, at most
     /// [`MeshConfig::max_seen`](crate::MeshConfig::max_seen).
     #[must_use]

@@ -36,6 +36,13 @@ impl<P: Protocol> Handle<P> {
         Self { mesh, protocol: PhantomData }
     }
 
+    /// As [`new`](Self::new), for a part of the mesh that has no `close`: it ends with the last protocol.
+    #[cfg(feature = "serde")]
+    pub(crate) fn without_share(mut mesh: MeshSocket) -> Self {
+        mesh.share = None;
+        Self { mesh, protocol: PhantomData }
+    }
+
     /// The mesh that the protocol runs on.
     #[must_use]
     pub fn mesh(&self) -> &MeshSocket {

@@ -41,6 +41,8 @@ impl MeshSocket {
     /// Some changes are not in the file; or the node [had stopped](Self::stopped) before, for another cause than a
     /// close. It has stopped in any case.
     pub async fn try_close(&self) -> Result<(), SaveError> {
+        // A node that has stopped reports that below.
+        let _ = self.call(|mesh, now| mesh.send_last_words(now));
         #[cfg(feature = "store")]
         if let Some(file) = self.file() {
             let (closing, node) = (file.clone(), self.node().clone());

@@ -32,7 +32,7 @@ impl MeshSocket {
     #[must_use]
     pub fn service<Q, A>(&self, name: impl AsRef<str>) -> Service<Q, A> {
         let untyped = Untyped {
-            requests: Handle::new(self.clone()),
+            requests: Handle::without_share(self.clone()),
             name: name.as_ref().into(),
             timeout: Duration::from_secs(10),
             concurrency: 64,

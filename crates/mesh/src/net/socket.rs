@@ -434,10 +434,10 @@ impl MeshSocket {
         to: NodeId,
         packets: impl IntoIterator<Item = Value>,
     ) -> Result<MessageId, MeshError> {
+        let packets = Vec::from_iter(packets);
         if to == self.id {
             return Err(SendError::OwnId.into());
         }
-        let packets = Vec::from_iter(packets);
         let turn = Turn::of(to).map(|turn| (turn, packets.iter().map(memory_size).sum()));
         let mut packets = Some(packets);
         loop {

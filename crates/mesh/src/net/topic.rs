@@ -36,7 +36,11 @@ impl MeshSocket {
                 **node = std::mem::take(&mut **node).and(Topics::default());
             }
         });
-        Topic { topics: Handle::new(self.clone()), name: name.as_ref().into(), values: PhantomData }
+        Topic {
+            topics: Handle::without_share(self.clone()),
+            name: name.as_ref().into(),
+            values: PhantomData,
+        }
     }
 }
 

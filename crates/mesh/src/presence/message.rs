@@ -7,7 +7,7 @@ use rs2p_wire::{MainFlag, MessageWriter, Value};
 
 use super::metadata::Metadata;
 use crate::error::SendError;
-use crate::messages::{PROTOCOL, payload};
+use crate::messages::PROTOCOL;
 use crate::protocol::{Context, Protocol};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,13 +92,16 @@ impl Message {
         }
     }
 
-    /// Ignores full send queues, so that a busy member does not look crashed.
+    /// Ignores full send queues, so that a busy member does not look crashed. The broadcast has no number: presence
+    /// repairs its own losses, and a report of them would alarm every topic.
     pub(super) fn broadcast<P: Protocol>(&self, cx: &mut Context<'_, P>) {
         if cx.mesh.peer_count() == 0 {
             return;
         }
-        let payload = payload(PROTOCOL, [P::NAME.into()].into_iter().chain(self.packets()));
-        if let Err(error) = cx.mesh.broadcast_unasked(cx.now, MainFlag::Broadcast, &payload) {
+        let (packets, time) = (self.packets(), cx.network_time().as_secs());
+        let writer = write(cx, cx.mesh.begin_broadcast(time, packets.len() + 2, 64), &packets);
+        if let Err(error) = writer.and_then(|it| cx.mesh.finish_broadcast(cx.now, it, |_, _| true))
+        {
             tracing::warn!("cannot send a broadcast of presence: {error}");
         }
     }

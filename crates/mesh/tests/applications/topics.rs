@@ -102,3 +102,40 @@ fn a_subscription_outlasts_its_sibling_and_a_value_of_another_type() {
         assert_eq!(values.recv().await, Err(Stopped.into()));
     });
 }
+
+#[test]
+fn a_value_before_close_reaches_the_only_peer_that_is_not_cut_off() {
+    for reader in 1..4 {
+        sim::run(1, async |sim| {
+            let nodes = mesh::<5>(&sim).await;
+            nodes[0].topic("a").publish(&1).await.unwrap();
+            sleep(10 * SECOND).await;
+            let mut values = nodes[reader].topic::<u8>("a").subscribe().unwrap();
+            sim.partition([&sim.host("h4"), &sim.host(&format!("h{reader}"))]);
+            nodes[4].topic("a").publish(&2).await.unwrap();
+            nodes[4].close().await;
+            assert_eq!(eventually(values.recv()).await.unwrap().1, 2);
+        });
+    }
+}
+
+#[test]
+fn presence_alarms_no_subscription_and_its_close_ends_them() {
+    sim::run(1, async |sim| {
+        let mut members = Vec::new();
+        for host in ["h0", "h1"] {
+            let builder =
+                rs2p_mesh::MeshSocket::builder().listen("0.0.0.0:4444").seeds(["h0:4444"]);
+            let presence = rs2p_mesh::Presence::new(&1_u8).unwrap();
+            members.push(sim.host(host).run(builder.host(presence)).await.unwrap());
+        }
+        let mut values = members[1].mesh().topic::<u8>("a").subscribe().unwrap();
+        sleep(10 * SECOND).await;
+        sim.partition([&sim.host("h0")]);
+        sleep(90 * SECOND).await;
+        sim.heal();
+        sleep(60 * SECOND).await;
+        members[1].close().await.unwrap();
+        assert!(matches!(eventually(values.recv()).await, Err(TopicError::Stopped(_))));
+    });
+}
