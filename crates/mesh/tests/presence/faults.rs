@@ -160,8 +160,15 @@ fn a_crash_of_30_percent_removes_exactly_those() {
         let how = if seed % 2 == 0 { Crash::Host } else { Crash::Process };
         (0..9).for_each(|index| net.sim.crash(NodeIndex(index), how));
         net.run(18);
-        net.assert_lists(9..30);
-        net.assert_undisturbed(9..30);
+        // A member whose peers have all lost power is cut off until its links time out.
+        let has_peer = |index: &u32| net.sim.neighbours(NodeIndex(*index)).any(|peer| peer.0 >= 9);
+        let connected = Vec::from_iter((9..30).filter(has_peer));
+        net.assert_lists(connected.clone());
+        if connected.len() < 21 {
+            net.run(90);
+            net.assert_lists(9..30);
+        }
+        net.assert_undisturbed(connected);
     }
 }
 
