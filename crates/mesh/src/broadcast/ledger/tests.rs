@@ -1,3 +1,5 @@
+//! The ledger under any order of arrival, under lies, and at its limits.
+
 use std::collections::BTreeSet;
 
 use proptest::collection::vec;
