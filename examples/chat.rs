@@ -1,4 +1,4 @@
-//! A chat without a server: rooms, their history, and a list of who is online.
+//! A chat without a server: rooms, their history, and a list of the online members.
 //!
 //! `cargo run --example chat -- NAME ROOM [ADDRESS]` joins a room through the node at that address.
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
@@ -77,7 +77,7 @@ impl Chat {
     // ANCHOR_END: history
 
     // ANCHOR: show
-    /// Prints the lines of a room, and who comes and goes.
+    /// Prints the lines of a room, and the members that join or leave.
     async fn show(&self, room: &str) -> Result<()> {
         let (mut lines, mut people) = (self.room(room).subscribe()?, self.people.watch()?);
         loop {

@@ -18,7 +18,7 @@ use crate::context::Cx;
 const LONGEST: Duration = Duration::from_secs(3);
 /// A node that lacks this weight does not wait: the peer will not keep much more.
 const MAX_BEHIND: usize = Recent::MAX_WEIGHT * 3 / 8;
-/// The most offers of all peers, who have equal shares. Beyond its share, a peer is asked at once.
+/// The limit of pending offers, divided equally among the peers. The node asks a peer at once if it exceeds its share.
 const MAX_OFFERS: usize = 262_144;
 /// The most requests that are remembered. Others can go to several peers.
 const MAX_ASKED: usize = 65_536;

@@ -101,7 +101,7 @@ impl<T> fmt::Debug for Topic<T> {
     }
 }
 
-/// The values of a [`Topic`], each with its author, who is authenticated only in networks whose members sign. It is a
+/// The values of a [`Topic`], each with its author. Only networks whose members sign authenticate authors. It is a
 /// [`Stream`] that ends when the node is closed. It keeps the node running, and dropping it unsubscribes.
 ///
 /// Its queue has the default limits of [the inbox](MeshSocket::recv). While it is full, publishers wait. If the

@@ -87,7 +87,7 @@ impl<K: Ord + fmt::Display> Broadcasts<K> {
         self.slowest = None;
     }
 
-    /// Those of all phases.
+    /// The broadcasts of all phases.
     pub(super) fn all(&self) -> &[Broadcast] {
         &self.broadcasts
     }
