@@ -1,5 +1,6 @@
 //! Values in their encoded form.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use hipstr::HipByt;
@@ -9,7 +10,7 @@ use crate::elements::{Element, Elements};
 use crate::error::{EncodeError, MessageError};
 use crate::id::IdEncoding;
 use crate::limits::Limits;
-use crate::reader::Reader;
+use crate::reader::{Reader, Token};
 use crate::value::encoded_len_at;
 use crate::walk::Walk;
 use crate::writer::Pieces;
@@ -90,6 +91,38 @@ impl RawValue {
         Self { bytes: bytes.into(), depth }
     }
 
+    /// A canonical map with other values under some names; `None` removes an entry. Text and bytes are the same name,
+    /// and anything but a map counts as an empty one. It decodes no other entry.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_entries<'a>(
+        map: Option<&Self>,
+        entries: impl IntoIterator<Item = (Element<'a>, Option<Element<'a>>)>,
+    ) -> Self {
+        let mut edits = BTreeMap::new();
+        for (name, value) in entries {
+            let place = |it| (name.text_bytes().unwrap_or_default(), Self::canonical(&it).bytes);
+            if let Some(text) = name.text_bytes() {
+                edits.extend([Element::Str(text), Element::Bin(text)].map(|it| (place(it), None)));
+            }
+            edits.insert(place(name), value.as_ref().map(Self::canonical));
+        }
+        let mut reader = Reader::new(map.map_or(&[], Self::as_bytes), 0);
+        let mut left = if let Ok(Token::Map(length)) = reader.token() { length } else { 0 };
+        let (mut length, mut slices) = (left as usize, Vec::new());
+        for ((text, name), value) in &edits {
+            let (unchanged, is_held) = pass_entry(&mut reader, &mut left, (text, name));
+            length = length + usize::from(value.is_some()) - usize::from(is_held);
+            slices.push(unchanged);
+            slices.extend(value.iter().flat_map(|value| [&name[..], value.as_bytes()]));
+        }
+        slices.extend(map.filter(|_| left > 0).map(|map| &map.bytes[reader.at()..]));
+        let mut pieces = Pieces::with_room(slices.iter().fold(MAX_HEAD, |sum, it| sum + it.len()));
+        pieces.map_head(length);
+        slices.iter().for_each(|slice| pieces.bytes(slice));
+        Self::known(pieces.into_bytes().into())
+    }
+
     /// Checks that every node can read it: see [`Message::validate`](crate::Message::validate).
     ///
     /// # Errors
@@ -136,6 +169,36 @@ impl RawValue {
     pub(crate) fn depth(&self) -> u16 {
         self.depth
     }
+}
+
+/// Passes the entries of a canonical map up to the one with this text and encoding of its name. Returns the bytes of
+/// those before it, and whether it exists.
+fn pass_entry<'a>(
+    reader: &mut Reader<'a>,
+    left: &mut u32,
+    name: (&[u8], &[u8]),
+) -> (&'a [u8], bool) {
+    let first = *reader;
+    while *left > 0 {
+        let (entry, mut next) = (*reader, *reader);
+        let text = if let Ok(Token::Str(text) | Token::Bin(text)) = next.token() {
+            text
+        } else {
+            next = entry;
+            next.skip(1);
+            &[]
+        };
+        let order = (text, entry.up_to(&next)).cmp(&name);
+        if order.is_gt() {
+            break;
+        }
+        next.skip(1);
+        (*reader, *left) = (next, *left - 1);
+        if order.is_eq() {
+            return (first.up_to(&entry), true);
+        }
+    }
+    (first.up_to(reader), false)
 }
 
 /// Writes the canonical form. Returns the levels of arrays and maps in it, which the limits for messages bound.
