@@ -137,7 +137,7 @@
 //! | layer | `[options]` | `[phase.workload]`, besides `every` |
 //! | --- | --- | --- |
 //! | `mesh` | `max_outgoing`, `max_peers`, `max_addresses`, `max_seen`, `clones`, `signed`, `common_seeds`, `soft_send_limit` | `size`, `quiet`; `slow = { nodes, bandwidth }`: the newest nodes receive slowly from now on |
-//! | `sync` | `leasing`, `lease`, `max_tombstones`, `signed`, `compare`, `max_ahead`, `max_keys`, `settle` | `keys`, `size`, `respect`, `set`, `delta`, `delete`, `renew`, `settled` |
+//! | `sync` | `leasing`, `lease`, `max_tombstones`, `signed`, `compare`, `max_ahead`, `max_keys`, `settle` | `keys`, `size`, `respect`, `set`, `delta`, `remove`, `delete`, `renew`, `settled` |
 //! | `chord` | `replicas`, `successors`, `shortcuts`, `timeout`, `stabilise`, `tombstone_age`, and those below | `keys`, `size`, `signed`; the weights `get`, `set`, `delete`, `delta`, `pop`, `swap`, `explain`; `counters = 24`: users only increment so many counters; `settled = "0 s"`: users also act on nodes that have just started; `disturbed = true`: the phase counts as a partition; `mass_failure = true`: keys whose holders all crash are excused |
 //! | `kad` | `copies`, `alpha`, `paths`, `extended`, `caches`, `expire`, `republish`, `replicate`, `refresh` | `find`, `put`, `get`, `size`, `long`, `long_size`, `values`, `settled` |
 //! | `files` | | `size`, `quiet`; the weights `share` and `fetch`; `among = 4`: only the first four nodes get links |

@@ -15,8 +15,10 @@ use rand::RngExt as _;
 use rs2p_base::Time;
 
 use crate::context::{Cx, clock};
+use crate::key::Key;
 use crate::record::{Expired, Record};
-use crate::store::{Repetition, Store};
+use crate::stamp::Stamp;
+use crate::store::Store;
 
 /// How long a node at least waits for its clock to be set before it doubts what others wrote.
 const CLOCK_IS_SET: Duration = Duration::from_secs(600);
@@ -48,7 +50,7 @@ impl ClockRepair {
     /// stay meanwhile, or the values that they have replaced would return.
     pub(crate) fn revive(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
         let clock = clock(cx);
-        for key in store.table.keys_where(|record| is_early(record, clock)) {
+        for key in store.table.keys_where(|record| record.is_early(clock)) {
             let Some(mut record) = store.table.get(&key) else { continue };
             record.expired.iter_mut().for_each(|it| it.digest = Expired::TOO_EARLY);
             store.journal.note(&key);
@@ -68,7 +70,7 @@ impl ClockRepair {
         if self.searches_until.take_if(|until| now >= *until).is_some() {
             let is_marked =
                 |it: &Record| it.expired.is_some_and(|it| it.digest == Expired::TOO_EARLY);
-            for key in store.table.keys_where(|it| is_marked(it) && is_early(it, clock)) {
+            for key in store.table.keys_where(|it| is_marked(it) && it.is_early(clock)) {
                 let own =
                     store.table.remove(&key).filter(|it| it.stamp.owner.node_id() == store.id);
                 if let Some(mut deletion) = own.map(|it| it.to_deletion()) {
@@ -80,25 +82,25 @@ impl ClockRepair {
         }
     }
 
-    /// Plans to write records from the future again. In constant time if there are none.
-    pub(crate) fn plan(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
+    /// The keys whose records are to be redated now. In constant time if there are none.
+    pub(crate) fn due(&mut self, cx: &mut Cx<'_>, store: &mut Store) -> Vec<Key> {
         let clock = clock(cx);
         let latest = store.latest(clock);
         if store.dates.latest <= latest {
             self.waits_until = None;
-            return;
+            return Vec::new();
         }
         let me = store.me(cx);
         let (has_waited, is_confirmed) = (self.has_waited(cx), store.is_clock_confirmed(cx));
         let is_right = has_waited && (is_confirmed || !store.is_shared(cx));
-        if store.dates.latest_own > latest && (is_confirmed || is_right) {
-            store.dates.latest_own = clock;
-            write_again(store, latest, |record| record.stamp.owner == me);
-        }
         if is_right {
             store.dates.latest = clock;
-            write_again(store, latest, |record| record.stamp.owner != me);
+        } else if !is_confirmed || store.dates.latest_own <= latest {
+            return Vec::new();
         }
+        store.dates.latest_own = clock;
+        let is_due = |it: &Stamp| it.time > latest && (is_right || it.owner == me);
+        store.table.keys_where(|record| record.latest() > latest && record.stamps().any(is_due))
     }
 
     fn has_waited(&mut self, cx: &mut Cx<'_>) -> bool {
@@ -106,21 +108,5 @@ impl ClockRepair {
         // Not all nodes at the same time: what one has written again, the others need not.
         let draw = || now + CLOCK_IS_SET.mul_f64(cx.rng().random_range(1.0..2.0));
         now >= *self.waits_until.get_or_insert_with(draw)
-    }
-}
-
-fn is_early(record: &Record, clock: u64) -> bool {
-    record.is_expired() && record.stamp.expiry().is_some_and(|at| at > clock)
-}
-
-fn write_again(store: &mut Store, latest: u64, is_meant: impl Fn(&Record) -> bool) {
-    let is_ahead = |record: &Record| record.stamp.time > latest && is_meant(record);
-    for key in store.table.keys_where(is_ahead) {
-        let Some(mut record) = store.table.get(&key) else { continue };
-        let over = record.stamp.clone();
-        if store.id != over.owner.node_id() || record.is_released() {
-            record.stamp.lease = over.lease.min(1);
-        }
-        store.repetitions.push(Repetition { key, record, over });
     }
 }

@@ -10,6 +10,7 @@ mod exchange;
 mod fetch;
 mod fetching;
 mod history;
+mod in_flight;
 mod probes;
 mod staged;
 
@@ -30,6 +31,7 @@ use exchange::Exchange;
 use fetch::QUIET;
 pub(crate) use history::Outcome;
 use history::PAUSE;
+use in_flight::InFlight;
 use staged::Staged;
 
 /// The comparisons with all rs2p peers.
@@ -43,6 +45,7 @@ pub(crate) struct Comparisons {
     /// No other peer is waited for earlier.
     next_check: Time,
     pub(crate) catch_up: CatchUp,
+    pub(crate) in_flight: InFlight,
     rng: Xoshiro256PlusPlus,
 }
 
@@ -62,6 +65,7 @@ impl Comparisons {
             checker: None,
             next_check: Time::from_secs(0),
             catch_up: CatchUp::default(),
+            in_flight: InFlight::default(),
             rng,
         }
     }
@@ -131,6 +135,12 @@ impl Comparisons {
 
     /// Tells peers of records that came from others, and that they may lack.
     pub(crate) fn spread(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
+        if !self.in_flight.take_news(cx.now()) {
+            if self.in_flight.awaits_broadcasts() {
+                self.look_for_news(cx);
+            }
+            return;
+        }
         let root = store.table.tree.hash(Part::ALL);
         let others = self.exchanges.iter().filter(|(_, it)| it.theirs != Some(root));
         let others: Vec<NodeId> = others.map(|(peer, _)| *peer).collect();
@@ -147,8 +157,14 @@ impl Comparisons {
         self.send_state(cx, store, peer, Occasion::Request);
     }
 
-    /// Soon, so that what comes together is told together.
+    /// This node has records that no broadcast has carried.
     pub(crate) fn plan_spreading(&mut self, cx: &mut Cx<'_>) {
+        self.in_flight.on_news();
+        self.look_for_news(cx);
+    }
+
+    /// Soon, so that what comes together is told together.
+    fn look_for_news(&mut self, cx: &mut Cx<'_>) {
         if !self.exchanges.is_empty() && cx.timer(Timer::Spread).is_none() {
             cx.set_timer(Timer::Spread, QUIET);
         }
@@ -220,6 +236,8 @@ impl Comparisons {
         let exchange = self.exchanges.get_mut(&peer)?;
         let is_first = exchange.theirs.replace(state.root).is_none();
         exchange.is_caught_up = state.is_caught_up;
+        let is_receipt = |it: &Details| it.progress == Progress::Completed && it.withheld.is_none();
+        exchange.is_due |= state.answers == 0 && !state.details.as_ref().is_some_and(is_receipt);
         exchange.details = state.details;
         if let Some(details) = &mut exchange.details {
             store.on_limits_of(peer, details.max_keys, details.max_bytes);
@@ -227,7 +245,6 @@ impl Comparisons {
                 // A horizon in the future would cover writes that are still to be made.
                 match Horizon::from_bytes(&bytes, clock(cx)) {
                     Some(horizon) => {
-                        store.on_horizon(cx, &horizon);
                         exchange.horizon = horizon;
                         exchange.claimed_time = Horizon::claimed_time(&bytes);
                     }
@@ -260,7 +277,7 @@ impl Comparisons {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         let was_differing = exchange.logged.take().is_some();
         exchange.history = history::History::default();
-        exchange.is_same = true;
+        (exchange.is_same, exchange.is_due) = (true, false);
         // The peer has all records after all.
         let has_withheld = std::mem::take(&mut exchange.answers.has_withheld);
         if has_withheld || store.withheld.is_settled_by(&exchange.horizon) {

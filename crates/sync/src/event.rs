@@ -47,6 +47,19 @@ pub enum SyncEvent {
         /// How many there are.
         keys: usize,
     },
+    /// A write of this node has lost against one whose author had not seen it: as a whole, or in an entry of a map.
+    /// It follows the event with the new value. Nodes report none while a peer runs rs2p 0.1.2 or earlier.
+    #[non_exhaustive]
+    Conflict {
+        /// The key.
+        key: Bytes,
+        /// The whole value that this node held until then; `None` if it had deleted the key.
+        lost: Option<RawValue>,
+        /// The author of the write that has won.
+        winner: Owner,
+        /// `false` if this node has missed writes in between, so that one of their authors may have seen its write.
+        is_certain: bool,
+    },
 }
 
 impl SyncEvent {
@@ -54,6 +67,7 @@ impl SyncEvent {
     pub(crate) fn size(&self) -> usize {
         match self {
             Self::Update { key, value, .. } => key.len() + value.len(),
+            Self::Conflict { key, lost, .. } => key.len() + lost.as_ref().map_or(0, RawValue::len),
             Self::Delete { key, .. } | Self::Released { key } => key.len(),
             Self::CaughtUp | Self::Lock { .. } | Self::Withheld { .. } => 0,
         }
@@ -74,7 +88,8 @@ pub struct Meta {
     pub owner: Owner,
     /// When, in seconds since the Unix epoch, by the time of the network.
     pub timestamp: u64,
-    /// A number that grows whenever another node takes over the key, or a node writes it after it was free.
+    /// A number that grows whenever another node takes over the key, or a node writes it after it was free. Most
+    /// other writes raise it too.
     pub term: u64,
     /// From when on other nodes can write the key; `None` in networks without leases.
     pub lease_end: Option<Time>,

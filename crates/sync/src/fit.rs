@@ -6,6 +6,7 @@ use rs2p_mesh::SendError;
 use rs2p_wire::{Element, Limits, MessageError, RawValue, Value};
 
 use crate::error::WriteError;
+use crate::map::Patch;
 use crate::record::Record;
 
 /// Items of a message besides those of its only value: its head, the key, the owner and the stamp.
@@ -22,9 +23,20 @@ pub(crate) fn encode(value: &Value, limits: &Limits) -> Result<RawValue, WriteEr
     if !matches!(value, Value::Array(_) | Value::Map(_)) {
         return Ok(raw);
     }
+    check(&raw, limits).map(|()| RawValue::canonical(&raw.element()))
+}
+
+/// The same check for a map after a patch that has passed it. Names that are no texts can collide, such as 1 and 1.0.
+pub(crate) fn check_map(map: &RawValue, patch: &Patch, limits: &Limits) -> Result<(), WriteError> {
+    let is_small = map.len() <= limits.items.saturating_sub(ITEMS_AROUND) as usize;
+    let has_texts = patch.changes().all(|(name, _)| name.text_bytes().is_some());
+    if is_small && has_texts { Ok(()) } else { check(map, limits) }
+}
+
+pub(crate) fn check(raw: &RawValue, limits: &Limits) -> Result<(), WriteError> {
     let limit = limits.items.saturating_sub(ITEMS_AROUND);
     match raw.validate(&Limits { items: limit, ..*limits }) {
-        Ok(()) => Ok(RawValue::canonical(&raw.element())),
+        Ok(()) => Ok(()),
         Err(MessageError::TooManyItems { .. }) => Err(WriteError::TooManyItems { limit }),
         Err(error) => Err(SendError::Unreadable(error).into()),
     }
@@ -33,8 +45,7 @@ pub(crate) fn encode(value: &Value, limits: &Limits) -> Result<RawValue, WriteEr
 /// Whether a peer with these limits can decode a message with this record alone. A record from a store or from
 /// another node can exceed them.
 pub(crate) fn is_readable(record: &Record, limits: &Limits) -> bool {
-    let limits = Limits { items: limits.items.saturating_sub(ITEMS_AROUND), ..*limits };
-    record.value.as_ref().is_none_or(|value| value.validate(&limits).is_ok())
+    record.history.is_some() || record.live().is_none_or(|value| check(value, limits).is_ok())
 }
 
 /// How many of the first records fit into one message; at least one.
@@ -42,7 +53,8 @@ pub(crate) fn records_in_message(records: &[(&[u8], &Record)], limits: &Limits) 
     let (mut bytes, mut items) = (HEAD, 0);
     let fits = |(key, record): &&(&[u8], &Record)| {
         // The key of an expired record is sent twice.
-        bytes += record.size(key) + AROUND_RECORD + if record.is_expired() { key.len() } else { 0 };
+        bytes +=
+            record.sent_size(key) + AROUND_RECORD + if record.is_expired() { key.len() } else { 0 };
         items += ITEMS_AROUND as usize + record.value.as_ref().map_or(0, most_items);
         bytes <= longest(limits) && items <= limits.items as usize
     };

@@ -8,9 +8,9 @@
 //! that were cut off together, and could not tell an unseen write from one in a restored backup.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use crate::owner::Owner;
+use crate::record::Record;
 use crate::stamp::Stamp;
 
 /// The records that a forgotten deletion may have removed. All times are in seconds.
@@ -73,8 +73,11 @@ impl Horizon {
     }
 
     /// Whether the value of `old` may have been deleted, and would win over a deletion or a later write.
-    pub(crate) fn bars(&self, old: &Stamp, other: &Stamp, is_deletion: bool) -> bool {
-        self.covers(old) && (is_deletion || other.time > old.time) && other.cmp(old).is_lt()
+    pub(crate) fn bars(&self, old: &Record, other: &Record) -> bool {
+        let old = old.origin();
+        self.covers(old)
+            && (other.value.is_none() || other.origin().time > old.time)
+            && other.base().is_none_or(|base| base.stamp.cmp(old).is_lt())
     }
 
     /// As [`covers`](Self::covers), for a write of a legacy peer.
@@ -85,12 +88,6 @@ impl Horizon {
         self.time > 0
             && time <= self.time
             && (time <= self.floor || self.spans.get(&digest(owner)).is_some_and(is_within))
-    }
-
-    /// Whether a write was replaced that this owner has made within these seconds.
-    pub(crate) fn has_replaced(&self, owner: &Owner, seconds: Range<u64>) -> bool {
-        let mut spans = self.spans.get(&digest(owner)).into_iter().flatten();
-        spans.any(|(_, last)| seconds.contains(last))
     }
 
     /// Another write has replaced this one.

@@ -3,15 +3,21 @@
 
 use std::time::Duration;
 
+use rs2p_wire::RawValue;
+
 use crate::context::{Cx, check_peers_read, clock, limits};
 use crate::error::WriteError;
 use crate::fit::count_in_broadcast;
 use crate::key::{Key, position};
-use crate::messages::{LEASE, LEASE_BYTES, MAX_LEASES, NewLease, size_of_leases, write_leases};
+use crate::map::Patch;
+use crate::messages::{
+    LEASE, LEASE_BYTES, MAX_LEASES, NewLease, OF_MAP, size_of_leases, write_leases,
+};
 use crate::options::WriteOptions;
 use crate::record::{Record, content};
 use crate::source::Source;
-use crate::stamp::{RELEASED, Stamp, Write};
+use crate::stamp::{REDATED, RELEASED, Stamp, Write};
+use crate::write::delta::with_patch;
 use crate::write::{Writer, no_such_key, restarted, ttl_of};
 
 /// Smaller values are sent again, because legacy peers only understand that.
@@ -41,7 +47,33 @@ pub(crate) fn expire(
     let (held, time) = leasable(writer, cx, key, options.force)?;
     let ttl = options.expiry.map_or(0, |expiry| ttl_of(cx, expiry, time, Some(&held)));
     let (me, lease) = (writer.store.me(cx), writer.lease_of(key, options.lease, clock(cx)));
-    restamp(writer, cx, key, &held, &Write { owner: &me, time, lease, ttl })
+    let write = Write { owner: &me, time, lease, ttl };
+    if held.history.is_some() {
+        writer.write_base(cx, key, base_with_expiry(&held, &write))?;
+    }
+    restamp(writer, cx, key, &held, &write)
+}
+
+/// The base of a map decides whether it expires. If it has no value, an empty map takes its rank.
+fn base_with_expiry(held: &Record, write: &Write<'_>) -> Record {
+    let value = held.base().filter(|base| !base.is_placeholder()).and_then(Record::live);
+    let stamp = match held.base() {
+        Some(base) if value.is_some() => write.renewal(&base.stamp),
+        Some(base) => write.just_over(&base.stamp, false),
+        None => write.lowest(0),
+    };
+    let value = value.cloned().unwrap_or_else(|| RawValue::with_entries(None, []));
+    Record::new(Some(value), stamp, Source::OWN)
+}
+
+/// The stamp of a write that keeps the value of `held`, and its rank among other values.
+fn same_rank(writer: &Writer<'_>, cx: &Cx<'_>, held: &Record, write: &Write<'_>) -> Stamp {
+    let mut stamp = write.renewal(&held.stamp);
+    // An earlier run may have redated the same value.
+    if held.stamp.owner == *write.owner && writer.store.is_ahead(held, clock(cx)) {
+        stamp.start = stamp.start.min(REDATED);
+    }
+    stamp
 }
 
 /// Gives a value the lease and the time to live of a write, here and on all nodes.
@@ -52,13 +84,14 @@ fn restamp(
     held: &Record,
     write: &Write<'_>,
 ) -> Result<(), WriteError> {
-    let mut record = with_stamp(held, writer.same_rank(cx, held, write));
-    if record.size(&[]) <= SMALL_VALUE {
+    let stamp = same_rank(writer, cx, held, write);
+    if held.size(&[]) <= SMALL_VALUE && held.history.is_none() {
+        let mut record = Record::new(held.value.clone(), stamp, Source::OWN);
         writer.send_store(cx, key, &mut record)?;
         writer.store.counts.written += 1;
         writer.store.put(cx, key, record);
     } else {
-        announce_leases(writer, cx, vec![(writer.store.table.own_key(key), record)]);
+        announce_leases(writer, cx, vec![(writer.store.table.own_key(key), stamp)]);
     }
     Ok(())
 }
@@ -78,8 +111,8 @@ pub(crate) fn release(
         let ttl = held.stamp.expiry().map_or(0, |expiry| expiry.saturating_sub(time).max(1));
         let ttl = u32::try_from(ttl).unwrap_or(u32::MAX);
         let write = Write { owner: &me, time, lease: RELEASED, ttl };
-        let record = with_stamp(&held, writer.same_rank(cx, &held, &write));
-        announce_leases(writer, cx, vec![(key, record)]);
+        let stamp = same_rank(writer, cx, &held, &write);
+        announce_leases(writer, cx, vec![(key, stamp)]);
     }
     Ok(())
 }
@@ -99,7 +132,7 @@ fn release_own(writer: &mut Writer<'_>, cx: &mut Cx<'_>, keys: Vec<Key>) {
         let held = writer.store.table.get(&key)?;
         let is_leased = held.stamp.owner == me && held.stamp.lease > 0 && !held.is_free(clock);
         let stamp = Stamp { lease: RELEASED, ..held.stamp.clone() };
-        (is_leased && !held.is_released()).then(|| (key, with_stamp(&held, stamp)))
+        (is_leased && !held.is_released()).then_some((key, stamp))
     });
     let released = released.collect();
     announce_leases(writer, cx, released);
@@ -114,27 +147,28 @@ fn leasable(
 ) -> Result<(Record, u64), WriteError> {
     cx.mesh().check_id()?;
     check_peers_read(cx)?;
-    let held = writer.store.table.get(key).filter(|held| held.live().is_some());
+    let held = writer.redate_if_wrong(cx, key).filter(|held| held.live().is_some());
     let held = held.ok_or_else(|| no_such_key(key))?;
     let time = writer.check_lease(cx, key, Some(&held), force)?;
     Ok((held, time))
 }
 
-fn with_stamp(held: &Record, stamp: Stamp) -> Record {
-    Record { chosen: held.chosen, ..Record::new(held.value.clone(), stamp, Source::OWN) }
-}
-
 /// Holds new leases, and broadcasts them as far as peers have room. Peers fetch the others when they compare.
-fn announce_leases(writer: &mut Writer<'_>, cx: &mut Cx<'_>, mut records: Vec<(Key, Record)>) {
-    let mut leases = Vec::with_capacity(records.len());
-    for (key, record) in &mut records {
-        writer.store.sign(cx, key, record);
-        leases.push(NewLease {
-            position: position(key),
-            content: record.value.as_ref().map_or(0, content),
-            stamp: record.stamp.clone(),
-            signature: record.signature.as_deref().copied(),
-        });
+fn announce_leases(writer: &mut Writer<'_>, cx: &mut Cx<'_>, stamps: Vec<(Key, Stamp)>) {
+    let (mut leases, mut records) = (Vec::new(), Vec::new());
+    for (key, stamp) in stamps {
+        let Some(held) = writer.store.table.get(&key) else { continue };
+        let (content, signature, new) = if held.history.is_some() {
+            let patch = writer.store.sign_patch(cx, &key, Patch::lease(&key, stamp.clone()));
+            (OF_MAP, patch.signature.clone(), with_patch(&key, Some(&held), patch))
+        } else {
+            let mut record = Record::new(held.value, stamp.clone(), Source::OWN);
+            writer.store.sign(cx, &key, &mut record);
+            (record.live().map_or(0, content), record.signature.clone(), Some(record.into()))
+        };
+        let signature = signature.map(|it| *it);
+        leases.push(NewLease { position: position(&key), content, stamp, signature });
+        records.extend(new.map(|new| (key, new)));
     }
     // The mesh allows broadcasts of at least this length.
     let max_broadcast = writer.store.config.max_value.saturating_add(writer.store.config.max_key);
@@ -149,10 +183,10 @@ fn announce_leases(writer: &mut Writer<'_>, cx: &mut Cx<'_>, mut records: Vec<(K
         // It is within all limits.
         let _ = cx.mesh().finish_broadcast(now, message, |_, _| true);
     }
-    for (key, record) in records {
+    for (key, new) in records {
         let before =
-            writer.legacy.before_change(writer.store, &key).filter(|_| !record.is_released());
-        writer.store.put(cx, &key, record);
+            writer.legacy.before_change(writer.store, &key).filter(|_| !new.record.is_released());
+        writer.store.put(cx, &key, new);
         if before.is_some() {
             writer.legacy.pass_on(writer.store, &key, before, None);
         }

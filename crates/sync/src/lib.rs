@@ -44,9 +44,8 @@
 //!   [`SyncConfig::leasing`] turns leases off: then the latest write wins. All nodes of a network
 //!   must use the same setting.
 //! - **Convergence.** All replicas become equal, even if messages are lost or reordered: nodes
-//!   compare their dictionaries when they connect, and once a minute. If two nodes write a free key
-//!   at the same time, the earlier write wins, and within the same second that of the smaller owner
-//!   id. The other node emits an event with the winning value.
+//!   compare their dictionaries when they connect, and once a minute. If two writes cross, the later one
+//!   wins, and the other node emits [`SyncEvent::Conflict`]. A delta conflicts only in its own entries.
 //! - **Deletions** are remembered: the last 100,000. A node that has missed older ones
 //!   [withholds](Replica::withheld) its old records. A node never drops a key because its peers lack it.
 //!
@@ -67,13 +66,14 @@ mod catch_up;
 mod clock_repair;
 mod compare;
 mod config;
+mod conflict;
 mod context;
-mod delta;
 mod deprecated;
 mod details;
 mod difference;
 #[cfg(feature = "net")]
 mod disk;
+mod encoding;
 mod error;
 mod event;
 mod fit;
@@ -88,8 +88,8 @@ mod limits;
 mod lock;
 mod lock_state;
 mod locking;
+mod map;
 mod merge_rule;
-mod merges;
 mod merkle;
 mod messages;
 mod migration;
@@ -132,8 +132,6 @@ pub use options::WriteOptions;
 pub use owner::Owner;
 pub use replica::export::{Gap, Imported, Page};
 pub use replica::persist::RestoreError;
-#[doc(hidden)]
-pub use replica::persist::{Changes, RecordError};
 #[cfg(feature = "net")]
 #[doc(hidden)]
 pub use replica::salvage::salvage;
@@ -145,6 +143,8 @@ pub use status::{SyncCounts, SyncStatus};
 pub use typed::TypedError;
 #[cfg(feature = "plain")]
 pub use watch::Watch;
+#[doc(hidden)]
+pub use {encoding::RecordError, replica::persist::Changes};
 
 // What stands in signatures of this crate, so that its users need no other one.
 #[cfg(feature = "sim")]

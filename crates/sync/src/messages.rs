@@ -1,13 +1,17 @@
 //! The messages of rs2p nodes, as bytes (`docs/protocol/sync.md`).
 
+mod patch;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use rs2p_base::{LinkId, Signature};
 use rs2p_mesh::Received;
 use rs2p_wire::{Element, Elements, Limits, MainFlag, Message, MessageWriter, RawValue, SubFlag};
 
+pub(crate) use self::patch::{patch_message, read_patch, write_patch};
 use crate::context::{Cx, limits};
 use crate::details::Details;
+use crate::encoding::{read_history, write_history};
 use crate::fit::{is_readable, records_in_message};
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::owner::{Owner, Owners};
@@ -35,6 +39,8 @@ pub(crate) const LEASE: usize = 9;
 pub(crate) const LEASE_BYTES: usize = 64 + Signature::BYTES;
 /// Leases in one message.
 pub(crate) const MAX_LEASES: usize = 1_024;
+/// In a new lease, instead of a digest: it is a patch without entries.
+pub(crate) const OF_MAP: u64 = 0;
 /// Parts in one message.
 pub(crate) const MAX_PARTS: usize = 256;
 /// Hashes of known records in one message.
@@ -131,7 +137,7 @@ pub(crate) fn store_message(key: &[u8], record: &Record, limits: &Limits) -> Opt
 pub(crate) fn size_of_records(records: &[(&[u8], &Record)]) -> (usize, usize) {
     let bytes = records.iter().map(|(key, record)| {
         let once =
-            record.size(key) + 64 + record.signature.as_ref().map_or(0, |_| Signature::BYTES);
+            record.sent_size(key) + 64 + record.signature.as_ref().map_or(0, |_| Signature::BYTES);
         if record.is_expired() { 2 * once + size_of::<Hash>() } else { once }
     });
     let listed = records.iter().filter(|(_, record)| is_listed(record)).count();
@@ -160,14 +166,18 @@ pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&[u8], &Reco
     });
     let write = |writer: &mut MessageWriter, key: &[u8], record: &Record| {
         writer.binary(key);
-        match (&record.value, record.expired) {
-            (Some(value), _) => writer.raw(value),
-            (None, Some(expired)) => writer.binary(&expired.digest),
-            (None, None) => writer.nil(),
+        match (&record.history, &record.value, record.expired) {
+            (Some(history), ..) => writer.binary(&write_history(history)),
+            (_, Some(value), _) => writer.raw(value),
+            (_, None, Some(expired)) => writer.binary(&expired.digest),
+            (_, None, None) => writer.nil(),
         }
         let owner = numbers.get(&record.stamp.owner).copied().unwrap_or(0);
         write_stamp(writer, owner, &record.stamp);
-        write_signature(writer, record.signature.as_deref());
+        match record.history {
+            Some(_) => writer.boolean(true),
+            None => write_signature(writer, record.signature.as_deref()),
+        }
     };
     for (key, record) in records.iter().filter(|(_, record)| is_listed(record)) {
         let deletion = record.is_expired().then(|| record.to_deletion());
@@ -209,10 +219,10 @@ pub(crate) fn read_records<'a>(
     for owner in payload.nth(1)?.as_array()? {
         known.push(owners.intern(owner.text_bytes()?, owner.encoding()?)?);
     }
-    let mut records = read_listed(payload, &known, source)?;
+    let mut records = read_listed(payload, (&known, owners), limits, source)?;
     let trailer = (message.kind() != MainFlag::Broadcast).then(|| message.trailer(limits));
     if let Some(trailer) = trailer.flatten().and_then(|trailer| trailer.as_array()) {
-        let mut expired = read_listed(trailer, &known, source)?;
+        let mut expired = read_listed(trailer, (&known, owners), limits, source)?;
         for (_, record) in &mut expired {
             let value = record.value.take().filter(|_| record.stamp.ttl > 0)?;
             let Element::Bin(digest) = value.element() else { return None };
@@ -228,18 +238,27 @@ pub(crate) fn read_records<'a>(
 
 fn read_listed<'a>(
     mut payload: Elements<'a>,
-    known: &[Owner],
+    (known, owners): (&[Owner], &mut Owners),
+    limits: &Limits,
     source: Source,
 ) -> Option<Vec<(&'a [u8], Record)>> {
     let mut records = Vec::with_capacity(payload.len() / RECORD);
     while let Some(key) = payload.next() {
-        let value = payload.next()?;
-        let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(&value));
+        let (key, value) = (key.text_bytes()?, payload.next()?);
         let owner = known.get(usize::try_from(payload.next()?.as_u64()?).ok()?)?.clone();
         let stamp = read_stamp(&mut payload, owner)?;
-        let mut record = Record::new(value, stamp, source);
-        record.signature = read_signature(&payload.next()?)?.map(Box::new);
-        records.push((key.text_bytes()?, record));
+        let record = match (value, payload.next()?) {
+            (Element::Bin(bytes), Element::Bool(true)) => {
+                let history = read_history(key, bytes, owners, Some(limits))?;
+                history.into_record(source).filter(|record| !record.is_merged)?
+            }
+            (value, signature) => {
+                let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(&value));
+                let signature = read_signature(&signature)?.map(Box::new);
+                Record { signature, ..Record::new(value, stamp, source) }
+            }
+        };
+        records.push((key, record));
     }
     Some(records)
 }

@@ -6,10 +6,11 @@
 use rs2p_wire::RawValue;
 
 use crate::context::{Cx, limits};
+use crate::legacy::whole;
 use crate::messages::store_message;
 use crate::owner::Owner;
 use crate::record::Record;
-use crate::stamp::{LEASE, RELEASED, Stamp, TERMS, first_term};
+use crate::stamp::{PER_SECOND, RELEASED, Stamp, TERMS, first_term, period};
 use crate::store::Store;
 
 /// The term of a record of format 1. That format ranks a write by `after`: when the previous owner's lease ended,
@@ -19,7 +20,7 @@ pub(crate) fn term_of_format_1(after: u64, time: u64, leasing: bool) -> u64 {
     let millis = after.saturating_sub((time - time % period).saturating_mul(1_000));
     let takeovers =
         (millis / 1_000).min(period - 1) * PER_SECOND + (millis % 1_000).min(PER_SECOND - 1);
-    first_term(time, leasing).saturating_add(takeovers)
+    first_term(time - time % period, leasing).saturating_add(takeovers)
 }
 
 /// Signs the records that a node brings into a network that signs. Peers accept only the signature of a record's
@@ -35,7 +36,7 @@ pub(crate) fn sign_all(cx: &mut Cx<'_>, store: &mut Store) {
     );
     let (me, leasing) = (store.me(cx), store.config.leasing);
     for key in keys {
-        let Some(mut record) = store.table.get(&key) else { continue };
+        let Some(mut record) = store.table.get(&key).as_ref().map(whole) else { continue };
         if record.is_expired() {
             // Its digest covers the former owner.
             record = record.to_deletion();
@@ -54,7 +55,7 @@ pub(crate) fn unsign_all(store: &mut Store) {
     for key in std::mem::take(&mut store.merged).into_keys() {
         let Some(record) = store.table.get(&key) else { continue };
         store.journal.note(&key);
-        store.table.insert(key, Record { is_merged: false, ..record });
+        store.table.insert(key, record.without_signatures());
     }
 }
 
@@ -71,13 +72,6 @@ fn take_over(stamp: &Stamp, value: Option<&RawValue>, me: &Owner, leasing: bool)
     Stamp { start, owner: me.clone(), lease, ..*stamp }
 }
 
-/// Seconds in which terms tick once.
-fn period(leasing: bool) -> u64 {
-    if leasing { LEASE.into() } else { 1 }
-}
-
-/// Terms for each second of a period. Those of an hour are fewer than [`TERMS`].
-const PER_SECOND: u64 = 256;
 /// Writes of one key within a second that stay in order.
 const SEQUENCES: u64 = 1 << 16;
 
@@ -88,7 +82,7 @@ mod tests {
     use rs2p_wire::IdEncoding;
 
     use super::*;
-    use crate::stamp::{Write, highest_term};
+    use crate::stamp::{LEASE, Write, highest_term};
 
     const NOW: u64 = 1_800_000_000;
 
@@ -108,7 +102,7 @@ mod tests {
                 time += pause;
                 let lease = if leasing { LEASE } else { 0 };
                 let write = Write { owner: &owner(author), time, lease, ttl: 0 };
-                let over = |held: &Stamp| write.over(held, held.lease_end() <= time);
+                let over = |held: &Stamp| write.over(held, true);
                 stamps.push(stamps.last().map_or_else(|| write.first(), over));
             }
             let signed = stamps.iter().zip(signers).map(|(it, by)| take_over(it, None, &owner(by), leasing));

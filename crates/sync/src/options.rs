@@ -24,7 +24,6 @@ pub(crate) enum Expiry {
     /// In seconds since the Unix epoch.
     At(u64),
     /// After as long as the value that it replaces.
-    #[cfg(all(feature = "plain", feature = "serde"))]
     Restarted,
 }
 
@@ -49,6 +48,10 @@ impl WriteOptions {
     pub fn expire_after(mut self, ttl: Duration) -> Self {
         self.expiry = Some(Expiry::After(ttl));
         self
+    }
+
+    pub(crate) fn restarted(self) -> Self {
+        Self { expiry: Some(Expiry::Restarted), ..self }
     }
 
     /// Writes the key even if another node has its lease. Legacy peers ignore the write until the lease has

@@ -3,37 +3,52 @@
 //! The task that reads a link calls [`verify`], so that the node's lock is free meanwhile. Without its mark, as in
 //! the simulator or a browser, the store verifies each record that it is about to hold.
 
+use rs2p_base::Signature;
 use rs2p_wire::{Element, Limits, MainFlag, Message, RawValue, SubFlag};
 
-use crate::messages::{RECORDS, Trailer, read_records, store_message};
+use crate::messages::{RECORDS, Trailer, patch_message, read_patch, read_records, store_message};
 use crate::owner::Owners;
 use crate::record::Record;
 use crate::source::Source;
+use crate::stamp::Stamp;
 
 /// Whether a message proves all that it contains: see [`Verifier`](rs2p_base::Verifier). That does not include the
-/// record that results from a delta or a new lease, since it depends on the value in the store.
+/// record that results from a new lease, or from a delta of an older release, since it depends on the value in the store.
 pub(crate) fn verify(message: &Message, context: &str, limits: &Limits) -> bool {
     let is_broadcast = message.kind() == MainFlag::Broadcast;
     match message.sub_flag() {
         Some(SubFlag::Store) => is_broadcast && is_own_proof(message, limits) == Some(true),
-        Some(SubFlag::Delta) => is_broadcast,
+        Some(SubFlag::Delta) => {
+            is_broadcast && is_own_proof_of_patch(message, limits) != Some(false)
+        }
         Some(SubFlag::Other(RECORDS)) => {
             let records = read_records(message, limits, &mut Owners::default(), Source::OWN);
-            let is_proven = |(key, it): &(&[u8], Record)| {
-                it.is_expired() || is_signed(key, it, context, limits)
-            };
+            let is_proven = |(key, it): &(&[u8], Record)| is_signed(key, it, context, limits);
             records.is_some_and(|all| all.iter().all(is_proven))
         }
         _ => false,
     }
 }
 
-/// Whether the owner of a record has signed it.
+/// Whether the author of each write in a record has signed it. Nothing can prove one that has expired.
 pub(crate) fn is_signed(key: &[u8], record: &Record, context: &str, limits: &Limits) -> bool {
-    let Some(signature) = &record.signature else { return false };
-    let signer =
-        store_message(key, record, limits).and_then(|it| signature.signer(context, it.body()));
-    signer.is_some_and(|signer| record.stamp.owner.text() == signer.to_text().as_bytes())
+    let proves = |signature: Option<&Signature>, message: Option<Message>, stamp: &Stamp| {
+        let signer =
+            signature.zip(message).and_then(|(it, message)| it.signer(context, message.body()));
+        signer.is_some_and(|signer| stamp.owner.text() == signer.to_text().as_bytes())
+    };
+    let (base, mut patches) = (record.base().filter(|base| !base.is_expired()), record.patches());
+    base.is_none_or(|it| proves(it.signature.as_deref(), store_message(key, it, limits), &it.stamp))
+        && patches
+            .all(|it| proves(it.signature.as_deref(), patch_message(key, it, limits), &it.stamp))
+}
+
+/// As [`is_own_proof`]; `None` if the delta has no patch.
+fn is_own_proof_of_patch(message: &Message, limits: &Limits) -> Option<bool> {
+    let owner = Owners::default().intern(message.sender(), message.sender_encoding())?;
+    let (key, patch) = read_patch(message, limits, &owner)?;
+    let both = patch_message(key, &patch, limits).zip(message.signature());
+    Some(both.is_some_and(|(rebuilt, (signed, _))| rebuilt.body() == signed))
 }
 
 /// Whether the signature of a broadcast is also that of its record. Other nodes rebuild the message from the

@@ -1,8 +1,11 @@
 //! What a replica knows of a key.
 
-use rs2p_base::Signature;
-use rs2p_wire::{RawValue, Sha256};
+use std::sync::Arc;
 
+use rs2p_base::Signature;
+use rs2p_wire::{Limits, RawValue, Sha256};
+
+use crate::map::History;
 use crate::placeholder;
 use crate::source::Source;
 use crate::stamp::{RELEASED, Stamp};
@@ -20,12 +23,11 @@ pub(crate) struct Record {
     pub(crate) signature: Option<Box<Signature>>,
     /// Who brought it.
     pub(crate) source: Source,
-    /// When the user of this node chose the value, in seconds; 0 if it came from elsewhere. A new lease does not
-    /// change it.
-    pub(crate) chosen: u64,
+    /// If deltas have changed the value: the writes that it results from. The stamp is then that of the last one.
+    pub(crate) history: Option<Arc<History>>,
     /// What remains of the value, if it has expired.
     pub(crate) expired: Option<Expired>,
-    /// Whether it results from simultaneous deltas, and waits for the signature of its owner.
+    /// Whether it was merged for [older releases](crate::legacy), and waits for the signature of its owner.
     pub(crate) is_merged: bool,
 }
 
@@ -45,7 +47,15 @@ impl Expired {
 
 impl Record {
     pub(crate) fn new(value: Option<RawValue>, stamp: Stamp, source: Source) -> Self {
-        Self { value, stamp, signature: None, source, chosen: 0, expired: None, is_merged: false }
+        Self {
+            value,
+            stamp,
+            signature: None,
+            source,
+            history: None,
+            expired: None,
+            is_merged: false,
+        }
     }
 
     /// The value, unless it is deleted or has expired.
@@ -62,12 +72,31 @@ impl Record {
         self.expired.is_some()
     }
 
+    /// Whether it has expired, although its time has not come in this second.
+    pub(crate) fn is_early(&self, second: u64) -> bool {
+        self.is_expired() && self.stamp.expiry() > Some(second)
+    }
+
+    /// Drops the value if its time has come in this second.
+    pub(crate) fn expire_at(&mut self, key: &[u8], second: u64) {
+        if self.stamp.expiry().is_some_and(|expiry| expiry <= second) {
+            self.expire(key);
+        }
+    }
+
     /// Drops the value, if there is one, because it has expired.
     pub(crate) fn expire(&mut self, key: &[u8]) {
-        if self.value.is_some() {
-            let is_signed = std::mem::take(&mut self.is_merged) | self.signature.take().is_some();
-            self.expired = Some(Expired { digest: self.digest(key), is_signed });
-            self.value = None;
+        if self.value.is_none() {
+            return;
+        }
+        let is_signed = !self.is_unsigned();
+        self.is_merged = false;
+        self.expired = Some(Expired { digest: self.digest(key), is_signed });
+        (self.value, self.signature) = (None, None);
+        // With the stamp of its last delta, it would also remove a `set` that this node has missed.
+        if let Some(Self { stamp, .. }) = self.history.take().as_deref().and_then(History::base) {
+            let ttl = self.stamp.expiry().unwrap_or(0).saturating_sub(stamp.time);
+            self.stamp = Stamp { ttl: ttl.try_into().unwrap_or(u32::MAX), ..stamp.clone() };
         }
     }
 
@@ -79,7 +108,10 @@ impl Record {
 
     /// Whether it stems from a network without signatures.
     pub(crate) fn is_unsigned(&self) -> bool {
-        self.signature.is_none() && !self.is_merged && !self.expired.is_some_and(|it| it.is_signed)
+        let last = self.history.as_deref().and_then(History::last);
+        last.map_or(&self.signature, |patch| &patch.signature).is_none()
+            && !self.is_merged
+            && !self.expired.is_some_and(|it| it.is_signed)
     }
 
     /// Whether every node may write the key in this second.
@@ -92,17 +124,21 @@ impl Record {
         self.stamp.lease == RELEASED
     }
 
-    /// The start with which a node signs this value in place of the owner of a `merged` stamp. The lower start
-    /// wins within the term, so it beats that stamp, and the takeovers of smaller maps.
-    pub(crate) fn start_of_takeover(&self, merged: &Stamp) -> u64 {
-        merged.start.saturating_sub(self.size(&[]) as u64)
+    /// Whether the value that has expired can have existed only for a lock.
+    pub(crate) fn may_have_been_placeholder(&self, key: &[u8]) -> bool {
+        let value = RawValue::new(&placeholder::value(), &Limits::default()).ok();
+        let digest = Self::new(value, self.stamp.clone(), self.source).digest(key);
+        self.expired.is_some_and(|it| [Expired::TOO_EARLY, digest].contains(&it.digest))
     }
 
-    /// Whether this can be its value, or the one that has expired.
-    pub(crate) fn may_be_of(&self, key: &[u8], value: &RawValue) -> bool {
-        let Some(Expired { digest, .. }) = self.expired else { return self.live() == Some(value) };
-        let whole = Self::new(Some(value.clone()), self.stamp.clone(), self.source);
-        digest == Expired::TOO_EARLY || digest == whole.digest(key)
+    /// Bytes of its history.
+    pub(crate) fn history_size(&self) -> usize {
+        self.history.as_deref().map_or(0, History::size)
+    }
+
+    /// Bytes of a record of this key in a message, without its stamp.
+    pub(crate) fn sent_size(&self, key: &[u8]) -> usize {
+        self.size(key).max(key.len() + self.history_size())
     }
 
     /// Bytes of a record of this key: key and value.
@@ -114,6 +150,9 @@ impl Record {
     pub(crate) fn digest(&self, key: &[u8]) -> Hash {
         if let Some(expired) = self.expired {
             return expired.digest;
+        }
+        if let Some(history) = &self.history {
+            return history.digest(key);
         }
         let Stamp { term, start, owner, time, seq, lease, ttl } = &self.stamp;
         let numbers = [*term, *start, *time, u64::from(*seq), u64::from(*lease), u64::from(*ttl)];
@@ -140,7 +179,7 @@ pub(crate) fn content(value: &RawValue) -> u64 {
     (u128::from_be_bytes(digest) >> 64) as u64
 }
 
-fn first(digest: &[u8]) -> Hash {
+pub(crate) fn first(digest: &[u8]) -> Hash {
     digest.first_chunk().copied().unwrap_or_default()
 }
 

@@ -2,23 +2,26 @@
 
 mod fetched;
 
-use rs2p_base::{Authentication, NodeId};
+use std::sync::Arc;
+
+use rs2p_base::NodeId;
 use rs2p_mesh::Received;
 use rs2p_wire::{Element, MainFlag, Message, RawValue, Value};
 
 use crate::compare::Comparisons;
 use crate::context::{Cx, limits};
-use crate::delta::{self, Entries, merge};
 use crate::horizon::Horizon;
 use crate::key::position;
 use crate::legacy::{Hazards, Legacy, WriteKind, is_handed_over, judge_legacy, judge_legacy_delta};
-use crate::merge_rule::{self, Applied, Delta};
+use crate::map::Patch;
 use crate::merkle::Part;
-use crate::messages::{MAX_LEASES, NewLease, Trailer, read_leases, read_records};
+use crate::messages::{
+    MAX_LEASES, NewLease, OF_MAP, Trailer, read_leases, read_patch, read_records,
+};
 use crate::owner::Owner;
-use crate::proof::is_signed;
 use crate::record::{Record, content};
 use crate::source::Source;
+use crate::stamp::Stamp;
 use crate::store::{Store, Verdict};
 
 /// The penalty for a record that its owner has not signed. Ten of them cost the link.
@@ -71,6 +74,13 @@ impl Remote<'_> {
         let signature = signature.or_else(|| own.map(rs2p_base::Signature::from_bytes));
         record.signature = signature.map(Box::new);
         let verdict = self.adopt(cx, key, record, received.message().is_verified());
+        self.count_broadcast(key, verdict);
+    }
+
+    fn count_broadcast(&mut self, key: &[u8], verdict: Verdict) {
+        if verdict == Verdict::Known {
+            self.comparisons.in_flight.on_known(key);
+        }
         self.store.count(verdict);
     }
 
@@ -87,95 +97,45 @@ impl Remote<'_> {
             self.store.counts.malformed += 1;
             return;
         };
-        self.relay(cx, received, (key, &written), WriteKind::Delta, &owner);
-        let verdict = if let Some(trailer) = Trailer::read(received.message(), &limits, &owner) {
+        let patch = read_patch(received.message(), &limits, &owner);
+        let told = if patch.is_some() { WriteKind::Patch } else { WriteKind::Delta };
+        self.relay(cx, received, (key, &written), told, &owner);
+        let verdict = if let Some((_, patch)) = patch {
+            self.on_patch(cx, received, key, patch)
+        } else if let Some(trailer) = Trailer::read(received.message(), &limits, &owner) {
             self.judge_delta(cx, received, key, delta, trailer)
         } else {
-            let map = delta::entries(self.store.table.get(key).as_ref().and_then(Record::live));
-            match map.and_then(|map| delta::encode(merge(map, &delta), &limits).ok()) {
-                Some(merged) => judge_legacy_delta(cx, self.store, key, merged, &owner, received),
-                None => Verdict::Lost,
-            }
+            judge_legacy_delta(cx, self.store, key, &delta, &owner, received)
         };
-        self.store.count(verdict);
+        self.count_broadcast(key, verdict);
     }
 
-    /// Holds the result of a delta of an rs2p node, or merges the delta into a map that its author did not know.
-    fn judge_delta(
+    /// Holds a patch. If it has changed a value that this node lacks, readers would see a map that never existed, so
+    /// the node fetches the whole record instead.
+    fn on_patch(
         &mut self,
         cx: &mut Cx<'_>,
         received: &Received,
         key: &[u8],
-        entries: Entries,
-        Trailer { stamp, content: digest, signature }: Trailer,
+        patch: Patch,
     ) -> Verdict {
-        let (held, limits, leasing) =
-            (self.store.table.get(key), limits(cx), self.store.config.leasing);
-        let record = Record::new(None, stamp, self.store.source(received));
-        let delta = Delta { record, entries, digest };
-        let is_caught_up = self.comparisons.catch_up.is_complete;
-        let record = match merge_rule::apply(held.as_ref(), delta, leasing, is_caught_up, &limits) {
-            Applied::Lost => return Verdict::Lost,
-            Applied::Exact(mut record) => {
-                record.signature = signature.map(Box::new);
-                return self.store.adopt(cx, key, record, false);
-            }
-            Applied::Unknown => {
-                self.comparisons.fetch_keys(cx, self.store, received.neighbour(), [position(key)]);
-                return Verdict::Known;
-            }
-            Applied::United(record) => record,
-        };
-        if self.store.signs && !is_signed_broadcast(cx, received) {
-            self.store.counts.unsigned += 1;
-            return Verdict::Forged;
+        let held = self.store.table.get(key);
+        let base = held.as_ref().map(|held| held.base().map_or(0, |base| base.stamp.term));
+        let expires = held.as_ref().is_some_and(|it| it.live().is_some() && it.stamp.ttl > 0);
+        if base < patch.follows || (base == patch.follows && patch.stamp.ttl > 0 && !expires) {
+            self.comparisons.fetch_keys(cx, self.store, received.neighbour(), [position(key)]);
+            return Verdict::Known;
         }
-        // With leases, legacy peers have rejected the delta.
-        let before = self.legacy.before_change(self.store, key).filter(|_| leasing);
-        let verdict = self.adopt_merged(cx, key, record);
+        // Legacy peers know no removal, and reject a delta that has crossed the lease of another node.
+        let Stamp { owner, time, .. } = &patch.stamp;
+        let is_unheard =
+            patch.removes() || held.is_some_and(|it| !self.store.may_write(&it, owner, *time));
+        let before = is_unheard.then(|| self.legacy.before_change(self.store, key)).flatten();
+        let record = Record::of_parts(None, [Arc::new(patch)], self.store.source(received));
+        let is_proven = received.message().is_verified();
+        let verdict = record.map_or(Verdict::Lost, |it| self.store.adopt(cx, key, it, is_proven));
         self.legacy.pass_on(self.store, key, before.filter(|_| verdict == Verdict::Taken), None);
         verdict
-    }
-
-    /// Holds a record if it wins. If it and the one that is held result from concurrent deltas, the winner also gets
-    /// the entries that only the other one has.
-    fn adopt(&mut self, cx: &mut Cx<'_>, key: &[u8], record: Record, is_proven: bool) -> Verdict {
-        let is_sibling = |held: &Record| {
-            merge_rule::are_siblings(held, &record, || self.store.doubts_date(cx, held))
-        };
-        let Some(held) = self.store.table.get(key).filter(is_sibling) else {
-            return self.store.adopt(cx, key, record, is_proven);
-        };
-        let verdict = self.store.adopt(cx, key, record.clone(), is_proven);
-        let (winner, loser) = match verdict {
-            Verdict::Taken => (&record, &held),
-            Verdict::Lost => (&held, &record),
-            _ => return verdict,
-        };
-        let (limits, context) = (limits(cx), cx.mesh().local().protocol_text().clone());
-        let Some(united) = merge_rule::unite(winner, loser, &limits) else {
-            return verdict;
-        };
-        let is_checked = !self.store.signs || is_proven || verdict == Verdict::Taken;
-        if !is_checked && !is_signed(key, &record, &context, &limits) {
-            self.store.counts.unsigned += 1;
-            return Verdict::Forged;
-        }
-        match self.adopt_merged(cx, key, Record { source: record.source, ..united }) {
-            Verdict::Taken => Verdict::Taken,
-            _ => verdict,
-        }
-    }
-
-    /// Holds a map with the entries of two writes, which only its owner can sign.
-    fn adopt_merged(&mut self, cx: &mut Cx<'_>, key: &[u8], mut record: Record) -> Verdict {
-        if record.stamp.owner.node_id() == self.store.id {
-            self.store.sign(cx, key, &mut record);
-        } else {
-            record.is_merged = self.store.signs;
-        }
-        self.comparisons.plan_spreading(cx);
-        self.store.adopt(cx, key, record, true)
     }
 
     /// Another node has set several keys at once.
@@ -201,28 +161,28 @@ impl Remote<'_> {
                 is_missing = true;
                 continue;
             };
-            let value = self.store.table.live(&key);
-            let value: Option<RawValue> = value.filter(|value| content(value) == digest).cloned();
-            let mut record = Record::new(value, stamp, source);
-            record.signature = signature.map(Box::new);
-            if record.value.is_none() {
-                if self
-                    .store
-                    .table
-                    .get(&key)
-                    .is_none_or(|held| held.stamp.cmp(&record.stamp).is_lt())
-                {
-                    is_missing = true;
-                }
+            let Some(held) = self.store.table.get(&key) else { continue };
+            let is_news = held.stamp.cmp(&stamp).is_lt();
+            let record = if digest == OF_MAP && held.history.is_some() {
+                let patch = Arc::new(Patch::lease(&key, stamp).signed(signature));
+                Record::of_parts(None, [patch], source)
+                    .filter(|it| it.stamp.term <= held.stamp.term)
+            } else {
+                let value = held.base().and_then(Record::live).filter(|it| content(it) == digest);
+                let signature = signature.map(Box::new);
+                value.map(|it| Record { signature, ..Record::new(Some(it.clone()), stamp, source) })
+            };
+            let Some(record) = record else {
+                is_missing |= is_news;
                 continue;
-            }
+            };
             let before =
                 self.legacy.before_change(self.store, &key).filter(|_| !record.is_released());
             let verdict = self.store.adopt(cx, &key, record, false);
             if before.is_some() && verdict == Verdict::Taken {
                 self.legacy.pass_on(self.store, &key, before, Some(peer));
             }
-            self.store.count(verdict);
+            self.count_broadcast(&key, verdict);
             if matches!(verdict, Verdict::Refused | Verdict::Forged) {
                 break;
             }
@@ -248,10 +208,8 @@ impl Remote<'_> {
         let mut taken = 0;
         for (key, record) in records {
             if record.value.is_some()
-                && let Some(horizon) = horizon.filter(|it| it.covers(&record.stamp))
-                && self.store.table.get(key).is_none_or(|held| {
-                    horizon.bars(&record.stamp, &held.stamp, held.value.is_none())
-                })
+                && let Some(horizon) = horizon.filter(|it| it.covers(record.origin()))
+                && self.store.table.get(key).is_none_or(|held| horizon.bars(&record, &held))
             {
                 self.store.refuse_forgotten(cx, source);
                 continue;
@@ -268,6 +226,11 @@ impl Remote<'_> {
             if verdict == Verdict::Taken {
                 taken += 1;
                 self.legacy.pass_on(self.store, key, before, Some(peer));
+            }
+            match verdict {
+                Verdict::Taken if horizon.is_some() => self.comparisons.in_flight.on_fetched(key),
+                Verdict::Known if horizon.is_none() => self.comparisons.in_flight.on_known(key),
+                _ => {}
             }
             self.store.count(verdict);
             if verdict == Verdict::Forged {
@@ -292,24 +255,15 @@ impl Remote<'_> {
         owner: &Owner,
     ) {
         let now = cx.now();
+        let reads = |id| self.legacy.reads(id, told);
         if !self.legacy.has_peers() {
-            cx.mesh().relay_where(now, received, |_, _| true);
+            cx.mesh().relay_where(now, received, |id, _| reads(id));
             return;
         }
         let hazards = Hazards::of(key, told, self.store.table.get(key), owner, received.time());
         let hazards = hazards.written(written);
-        let may = |id, kind| hazards.may(kind, self.legacy.hand_overs.get(&id));
+        let may = |id, kind| reads(id) && hazards.may(kind, self.legacy.hand_overs.get(&id));
         cx.mesh().relay_where(now, received, may);
         self.legacy.on_told(key, &hazards);
     }
-}
-
-/// Whether a message is a broadcast that its sender has signed.
-fn is_signed_broadcast(cx: &mut Cx<'_>, received: &Received) -> bool {
-    if received.message().is_verified() {
-        return true;
-    }
-    let context = cx.mesh().local().protocol_text().clone();
-    received.kind() == MainFlag::Broadcast
-        && Authentication::new(None, Some(context)).check(received.message(), &limits(cx)).is_ok()
 }

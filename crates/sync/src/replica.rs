@@ -23,9 +23,8 @@ use crate::compare::Comparisons;
 use crate::config::SyncConfig;
 use crate::context::Timer;
 use crate::event::SyncEvent;
-use crate::legacy::Legacy;
+use crate::legacy::{Legacy, merges};
 use crate::locking::{self, LOCKS, Locks};
-use crate::merges;
 use crate::messages::{ASK, HASHES, LEASES, RECORDS, STATE};
 use crate::migration;
 use crate::proof;
@@ -120,10 +119,9 @@ impl Replica {
     }
 }
 
-/// Whether a peer is an rs2p node that compares its replica.
-fn compares(cx: &mut Context<'_, Replica>, link: LinkId) -> bool {
+fn can(cx: &mut Context<'_, Replica>, link: LinkId, capability: Capability) -> bool {
     let handshake = cx.mesh().link(link).and_then(|link| link.peer());
-    handshake.is_some_and(|handshake| handshake.can(Replica::CAPABILITY))
+    handshake.is_some_and(|handshake| handshake.can(capability))
 }
 
 impl Protocol for Replica {
@@ -143,7 +141,7 @@ impl Protocol for Replica {
         let (config, mesh) = (&self.store.config, &mut init.config);
         self.store.signs = mesh.signer.is_some();
         self.comparisons.catch_up.is_complete = mesh.seeds.is_empty();
-        mesh.capabilities.extend([Self::CAPABILITY, locking::CAPABILITY]);
+        mesh.capabilities.extend([Self::CAPABILITY, locking::CAPABILITY, Capability::HISTORIES]);
         mesh.asks_js2p = false;
         // Each value is a broadcast, with its key, names and times.
         let largest = config.max_value.saturating_add(config.max_key).saturating_add(AROUND_VALUE);
@@ -220,12 +218,17 @@ impl Protocol for Replica {
             }
             _ => self.store.counts.malformed += 1,
         }
+        self.legacy.drop_histories(cx, &mut self.store);
     }
 
     fn on_connected(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {
         self.store.sources.insert(peer.id, Source::peer(peer.id));
         self.locks.on_connected(cx, peer);
-        let compares = compares(cx, peer.link);
+        let compares = can(cx, peer.link, Self::CAPABILITY);
+        if compares && !can(cx, peer.link, Capability::HISTORIES) {
+            self.legacy.on_older_connected(peer.id);
+            self.legacy.drop_histories(cx, &mut self.store);
+        }
         self.comparisons.catch_up.on_connected(cx, peer, !compares);
         if compares {
             self.comparisons.begin_exchange(cx, &mut self.store, peer);
@@ -275,8 +278,14 @@ impl Protocol for Replica {
             // Until now, this node has dropped writes of others as too old or too new.
             self.comparisons.compare_with_all(cx, &mut self.store);
         }
-        self.clock_repair.plan(cx, &mut self.store);
-        self.writer().repeat_writes(cx);
+        for key in self.clock_repair.due(cx, &mut self.store) {
+            self.writer().redate(cx, &key);
+        }
+        self.legacy.drop_histories(cx, &mut self.store);
+        if std::mem::take(&mut self.store.has_unsent) {
+            self.comparisons.plan_spreading(cx);
+        }
+        self.comparisons.in_flight.count_writes(cx.now(), &self.store.counts);
         merges::plan(cx, &self.store);
         if self.store.table.has_unreported() && cx.timer(Timer::Report).is_none() {
             self.store.report_more(cx);

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher as _;
+use std::sync::Arc;
 
 use foldhash::SharedSeed;
 use foldhash::fast::SeedableRandomState;
@@ -16,6 +17,7 @@ use rs2p_base::Signature;
 use rs2p_wire::RawValue;
 
 use crate::key::Key;
+use crate::map::History;
 use crate::record::{Expired, Hash, Record};
 use crate::source::Source;
 use crate::stamp::Stamp;
@@ -33,6 +35,8 @@ pub(crate) struct Slots {
     /// Of large and of expired records. Others are computed when they are needed.
     digests: BTreeMap<Id, Hash>,
     signatures: BTreeMap<Id, Box<Signature>>,
+    histories: BTreeMap<Id, Arc<History>>,
+    history_bytes: usize,
 }
 
 #[derive(Debug, Default)]
@@ -47,10 +51,9 @@ struct Slot {
 #[derive(Clone, Copy, Debug, Default)]
 struct Low {
     term: u32,
-    start: u16,
+    start: u32,
     time: u16,
     seq: u16,
-    chosen: u16,
 }
 
 /// A record without its value, signature and [`Low`] bits.
@@ -58,7 +61,6 @@ struct Low {
 struct Template {
     stamp: Stamp,
     source: Source,
-    chosen: u64,
     is_merged: bool,
     /// [`Expired::is_signed`], if the value has expired.
     expired: Option<bool>,
@@ -92,7 +94,7 @@ impl Slots {
 
     pub(crate) fn record(&self, id: Id) -> Record {
         let Slot { value, template, low, .. } = self.slot(id);
-        let Template { mut stamp, source, chosen, is_merged, expired } =
+        let Template { mut stamp, source, is_merged, expired } =
             self.templates.get(*template).clone();
         stamp.term |= u64::from(low.term);
         stamp.start |= u64::from(low.start);
@@ -104,7 +106,7 @@ impl Slots {
             stamp,
             signature: self.signatures.get(&id).cloned(),
             source,
-            chosen: chosen | u64::from(low.chosen),
+            history: self.histories.get(&id).cloned(),
             expired: expired.map(|is_signed| Expired { digest: digest(), is_signed }),
             is_merged,
         }
@@ -134,13 +136,21 @@ impl Slots {
     /// Forgets the signatures of a network that has stopped signing.
     pub(crate) fn drop_signatures(&mut self) {
         self.signatures.clear();
-        for id in Vec::from_iter(self.digests.keys().copied()) {
-            let mut record = self.record(id);
-            if let Some(expired) = record.expired.as_mut().filter(|it| it.is_signed) {
-                expired.is_signed = false;
-                self.replace(id, record);
+        for id in Vec::from_iter(self.digests.keys().chain(self.histories.keys()).copied()) {
+            let record = self.record(id);
+            if !record.is_unsigned() && !record.is_merged {
+                self.replace(id, record.without_signatures());
             }
         }
+    }
+
+    /// The keys whose records have a history.
+    pub(crate) fn with_history(&self) -> Vec<Key> {
+        self.histories.keys().map(|id| self.key(*id).clone()).collect()
+    }
+
+    pub(crate) fn history_bytes(&self) -> usize {
+        self.history_bytes
     }
 
     fn slot(&self, id: Id) -> &Slot {
@@ -162,24 +172,25 @@ impl Slots {
     }
 
     fn fill(&mut self, id: Id, key: Key, record: Record) {
-        if record.is_expired() || record.size(&key) > SMALL {
+        if record.is_expired() || (record.size(&key) > SMALL && record.history.is_none()) {
             self.digests.insert(id, record.digest(&key));
         }
-        let Record { value, mut stamp, signature, source, chosen, expired, is_merged } = record;
+        self.history_bytes += record.history_size();
+        let Record { value, mut stamp, signature, source, history, expired, is_merged } = record;
+        self.histories.extend(history.map(|history| (id, history)));
         self.signatures.extend(signature.map(|signature| (id, signature)));
         let low = Low {
             term: stamp.term as u32,
-            start: stamp.start as u16,
+            start: stamp.start as u32,
             time: stamp.time as u16,
             seq: stamp.seq as u16,
-            chosen: chosen as u16,
         };
         stamp.term ^= u64::from(low.term);
         stamp.start ^= u64::from(low.start);
         stamp.time ^= u64::from(low.time);
         stamp.seq ^= u32::from(low.seq);
-        let (chosen, expired) = (chosen ^ u64::from(low.chosen), expired.map(|it| it.is_signed));
-        let template = self.templates.share(Template { stamp, source, chosen, is_merged, expired });
+        let expired = expired.map(|it| it.is_signed);
+        let template = self.templates.share(Template { stamp, source, is_merged, expired });
         *self.slot_mut(id) = Slot { key, value, template, low };
     }
 
@@ -189,6 +200,7 @@ impl Slots {
         self.templates.release(template);
         self.digests.remove(&id);
         self.signatures.remove(&id);
+        self.history_bytes -= self.histories.remove(&id).map_or(0, |history| history.size());
         key
     }
 }

@@ -6,6 +6,7 @@ mod conditional;
 mod error;
 mod expiry;
 mod leases;
+mod patch;
 mod ready;
 mod saved;
 mod scan;
@@ -378,7 +379,7 @@ impl SyncSocket {
         let (key, delta) = (key.as_ref(), Vec::from_iter(delta));
         let options = self.options(WriteOptions::new());
         self.write(|sync, cx| {
-            sync.writer().write(cx, key, &Edit::Merge(&delta), &options)?;
+            sync.writer().patch(cx, key, (&delta, &[]), &options)?;
             Ok(sync.get(key).unwrap_or(Value::Nil))
         })
         .await

@@ -2,6 +2,7 @@
 
 mod clocks;
 mod forgetting;
+mod room;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,22 +12,23 @@ use rs2p_mesh::Received;
 use rs2p_wire::RawValue;
 
 use crate::config::SyncConfig;
+use crate::conflict::{self, Conflict};
 use crate::context::{Cx, Timer, clock, limits};
 use crate::difference::DifferenceCause;
-use crate::error::WriteError;
 use crate::event::{Meta, SyncEvent};
 use crate::horizon::Horizon;
 use crate::journal::Journal;
 use crate::jumps::Jumps;
 use crate::key::{Key, position, to_bytes};
-use crate::merge_rule;
-use crate::messages::store_message;
+use crate::map::Patch;
+use crate::merge_rule::{Joined, join, order};
+use crate::messages::{patch_message, store_message};
 use crate::owner::{Owner, Owners};
 use crate::placeholder;
 use crate::proof::is_signed;
 use crate::record::Record;
 use crate::source::Source;
-use crate::stamp::{LEASE, RELEASED, Stamp, TERMS, Write, first_term, highest_term};
+use crate::stamp::{RELEASED, Stamp, Write, ceiling, highest_term};
 use crate::status::SyncCounts;
 use crate::table::Table;
 use crate::withheld::Withheld;
@@ -49,8 +51,10 @@ pub(crate) struct Store {
     pub(crate) was_complete: bool,
     pub(crate) dates: Dates,
     pub(crate) jumps: Jumps,
-    /// Own writes that have to be made again.
-    pub(crate) repetitions: Vec<Repetition>,
+    /// Whether records have changed without a broadcast, so that peers have to fetch them.
+    pub(crate) has_unsent: bool,
+    /// Whether all peers keep the histories of maps, and their stamps tell what they had seen.
+    pub(crate) keeps_histories: bool,
     /// Keys whose record [waits for a signature](Record::is_merged), and for how many rounds it has.
     pub(crate) merged: BTreeMap<Key, u8>,
     /// When the replica was last equal to that of a peer, in seconds of the network's time.
@@ -81,13 +85,6 @@ pub(crate) struct Dates {
     pub(crate) latest: u64,
     /// Among those of this node.
     pub(crate) latest_own: u64,
-    /// Among those of the file, and the first one of this node since then.
-    pub(crate) restored: u64,
-    first_own: Option<u64>,
-    /// When this node has redated records of the file.
-    pub(crate) redated: u64,
-    /// This node may have replaced its own records up to here, and forgotten that.
-    outdated: u64,
     /// This second has come by the clocks of this node and of another one.
     confirmed: u64,
 }
@@ -116,26 +113,11 @@ pub(crate) enum Verdict {
     Forged,
 }
 
-/// A write of this node that has to be made again, because another one won that it did not know of.
-#[derive(Clone, Debug)]
-pub(crate) struct Repetition {
-    pub(crate) key: Key,
-    pub(crate) record: Record,
-    /// The write that it replaces. If there is another one by now, nothing happens.
-    pub(crate) over: Stamp,
-}
-
 /// Bytes around a key and a value in a message: names of the sender and the owner, times, and a signature.
 pub(crate) const AROUND_VALUE: usize = 512;
 
-/// Bytes that a record takes on disk besides its key and value: its owner and times, a signature, and its share of
-/// partly filled pages.
-const AROUND_RECORD: usize = 128;
-const AROUND_SIGNED_RECORD: usize = 224;
 /// Deferred events that are emitted in one step.
 const EVENTS_AT_ONCE: usize = 1_024;
-/// So many of those bytes never count towards the limit.
-const MIN_ALLOWANCE: usize = 64 << 10;
 
 impl Store {
     pub(crate) fn new(config: SyncConfig) -> Self {
@@ -150,7 +132,8 @@ impl Store {
             was_complete: false,
             dates: Dates::default(),
             jumps: Jumps::default(),
-            repetitions: Vec::new(),
+            has_unsent: false,
+            keeps_histories: true,
             merged: BTreeMap::new(),
             synced: 0,
             forgotten: 0,
@@ -167,7 +150,7 @@ impl Store {
         }
     }
 
-    /// Holds a record of an rs2p node, if it wins. `is_proven`: its signature needs no verification.
+    /// Joins a record of an rs2p node with what is held. `is_proven`: its signature needs no verification.
     pub(crate) fn adopt(
         &mut self,
         cx: &mut Cx<'_>,
@@ -175,50 +158,69 @@ impl Store {
         mut record: Record,
         is_proven: bool,
     ) -> Verdict {
-        // An unverified signature would count as valid once the network signs.
-        record.signature.take_if(|_| !self.signs);
-        if let Some(expired) = &mut record.expired {
-            expired.is_signed = self.signs;
+        if !self.signs {
+            // An unverified signature would count as valid once the network signs.
+            record = record.without_signatures();
+        } else if let Some(expired) = &mut record.expired {
+            expired.is_signed = true;
         }
-        let stamp = &record.stamp;
-        let is_deletion = record.value.is_none() && !record.is_expired();
-        let is_lease = match stamp.lease {
-            0 => !self.config.leasing,
-            RELEASED => self.config.leasing && !is_deletion,
-            _ => self.config.leasing,
-        };
-        if stamp.start > stamp.time || !is_lease || (stamp.ttl > 0 && is_deletion) {
+        if !self.is_well_formed(&record) {
             self.counts.malformed += 1;
             return Verdict::Refused;
         }
         let clock = clock(cx);
         let latest = self.latest(clock);
-        let date = stamp.expiry().filter(|_| record.is_expired()).unwrap_or(stamp.time);
-        if date > latest || stamp.term > highest_term(latest, self.config.leasing) {
+        if record.latest() > latest
+            || record.base().is_some_and(|base| base.is_early(latest))
+            || record.stamp.term > highest_term(latest, self.config.leasing)
+        {
             return self.refuse_ahead(cx, record.source);
         }
-        // What others wrote in the future, every record can replace. Its own writes, this node makes again.
-        let is_own = |held: &Record| self.id.is_some() && held.stamp.owner.node_id() == self.id;
-        let held = self.table.get(key);
-        let held = held.as_ref().filter(|held| !self.is_misdated(cx, held) || is_own(held));
+        let mut held = self.table.get(key).and_then(|held| self.credible(cx, held));
         if held.is_some() && self.is_ahead(&record, clock) {
             return Verdict::Lost;
         }
-        match held.map(|held| merge_rule::rank(&record, held)) {
-            Some(std::cmp::Ordering::Less) => return Verdict::Lost,
-            Some(std::cmp::Ordering::Equal) => return Verdict::Known,
-            _ => {}
+        // A delta that was made after a value had expired must not restart its time, whichever clock is behind.
+        if let Some(held) = held.as_mut().filter(|_| record.history.is_some())
+            && record.origin().ttl == 0
+        {
+            held.expire_at(key, record.origin().time);
+        }
+        let mut expired = None;
+        if let Some(held) = held.as_ref().filter(|it| it.history.is_some() && it.origin().ttl == 0)
+        {
+            expired.insert(record.clone()).expire_at(key, held.origin().time.min(clock));
+        }
+        let Some(mut joined) = join(key, held.as_ref(), expired.as_ref().unwrap_or(&record)) else {
+            let is_known = held.is_some_and(|held| {
+                order(&record, &held).is_eq() || held.stamps().rev().any(|it| *it == record.stamp)
+            });
+            return if is_known { Verdict::Known } else { Verdict::Lost };
+        };
+        if !joined.added.is_empty() && held.and_then(|it| it.value).as_ref() != self.table.live(key)
+        {
+            joined.added.clear();
         }
         let local = cx.mesh().local();
         if self.signs
             && !is_proven
-            && !record.is_expired()
             && !is_signed(key, &record, local.protocol_text(), &local.config().limits)
         {
             self.counts.unsigned += 1;
             return Verdict::Forged;
         }
-        self.take(cx, key, record)
+        self.take(cx, key, joined)
+    }
+
+    fn is_well_formed(&self, record: &Record) -> bool {
+        let is_sound = |it: &Stamp| it.start <= it.time && (it.lease > 0) == self.config.leasing;
+        let deletion = record.base().filter(|it| it.value.is_none() && !it.is_expired());
+        record.stamps().all(is_sound)
+            && deletion.is_none_or(|it| it.stamp.ttl == 0 && it.stamp.lease != RELEASED)
+    }
+
+    fn is_own(&self, stamp: &Stamp) -> bool {
+        self.id.is_some() && stamp.owner.node_id() == self.id
     }
 
     /// Counts and reports a write that is dated too far in the future.
@@ -229,26 +231,31 @@ impl Store {
     }
 
     /// Holds a write of another node, if it is within the limits.
-    pub(crate) fn take(&mut self, cx: &mut Cx<'_>, key: &[u8], record: Record) -> Verdict {
-        if self.would_forget(key, &record) {
+    pub(crate) fn take(&mut self, cx: &mut Cx<'_>, key: &[u8], joined: Joined) -> Verdict {
+        let record = &joined.record;
+        if self.would_forget(key, record) {
             return Verdict::Known;
         }
-        if let Some(limit) = self.exceeded_limit(cx, key, &record) {
+        if let Some(limit) = self.exceeded_limit(cx, key, record) {
             self.report(cx, limit, record.source);
             self.counts.no_room += 1;
             return Verdict::Refused;
         }
-        self.plan_repetition(cx, key, &record);
-        self.put(cx, key, record);
+        let conflict = self.conflict(key, &joined);
+        self.put(cx, key, joined);
+        conflict.into_iter().for_each(|event| cx.emit(event));
         Verdict::Taken
     }
 
-    /// A peer that knows later writes of this node than its file shows that the file is an old copy.
-    pub(crate) fn on_horizon(&mut self, cx: &mut Cx<'_>, theirs: &Horizon) {
-        let unknown = self.dates.restored + 1..self.dates.first_own.unwrap_or(u64::MAX);
-        if self.dates.restored > 0 && theirs.has_replaced(&self.me(cx), unknown) {
-            self.dates.outdated = self.dates.restored;
+    /// The event for a write of this node that is about to lose.
+    fn conflict(&self, key: &[u8], joined: &Joined) -> Option<SyncEvent> {
+        let held = self.table.get(key).filter(|_| self.keeps_histories)?;
+        let Conflict { winner, is_certain } = conflict::find(self.id?, &held, joined)?;
+        let (key, winner) = (to_bytes(key), winner.owner.clone());
+        if is_certain {
+            tracing::info!(?key, %winner, "a write of this node has lost a conflict");
         }
+        Some(SyncEvent::Conflict { key, lost: held.value, winner, is_certain })
     }
 
     /// A peer has announced its limits.
@@ -267,90 +274,18 @@ impl Store {
         cx.mesh().report_limit(now, limit, peer);
     }
 
-    /// The limit that a write of another node exceeds, if any.
-    fn exceeded_limit(
-        &self,
-        cx: &mut Cx<'_>,
-        key: &[u8],
-        record: &Record,
-    ) -> Option<DifferenceCause> {
-        let config = &self.config;
-        if key.len() > config.max_key {
-            return Some(DifferenceCause::KeyTooLong);
-        }
-        if record.value.as_ref().map_or(0, RawValue::len) > self.largest_value(cx, key) {
-            return Some(DifferenceCause::ValueTooLarge);
-        }
-        record.value.as_ref()?;
-        // Two nodes with equal limits can each fill the dictionary before they learn of each other's writes.
-        let factor = if self.peer_limits.get(&record.source) == Some(&true) { 2 } else { 1 };
-        let held = self.table.live(key).map(|value| key.len() + value.len());
-        let growth = record.size(key).saturating_sub(held.unwrap_or(0));
-        if held.is_none() && self.table.len() >= config.max_keys.saturating_mul(factor) {
-            return Some(DifferenceCause::TooManyKeys);
-        }
-        let is_full = self.table.live_bytes() + growth > config.max_bytes.saturating_mul(factor);
-        (growth > 0 && is_full).then_some(DifferenceCause::Full)
-    }
-
-    /// Bytes that a value of this key may have, so that it fits into every message that contains it.
-    pub(crate) fn largest_value(&self, cx: &mut Cx<'_>, key: &[u8]) -> usize {
-        let limits = limits(cx);
-        let message = limits.frame.min(limits.decompressed) as usize;
-        self.config.max_value.min(message.saturating_sub(key.len() + AROUND_VALUE))
-    }
-
-    /// Whether there is room for so many more keys, and so many more bytes of keys and values.
-    pub(crate) fn check_room(&self, keys: usize, bytes: usize) -> Result<(), WriteError> {
-        if keys > 0 && self.table.len() + keys > self.config.max_keys {
-            return Err(WriteError::TooManyKeys { limit: self.config.max_keys });
-        }
-        let (length, limit) = (self.table.live_bytes() + bytes, self.config.max_bytes);
-        if bytes > 0 && length > limit {
-            return Err(WriteError::Full { length, limit });
-        }
-        Ok(())
-    }
-
-    /// As [`check_room`](Self::check_room), for a write of this node. With a store, what records take besides keys and
-    /// values counts too, so that the limit bounds the file. It does not count for writes of peers: replicas would
-    /// differ if nodes with and without a store accepted different ones.
-    pub(crate) fn check_own_room(&self, keys: usize, bytes: usize) -> Result<(), WriteError> {
-        let each = if self.signs { AROUND_SIGNED_RECORD } else { AROUND_RECORD };
-        let allowance = (self.config.max_bytes / 32).max(MIN_ALLOWANCE);
-        let around = ((self.table.len() + keys) * each).saturating_sub(allowance);
-        let counts = self.journal.is_kept() && bytes > 0;
-        self.check_room(keys, if counts { bytes + around } else { bytes })
-    }
-
-    /// Whether this node would refuse a new key of the average size.
-    pub(crate) fn is_full(&self) -> bool {
-        self.check_own_room(1, self.table.live_bytes().div_ceil(self.table.len().max(1))).is_err()
-    }
-
-    /// Plans to make the write of this node again that `new` replaces, if it [should count](merge_rule::is_repeated).
-    fn plan_repetition(&mut self, cx: &mut Cx<'_>, key: &[u8], new: &Record) {
-        // Repeated writes have no such date, and are not repeated again.
-        let Some(held) = self.table.get(key).filter(|held| held.chosen > self.dates.outdated)
-        else {
-            return;
-        };
-        let is_own = self.id.is_some() && held.stamp.owner.node_id() == self.id;
-        // A wrong date does not show which write was the later one.
-        if is_own && merge_rule::is_repeated(key, &held, new) && !self.doubts_date(cx, &held) {
-            let (key, over) = (self.table.own_key(key), new.stamp.clone());
-            self.repetitions.push(Repetition { key, record: held, over });
-        }
-    }
-
     /// Holds a record, and tells the application what that changes.
-    pub(crate) fn put(&mut self, cx: &mut Cx<'_>, key: &[u8], mut record: Record) {
-        let expiry = record.stamp.expiry();
-        if expiry.is_some_and(|it| it <= clock(cx)) {
-            record.expire(key);
+    pub(crate) fn put(&mut self, cx: &mut Cx<'_>, key: &[u8], new: impl Into<Joined>) {
+        let mut new = new.into();
+        let expiry = new.record.stamp.expiry();
+        new.record.expire_at(key, clock(cx));
+        if new.record.is_expired() {
+            new.added.clear();
         }
         let held = self.table.get(key);
         let held = held.as_ref();
+        self.on_replacing(key, held, &new);
+        let Joined { record, added } = new;
         let had_value = held.is_some_and(|held| held.live().is_some());
         let is_same_value = held.is_some_and(|held| had_value && held.value == record.value);
         let is_same_write = held.is_some_and(|held| {
@@ -381,14 +316,12 @@ impl Store {
         if let Some(event) = event.filter(|_| !is_deferred) {
             cx.emit(event);
         }
-        self.on_replacing(&key, held, &record);
         if let Some(changed) = &mut self.changed {
             changed.push(position(&key));
         }
-        let is_own = self.id == record.stamp.owner.node_id();
-        self.dates.note(record.stamp.time, is_own);
-        self.dates.first_own =
-            self.dates.first_own.or((record.chosen > 0).then_some(record.chosen));
+        self.dates.note(record.latest(), self.is_own(&record.stamp));
+        let is_logged =
+            !self.table.has_deferred() && self.journal.try_log(&key, added, record.history_size());
         if record.is_merged {
             self.merged.insert(key.clone(), 0);
         }
@@ -397,7 +330,7 @@ impl Store {
         if is_deferred {
             self.table.report_later(&key);
         }
-        if !self.journal.try_note(&key) {
+        if !is_logged && !self.journal.try_note(&key) {
             self.table.defer(&key);
         }
         // A value also takes the room of expired records that wait.
@@ -441,33 +374,35 @@ impl Store {
     }
 
     /// The stamp of a write to a key, so that it wins over what is held here, and over all that it has replaced.
-    pub(crate) fn stamp(&self, cx: &mut Cx<'_>, key: &[u8], write: &Write<'_>) -> Stamp {
-        match self.table.get(key) {
+    pub(crate) fn stamp(
+        &self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        write: &Write<'_>,
+        is_delta: bool,
+    ) -> Stamp {
+        let replaced = match self.table.get(key) {
             Some(held) if !self.is_misdated(cx, &held) => {
-                write.over(&held.stamp, held.is_free(write.time))
+                return write.over(&held.stamp, held.history.is_some() == is_delta);
             }
-            held => self.fresh_stamp(held.as_ref(), write, clock(cx)),
-        }
+            // A record from the future has replaced others, which this node does not know any more.
+            Some(held) => held.stamp.term,
+            None => self.forgotten,
+        };
+        let (stamp, highest) = (write.first(), ceiling(clock(cx), self.config.leasing));
+        Stamp { term: stamp.term.max(replaced.min(highest) + 1), ..stamp }
     }
 
-    /// The stamp of a write to a key that has no record, or a misdated one.
-    pub(crate) fn fresh_stamp(
+    /// A delta with such a stamp.
+    pub(crate) fn patch(
         &self,
-        held: Option<&Record>,
+        cx: &mut Cx<'_>,
+        key: &[u8],
         write: &Write<'_>,
-        clock: u64,
-    ) -> Stamp {
-        let mut stamp = write.first();
-        // A record from the future has replaced others, which this node does not know any more. Or the key was
-        // deleted, and the deletion is forgotten.
-        let replaced = held.map_or(self.forgotten, |held| held.stamp.term);
-        if replaced > 0 {
-            let next_period = first_term(clock, write.lease > 0).saturating_add(TERMS);
-            // Of several such writes in one period, the last one wins.
-            let highest = next_period + clock % u64::from(LEASE);
-            stamp.term = stamp.term.max(replaced.saturating_add(1).min(highest));
-        }
-        stamp
+        changes: [RawValue; 2],
+    ) -> Patch {
+        let follows = self.table.get(key).map(|held| held.base().map_or(0, |it| it.stamp.term));
+        Patch::new(key, self.stamp(cx, key, write, true), follows, changes)
     }
 
     /// Whether a node may replace a record at this time, in seconds. py2p and js2p let the smaller owner take a key
@@ -491,6 +426,11 @@ impl Store {
             let signature = message.and_then(|message| cx.mesh().signature_for(&message));
             record.signature = signature.map(Box::new);
         }
+    }
+
+    pub(crate) fn sign_patch(&self, cx: &mut Cx<'_>, key: &[u8], patch: Patch) -> Patch {
+        let message = self.signs.then(|| patch_message(key, &patch, &limits(cx))).flatten();
+        patch.signed(message.and_then(|message| cx.mesh().signature_for(&message)))
     }
 
     /// The sender of a broadcast, as the owner of what it writes.

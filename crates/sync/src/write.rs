@@ -1,38 +1,37 @@
 //! Writes of this node.
 
+pub(crate) mod delta;
+mod redate;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::{Signature, Time};
-use rs2p_mesh::SendError;
-use rs2p_wire::{MessageWriter, RawValue, SubFlag, Value};
+use rs2p_wire::{MessageWriter, RawValue, Value};
 
 use crate::context::{Cx, check_peers_read, clock, is_revoked, limits};
-use crate::delta::{self, base_of, merge};
 use crate::error::WriteError;
 use crate::fit;
-use crate::key::{position, to_bytes};
+use crate::key::position;
 use crate::legacy::{Hazards, Legacy, WriteKind};
-use crate::messages::{size_of_records, write_records, write_store, write_trailer};
+use crate::messages::{size_of_records, write_records, write_store};
 use crate::options::{Expiry, WriteOptions};
 use crate::owner::Owner;
 use crate::placeholder;
-use crate::record::{Record, content};
+use crate::record::Record;
 use crate::source::Source;
-use crate::stamp::{BEFORE_REDATED, LONGEST_LEASE, NO_BASE, RELEASED, Stamp, Write};
-use crate::store::{Repetition, Store};
+use crate::stamp::{LONGEST_LEASE, Write};
+use crate::store::Store;
 
 /// What a write does to a key.
 #[derive(Clone, Debug)]
-pub(crate) enum Edit<'a> {
+pub(crate) enum Edit {
     Set(RawValue),
     Delete,
-    /// Merges entries into a map.
-    Merge(&'a [(Value, Value)]),
 }
 
-impl Edit<'_> {
+impl Edit {
     /// The value that it sets.
     pub(crate) fn value(&self) -> Option<&RawValue> {
         if let Self::Set(value) = self { Some(value) } else { None }
@@ -81,11 +80,7 @@ impl Writer<'_> {
             return Ok(());
         }
         let listed: Vec<_> = records.iter().map(|(key, record)| (&key[..], record)).collect();
-        let (packets, room) = size_of_records(&listed);
-        let (now, time) = (cx.now(), clock(cx));
-        let mut writer = cx.mesh().begin_broadcast(time, packets, room);
-        write_records(&mut writer, &listed);
-        cx.mesh().finish_broadcast(now, writer, |_, _| true)?;
+        send_records(cx, &listed)?;
         for (key, record) in records {
             self.store.counts.written += 1;
             let before = self.legacy.before_change(self.store, &key);
@@ -100,23 +95,13 @@ impl Writer<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
-        edit: &Edit<'_>,
+        edit: &Edit,
         options: &WriteOptions,
     ) -> Result<(), WriteError> {
         cx.mesh().check_id()?;
         check_peers_read(cx)?;
-        if let Edit::Merge(delta) = edit
-            && self.store.table.live(key).is_some_and(placeholder::is)
-        {
-            // Other nodes would merge the delta into the placeholder.
-            let map = delta::encode(merge(Vec::new(), delta), &limits(cx))?;
-            return self.write(cx, key, &Edit::Set(map), options);
-        }
         let mut record = self.prepare(cx, key, edit, options)?;
-        match edit {
-            Edit::Merge(delta) => self.send_delta(cx, key, delta, &mut record)?,
-            _ => self.send_store(cx, key, &mut record)?,
-        }
+        self.send_store(cx, key, &mut record)?;
         self.store.counts.written += 1;
         self.store.put(cx, key, record);
         Ok(())
@@ -127,13 +112,10 @@ impl Writer<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
-        edit: &Edit<'_>,
+        edit: &Edit,
         options: &WriteOptions,
     ) -> Result<Record, WriteError> {
-        let limit = self.store.config.max_key;
-        if key.len() > limit {
-            return Err(WriteError::KeyTooLong { length: key.len(), limit });
-        }
+        self.check_key(key)?;
         let held = self.store.table.get(key);
         let time = self.check_lease(cx, key, held.as_ref(), options.force)?;
         let live = held.as_ref().filter(|held| held.live().is_some());
@@ -141,20 +123,10 @@ impl Writer<'_> {
             Edit::Set(value) => Some(value.clone()),
             Edit::Delete if live.is_some() => None,
             Edit::Delete => return Err(no_such_key(key)),
-            Edit::Merge(delta) => {
-                let map = delta::entries(live.and_then(Record::live));
-                let map = map.ok_or_else(|| WriteError::NotAMap { key: to_bytes(key) })?;
-                Some(delta::encode(merge(map, delta), &limits(cx))?)
-            }
         };
         self.check_size(cx, key, value.as_ref())?;
-        let is_delta = matches!(edit, Edit::Merge(_));
-        let ttl = match options.expiry {
-            _ if value.is_none() => 0,
-            Some(expiry) => ttl_of(cx, expiry, time, live),
-            // A delta changes a part of a value, which still expires.
-            None => restarted(cx, live.filter(|_| is_delta).map_or(0, |held| held.stamp.ttl)),
-        };
+        let expiry = options.expiry.filter(|_| value.is_some());
+        let ttl = expiry.map_or(0, |expiry| ttl_of(cx, expiry, time, live));
         let (me, clock) = (self.store.me(cx), clock(cx));
         let write =
             Write { owner: &me, time, lease: self.lease_of(key, options.lease, clock), ttl };
@@ -162,24 +134,17 @@ impl Writer<'_> {
         let is_of_lock =
             value.as_ref().or(live.and_then(Record::live)).is_some_and(placeholder::is);
         let known = held.as_ref().filter(|held| !self.store.is_misdated(cx, held));
-        let mut stamp = match known {
+        let stamp = match known {
             Some(known) if is_of_lock => write.just_over(&known.stamp, value.is_none()),
             None if is_of_lock && held.is_none() => write.lowest(self.store.forgotten),
-            _ if !is_delta => self.store.stamp(cx, key, &write),
-            Some(known) => {
-                write.delta_over(&known.stamp, known.is_free(time), base_of(Some(known)))
-            }
-            None => self.store.stamp(cx, key, &write).with_base(base_of(held.as_ref())),
+            _ => self.store.stamp(cx, key, &write, false),
         };
-        // Before a crash, this node may have redated the same value, and then with an earlier start.
-        let may_be_redated = |it: &Record| self.store.may_be_redated(it, clock);
-        if let Some(known) =
-            known.filter(|it| may_be_redated(it) && it.stamp.base().is_none() && !is_of_lock)
-        {
-            stamp.term = stamp.term.max(known.stamp.term.saturating_add(1));
-        }
-        let chosen = if is_of_lock && value.is_none() { 0 } else { stamp.time };
-        Ok(Record { chosen, ..Record::new(value, stamp, Source::OWN) })
+        Ok(Record::new(value, stamp, Source::OWN))
+    }
+
+    fn check_key(&self, key: &[u8]) -> Result<(), WriteError> {
+        let (length, limit) = (key.len(), self.store.config.max_key);
+        if length > limit { Err(WriteError::KeyTooLong { length, limit }) } else { Ok(()) }
     }
 
     /// The time of a write over `held`, in seconds, unless another node has the lease.
@@ -216,24 +181,6 @@ impl Writer<'_> {
         if config.leasing { seconds(lease).min(LONGEST_LEASE) } else { 0 }
     }
 
-    /// The stamp of a write that keeps the value of `held`, and its rank among other values.
-    pub(crate) fn same_rank(&self, cx: &mut Cx<'_>, held: &Record, write: &Write<'_>) -> Stamp {
-        let mut stamp = if self.store.is_misdated(cx, held) {
-            self.redated(held, write, clock(cx))
-        } else {
-            write.renewal(&held.stamp)
-        };
-        // An earlier run that has redated the same value gave it an earlier start. The writes after it have higher terms.
-        if held.stamp.owner == *write.owner && self.store.was_ahead_in_file(held, clock(cx)) {
-            stamp.start = stamp.start.min(BEFORE_REDATED);
-        }
-        stamp
-    }
-
-    fn redated(&self, held: &Record, write: &Write<'_>, clock: u64) -> Stamp {
-        write.redated(&held.stamp, self.store.fresh_stamp(Some(held), write, clock).term)
-    }
-
     /// Sends a record to all nodes, under the signature that it then has.
     pub(crate) fn send_store(
         &mut self,
@@ -249,27 +196,8 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn send_delta(
-        &mut self,
-        cx: &mut Cx<'_>,
-        key: &[u8],
-        delta: &[(Value, Value)],
-        record: &mut Record,
-    ) -> Result<(), WriteError> {
-        self.store.sign(cx, key, record);
-        let limits = limits(cx);
-        let mut writer = cx.mesh().begin_broadcast(record.stamp.time, 3, record.size(key) + 64);
-        writer.unsigned(SubFlag::Delta.into());
-        writer.binary(key);
-        writer.any(&Value::Map(delta.to_vec()), &limits).map_err(SendError::Message)?;
-        let content = record.value.as_ref().map_or(0, content);
-        write_trailer(&mut writer, &record.stamp, content, record.signature.as_deref());
-        self.send_write(cx, key, WriteKind::Delta, record, writer)?;
-        Ok(())
-    }
-
     /// Broadcasts the write of a key to all peers that can read it. Returns the signature of the message.
-    fn send_write(
+    pub(crate) fn send_write(
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
@@ -292,8 +220,7 @@ impl Writer<'_> {
         Ok(signature.map(|(_, signature)| Signature::from_bytes(signature)))
     }
 
-    /// The time of a write, in seconds: not before that of the write it replaces, so that legacy peers accept it,
-    /// and the author of that one does not repeat it.
+    /// The time of a write, in seconds: not before that of the write it replaces, so that legacy peers accept it.
     fn time_of_write(&self, held: Option<&Record>, me: &Owner, clock: u64) -> u64 {
         let Some(held) = held.map(|held| &held.stamp) else { return clock };
         let time = clock.max(held.time);
@@ -320,74 +247,19 @@ impl Writer<'_> {
         let growth = size.saturating_sub(held.as_ref().map_or(0, |held| held.size(key)));
         self.store.check_own_room(usize::from(held.is_none()), growth)
     }
+}
 
-    /// Makes writes again that lost against older ones, or were dated in the future. They do not wait for peers to
-    /// read, because a restart would forget them. Peers fetch those that were not sent.
-    pub(crate) fn repeat_writes(&mut self, cx: &mut Cx<'_>) {
-        while let Some(Repetition { key, record, over }) = self.store.repetitions.pop() {
-            let Some(held) = self.store.table.get(&key).filter(|held| held.stamp == over) else {
-                continue;
-            };
-            let mut record = if self.store.is_ahead(&held, clock(cx)) {
-                let (me, clock, Stamp { lease, ttl, .. }) =
-                    (self.store.me(cx), clock(cx), record.stamp);
-                let ttl = if record.value.is_some() { ttl } else { 0 };
-                let write = Write { owner: &me, time: clock, lease, ttl };
-                if self.store.was_ahead_in_file(&held, clock) {
-                    self.store.dates.redated = clock;
-                }
-                Record::new(record.value, self.redated(&held, &write, clock), Source::OWN)
-            } else {
-                self.repeated(cx, &key, record, &held)
-            };
-            if check_peers_read(cx).is_err() {
-                self.store.sign(cx, &key, &mut record);
-            } else if self.send_store(cx, &key, &mut record).is_err() {
-                // A node whose id is taken makes no writes. The value stays as it was received.
-                continue;
-            }
-            self.store.put(cx, &key, record);
-        }
-    }
-
-    /// A write that has `lost` against `held`, as a record that wins over that one and no later write.
-    fn repeated(&mut self, cx: &mut Cx<'_>, key: &[u8], lost: Record, held: &Record) -> Record {
-        let (me, clock) = (self.store.me(cx), clock(cx));
-        let time = self.time_of_write(Some(held), &me, clock);
-        let left_of = |stamp: &Stamp| stamp.expiry().map(|expiry| expiry.saturating_sub(time));
-        let mut left = left_of(&lost.stamp);
-        let mut value = lost.value.filter(|_| left != Some(0));
-        let mut base = lost.stamp.base().filter(|_| value.is_some());
-        // Only a delta adds to the map that it lost against. A whole value replaces it.
-        if base.is_some()
-            && held.live().is_some()
-            && lost.stamp.is_sibling(&held.stamp)
-            && let Some((own, others)) =
-                delta::entries(value.as_ref()).zip(delta::entries(held.live()))
-            && let Ok(united) = delta::encode(merge(others, &own), &limits(cx))
-            && united.len() <= self.store.largest_value(cx, key)
-        {
-            value = Some(united);
-            left = left.or(left_of(&held.stamp));
-            base = base.map(|base| if base == NO_BASE { base_of(Some(held)) } else { base });
-        }
-        let (lease, ttl) = match (&value, lost.stamp.lease) {
-            (None, RELEASED) => (1, 0),
-            (None, lease) => (lease, 0),
-            (Some(_), lease) => (lease, left.map_or(0, |left| seconds(Duration::from_secs(left)))),
-        };
-        let mut stamp =
-            Write { owner: &me, time, lease, ttl }.over(&held.stamp, held.is_free(time));
-        stamp.term = stamp.term.min(held.stamp.term.saturating_add(1));
-        if let Some(base) = base {
-            stamp = stamp.with_base(base);
-        }
-        Record::new(value, stamp, Source::OWN)
-    }
+/// Broadcasts records in one message, which legacy peers do not read.
+fn send_records(cx: &mut Cx<'_>, records: &[(&[u8], &Record)]) -> Result<(), WriteError> {
+    let (now, time, (packets, room)) = (cx.now(), clock(cx), size_of_records(records));
+    let mut writer = cx.mesh().begin_broadcast(time, packets, room);
+    write_records(&mut writer, records);
+    cx.mesh().finish_broadcast(now, writer, |_, _| true)?;
+    Ok(())
 }
 
 /// Setting a value, or deleting the key if it is `nil`.
-pub(crate) fn edit_to(cx: &mut Cx<'_>, value: &Value) -> Result<Edit<'static>, WriteError> {
+pub(crate) fn edit_to(cx: &mut Cx<'_>, value: &Value) -> Result<Edit, WriteError> {
     Ok(if value.is_nil() { Edit::Delete } else { Edit::Set(fit::encode(value, &limits(cx))?) })
 }
 
@@ -401,7 +273,6 @@ pub(crate) fn ttl_of(cx: &Cx<'_>, expiry: Expiry, time: u64, live: Option<&Recor
     match (expiry, live) {
         (Expiry::After(ttl), _) => ttl_from_now(cx, ttl),
         (Expiry::At(end), _) => seconds(Duration::from_secs(end.saturating_sub(time))),
-        #[cfg(all(feature = "plain", feature = "serde"))]
         (Expiry::Restarted, live) => restarted(cx, live.map_or(0, |held| held.stamp.ttl)),
     }
 }

@@ -20,6 +20,8 @@ const REPAIRED: &str = "it expects a broadcast to be lost or late that a node no
 const COUNTED: &str = "it expects a loss to go unreported, or to be counted too low";
 const FLOOD: &str = "it depends on the flood's notices or paths, which no application sees";
 const NUMBER: &str = "it counts the bytes behind a broadcast's payload, which now has a number";
+const TERMS: &str =
+    "it has terms that tick once an hour, with which an earlier write beat a later one";
 
 /// A test program, a part of the names of tests, and the reason.
 const TESTS: &[(&str, &str, &str)] = &[
@@ -34,6 +36,13 @@ const TESTS: &[(&str, &str, &str)] = &[
     ("rs2p-mesh/mesh", "lists_of_missed_broadcasts_count", FLOOD),
     ("rs2p-mesh/mesh", "two_equal_broadcasts_within_a_second", NUMBER),
     ("rs2p-mesh/mesh", "the_size_of_a_broadcast_includes", NUMBER),
+    ("rs2p-sync/sync", "page::every_message", TERMS),
+    ("rs2p-sync/sync", "each_write_carries_its_term", TERMS),
+    ("rs2p-sync/sync", "a_later_write_counts_if_the_earlier", TERMS),
+    ("rs2p-sync/sync", "a_renewal_does_not_bring_back_what", TERMS),
+    ("rs2p-sync/sync", "a_date_in_the_future_gets_no_delta", TERMS),
+    ("rs2p-sync/sync", "an_author_whose_copy_has_expired", TERMS),
+    ("rs2p-sync/sync", "a_deleted_value_does_not_replace_that", TERMS),
     ("rs2p-scenarios/scenarios", "byzantine::", SEEDS),
     ("rs2p-scenarios/scenarios", "chaos::", SEEDS),
     ("rs2p-scenarios/scenarios", "scenarios::", SEEDS),

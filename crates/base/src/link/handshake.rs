@@ -38,13 +38,23 @@ impl Capability {
     #[doc(hidden)]
     pub const TREE: Self = Self(0xb4);
 
+    /// The node's dictionary keeps the histories of maps.
+    #[doc(hidden)]
+    pub const HISTORIES: Self = Self(0xb5);
+
     /// The [kind](crate::KeyKind) of the node's key.
     pub(crate) const SIGNING_KEY: Self = Self(0xb0);
     pub(crate) const TRUSTING_KEY: Self = Self(0xb1);
 
-    /// Links and the mesh act on these. They are out of the reach of [`new`](Self::new), whose numbers programs may use.
-    const RESERVED: [Self; 5] =
-        [Self::SIGNING_KEY, Self::TRUSTING_KEY, Self::NO_DIGEST, Self::NOTICES, Self::TREE];
+    /// Links and our layers act on these. They are out of the reach of [`new`](Self::new), whose numbers programs may use.
+    const RESERVED: [Self; 6] = [
+        Self::SIGNING_KEY,
+        Self::TRUSTING_KEY,
+        Self::NO_DIGEST,
+        Self::NOTICES,
+        Self::TREE,
+        Self::HISTORIES,
+    ];
 
     /// Codes of capabilities: above everything that the protocol reserves, and a single byte.
     const CODES: Range<u64> = 0x40..0x80;

@@ -124,7 +124,7 @@ impl Behaviour<SyncNode> for Fill {
             self.count += 1;
             let key = format!("byzantine {}", self.count);
             let text = "x".repeat(context.rng.random_range(100..10_000));
-            let numbers = [(now / 3_600) << 20, now, now, 0, 3_600];
+            let numbers = [((now / 3_600) << 20) + now % 3_600 * 256, now, now, 0, 3_600];
             let owner = own_name(context);
             let message = record(context, owner, (key.as_bytes(), text.into()), numbers)?;
             Some((context.link()?, message))

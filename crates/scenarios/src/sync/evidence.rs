@@ -57,6 +57,15 @@ pub(super) fn suspect(
     Some(holders.first().copied().into_iter().chain(authors).fold(evidence, Evidence::node))
 }
 
+/// Why the model rejects the value of a key, and the last writes of that key.
+pub(super) fn unexpected(truth: &Truth, (key, reason): (Key, String)) -> Option<Evidence> {
+    let writes = truth.of_key(key).rchunks(20).next()?;
+    let last = truth.write(*writes.last()?).at;
+    let evidence = Evidence::new(last..last + AFTER).fact(format!("under key {key}, {reason}"));
+    let facts = writes.iter().map(|id| format!("{id} is {}", described(truth, Some(*id))));
+    Some(facts.fold(evidence, Evidence::fact))
+}
+
 /// The write that took longest to reach a node.
 pub(super) fn late(
     node: NodeIndex,

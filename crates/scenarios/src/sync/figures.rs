@@ -11,6 +11,7 @@ figures! {
     "keys", Result, "keys", "Keys with a value";
     "resurrected", Result, "keys", "Deleted keys that returned";
     "reverted", Result, "keys", "Keys that returned to a replaced value";
+    "unexpected", Result, "keys", "Keys whose value breaks the rules for conflicts";
     "lost", Result, "keys", "Keys missing on some replica";
     "lost_everywhere", Result, "keys", "Keys missing on all replicas";
     "conflicts", Result, "writes", "Writes replaced by a concurrent write";

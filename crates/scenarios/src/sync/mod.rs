@@ -2,10 +2,12 @@
 
 mod byzantine;
 mod evidence;
+mod expected;
 mod figures;
 mod foreign;
 mod leases;
 mod locks;
+mod model;
 mod persistence;
 mod phase;
 mod progress;
@@ -34,6 +36,7 @@ use crate::harness::findings::Findings;
 use crate::harness::locks::{EXCLUSIVE, Locks, PREFIX};
 use crate::harness::storage::Saved;
 use crate::harness::traffic::{ENDLESS, Traffic};
+use expected::Expected;
 use leases::Leases;
 use persistence::{Disks, SAVED};
 use phase::Phase;
@@ -68,6 +71,7 @@ pub struct SyncLayer {
     /// A renewal that has raised the term of its value.
     raised: Option<Broken>,
     truth: Truth,
+    expected: Expected,
     replicas: Replicas,
     leases: Leases,
     locks: Locks,
@@ -127,7 +131,7 @@ impl SyncLayer {
 
     /// What a node holds of a key, as it says now.
     fn look_up(&mut self, world: &World<SyncNode>, node: NodeIndex, key: Key) -> Verdict {
-        let before = self.replicas.held(node, key);
+        let mut before = self.replicas.held(node, key);
         if let Some(sync) = world.machine(node) {
             self.disks.note(node, key, sync);
         }
@@ -153,6 +157,10 @@ impl SyncLayer {
         };
         let id = id.map_or_else(|| self.identify_foreign(world, node, key, &record), Ok)?;
         self.truth.note_expiry(id, record.expiry);
+        if record.is_expired && before.last.is_some_and(|it| self.truth.write(it).is_patch) {
+            self.truth.expire_patches(node, key, id);
+            before.last = Some(id);
+        }
         if let Some(expiry) = record.expiry.filter(|_| record.is_expired && before.last == Some(id))
         {
             self.progress.on_expired(world, node, key, expiry)?;
@@ -267,6 +275,7 @@ impl Trial for SyncLayer {
             broken: None,
             raised: None,
             truth: Truth::default(),
+            expected: Expected::default(),
             replicas: Replicas::default(),
             leases: Leases::default(),
             locks: Locks::default(),
@@ -374,6 +383,7 @@ impl Trial for SyncLayer {
         // Nobody is told of deletions of what they did not hold.
         let over = record.as_ref().and_then(|record| self.truth.identify(key, record));
         let term = record.filter(|_| plan.operation == Operation::Renew).map(|record| record.term);
+        let seen = expected::numbers(world, node, key).into_values().chain(over).collect();
         let over = over.or(self.replicas.held(node, key).last);
         match plan.carry_out(world, self.truth.next(), self.config.lease) {
             Some(Ok(())) if plan.operation == Operation::Release => {}
@@ -382,6 +392,7 @@ impl Trial for SyncLayer {
                 let record = world.machine(node).and_then(|sync| sync.record(Truth::name(key)));
                 if let Some(record) = record.as_deref().and_then(Record::read) {
                     let id = self.truth.note(key, world.sim.elapsed(), node, &record, over);
+                    self.expected.note(world, plan, id, seen);
                     self.progress.on_written(key, id);
                     if term.is_some_and(|term| record.term > term) && self.byzantine.is_empty() {
                         let seen = format!("it has renewed key {key} in a higher term");
@@ -447,6 +458,7 @@ impl Trial for SyncLayer {
         }
         self.traffic.check(world).map_err(|broken| (ENDLESS, broken))?;
         self.truth.now = world.sim.now().as_secs();
+        self.expected.read_clocks(world);
         self.progress.check(world, (&self.truth, &self.replicas), &self.locks)?;
         let are_alike = verdict::share_alike(world, &self.replicas) >= 1.0;
         self.phase.look(world.sim.elapsed(), are_alike);
@@ -485,7 +497,8 @@ impl Trial for SyncLayer {
         let (bytes, repaired) = (world.sim.counts().bytes, repaired(world));
         let (bytes_before, repaired_before) = self.before;
         let repaired = repaired.saturating_sub(repaired_before);
-        let figures = self.phase.figures(&verdict, Some(bytes - bytes_before), Some(repaired));
+        let mut figures = self.phase.figures(&verdict, Some(bytes - bytes_before), Some(repaired));
+        figures.insert("unexpected", self.expected.judge(world, &nodes, &self.truth).len() as f64);
         self.suspects = verdict.first;
         figures
     }
@@ -498,6 +511,9 @@ impl Trial for SyncLayer {
                 evidence::disagreement(&nodes, truth, replicas)
             }
             "p50_ms" | "p99_ms" | "max_ms" => self.findings.get("times"),
+            "unexpected" => {
+                evidence::unexpected(truth, self.expected.judge(world, &nodes, truth).pop()?)
+            }
             "conflict_s" => {
                 evidence::suspect(&nodes, truth, replicas, self.suspects.get("conflicts")?)
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rs2p_base::{NodeId, Time};
 use rs2p_simnet::{Broken, Disk, NodeIndex};
-use rs2p_sync::{Replica, SyncNode};
+use rs2p_sync::{Replica, SyncConfig, SyncNode};
 
 use super::leases::Leases;
 use super::replicas::{Held, Replicas};
@@ -30,8 +30,11 @@ struct OfNode {
 impl Disks {
     /// What is on the disk of a key: a write, if it is known, and whether that is a value.
     fn held(truth: &mut Truth, saved: &Saved) -> BTreeMap<Key, Held> {
-        let records = saved.records.iter().filter_map(|(name, record)| {
-            let (key, record) = Truth::key(name).zip(Record::read(record))?;
+        // A large map has several rows. The start of the node reports those that cannot be read.
+        let mut reader = Replica::new(SyncConfig::default());
+        let _ = reader.restore(None, saved.records.clone());
+        let records = saved.records.iter().filter_map(|(name, _)| {
+            let (key, record) = Truth::key(name).zip(Record::read(&reader.record(name)?))?;
             if truth.is_destroyed(key, &record) {
                 return None;
             }

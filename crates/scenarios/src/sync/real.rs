@@ -176,7 +176,7 @@ impl Users<SyncLayer> for SyncUsers {
         let key = format!("key {}", plan.key);
         let call = match plan.operation {
             Operation::Delete => fleet.ask(plan.node, &["del", &key]),
-            Operation::Delta => {
+            Operation::Delta | Operation::Remove => {
                 let part = format!("part {}", number % 4);
                 let delta = json!({ NUMBER: number, part: number }).to_string();
                 fleet.ask(plan.node, &["delta", &key, &delta])

@@ -33,6 +33,8 @@ pub(super) struct Write {
     pub(super) at: Duration,
     pub(super) by: NodeIndex,
     pub(super) is_deletion: bool,
+    /// Whether it is a delta, or a renewal after one.
+    pub(super) is_patch: bool,
     /// The write that its author held until then. What it follows it replaces for good.
     pub(super) over: Option<WriteId>,
     /// When its lease ends, in seconds since 1970.
@@ -43,8 +45,6 @@ pub(super) struct Write {
     is_dropped: bool,
     term: u64,
     mark: Mark,
-    /// The [`NUMBER`] in its value, which a renewal keeps.
-    number: Option<u64>,
     /// Those who have held it and have not lost their memory since, a bit each.
     known_by: Vec<u64>,
 }
@@ -64,6 +64,8 @@ pub(super) struct Record {
     pub(super) expiry: Option<u64>,
     /// Whether the node has dropped the value for that.
     pub(super) is_expired: bool,
+    /// Whether deltas have changed the value. It then has only the entries of the last one.
+    is_patched: bool,
 }
 
 impl Write {
@@ -77,10 +79,8 @@ impl Write {
 impl Record {
     /// The lease of a record that its owner has released (`docs/protocol/sync.md`).
     const RELEASED: u64 = u32::MAX as u64;
-    /// The lowest `seq` of a value that results from deltas.
-    const DELTA: u64 = 1 << 31;
-    /// Below this, its bits count the writes of a second.
-    const COUNTS: u64 = 1 << 10;
+    /// The format of a record that has the history of a map in place of its value.
+    const MAP: u64 = 6;
     /// The format of a record that has a hash in place of its value.
     const EXPIRED: u64 = 5;
 
@@ -88,11 +88,30 @@ impl Record {
     pub(super) fn of_number(number: Option<WriteId>) -> Self {
         let value = number.map_or(Value::Nil, |number| numbered(number, 0));
         let (owner, expiry, is_expired) = (Vec::new(), None, false);
-        Self { value, owner, term: 0, start: 0, time: 0, seq: 0, lease: 0, expiry, is_expired }
+        Self {
+            value,
+            owner,
+            term: 0,
+            start: 0,
+            time: 0,
+            seq: 0,
+            lease: 0,
+            expiry,
+            is_expired,
+            is_patched: false,
+        }
     }
 
     fn number(&self) -> Option<u64> {
         self.value.as_map()?.iter().find(|(name, _)| name.as_str() == Some(NUMBER))?.1.as_u64()
+    }
+
+    /// Each part of a history has the fields of a record. Changes of the lease have no entries.
+    fn last_entries(history: &Value) -> Option<Value> {
+        let parts = read_values(history.as_slice()?, 1, &Limits::default()).ok()?;
+        let mut parts =
+            parts[0].as_array()?.iter().rev().filter_map(|it| Self::read(it.as_slice()?));
+        Some(parts.find(|it| it.number().is_some()).map_or(Value::Map(Vec::new()), |it| it.value))
     }
 
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
@@ -104,8 +123,11 @@ impl Record {
         };
         let is_expired = format.as_u64() == Some(Self::EXPIRED);
         let ttl = ttl.as_u64().filter(|ttl| *ttl > 0);
+        let is_patched = format.as_u64() == Some(Self::MAP);
+        let value = if is_patched { Self::last_entries(value)? } else { value.clone() };
         Some(Self {
-            value: if is_expired { Value::Nil } else { value.clone() },
+            value: if is_expired { Value::Nil } else { value },
+            is_patched,
             expiry: ttl.zip(time.as_u64()).map(|(ttl, time)| time.saturating_add(ttl)),
             is_expired,
             owner: text_bytes(owner)?.to_vec(),
@@ -176,13 +198,13 @@ impl Truth {
             at,
             by,
             is_deletion,
+            is_patch: record.is_patched,
             over,
             lease_end,
             expiry,
             is_dropped: false,
             term,
             mark,
-            number: record.number(),
             known_by,
         });
         if self.of_key.len() <= key as usize {
@@ -234,7 +256,7 @@ impl Truth {
         }
         let known = self.by_mark.get(&mark).copied();
         let known = known.or_else(|| self.stamped(key, mark, record));
-        known.or_else(|| self.repeated(key, mark, record.term)).or_else(|| self.merged(key, record))
+        known.or_else(|| self.repeated(key, mark, record.term))
     }
 
     /// Whether a wrong clock has destroyed the value of this record, as the loss of a disk would.
@@ -260,8 +282,8 @@ impl Truth {
         known.next().or_else(|| self.stamped(key, mark, record))
     }
 
-    /// The write that a node has made again, because the first one was dated in the future, or lost against an
-    /// earlier one that had left the key free. A value that has expired meanwhile is made again as a deletion.
+    /// The write that a node has made again, because the first one was dated in the future.
+    /// A value that has expired meanwhile is made again as a deletion.
     fn repeated(&mut self, key: Key, mark: Mark, term: u64) -> Option<WriteId> {
         let (_, owner, _, time, _, value) = mark;
         let is_deletion = value == digest(&Value::Nil);
@@ -291,19 +313,12 @@ impl Truth {
 
     /// The write whose stamp a map has that nodes have merged from concurrent deltas.
     fn stamped(&self, key: Key, (_, owner, _, time, ..): Mark, record: &Record) -> Option<WriteId> {
-        let stamp = (record.term, owner, time, record.seq % Record::COUNTS);
-        let mut writes = self.of_key(key).iter().copied().filter(|_| record.seq >= Record::DELTA);
+        let stamp = (record.term, owner, time, record.seq);
+        let mut writes = self.of_key(key).iter().copied().filter(|_| record.is_patched);
         writes.find(|id| {
             let Write { term, mark: (_, owner, _, time, seq, _), .. } = *self.write(*id);
-            (term, owner, time, seq % Record::COUNTS) == stamp
+            (term, owner, time, seq) == stamp
         })
-    }
-
-    /// The last delta or renewal of a merged map that has a stamp of its own, because a node has signed or repeated it.
-    fn merged(&self, key: Key, record: &Record) -> Option<WriteId> {
-        let number = Some(record.number()?);
-        let id = self.of_key(key).iter().copied().rfind(|id| self.write(*id).number == number)?;
-        (record.seq >= Record::DELTA).then_some(id)
     }
 
     fn mark(&mut self, key: Key, record: &Record) -> Mark {
@@ -331,6 +346,15 @@ impl Truth {
     pub(super) fn forget_key(&mut self, node: NodeIndex, key: Key) {
         for id in self.of_key.get(key as usize).into_iter().flatten() {
             self.writes[*id as usize].forget(node);
+        }
+    }
+
+    /// A map has expired on a node. Its record is that of the last `set`, and nothing remains of the deltas.
+    pub(super) fn expire_patches(&mut self, node: NodeIndex, key: Key, set: WriteId) {
+        for id in self.of_key(key).to_vec() {
+            if self.write(id).is_patch && !self.is_after(set, id) {
+                self.writes[id as usize].forget(node);
+            }
         }
     }
 
@@ -388,7 +412,12 @@ pub(super) fn filler(size: usize) -> String {
 
 /// The same as a change to a map: one of a few entries, and the number.
 pub(super) fn numbered_delta(number: WriteId) -> [(Value, Value); 2] {
-    [(NUMBER.into(), number.into()), (format!("part {}", number % 4).into(), number.into())]
+    [(NUMBER.into(), number.into()), (part(number).into(), number.into())]
+}
+
+/// The entry that the delta with this number writes or removes.
+pub(super) fn part(number: WriteId) -> String {
+    format!("part {}", number % 4)
 }
 
 /// FNV-1a of the encoded value.

@@ -9,7 +9,7 @@ use rs2p_simnet::{NodeIndex, Span, Spread, World};
 use rs2p_sync::{Replica, SyncNode, WriteError, WriteOptions};
 use serde::Deserialize;
 
-use super::truth::{Key, Truth, WriteId, numbered, numbered_delta};
+use super::truth::{Key, Truth, WriteId, numbered, numbered_delta, part};
 use crate::harness::locks::LockWorkload;
 use crate::harness::population::Population;
 use crate::harness::workload::{choose, is_in_swarm, number, short_text, size};
@@ -39,11 +39,13 @@ pub struct Workload {
     delete: u32,
     #[serde(default = "number::<1>")]
     renew: u32,
-    /// The same for values that expire, and for the end of a lease. Only the simulator does these.
+    /// The same for values that expire, the end of a lease, and deltas that remove an entry. Only the simulator does these.
     #[serde(default)]
     expire: u32,
     #[serde(default)]
     release: u32,
+    #[serde(default)]
+    remove: u32,
     /// Each value that expires draws its time to live from this.
     #[serde(default = "an_hour_at_most")]
     ttl: Spread<Span>,
@@ -74,6 +76,8 @@ fn an_hour_at_most() -> Spread<Span> {
 pub(super) enum Operation {
     Set,
     Delta,
+    /// A delta that removes an entry.
+    Remove,
     Delete,
     Renew,
     Release,
@@ -138,6 +142,7 @@ impl Workload {
             (self.renew, Operation::Renew),
             (self.release, Operation::Release),
             (self.expire, Operation::Expire(ttl.into())),
+            (self.remove, Operation::Remove),
         ];
         for ((share, _), number) in shares.iter_mut().zip(0..).skip(1) {
             *share *= u32::from(self.includes(seed, "operation", number));
@@ -158,6 +163,9 @@ impl Plan {
         let operate = |sync: &mut Replica, cx: &mut Context<'_, Replica>| match self.operation {
             Operation::Set => sync.set(cx, &name, numbered(number, self.size)),
             Operation::Delta => sync.apply_delta(cx, &name, &numbered_delta(number)).map(|_| ()),
+            Operation::Remove => {
+                sync.patch(cx, &name, &numbered_delta(number)[..1], &[part(number).into()])
+            }
             Operation::Delete => sync.del(cx, &name),
             Operation::Renew => sync.renew(cx, &name, lease),
             Operation::Release => sync.release(cx, &name),

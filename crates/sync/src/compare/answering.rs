@@ -100,7 +100,7 @@ impl Comparisons {
         if let Some(exchange) = self.exchanges.get_mut(&peer)
             && let Some(fetch) = exchange.fetch.as_ref().filter(|it| it.horizon.time() > 0)
             && let Some(own) = store.table.get(key).filter(|it| it.live().is_some())
-            && fetch.horizon.bars(&own.stamp, &theirs.stamp, theirs.value.is_none())
+            && fetch.horizon.bars(&own, theirs)
         {
             exchange.answers.has_withheld = true;
             store.withheld.suspect(&exchange.horizon, &[position(key)], false);

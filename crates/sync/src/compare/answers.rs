@@ -158,7 +158,7 @@ impl Answers {
     /// Sends a message's worth of the records that come next. Several questions can share a message.
     fn send_records(&mut self, cx: &mut Cx<'_>, store: &mut Store, link: LinkId, theirs: &Horizon) {
         let (mut records, mut suspects, mut has_guesses) = (Vec::new(), Vec::new(), false);
-        let is_old = |record: &Record| record.live().is_some() && theirs.covers(&record.stamp);
+        let is_old = |record: &Record| record.live().is_some() && theirs.covers(record.origin());
         let (mut bytes, mut looked_at) = (0, 0);
         while bytes < MAX_RECORDS && looked_at < MAX_LOOKED_AT {
             let (part, known, after) = match self.queue.front_mut() {
@@ -189,7 +189,7 @@ impl Answers {
                     } else if (is_covered && !store.withheld.is_certain(item.position))
                         || !store.withheld.contains(item.position)
                     {
-                        bytes += record.size(&item.key);
+                        bytes += record.sent_size(&item.key);
                         records.push((item.key.clone(), record));
                     }
                 }

@@ -29,6 +29,8 @@ pub(super) struct Exchange {
     pub(super) answers: Answers,
     pub(super) fetch: Option<Fetch>,
     pub(super) history: History,
+    /// Whether the peer has offered a comparison, and no fetch has brought all its records since.
+    pub(super) is_due: bool,
     /// Whether records of a fetch that was given up can still arrive.
     pub(super) is_interrupted: bool,
     /// Whether this node has completed a fetch from the peer.
@@ -56,6 +58,7 @@ impl Exchange {
             answers: Answers::default(),
             fetch: None,
             history: History::default(),
+            is_due: true,
             is_interrupted: false,
             has_fetched: false,
             was_fetched: false,

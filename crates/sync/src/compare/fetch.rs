@@ -8,10 +8,10 @@ use rs2p_wire::{Limits, Message};
 use super::history::Outcome;
 use super::staged::Staged;
 use crate::catch_up::TIMEOUT;
-use crate::config::SyncConfig;
 use crate::horizon::Horizon;
 use crate::merkle::{FAN_OUT, Hash, Part, Tree};
 use crate::messages::{MAX_KNOWN, MAX_PARTS, Question};
+use crate::store::Store;
 
 /// A fetch from one peer. Records arrive in the order of their positions, so the keys of an update are spread over
 /// all of it. They are staged, as the messages that brought them, and applied together when the walk has ended.
@@ -121,11 +121,13 @@ fn room(limits: &Limits) -> usize {
 }
 
 /// Bytes that all fetches together may stage: the messages of a full replica with these limits.
-pub(super) fn max_staged(config: &SyncConfig, signs: bool) -> usize {
+pub(super) fn max_staged(store: &Store) -> usize {
+    let (config, signs) = (&store.config, store.signs);
     let records = config.max_tombstones.saturating_mul(2).saturating_add(config.max_keys);
     let around = records.saturating_mul(if signs { 160 } else { 64 });
     let dead = config.max_tombstone_bytes.saturating_mul(2);
-    config.max_bytes.saturating_add(dead).saturating_add(around)
+    let histories = if store.keeps_histories { config.max_history_bytes() } else { 0 };
+    config.max_bytes.saturating_add(histories).saturating_add(dead).saturating_add(around)
 }
 
 /// What to ask about a part that differs.

@@ -47,6 +47,8 @@ impl Comparisons {
         }
         let wait = exchange.history.wait(now, store, exchange.standing(root));
         let wait = if is_anyone_sending { wait.max(QUIET) } else { wait };
+        let is_due = exchange.is_due || !store.withheld.is_empty();
+        let wait = if is_due { wait } else { wait.max(self.in_flight.wait(now)) };
         if wait > Duration::ZERO {
             cx.set_timer(Timer::Fetch(peer), wait);
             return;
@@ -143,7 +145,7 @@ impl Comparisons {
         fetch.heard = cx.now();
         fetch.stage(message);
         self.catch_up.on_progress(cx.now(), peer);
-        let limit = max_staged(&store.config, store.signs);
+        let limit = max_staged(store);
         if fetch.staged_bytes() > limit {
             // The peer has more than this node has room for.
             return Some(Fetched { messages: fetch.take_staged(), is_last: false });
@@ -167,7 +169,12 @@ impl Comparisons {
     ) {
         if outcome.taken > 0 {
             self.catch_up.on_progress(cx.now(), peer);
-            self.plan_spreading(cx);
+            let is_new = self.exchanges.get(&peer).is_some_and(|it| !it.has_fetched && !it.is_same);
+            if is_new && store.table.tree.slots.history_bytes() > 0 {
+                // A map from a new peer can have more than the delta that is under way.
+                self.in_flight.on_news();
+            }
+            self.look_for_news(cx);
         }
         let Some(fetch) = self.exchanges.get_mut(&peer).and_then(|it| it.fetch.as_mut()) else {
             return;
@@ -191,6 +198,7 @@ impl Comparisons {
             // The peer lacks something, or rejects it, or one of the two has written meanwhile.
             let (standing, is_idle) = (exchange.standing(root), exchange.has_peer_fetched());
             if fetch.outcome.rejection.is_none() && standing.withheld.is_none() {
+                exchange.is_due = false;
                 exchange.pass_horizon_to(store, clock(cx));
             }
             let result = (fetch.outcome, fetch.received);

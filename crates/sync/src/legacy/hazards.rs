@@ -14,6 +14,8 @@ pub(crate) enum WriteKind<'a> {
     Value(&'a RawValue),
     Deletion,
     Delta,
+    /// A delta with a stamp of its own.
+    Patch,
 }
 
 /// What a write can do to legacy peers that hold what this node held before it.
@@ -50,13 +52,13 @@ impl Hazards {
             is_deletion: matches!(told, WriteKind::Deletion),
             js_survives: match told {
                 WriteKind::Value(value) => js_survives(key, value),
-                WriteKind::Delta => js_knows(key),
+                WriteKind::Delta | WriteKind::Patch => js_knows(key),
                 WriteKind::Deletion => false,
             },
             is_missing: match told {
                 WriteKind::Value(_) => false,
                 WriteKind::Deletion => live.is_none(),
-                WriteKind::Delta => {
+                WriteKind::Delta | WriteKind::Patch => {
                     live.is_some_and(|(_, value)| !matches!(value.element(), Element::Map(_)))
                 }
             },

@@ -2,17 +2,19 @@
 //! then get the stamp that an rs2p node would have given them.
 
 use rs2p_mesh::Received;
-use rs2p_wire::{Element, Elements, MainFlag, RawValue};
+use rs2p_wire::{Element, Elements, MainFlag, RawValue, Value};
 
 use super::Legacy;
 use super::repeat::{Theirs, is_empty};
 use super::rule::permits;
 use crate::catch_up::CatchUp;
 use crate::context::{Cx, clock, limits};
+use crate::fit;
 use crate::owner::Owner;
 use crate::record::{Record, content};
 use crate::stamp::{LEASE, Write};
 use crate::store::{Store, Verdict};
+use crate::write::delta::{encode, with_patch};
 
 /// Whether a store is one of those that a legacy peer sends to new peers: with the owner and the time.
 pub(crate) fn is_handed_over(payload: &Elements<'_>) -> bool {
@@ -49,15 +51,37 @@ pub(crate) fn judge_legacy_delta(
     cx: &mut Cx<'_>,
     store: &mut Store,
     key: &[u8],
-    merged: RawValue,
+    entries: &[(Value, Value)],
     owner: &Owner,
     received: &Received,
 ) -> Verdict {
     let (time, clock) = (received.time(), clock(cx));
-    if !legacy_permits(store, store.table.get(key).as_ref(), true, owner, time, clock) {
+    let (held, limits) = (store.table.get(key), limits(cx));
+    let map = held.as_ref().and_then(Record::live);
+    let is_permitted = legacy_permits(store, held.as_ref(), true, owner, time, clock)
+        && map.is_none_or(|map| matches!(map.element(), Element::Map(_)));
+    let Some(changes) = encode(map, entries, &[], &limits).ok().filter(|_| is_permitted) else {
+        return Verdict::Lost;
+    };
+    let write = match admit(cx, store, (owner, time), received) {
+        Ok(write) => write,
+        Err(verdict) => return verdict,
+    };
+    let patch = store.patch(cx, key, &write, changes);
+    let value = RawValue::with_entries(map, patch.changes());
+    if fit::check_map(&value, &patch, &limits).is_err() {
         return Verdict::Lost;
     }
-    take_legacy(cx, store, key, Some(merged), (owner, time), received)
+    // For its author, the map does not expire. Nor has the author checked any limit.
+    let is_usual = held.as_ref().is_none_or(|it| it.stamp.ttl == 0 && !store.is_ahead(it, clock))
+        && value.len() <= store.largest_value(cx, key);
+    match with_patch(key, held.as_ref(), patch) {
+        Some(mut joined) if is_usual && store.has_room_for_history(cx, key, &joined.record) => {
+            joined.record.source = store.source(received);
+            store.take(cx, key, joined)
+        }
+        _ => take_legacy(cx, store, key, Some(value), (owner, time), received),
+    }
 }
 
 /// The rule of legacy peers. Deleted keys are free, and every lease is one hour.
@@ -83,17 +107,30 @@ fn take_legacy(
     (owner, time): (&Owner, u64),
     received: &Received,
 ) -> Verdict {
-    let clock = clock(cx);
+    match admit(cx, store, (owner, time), received) {
+        Ok(write) => {
+            let stamp = store.stamp(cx, key, &write, false);
+            store.take(cx, key, Record::new(value, stamp, store.source(received)).into())
+        }
+        Err(verdict) => verdict,
+    }
+}
+
+/// The write of a legacy peer, unless the network signs or it is dated in the future.
+fn admit<'a>(
+    cx: &mut Cx<'_>,
+    store: &mut Store,
+    (owner, time): (&'a Owner, u64),
+    received: &Received,
+) -> Result<Write<'a>, Verdict> {
     if store.signs {
         store.counts.unsigned += 1;
-        return Verdict::Refused;
+        return Err(Verdict::Refused);
     }
-    if time > store.latest(clock) {
-        return store.refuse_ahead(cx, store.source(received));
+    if time > store.latest(clock(cx)) {
+        return Err(store.refuse_ahead(cx, store.source(received)));
     }
-    let lease = if store.config.leasing { LEASE } else { 0 };
-    let stamp = store.stamp(cx, key, &Write { owner, time, lease, ttl: 0 });
-    store.take(cx, key, Record::new(value, stamp, store.source(received)))
+    Ok(Write { owner, time, lease: if store.config.leasing { LEASE } else { 0 }, ttl: 0 })
 }
 
 impl Legacy {

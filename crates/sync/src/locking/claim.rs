@@ -168,7 +168,8 @@ impl Claim {
         waves: &mut Waves,
     ) -> Result<Time, End> {
         let now = cx.now();
-        let own = lease::own(writer.store, &self.waiter.key);
+        let own = lease::own(writer.store, &self.waiter.key)
+            .or_else(|| lease::earlier_deletion(writer.store, &self.waiter.key, self.waiter.lease));
         let is_replaced = self.has_lease && own.is_none();
         if self.has_lease && own.is_some_and(|held| held.live().is_none()) {
             // The holder has deleted the value, or it has expired. The lease needs a placeholder again.

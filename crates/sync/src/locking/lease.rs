@@ -48,6 +48,12 @@ pub(super) fn own(store: &Store, key: &[u8]) -> Option<Record> {
     (!held.is_released() && held.stamp.owner.node_id() == store.id).then_some(held)
 }
 
+/// A deletion from before this node last took the lease. It beats a placeholder, but is no reason to end the lock.
+pub(super) fn earlier_deletion(store: &Store, key: &[u8], lease: Duration) -> Option<Record> {
+    let taken = store.locked.get(&position(key))?.saturating_sub(lease.as_secs() + 1);
+    store.table.get(key).filter(|held| held.live().is_none() && held.stamp.time < taken)
+}
+
 /// Takes or renews the lease.
 pub(super) fn take(
     cx: &mut Cx<'_>,

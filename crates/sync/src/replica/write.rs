@@ -102,8 +102,23 @@ impl Replica {
         delta: &[(Value, Value)],
     ) -> Result<Value, WriteError> {
         let key = key.as_ref();
-        self.writer().write(cx, key, &Edit::Merge(delta), &WriteOptions::default())?;
+        self.patch(cx, key, delta, &[])?;
         self.get(key).ok_or_else(|| no_such_key(key))
+    }
+
+    /// As [`apply_delta`](Self::apply_delta), and first removes the entries with these names. It does not return the
+    /// map, so its cost hardly depends on the size of that.
+    ///
+    /// # Errors
+    /// It only removes entries, and there is no such key; or as [`apply_delta`](Self::apply_delta).
+    pub fn patch(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        entries: &[(Value, Value)],
+        removed: &[Value],
+    ) -> Result<(), WriteError> {
+        self.writer().patch(cx, key.as_ref(), (entries, removed), &WriteOptions::default())
     }
 
     /// Deletes a key and returns its value; `None` if there is no such key.

@@ -1,6 +1,6 @@
 //! Random histories of nodes that hear of each other's writes late, or never.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -23,8 +23,8 @@ struct Event {
     is_deletion: bool,
     /// The write that chose the value: this one, unless it only changes the lease.
     origin: usize,
-    /// The writes that chose the values before it, and whether it has a higher term than they had.
-    replaced: BTreeMap<usize, bool>,
+    /// The writes that chose the values before it.
+    replaced: BTreeSet<usize>,
 }
 
 impl Event {
@@ -50,7 +50,6 @@ enum Step {
         deletes: bool,
         lease: u32,
         forces: bool,
-        is_delta: bool,
     },
     Renew {
         node: usize,
@@ -77,8 +76,8 @@ impl History {
         let count = self.held.len();
         match *step {
             Step::Wait(seconds) => self.now += seconds,
-            Step::Write { node, deletes, lease, forces, is_delta } => {
-                self.write(node % count, (deletes, is_delta), lease, forces);
+            Step::Write { node, deletes, lease, forces } => {
+                self.write(node % count, deletes, lease, forces);
             }
             Step::Renew { node } => self.change_lease(node % count, false),
             Step::Release { node } => self.change_lease(node % count, true),
@@ -97,7 +96,7 @@ impl History {
         self.now.saturating_add_signed(self.ahead[node])
     }
 
-    fn write(&mut self, node: usize, (deletes, is_delta): (bool, bool), lease: u32, forces: bool) {
+    fn write(&mut self, node: usize, deletes: bool, lease: u32, forces: bool) {
         let (me, origin) = (owner(node as u8), self.events.len());
         let before = self.held[node].map(|write| self.events[write].clone());
         let time = before.as_ref().map_or(0, |it| it.stamp.time).max(self.clock(node));
@@ -110,20 +109,13 @@ impl History {
                 if !may || (deletes && it.is_deletion) {
                     return;
                 }
-                let base = it.stamp.base().unwrap_or(origin as u32);
-                let stamp = match is_delta && !deletes {
-                    true => write.delta_over(&it.stamp, is_free, base),
-                    false => write.over(&it.stamp, is_free),
-                };
+                let stamp = write.over(&it.stamp, true);
                 assert!(stamp.cmp(&it.stamp).is_gt(), "{stamp:?} over {:?}", it.stamp);
-                it.replaced.insert(it.origin, false);
-                it.replaced
-                    .values_mut()
-                    .for_each(|is_higher| *is_higher |= stamp.term > it.stamp.term);
+                it.replaced.insert(it.origin);
                 (stamp, it.replaced)
             }
             None if deletes => return,
-            None => (write.first(), BTreeMap::new()),
+            None => (write.first(), BTreeSet::new()),
         };
         self.held[node] = Some(origin);
         self.events.push(Event { stamp, is_deletion: deletes, origin, replaced });
@@ -178,8 +170,8 @@ fn step() -> impl Strategy<Value = Step> {
     let write = (node(), proptest::bool::weighted(0.3), lease, proptest::bool::weighted(0.1));
     prop_oneof![
         3 => prop_oneof![Just(0), Just(1), 1..5_u64, 30..70_u64, Just(3_601)].prop_map(Step::Wait),
-        4 => (write, any::<bool>()).prop_map(|((node, deletes, lease, forces), is_delta)| {
-            Step::Write { node, deletes, lease, forces, is_delta }
+        4 => write.prop_map(|(node, deletes, lease, forces)| {
+            Step::Write { node, deletes, lease, forces }
         }),
         2 => node().prop_map(|node| Step::Renew { node }),
         1 => node().prop_map(|node| Step::Release { node }),
@@ -205,12 +197,7 @@ proptest! {
         let outcome = history.outcome();
         prop_assert_eq!(outcome.is_some(), !events.is_empty());
         if let Some(write) = outcome {
-            let Event { origin, stamp, .. } = &events[write];
-            // Within a term, a borrowed value beats the later ones of its author, who then repeats its write.
-            let is_replaced = |event: &Event| {
-                event.replaced.get(origin).is_some_and(|is_higher| *is_higher || !stamp.is_borrowed())
-            };
-            prop_assert!(!events.iter().any(is_replaced));
+            prop_assert!(!events.iter().any(|it| it.replaced.contains(&events[write].origin)));
         }
     }
 
@@ -244,25 +231,14 @@ fn any_stamp() -> impl Strategy<Value = Stamp> {
 fn write(number: u8, seconds: u64, held: Option<&Stamp>) -> Stamp {
     let (owner, time) = (owner(number), BEGIN + seconds);
     let write = Write { owner: &owner, time, lease: LEASE, ttl: 0 };
-    held.map_or_else(|| write.first(), |held| write.over(held, held.lease_end() <= time))
+    held.map_or_else(|| write.first(), |held| write.over(held, true))
 }
 
 #[test]
-fn the_first_node_that_took_a_free_key_keeps_it_and_in_the_same_second_the_smaller_owner() {
-    let (first, later) = (write(2, 0, None), write(1, 1, None));
-    assert!(first.cmp(&later).is_gt());
+fn the_later_write_wins_and_in_the_same_second_the_smaller_owner() {
+    let (first, later) = (write(2, 0, None), write(3, 1, None));
+    assert!(later.cmp(&first).is_gt());
     assert!(write(1, 0, None).cmp(&first).is_gt());
-}
-
-#[test]
-fn an_owner_continues_its_term_as_long_as_its_lease_runs() {
-    let first = write(1, 0, None);
-    let end = u64::from(LEASE) + 1;
-    let renewed = write(1, end - 1, Some(&first));
-    assert_eq!(renewed.start, BEGIN);
-    assert_eq!(write(1, end, Some(&first)).start, BEGIN + end);
-    let second = write(1, 0, Some(&first));
-    assert_eq!((second.term, second.seq), (first.term, 1));
 }
 
 #[test]
@@ -276,17 +252,14 @@ fn a_node_that_took_over_wins_also_over_a_renewal_in_the_same_period() {
 }
 
 #[test]
-fn more_deltas_and_renewals_than_a_second_has_numbers_stay_in_order() {
-    let owner = owner(1);
-    let next = Write { owner: &owner, time: BEGIN, lease: LEASE, ttl: 0 };
-    let mut held = next.first();
-    for number in 0..5 * COUNTS {
-        let is_delta = number < 2 * COUNTS;
-        let stamp = if is_delta { next.delta_over(&held, false, 7) } else { next.renewal(&held) };
-        assert!(stamp.cmp(&held).is_gt() && (is_delta || stamp.term == held.term));
-        assert_eq!((stamp.base(), stamp.is_borrowed()), (Some(7), false));
+fn a_burst_of_writes_stays_in_order_and_loses_against_the_next_second() {
+    let mut held = write(1, 0, None);
+    for _ in 0..2 * PER_SECOND {
+        let stamp = write(1, 0, Some(&held));
+        assert!(stamp.cmp(&held).is_gt());
         held = stamp;
     }
+    assert!(write(2, 1, None).cmp(&held).is_gt());
 }
 
 #[test]

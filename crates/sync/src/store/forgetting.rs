@@ -8,6 +8,7 @@ use crate::difference::DifferenceCause;
 use crate::event::SyncEvent;
 use crate::horizon::Horizon;
 use crate::key::{Key, position};
+use crate::merge_rule::Joined;
 use crate::merkle::Part;
 use crate::record::Record;
 use crate::source::Source;
@@ -165,7 +166,7 @@ impl Store {
         self.horizon = read(0).unwrap_or_else(|| self.horizon_of_tombstones());
         if let Some(theirs) = read(1) {
             let covered =
-                self.table.keys_where(|it| it.live().is_some() && theirs.covers(&it.stamp));
+                self.table.keys_where(|it| it.live().is_some() && theirs.covers(it.origin()));
             let covered = covered.iter().map(|key| position(key)).collect();
             self.withheld = Withheld::estimate(theirs, covered);
         }
@@ -183,7 +184,8 @@ impl Store {
     }
 
     /// Keeps the horizon and the withheld records up to date, before a record replaces `held`.
-    pub(super) fn on_replacing(&mut self, key: &[u8], held: Option<&Record>, record: &Record) {
+    pub(super) fn on_replacing(&mut self, key: &[u8], held: Option<&Record>, new: &Joined) {
+        let Joined { record, added } = new;
         let Some(held) = held else {
             // Other peers report in their horizons what their deletions have replaced.
             if record.value.is_none() && !self.peer_limits.contains_key(&record.source) {
@@ -191,10 +193,21 @@ impl Store {
             }
             return;
         };
-        if held.value.is_some() {
-            self.horizon.on_replaced(&held.stamp);
+        if let Some(base) = held.base().filter(|base| base.value.is_some() && added.is_empty()) {
+            self.horizon.on_replaced(&base.stamp);
         }
-        let is_same_write = held.stamp.time == record.stamp.time && held.value == record.value;
+        if let Some(history) = &held.history {
+            let all = history.patches().take_while(|_| added.is_empty());
+            let rivals =
+                added.iter().flat_map(|it| it.names()).filter_map(|it| history.writer(&it));
+            for patch in all.chain(rivals) {
+                if !record.history.as_ref().is_some_and(|new| new.contains(patch)) {
+                    self.horizon.on_replaced(&patch.stamp);
+                }
+            }
+        }
+        let is_same_write = held.origin().time == record.origin().time
+            && (record.history.is_some() || held.value == record.value);
         if !is_same_write {
             self.stop_withholding(key);
         }

@@ -1,7 +1,9 @@
 //! All nodes hold the same in the end.
 
-use rs2p_simnet::{Effect, NodeIndex, NodeSet, Rule};
-use rs2p_sync::SyncConfig;
+use std::collections::BTreeSet;
+
+use rs2p_simnet::{Effect, NodeIndex, NodeSet, Rule, Sim};
+use rs2p_sync::{SyncConfig, SyncNode};
 
 use crate::sync::network::{SECOND, add, agree, call, held, network_that, networks};
 
@@ -73,4 +75,38 @@ fn whatever_a_network_of_broken_links_loses_all_agree_soon_after() {
         assert!(sim.remove_rule(breaks) > 0 && sim.heal(cut) > 0);
         assert!(sim.wait_for(180 * SECOND, agree), "{count} nodes do not agree");
     }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn comparisons_add_little_to_steady_writes_that_all_arrive() {
+    let [usual, never] = [60, 100_000].map(|seconds| {
+        let config = SyncConfig { compare: seconds * SECOND, ..SyncConfig::default() };
+        let mut sim = network_that(false, 12, &config);
+        sim.run_for(30 * SECOND);
+        let fetches = |sim: &Sim<SyncNode>| -> u64 {
+            sim.nodes().map(|node| sim.machine(node).unwrap().status().counts.different).sum()
+        };
+        let (before, fetched) = (sim.counts().bytes, fetches(&sim));
+        let ends = |sim: &Sim<SyncNode>| {
+            let of =
+                |node| sim.machine(node).unwrap().mesh().peers().map(move |it| (node, it.link));
+            BTreeSet::from_iter(sim.nodes().flat_map(of))
+        };
+        let (old_links, mut links) = (ends(&sim).len(), ends(&sim));
+        for number in 0..1_800 {
+            let (node, key) = (NodeIndex(number % 12), format!("{}", number % 600));
+            call(&mut sim, node, |sync, cx| sync.set(cx, key, "x".repeat(100))).unwrap().unwrap();
+            sim.run_for(SECOND / 30);
+            links.extend(ends(&sim));
+        }
+        let bytes = sim.counts().bytes - before;
+        // Each node compares at most twice in this minute, and on each new link. Both sides then fetch.
+        let allowed = 12 * 2 * 2 + (links.len() - old_links) as u64;
+        assert!(fetches(&sim) - fetched <= allowed, "{} fetches", fetches(&sim) - fetched);
+        assert!(sim.wait_for(5 * SECOND, agree));
+        bytes
+    });
+    println!("{usual} B, and {never} B without comparisons");
+    assert!(usual > never && usual < never * 105 / 100);
 }

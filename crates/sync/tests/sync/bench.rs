@@ -3,7 +3,7 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use rs2p_base::{LinkConfig, LinkId, NodeId, Time};
+use rs2p_base::{Capability, LinkConfig, LinkId, NodeId, Time};
 use rs2p_mesh::{Context, MeshConfig, MeshInit, NodeEvent};
 use rs2p_sync::{Changes, Replica, SyncConfig, SyncEvent, SyncNode, SyncStatus, WriteOptions};
 use rs2p_testkit::{PeerBench, START, address};
@@ -19,8 +19,13 @@ pub(crate) const ASK: u64 = 0x28;
 pub(crate) const HASHES: u64 = 0x29;
 pub(crate) const RECORDS: u64 = 0x2b;
 
-/// The first term of the hour in which every test begins.
-pub(crate) const TERM: u64 = (BEGIN / 3_600) << 20;
+/// The first term of the second in which every test begins.
+pub(crate) const TERM: u64 = term(BEGIN);
+
+/// The first term of a second, with leases.
+pub(crate) const fn term(time: u64) -> u64 {
+    ((time / 3_600) << 20) + time % 3_600 * 256
+}
 
 /// Options with a lease of so many seconds.
 pub(crate) fn leased(seconds: u64) -> WriteOptions {
@@ -46,6 +51,18 @@ impl Bench {
     }
 
     pub(crate) fn at(now: Time, id: NodeId, config: SyncConfig, mesh: MeshConfig) -> Self {
+        let mut bench = Self::older(now, id, config, mesh);
+        bench.upgrade_peers();
+        bench
+    }
+
+    /// Further rs2p peers keep the histories of maps.
+    pub(crate) fn upgrade_peers(&mut self) {
+        self.support(Capability::HISTORIES);
+    }
+
+    /// A node whose rs2p peers are of release 0.1.2.
+    pub(crate) fn older(now: Time, id: NodeId, config: SyncConfig, mesh: MeshConfig) -> Self {
         let protocol = Replica::network("bench", "Plaintext", config.leasing);
         let mut mesh_init = MeshInit::new("bench", address(100), 7);
         mesh_init.id = id;

@@ -4,19 +4,20 @@
 //! passes; a node crashes before it has saved a change that it has sent. Nodes restart before each step.
 //!
 //! - From each state, comparisons make all records equal.
-//! - If all writes are deltas, and none is lost in a crash, that record has all entries.
+//! - The [reference model](crate::sync::model) accepts their value.
 //! - A value or deletion replaces the record that its writer held on every node, and that one does not replace it.
 //!
 //! `--nocapture` prints the numbers of states.
 
 use std::collections::{BTreeSet, VecDeque};
 
+use crate::sync::model::{self, Change};
 use crate::sync::transitions::Operation::{
-    self, Delete, Delta, Expire, Release, Renew, Set, SetBehind,
+    self, Delete, Delta, Expire, Release, Remove, Renew, Set, SetBehind,
 };
-use crate::sync::transitions::{FileId, Input, MessageId, Transitions};
+use crate::sync::transitions::{FileId, Input, MessageId, SHARED, TICK, Transitions};
 
-const ALL: &[Operation] = &[Set, Delta, Delete, Expire, Renew, Release, SetBehind];
+const ALL: &[Operation] = &[Set, Delta, Remove, Delete, Expire, Renew, Release, SetBehind];
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
@@ -26,7 +27,7 @@ fn two_nodes_agree_after_two_writes_in_any_order() {
         writes: 2,
         ticks: 1,
         crashes: 0,
-        operations: &[Delta, Expire, SetBehind],
+        operations: &[Delta, Remove, Expire, SetBehind],
     });
 }
 
@@ -69,8 +70,9 @@ struct State {
     writes: u8,
     tick: u8,
     crashes: u8,
-    /// Whether a write was no delta.
-    has_replaced: bool,
+    expected: model::Model,
+    /// The write that its author has lost in a crash.
+    unsaved: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -103,6 +105,18 @@ fn explore(bounds: Bounds) {
         println!("{bounds:?}, leasing: {leasing}: {states} states, {runs} runs of a node");
         assert!(seen.iter().any(|state| state.writes == bounds.writes));
     }
+}
+
+/// What a user means by an operation in this second.
+fn change(operation: Operation, id: u32, second: u64) -> Change {
+    let (writes, removes) = match operation {
+        Set | SetBehind | Expire | Delta => ([id.to_string(), SHARED.into()].into(), [].into()),
+        Remove => ([id.to_string()].into(), [SHARED.into()].into()),
+        Delete | Renew | Release => Default::default(),
+    };
+    let is_whole = matches!(operation, Set | SetBehind | Expire | Delete);
+    let expiry = (operation == Expire).then_some(second + 1);
+    Change { is_whole, writes, removes, expiry, ..Change::default() }
 }
 
 struct Model {
@@ -166,7 +180,13 @@ impl Model {
                     && file != state.files[node]
                 {
                     next.writes += 1;
-                    next.has_replaced |= operation != Delta;
+                    let id = state.writes.into();
+                    let seen = self.nodes.file(state.files[node]).entries.values().copied();
+                    let second = 1 + u64::from(state.tick) * TICK;
+                    let first = if operation == SetBehind { 0 } else { second };
+                    let change = Change { seen: seen.collect(), ..change(operation, id, second) };
+                    next.expected.note(id, change, first..=second);
+                    next.unsaved = next.unsaved.or(matches!(step, Step::Unsaved(..)).then_some(id));
                 }
             }
         }
@@ -177,11 +197,10 @@ impl Model {
         const ROUNDS: usize = 4;
         for fetch in self.fetches().repeat(ROUNDS) {
             if (1..self.bounds.nodes).all(|node| self.are_equal(&state, 0, node)) {
-                let has_all = self.nodes.file(state.files[0]).entries == (1 << state.writes) - 1;
-                if has_all || state.has_replaced || state.crashes > 0 {
-                    return Ok(());
-                }
-                return Err(self.describe("an entry is lost", &state));
+                let (value, now) =
+                    (&self.nodes.file(state.files[0]).entries, u64::from(state.tick) * TICK);
+                let verdict = state.expected.judge(value, 1 + now, |id| state.unsaved != Some(id));
+                return verdict.map_err(|problem| self.describe(&problem, &state));
             }
             state = self.after(&state, fetch);
         }

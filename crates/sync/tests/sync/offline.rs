@@ -1,84 +1,11 @@
 //! What a node did while it was cut off, when it meets its peers again.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use bytes::Bytes;
-use rs2p_base::Time;
 use rs2p_mesh::Context;
-use rs2p_simnet::{Network, NodeIndex, Sim};
-use rs2p_sync::{Replica, SyncConfig, SyncNode, WriteError, WriteOptions};
+use rs2p_sync::{Replica, WriteError, WriteOptions};
 use rs2p_wire::Value;
 
-use crate::sync::network::{SECOND, agree, call, mesh_init, signing};
-
-const HOUR: Duration = Duration::from_secs(3_600);
-
-type Act = fn(&mut Replica, &mut Context<'_, Replica>) -> Result<(), WriteError>;
-type Disk = BTreeMap<Bytes, Vec<u8>>;
-
-/// Machines with stores, whose nodes run only for a moment, alone or together.
-#[derive(Clone)]
-struct Machines {
-    disks: Vec<Disk>,
-    now: Time,
-    signs: bool,
-    leasing: bool,
-}
-
-impl Machines {
-    /// With and without signatures, early in an hour.
-    fn both(leasing: bool) -> [Self; 2] {
-        let now = Time::from_secs(500_000 * 3_600 + 60);
-        [false, true].map(|signs| Self { disks: vec![Disk::new(); 3], now, signs, leasing })
-    }
-
-    fn wait(&mut self, duration: Duration) {
-        self.now = self.now + duration;
-    }
-
-    /// Starts these nodes from their stores, each with the one before as its seed, and saves them after `act`.
-    fn run<R>(&mut self, machines: &[usize], act: impl FnOnce(&mut Sim<SyncNode>) -> R) -> R {
-        let mut sim = Sim::new(7, Network { encoded: true, ..Network::default() });
-        let config =
-            SyncConfig { leasing: self.leasing, lease: 60 * SECOND, ..SyncConfig::default() };
-        let mut seed = None;
-        for &machine in machines {
-            let node = sim.add(|init| {
-                let mut sync = Replica::new(config.clone());
-                sync.restore(None, self.disks[machine].clone()).unwrap();
-                sync.keep_changes();
-                let init = mesh_init(init.address, init.seed, self.leasing).seeds(seed);
-                let mut init = signing(init, NodeIndex(machine as u32));
-                init.config.signer.take_if(|_| !self.signs);
-                SyncNode::new(init, sync)
-            });
-            sim.set_clock(node, self.now);
-            seed = Some(node.address());
-        }
-        let result = act(&mut sim);
-        self.now = sim.clock_of(NodeIndex(0));
-        for (node, &machine) in (0..).map(NodeIndex).zip(machines) {
-            let changes = call(&mut sim, node, |sync, _| sync.take_changes()).unwrap();
-            self.disks[machine]
-                .extend(changes.records.into_iter().map(|(key, it)| (key, it.unwrap())));
-        }
-        result
-    }
-
-    fn alone(&mut self, machine: usize, act: Act) {
-        self.run(&[machine], |sim| call(sim, NodeIndex(0), act).unwrap().unwrap());
-    }
-
-    /// The value that these nodes agree on.
-    fn meet(&mut self, machines: &[usize]) -> Option<String> {
-        self.run(machines, |sim| {
-            sim.run_for(20 * SECOND);
-            assert!(agree(sim));
-            sim.machine(NodeIndex(0)).unwrap().get("k").map(|value| value.to_string())
-        })
-    }
-}
+use crate::sync::machines::{Act, HOUR, Machines};
+use crate::sync::network::SECOND;
 
 const RENEW: Act = |sync, cx| sync.renew(cx, "k", 60 * SECOND);
 const STOP: Act = |sync, cx| {

@@ -10,9 +10,12 @@ use rs2p_sync::{SyncConfig, WriteOptions};
 use rs2p_wire::{Limits, MainFlag, Message, SubFlag, Value, read_values, write_values};
 
 use crate::sync::bench::{ASK, BEGIN, Bench, Kind, RECORDS, id};
+use crate::sync::model::Map;
 
 /// Seconds between two moments. Leases and expiring values last for less.
-const TICK: u64 = 3;
+pub(crate) const TICK: u64 = 3;
+/// The entry that all writes have.
+pub(crate) const SHARED: &str = "shared";
 const KEY: &str = "key";
 
 /// The number of a [`File`]. 0 is the empty one.
@@ -23,6 +26,8 @@ pub(crate) type MessageId = u32;
 pub(crate) enum Operation {
     Set,
     Delta,
+    /// A delta that removes the entry [`SHARED`].
+    Remove,
     Delete,
     /// Sets a value that expires.
     Expire,
@@ -34,7 +39,7 @@ pub(crate) enum Operation {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Input {
-    /// A map that it writes has one entry, which is named after the number.
+    /// A map that it writes also has an entry that is named after the number.
     Write(Operation, u8),
     Receive(MessageId),
     /// A peer fetches the record.
@@ -47,8 +52,7 @@ pub(crate) struct File {
     bytes: Option<Vec<u8>>,
     /// The part that is the same on all nodes.
     pub(crate) record: Option<Vec<u8>>,
-    /// The entries of its map, a bit each.
-    pub(crate) entries: u8,
+    pub(crate) entries: Map,
 }
 
 impl File {
@@ -145,7 +149,9 @@ impl Transitions {
         *self.file_ids.entry(bytes.clone()).or_insert_with(|| {
             let value = bench.sync().get(KEY);
             let map = value.iter().flat_map(|value| value.as_map().unwrap());
-            let entries = map.map(|(_, number)| 1_u8 << number.as_u64().unwrap()).sum();
+            let entries = map
+                .map(|(name, it)| (name.as_str().unwrap().into(), it.as_u64().unwrap() as u32))
+                .collect();
             self.files.push(File { bytes: Some(bytes), record: bench.sync().record(KEY), entries });
             self.files.len() as FileId - 1
         })
@@ -154,11 +160,13 @@ impl Transitions {
 
 /// A write that is refused leaves the file as it was.
 fn write(bench: &mut Bench, operation: Operation, number: u8) {
-    let (entries, second) = ([(number.to_string().into(), number.into())], Duration::from_secs(1));
+    let entries = [number.to_string(), SHARED.into()].map(|name| (name.into(), number.into()));
+    let second = Duration::from_secs(1);
     let map = || Value::Map(entries.to_vec());
     let _ = bench.call(|sync, cx| match operation {
         Operation::Set | Operation::SetBehind => sync.set(cx, KEY, map()),
         Operation::Delta => sync.apply_delta(cx, KEY, &entries).map(drop),
+        Operation::Remove => sync.patch(cx, KEY, &entries[..1], &[SHARED.into()]),
         Operation::Delete => sync.del(cx, KEY),
         Operation::Expire => {
             sync.set_with(cx, KEY, map(), &WriteOptions::new().expire_after(second))

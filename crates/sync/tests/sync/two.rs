@@ -32,6 +32,14 @@ impl Two {
         Self::linked(nodes, peers)
     }
 
+    /// The nodes 1 and 2 connect, and compare their replicas.
+    pub(crate) fn meet(mut nodes: [Bench; 2]) -> Self {
+        let peers = [0, 1].map(|at| nodes[at].join_as(id(2 - at as u8), Kind::Rs2p));
+        let mut two = Self::linked(nodes, peers);
+        two.settle();
+        two
+    }
+
     pub(crate) fn linked(nodes: [Bench; 2], peers: [LinkId; 2]) -> Self {
         Self { nodes, peers, under_way: Default::default(), last: None, bytes: 0 }
     }

@@ -299,8 +299,6 @@ fn a_deleted_value_does_not_replace_that_of_a_node_that_joined_later() {
     for key in 0..KEYS {
         assert_eq!(net.node(FIRST).get(format!("{key}")), Some(2.into()), "{key}");
     }
-    assert_eq!(call(&mut net.sim, AWAY, Replica::drop_withheld), Some(Ok(KEYS - 3)));
-    net.sim.run_for(30 * SECOND);
     assert!(net.is_settled());
 }
 

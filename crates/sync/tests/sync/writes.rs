@@ -6,7 +6,7 @@ use rs2p_mesh::MeshConfig;
 use rs2p_sync::{SyncConfig, WriteError};
 use rs2p_wire::{Limits, MainFlag, SubFlag, Value};
 
-use crate::sync::bench::{ASK, BEGIN, Bench, Kind, RECORDS, TERM, id, leased, records};
+use crate::sync::bench::{ASK, BEGIN, Bench, Kind, RECORDS, TERM, id, leased, records, term};
 
 fn store(key: &str, value: impl Into<Value>) -> Vec<Value> {
     vec![SubFlag::Store.into(), Value::Binary(key.into()), value.into()]
@@ -34,11 +34,10 @@ fn each_write_carries_its_term_start_number_and_lease() {
         numbers,
         [
             [TERM, BEGIN, 0, 3_600, 0],
-            [TERM, BEGIN, 1, 3_600, 0],
-            [TERM, BEGIN, 0, 77, 0],
-            [TERM, BEGIN, 1, 3_600, 0],
-            // The key was free.
-            [TERM + 1, BEGIN + 6, 0, 3_600, 0],
+            [TERM + 1, BEGIN, 1, 3_600, 0],
+            [term(BEGIN + 5), BEGIN, 0, 77, 0],
+            [term(BEGIN + 5) + 1, BEGIN + 5, 1, 3_600, 0],
+            [term(BEGIN + 6), BEGIN + 5, 0, 3_600, 0],
         ]
     );
     assert!(heard.iter().all(|it| it.kind() == MainFlag::Broadcast));
@@ -164,10 +163,7 @@ fn a_later_write_counts_if_the_earlier_one_had_left_the_key_free() {
     let deletion = |seq| records("k", Value::Nil, [TERM + 1, time, time, seq, 3_600]);
     bench.whisper(peer, &deletion(0));
     assert_eq!(bench.value("k").as_deref(), Some("\"later\""));
-    // Only once: a peer cannot make a node send a large value again and again.
-    let time = bench.time(-5);
-    bench.whisper(peer, &records("k", Value::Nil, [TERM + 5, time, time, 0, 3_600]));
-    assert_eq!(bench.value("k"), None);
+    assert_eq!(bench.stored(peer), ["k"], "the records decide, without a second write");
 }
 
 #[test]

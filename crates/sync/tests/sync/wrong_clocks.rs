@@ -8,7 +8,7 @@ use rs2p_simnet::NodeIndex;
 use rs2p_sync::{Changes, SyncConfig, WriteOptions};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, Value};
 
-use crate::sync::bench::{BEGIN, Bench, Kind, STATE, TERM, id, records};
+use crate::sync::bench::{BEGIN, Bench, Kind, STATE, TERM, id, records, term};
 use crate::sync::network::{SECOND, network_that};
 use crate::sync::two::Two;
 
@@ -20,14 +20,6 @@ fn start(number: u8, seconds: u64, file: Option<&Changes>) -> Bench {
     bench
 }
 
-/// The nodes 1 and 2 connect, and compare their replicas.
-fn meet(mut nodes: [Bench; 2]) -> Two {
-    let peers = [0, 1].map(|at| nodes[at].join_as(id(2 - at as u8), Kind::Rs2p));
-    let mut two = Two::linked(nodes, peers);
-    two.settle();
-    two
-}
-
 #[test]
 fn each_write_beats_the_value_that_it_replaces_however_long_its_clock_is_behind() {
     let map = |value: u8| vec![(Value::from("entry"), Value::from(value))];
@@ -37,7 +29,7 @@ fn each_write_beats_the_value_that_it_replaces_however_long_its_clock_is_behind(
             author.set(key, Value::Map(map(1)));
             author.call(|sync, cx| sync.release(cx, key)).unwrap();
         }
-        let [author, mut writer] = meet([author, start(2, BEGIN, None)]).nodes;
+        let [author, mut writer] = Two::meet([author, start(2, BEGIN, None)]).nodes;
         let mut writer = start(2, BEGIN - behind, Some(&writer.save()));
         writer.call(|sync, cx| sync.renew(cx, "renewed", SECOND)).unwrap();
         writer.set("renewed", 2);
@@ -48,7 +40,7 @@ fn each_write_beats_the_value_that_it_replaces_however_long_its_clock_is_behind(
         writer.call(|_, _| ());
 
         let files = [author, writer].map(|mut node| node.save());
-        let two = meet([0, 1].map(|at| start(at as u8 + 1, BEGIN + 10, Some(&files[at]))));
+        let two = Two::meet([0, 1].map(|at| start(at as u8 + 1, BEGIN + 10, Some(&files[at]))));
         let values = ["set", "renewed", "deleted", "merged"].map(|it| two.nodes[0].sync().get(it));
         assert_eq!(values, [Some(2.into()), Some(2.into()), None, Some(Value::Map(map(2)))]);
     }
@@ -61,12 +53,12 @@ fn a_write_from_the_future_in_a_backup_beats_none_of_the_later_ones() {
     let mut node = start(1, BEGIN + 200, Some(&node.save()));
     node.set("key", 2);
     let backup = node.save();
-    let mut two = meet([start(1, BEGIN + 10, Some(&backup)), start(2, BEGIN + 10, None)]);
+    let mut two = Two::meet([start(1, BEGIN + 10, Some(&backup)), start(2, BEGIN + 10, None)]);
     two.nodes[0].set("key", 3);
     two.talk();
 
     let peer = start(2, BEGIN + 30, Some(&two.nodes[1].save()));
-    let two = meet([start(1, BEGIN + 30, Some(&backup)), peer]);
+    let two = Two::meet([start(1, BEGIN + 30, Some(&backup)), peer]);
     assert_eq!(two.nodes[0].value("key").as_deref(), Some("3"));
 }
 
@@ -75,13 +67,13 @@ fn a_write_in_a_backup_is_not_repeated_over_its_deletion_shortly_before_its_date
     let mut node = start(1, BEGIN + 200, None);
     node.set("key", 1);
     let backup = node.save();
-    let mut two = meet([start(1, BEGIN, Some(&backup)), start(2, BEGIN, None)]);
+    let mut two = Two::meet([start(1, BEGIN, Some(&backup)), start(2, BEGIN, None)]);
     two.nodes[0].del("key");
     two.talk();
     let file = two.nodes[1].save();
 
     for now in [BEGIN + 100, BEGIN + 150, BEGIN + 195] {
-        let two = meet([start(1, now, Some(&backup)), start(2, now, Some(&file))]);
+        let two = Two::meet([start(1, now, Some(&backup)), start(2, now, Some(&file))]);
         assert_eq!(two.nodes[1].value("key"), None, "after {} s", now - BEGIN);
     }
 }
@@ -94,16 +86,16 @@ fn a_write_from_the_file_is_repeated_if_only_the_own_clock_is_behind_it() {
     let mut node = start(1, BEGIN + 50, None);
     node.set("key", 2);
     let (file, theirs) = (node.save(), peer.save());
-    let two = meet([start(1, BEGIN + 20, Some(&file)), start(2, BEGIN + 60, Some(&theirs))]);
+    let two = Two::meet([start(1, BEGIN + 20, Some(&file)), start(2, BEGIN + 60, Some(&theirs))]);
     assert_eq!(two.nodes[1].value("key").as_deref(), Some("2"));
 }
 
 #[test]
 fn a_write_beats_its_predecessor_also_as_that_was_redated_before_a_crash() {
-    let [mut node, _] = meet([start(1, BEGIN + 200, None), start(3, BEGIN + 200, None)]).nodes;
+    let [mut node, _] = Two::meet([start(1, BEGIN + 200, None), start(3, BEGIN + 200, None)]).nodes;
     node.set("key", 1);
     let file = node.save();
-    let mut two = meet([start(1, BEGIN, Some(&file)), start(2, BEGIN, None)]);
+    let mut two = Two::meet([start(1, BEGIN, Some(&file)), start(2, BEGIN, None)]);
 
     let theirs = two.nodes[1].save();
     // With a peer, the node redates the value before it writes.
@@ -113,25 +105,26 @@ fn a_write_beats_its_predecessor_also_as_that_was_redated_before_a_crash() {
             node.join_as(id(3), Kind::Rs2p);
         }
         node.set("key", 2);
-        let two = meet([node, start(2, BEGIN + 30, Some(&theirs))]);
+        let two = Two::meet([node, start(2, BEGIN + 30, Some(&theirs))]);
         assert_eq!(two.nodes[1].value("key").as_deref(), Some("2"), "{has_peer}");
     }
 
     // By a clock that is ahead again, nothing is wrong with the value.
     let mut node = start(1, BEGIN + 210, Some(&file));
     node.set("key", 2);
-    let two = meet([start(1, BEGIN + 30, Some(&node.save())), start(2, BEGIN + 30, Some(&theirs))]);
+    let two =
+        Two::meet([start(1, BEGIN + 30, Some(&node.save())), start(2, BEGIN + 30, Some(&theirs))]);
     assert_eq!(two.nodes[1].value("key").as_deref(), Some("2"));
 }
 
 #[test]
 fn a_renewal_beats_its_value_as_that_was_redated_before_a_restore_but_no_later_write() {
-    let [mut node, _] = meet([start(1, BEGIN + 200, None), start(3, BEGIN + 200, None)]).nodes;
+    let [mut node, _] = Two::meet([start(1, BEGIN + 200, None), start(3, BEGIN + 200, None)]).nodes;
     for key in ["renewed", "replaced"] {
         node.set(key, 1);
     }
     let backup = node.save();
-    let mut two = meet([start(1, BEGIN, Some(&backup)), start(2, BEGIN, None)]);
+    let mut two = Two::meet([start(1, BEGIN, Some(&backup)), start(2, BEGIN, None)]);
     two.nodes[0].set("replaced", 2);
     two.talk();
     let mut theirs = two.nodes[1].save();
@@ -145,7 +138,7 @@ fn a_renewal_beats_its_value_as_that_was_redated_before_a_restore_but_no_later_w
         for key in ["renewed", "replaced"] {
             node.call(|sync, cx| sync.renew(cx, key, 7_200 * SECOND)).unwrap();
         }
-        let mut two = meet([node, start(2, now, Some(&theirs))]);
+        let mut two = Two::meet([node, start(2, now, Some(&theirs))]);
         let end = two.nodes[1].sync().entry("renewed").unwrap().meta.lease_end;
         assert!(end > Some(Time::from_secs(now + 7_200)), "{end:?} after {} s", now - BEGIN);
         assert_eq!(two.nodes[1].value("replaced").as_deref(), Some("2"));
@@ -157,7 +150,7 @@ fn a_renewal_beats_its_value_as_that_was_redated_before_a_restore_but_no_later_w
 #[test]
 fn a_date_in_the_future_gets_no_delta_merged_into_a_later_value_or_repeated_over_it() {
     let later = Value::Map(vec![("later".into(), 1.into())]);
-    let term = ((BEGIN + 200) / 3_600) << 20;
+    let term = term(BEGIN + 200);
     for value in [later, Value::Nil] {
         let mut node = start(1, BEGIN + 200, None);
         node.call(|sync, cx| sync.apply_delta(cx, "key", &[("ahead".into(), 1.into())])).unwrap();
@@ -186,7 +179,10 @@ fn an_author_whose_copy_has_expired_deletes_a_renewed_value_only_if_it_had_repla
         let options = WriteOptions::new().expire_after(5 * SECOND);
         bench.call(|sync, cx| sync.set_with(cx, "key", 2, &options)).unwrap();
         bench.seconds(10);
-        bench.whisper(peer, &records("key", renewed, [TERM, BEGIN - 1, BEGIN + 4, BORROWED, 60]));
+        bench.whisper(
+            peer,
+            &records("key", renewed, [TERM + renewed - 1, BEGIN - 1, BEGIN + 4, BORROWED, 60]),
+        );
         assert_eq!(bench.value("key").as_deref(), expected);
     }
 }

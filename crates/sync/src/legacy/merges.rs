@@ -1,4 +1,4 @@
-//! Simultaneous deltas in networks that sign.
+//! [Whole maps](super::whole_maps) from simultaneous deltas, in networks that sign.
 //!
 //! Every node merges them as it does without signatures, and arrives at the same value and stamp. Only the owner in
 //! that stamp can sign the result. The others hold it as [unsigned](crate::record::Record::is_merged), and send it to
@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 
+use super::whole_maps::start_of_takeover;
 use crate::compare::Comparisons;
 use crate::context::{Cx, Timer, check_peers_read};
 use crate::key::{Key, position};
 use crate::record::Record;
 use crate::source::Source;
-use crate::stamp::Stamp;
+use crate::stamp::{RELEASED, Stamp};
 use crate::store::Store;
 use crate::write::Writer;
 
@@ -71,7 +72,9 @@ fn take_over(writer: &mut Writer<'_>, cx: &mut Cx<'_>, key: &Key) {
     }
     let owner = writer.store.me(cx);
     let Some(held) = writer.store.table.get(key) else { return };
-    let stamp = Stamp { start: held.start_of_takeover(&held.stamp), owner, ..held.stamp };
+    // The author of the last delta may go on.
+    let lease = if held.stamp.lease > 0 { RELEASED } else { 0 };
+    let stamp = Stamp { start: start_of_takeover(&held, &held.stamp), owner, lease, ..held.stamp };
     let mut record = Record::new(held.value.clone(), stamp, Source::OWN);
     if writer.send_store(cx, key, &mut record).is_ok() {
         writer.store.put(cx, key, record);

@@ -1,0 +1,68 @@
+//! Finds the writes of this node that have lost against one whose author had not seen them.
+
+use std::collections::BTreeMap;
+
+use rs2p_base::NodeId;
+use rs2p_wire::RawValue;
+
+use crate::map::{Name, Patch};
+use crate::merge_rule::Joined;
+use crate::record::Record;
+use crate::stamp::Stamp;
+
+/// A write that has replaced one of this node.
+pub(crate) struct Conflict<'a> {
+    pub(crate) winner: &'a Stamp,
+    /// Otherwise this node has missed writes in between, one of which may have followed its own.
+    pub(crate) is_certain: bool,
+}
+
+pub(crate) fn find<'a>(me: NodeId, held: &Record, new: &'a Joined) -> Option<Conflict<'a>> {
+    let judge = |own: &Stamp, winner: &'a Stamp| {
+        if own.owner.node_id() != Some(me) || own.owner == winner.owner {
+            return None;
+        }
+        let is_certain = winner.is_unaware_of(own);
+        // Within a second, an author's further writes hide what its first one has replaced.
+        let is_direct = winner.count() == 0
+            || held.stamps().rev().any(|it| it.is_of(&winner.owner, winner.time));
+        let has_seen =
+            !is_certain && is_direct && held.stamps().rev().any(|it| it.time == winner.start);
+        (!has_seen).then_some(Conflict { winner, is_certain })
+    };
+    let (record, base) = (&new.record, held.base().map(|base| &base.stamp));
+    let is_expiry = record.is_expired() && base.is_some_and(|it| it.term == record.stamp.term);
+    if is_expiry || held.is_expired() || held.is_placeholder() || record.is_placeholder() {
+        return None;
+    }
+    let is_rebased = new.added.is_empty();
+    if is_rebased
+        && let Some((own, winner)) = held.base().zip(record.base())
+        && !own.is_expired()
+        && let Some(conflict) = judge(&own.stamp, &winner.stamp)
+        && own.value != winner.value
+        && held.value != record.value
+    {
+        return Some(conflict);
+    }
+    let all = held.patches().chain(record.patches()).take_while(|_| is_rebased);
+    let names = all.chain(&new.added).flat_map(|patch| patch.names());
+    let lost = |name: Name| Some((judge(writer(held, &name)?, writer(record, &name)?)?, name));
+    let mut lost = names.filter_map(lost).peekable();
+    lost.peek()?;
+    let (before, after) = (entries(held), entries(record));
+    // An entry that a `set` did not have is no loss.
+    let is_own = |name: &Name| before.contains_key(name) || writer(held, name) != base;
+    Some(lost.find(|(_, name)| before.get(name) != after.get(name) && is_own(name))?.0)
+}
+
+/// The write that decides an entry.
+fn writer<'a>(record: &'a Record, name: &Name) -> Option<&'a Stamp> {
+    let patch = record.history.as_ref().and_then(|history| history.writer(name));
+    patch.map(|patch| &patch.stamp).or_else(|| Some(&record.base()?.stamp))
+}
+
+fn entries(record: &Record) -> BTreeMap<Name, RawValue> {
+    let entries = record.value.iter().flat_map(Patch::entries_of);
+    entries.map(|(name, value)| (Name::of(&name), RawValue::canonical(&value))).collect()
+}

@@ -1,0 +1,31 @@
+//! Deltas that also remove entries.
+
+use rs2p_wire::Value;
+
+use super::{SyncError, SyncSocket};
+use crate::options::WriteOptions;
+
+impl SyncSocket {
+    /// Removes some entries of the map that a key holds, and sets others: see [`Replica::patch`](crate::Replica::patch).
+    /// Other entries stay as they are, also if another node has changed them meanwhile. Waits and cancels as
+    /// [`set`](Self::set).
+    ///
+    /// ```
+    /// # async fn replace(node: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::SyncError> {
+    /// node.patch("admins", [("cy".into(), true.into())], ["eve".into()]).await
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// It only removes entries, and there is no such key; or as [`apply_delta`](Self::apply_delta).
+    pub async fn patch(
+        &self,
+        key: impl AsRef<[u8]>,
+        entries: impl IntoIterator<Item = (Value, Value)>,
+        removed: impl IntoIterator<Item = Value>,
+    ) -> Result<(), SyncError> {
+        let (entries, removed) = (Vec::from_iter(entries), Vec::from_iter(removed));
+        let (key, options) = (key.as_ref(), self.options(WriteOptions::new()));
+        self.write(|sync, cx| sync.writer().patch(cx, key, (&entries, &removed), &options)).await
+    }
+}
