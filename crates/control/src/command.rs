@@ -47,6 +47,8 @@ pub enum Command {
     Entries(Key),
     Renew(Key, Option<Lease>),
     Release(Key),
+    /// A delta in which `nil` removes an entry.
+    Patch(Key, Vec<(Value, Value)>),
     /// With a prefix.
     List(Listing, Key),
     KeyPage(Range),
@@ -227,6 +229,7 @@ impl Command {
             | Self::Update(..)
             | Self::Incr(..)
             | Self::Expire(..)
+            | Self::Patch(..)
             | Self::Delta(..) => "set",
             Self::Del(..) | Self::Pop(_) | Self::PopItem => "del",
             Self::List(..) | Self::KeyPage(_) | Self::ItemPage(_) => "list",

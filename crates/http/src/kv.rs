@@ -13,6 +13,7 @@ use axum::routing::get;
 use rs2p_control::command::{Command, Range, Write};
 use rs2p_control::condition::{Condition, etag};
 use rs2p_control::values::expiry;
+use rs2p_control::words;
 use rs2p_host::budget::Share;
 use rs2p_host::node::dictionary::Reply;
 use rs2p_host::node::render::absent;
@@ -26,7 +27,7 @@ use crate::reply::{self, Problem};
 pub(crate) fn routes() -> Routes {
     vec![
         ("/v1/kv", get(list).delete(clear)),
-        ("/v1/kv/{*key}", get(on_key).put(on_key).delete(on_key)),
+        ("/v1/kv/{*key}", get(on_key).put(on_key).patch(on_key).delete(on_key)),
         ("/v1/values", get(values)),
     ]
 }
@@ -37,6 +38,7 @@ async fn on_key(State(api): State<Api>, request: Request) -> Response {
         let key = query::key(&head.uri, "/v1/kv/")?;
         match head.method.as_str() {
             "PUT" => put(&api, &key, &head, body).await,
+            "PATCH" => patch(&api, key, &head, body).await,
             "DELETE" => {
                 let options = options(&Query::parse(&head.uri, &["force"])?)?;
                 write(&api, &key, &head, Value::Nil, options).await
@@ -68,6 +70,19 @@ async fn put(api: &Api, key: &[u8], head: &Parts, body: Body) -> Result<Response
     let (bytes, _reservation) = api.bodies().read(body).await?;
     let _share = Share::for_input(value::cost(&bytes, &head.headers, is_verbatim)).await?;
     write(api, key, head, value::decode(bytes, &head.headers, is_verbatim)?, options).await
+}
+
+async fn patch(api: &Api, key: Vec<u8>, head: &Parts, body: Body) -> Result<Response, Problem> {
+    Query::parse(&head.uri, &[])?;
+    if precondition::parse(&head.headers)?.is_some() {
+        return Err(Problem::usage("PATCH takes no condition: use PUT with the whole value"));
+    }
+    let (bytes, _reservation) = api.bodies().read(body).await?;
+    let _share = Share::for_input(rs2p_host::cost::of_json(&bytes)).await?;
+    let text = str::from_utf8(&bytes).map_err(|_| Problem::usage("send a JSON object in UTF-8"))?;
+    let entries = words::entries(text).map_err(|error| Problem::usage(error.to_string()))?;
+    let reply = api.execute(Command::Patch(key, entries)).await?;
+    Ok(reply::json(StatusCode::OK, &reply.finish().await?))
 }
 
 /// Sets a key, or deletes it if the value is null.

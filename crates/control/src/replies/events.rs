@@ -87,6 +87,13 @@ pub struct Gap {
     pub incomplete: String,
 }
 
+/// Of `conflict`.
+#[derive(Deserialize, Serialize)]
+pub struct Winner {
+    pub winner: String,
+    pub certain: bool,
+}
+
 /// Of `withheld`.
 #[derive(Deserialize, Serialize)]
 pub struct WithheldCount {

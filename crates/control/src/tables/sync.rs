@@ -2,9 +2,10 @@
 
 use crate::command::Command;
 use crate::names::FORCE;
-use crate::parameter::{EXPIRY, KEY, LEASE, LEASE_OF_WRITE, VALUE, switch};
+use crate::parameter::{EXPIRY, KEY, LEASE, LEASE_OF_WRITE, OBJECT, VALUE, switch};
 use crate::spec::CommandSpec;
 use crate::tables::dictionary::{WITHHELD, on_key};
+use crate::words;
 
 pub(super) const SET: CommandSpec = on_key(
     "set",
@@ -37,6 +38,9 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         .writes(),
     on_key("release", &[KEY], "let other nodes write a key")
         .parses(|it| Ok(Command::Release(it.key()?)))
+        .writes(),
+    on_key("patch", &[KEY, OBJECT], "change entries of an object; null removes one")
+        .parses(|it| Ok(Command::Patch(it.key()?, words::entries(it.word(1))?)))
         .writes(),
     WITHHELD,
 ];

@@ -3,6 +3,8 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use rs2p_base::net::fit_memory;
@@ -41,11 +43,12 @@ impl Host {
     }
 
     async fn forward_events(&self, printer: &Printer, are_hidden: bool) {
+        let prints_fields = !are_hidden && printer.prints_fields();
         let mut backlog = Backlog::default();
         loop {
             let output = match backlog.pop() {
                 Some(output) => output,
-                None => match self.next_event().await {
+                None => match self.next_event(prints_fields).await {
                     Some(_) if are_hidden => continue,
                     Some(output) => output,
                     None => return,
@@ -64,7 +67,7 @@ impl Host {
         loop {
             sleep(STALLED).await;
             while (self.events.has_subscribers() || self.messages.has_subscribers())
-                && let Some(output) = self.next_event().await
+                && let Some(output) = self.next_event(true).await
             {
                 backlog.push(output);
             }
@@ -72,9 +75,17 @@ impl Host {
     }
 
     /// The next event, which the subscribers have got. Cancel safe.
-    async fn next_event(&self) -> Option<Output> {
-        let output = self.layer.next_event().await?;
-        self.events.send(&output);
+    async fn next_event(&self, prints_fields: bool) -> Option<Output> {
+        // Somebody who subscribes after an event was made without its fields must not get it.
+        let is_whole = AtomicBool::new(true);
+        let reads = || {
+            is_whole.store(prints_fields || self.events.has_subscribers(), Relaxed);
+            is_whole.load(Relaxed)
+        };
+        let output = self.layer.next_event_for(&reads).await?;
+        if is_whole.into_inner() || !output.is("update") {
+            self.events.send(&output);
+        }
         if output.is("message") || output.is("missed") {
             self.messages.send(&output);
         }

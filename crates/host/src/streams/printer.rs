@@ -62,6 +62,11 @@ pub enum Line {
 }
 
 impl Printer {
+    /// Whether it writes the fields of events, and not only their text.
+    pub(crate) fn prints_fields(&self) -> bool {
+        matches!(self.format, Format::Json | Format::Records)
+    }
+
     /// Passes the lines to `write`, in a thread of its own. With `columns`, progress bars are among them.
     pub fn to_thread(
         format: Format,

@@ -232,3 +232,17 @@ fn neither_an_empty_switch_nor_a_condition_deletes_a_prefix() {
     client.send("DELETE /v1/kv?prefix=a", &["If-Match: \"00\""], b"").assert_error(400, "one key");
     assert_eq!(client.get("/v1/kv/a").status, 200);
 }
+
+#[test]
+fn a_patch_sets_and_removes_entries_and_takes_no_condition() {
+    let (mut node, client) = start("sync", &["--memory"]);
+    let patch =
+        |headers: &[&str], body: &str| client.send("PATCH /v1/kv/map", headers, body.as_bytes());
+    patch(&[], r#"{"a":null}"#).assert_error(404, "no key");
+    assert_eq!(patch(&[], r#"{"a":1,"b":2,"bin":{"c":null}}"#).status, 200);
+    assert_eq!(patch(&[], r#"{"a":null,"d":4}"#).json(), json!({"reply": "patch", "key": "map"}));
+    patch(&[], "[1]").assert_error(400, "object");
+    patch(&["If-Match: *"], r#"{"e":5}"#).assert_error(400, "no condition");
+    node.ask(r#"patch map '{"b":null}'"#);
+    assert_eq!(node.ask("get map")["value"], json!({"bin": {"c": null}, "d": 4}));
+}

@@ -1,6 +1,7 @@
 //! `rs2p sync`: a replicated dictionary.
 
 mod commands;
+mod conflicts;
 mod leases;
 mod loopback;
 mod replicas;

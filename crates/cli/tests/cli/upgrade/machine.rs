@@ -25,9 +25,14 @@ pub(super) struct Machine {
 impl Machine {
     /// A network of one node for each version. `args` are the kind of node, and further options.
     pub(super) fn network(args: &[&str], versions: &[Version]) -> Vec<Self> {
+        Self::network_with_key(&[], args, versions)
+    }
+
+    /// The same, with options for the new key.
+    pub(super) fn network_with_key(key: &[&str], args: &[&str], versions: &[Version]) -> Vec<Self> {
         let addresses: Vec<_> = versions.iter().map(|_| reserved_address().to_string()).collect();
         let keys = TempDir::new().unwrap();
-        run(&mut rs2p(versions[0].program(), &keys, &["network", "new", "key"]));
+        run(&mut rs2p(versions[0].program(), &keys, &[&["network", "new", "key"], key].concat()));
         let start = |(index, version): (usize, &Version)| {
             let home = TempDir::new().unwrap();
             fs::copy(keys.path().join("key"), home.path().join("key")).unwrap();

@@ -2,6 +2,7 @@
 
 mod broadcasts;
 mod clients;
+mod deltas;
 mod holders;
 mod increments;
 mod load;

@@ -270,6 +270,13 @@ impl Dictionary for SyncNode {
                 self.socket.renew(&key, lease.0).await.map_err(|error| self.refused(error))?;
                 Ok(on("renew", &key).line([remark(self.leased("renewed", Some(lease)))]))
             }
+            Command::Patch(key, changes) => {
+                let (removed, entries): (Vec<_>, _) =
+                    changes.into_iter().partition(|it| it.1.is_nil());
+                let removed = Vec::from_iter(removed.into_iter().map(|(name, _)| name));
+                self.socket.patch(&key, entries, removed).await.map_err(|it| self.refused(it))?;
+                Ok(on("patch", &key).line([remark("changed".to_owned())]))
+            }
             Command::Release(key) => {
                 self.socket.release(&key).await.map_err(|error| self.refused(error))?;
                 Ok(on("release", &key).line([remark("other nodes can write it".to_owned())]))

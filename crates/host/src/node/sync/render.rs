@@ -6,27 +6,31 @@ use rs2p_base::{NodeId, Time};
 use rs2p_control::export::with_exact;
 use rs2p_control::output::{Output, Style, name};
 use rs2p_control::replies::data::{OfKey, WithValue};
-use rs2p_control::replies::events::{WithheldCount, Writer};
+use rs2p_control::replies::events::{Winner, WithheldCount, Writer};
 use rs2p_control::{json, key};
 use rs2p_sync::SyncEvent;
+use rs2p_wire::{Element, RawValue, Value};
 
 use crate::node::render::deleted;
 
 /// The output for an event of the dictionary, if it has one. A terminal omits this node's writes, which have a reply.
-pub(super) fn event(event: &SyncEvent, me: NodeId) -> Option<Output> {
+pub(super) fn event(event: &SyncEvent, me: NodeId, has_value: bool) -> Option<Output> {
     match event {
         SyncEvent::Update { meta, .. } | SyncEvent::Delete { meta, .. } if meta.is_lock => None,
         SyncEvent::Update { key, value, meta } => {
             let owner = meta.owner.to_string();
-            let decoded = value.to_value();
-            let output = with_exact(Output::event("update"), [&decoded])
-                .with(OfKey(key))
-                .with(WithValue(&decoded))
-                .with(Writer { owner: owner.clone(), timestamp: meta.timestamp });
+            let mut output = Output::event("update");
+            if has_value {
+                let decoded = value.to_value();
+                output = with_exact(output, [&decoded])
+                    .with(OfKey(key))
+                    .with(WithValue(&decoded))
+                    .with(Writer { owner: owner.clone(), timestamp: meta.timestamp });
+            }
             if meta.owner.node_id() == Some(me) {
                 return Some(output);
             }
-            let text = json::to_short_text(&value.to_value());
+            let text = short_text(value);
             Some(output.line([
                 (Style::Bold, key::to_word(key)),
                 (Style::Plain, format!(" = {text}")),
@@ -35,11 +39,35 @@ pub(super) fn event(event: &SyncEvent, me: NodeId) -> Option<Output> {
             ]))
         }
         SyncEvent::Delete { key, .. } => Some(deleted(key)),
+        SyncEvent::Conflict { key, lost, winner, is_certain, .. } => {
+            let (lost, winner) =
+                (lost.as_ref().map_or(Value::Nil, RawValue::to_value), winner.to_string());
+            let verb = if *is_certain { "has" } else { "may have" };
+            let text = format!(": a write of this node {verb} lost a conflict with ");
+            let line = [(Style::Bold, key::to_word(key)), (Style::Plain, text), name(&winner)];
+            let output = Output::event("conflict").with(OfKey(key)).with(WithValue(&lost));
+            Some(output.with(Winner { winner, certain: *is_certain }).line(line))
+        }
         // People read it in the log.
         SyncEvent::Withheld { keys } => {
             Some(Output::event("withheld").with(WithheldCount { keys: *keys }))
         }
         _ => None,
+    }
+}
+
+/// Each delta causes an event, so only the beginning of a large map is decoded.
+fn short_text(value: &RawValue) -> String {
+    const LARGE: usize = 300;
+    const SHOWN: usize = 8;
+    match value.element() {
+        Element::Map(mut rest) if rest.len() / 2 > LARGE => {
+            let first =
+                std::iter::from_fn(|| Some((rest.next()?.to_value(), rest.next()?.to_value())));
+            let first = json::to_short_text(&Value::Map(first.take(SHOWN).collect()));
+            format!("{first} and {} more entries", rest.len() / 2)
+        }
+        other => json::to_short_text(&other.to_value()),
     }
 }
 
