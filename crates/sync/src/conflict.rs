@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use rs2p_base::NodeId;
 use rs2p_wire::RawValue;
 
-use crate::map::{Name, Patch};
 use crate::merge_rule::Joined;
-use crate::record::Record;
+use crate::record::{Name, Patch, Record};
 use crate::stamp::Stamp;
 
 /// A write that has replaced one of this node.

@@ -9,12 +9,10 @@ use rs2p_wire::{
 use thiserror::Error;
 
 use crate::fit;
-use crate::map::{History, Patch};
-use crate::migration::term_of_format_1;
 use crate::owner::{Owner, Owners};
-use crate::record::{Expired, Record};
+use crate::record::{Expired, History, Patch, Record};
 use crate::source::Source;
-use crate::stamp::Stamp;
+use crate::stamp::{PER_SECOND, Stamp, first_term, period};
 
 /// What is wrong with a record.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -217,4 +215,14 @@ fn parse_write(
 ) -> Option<(Option<RawValue>, Owner)> {
     let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(value));
     Some((value, owners.intern(owner.text_bytes()?, owner.encoding()?)?))
+}
+
+/// The term of a record of format 1. That format ranks a write by `after`: when the previous owner's lease ended,
+/// in milliseconds. Its last digits count the takeovers within a second. `time` is in seconds.
+pub(crate) fn term_of_format_1(after: u64, time: u64, leasing: bool) -> u64 {
+    let period = period(leasing);
+    let millis = after.saturating_sub((time - time % period).saturating_mul(1_000));
+    let takeovers =
+        (millis / 1_000).min(period - 1) * PER_SECOND + (millis % 1_000).min(PER_SECOND - 1);
+    first_term(time - time % period, leasing).saturating_add(takeovers)
 }

@@ -2,12 +2,13 @@
 //!
 //! The largest such message is an answer of a comparison. Values have the same depth in all of them.
 
+use std::collections::BTreeMap;
+
 use rs2p_mesh::SendError;
 use rs2p_wire::{Element, Limits, MessageError, RawValue, Value};
 
 use crate::error::WriteError;
-use crate::map::Patch;
-use crate::record::Record;
+use crate::record::{Name, Patch, Record};
 
 /// Items of a message besides those of its only value: its head, the key, the owner and the stamp.
 const ITEMS_AROUND: u32 = 32;
@@ -26,7 +27,36 @@ pub(crate) fn encode(value: &Value, limits: &Limits) -> Result<RawValue, WriteEr
     check(&raw, limits).map(|()| RawValue::canonical(&raw.element()))
 }
 
-/// The same check for a map after a patch that has passed it. Names that are no texts can collide, such as 1 and 1.0.
+/// The two maps of a [`Patch`]. A name that the map has keeps its form, as text or as bytes.
+pub(crate) fn encode_changes(
+    map: Option<&RawValue>,
+    entries: &[(Value, Value)],
+    removed: &[Value],
+    limits: &Limits,
+) -> Result<[RawValue; 2], WriteError> {
+    let mut changes = BTreeMap::new();
+    let removed = removed.iter().map(|name| (name, None));
+    for (name, value) in removed.chain(entries.iter().map(|(name, value)| (name, Some(value)))) {
+        let change = changes.entry(Name::of(&encode(name, limits)?.element()));
+        change.or_insert((name.clone(), None)).1 = value;
+    }
+    let mut texts = map.into_iter().flat_map(Patch::entries_of).map(|(name, _)| name).peekable();
+    for (name, (form, _)) in &mut changes {
+        let Name::Text(text) = name else { break };
+        while texts.next_if(|it| it.text_bytes() < Some(text)).is_some() {}
+        if let Some(known) = texts.next_if(|it| it.text_bytes() == Some(text)) {
+            *form = known.to_value();
+        }
+    }
+    let (mut entries, mut removed) = (Vec::new(), Vec::new());
+    for (name, value) in changes.into_values() {
+        let map = if value.is_some() { &mut entries } else { &mut removed };
+        map.push((name, value.cloned().unwrap_or(Value::Nil)));
+    }
+    Ok([encode(&Value::Map(entries), limits)?, encode(&Value::Map(removed), limits)?])
+}
+
+/// The check of [`encode`] for a map after a patch that has passed it. Names that are no texts can collide, such as 1 and 1.0.
 pub(crate) fn check_map(map: &RawValue, patch: &Patch, limits: &Limits) -> Result<(), WriteError> {
     let is_small = map.len() <= limits.items.saturating_sub(ITEMS_AROUND) as usize;
     let has_texts = patch.changes().all(|(name, _)| name.text_bytes().is_some());

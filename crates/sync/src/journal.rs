@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::key::{Key, to_bytes};
-use crate::map::Patch;
+use crate::record::Patch;
 
 /// Fetched records that wait before further ones are deferred, and deferred ones in a batch.
 pub(crate) const BATCH: usize = 4_096;

@@ -9,15 +9,14 @@ use crate::context::{Cx, check_peers_read, clock, limits};
 use crate::error::WriteError;
 use crate::fit::count_in_broadcast;
 use crate::key::{Key, position};
-use crate::map::Patch;
+use crate::merge_rule::with_patch;
 use crate::messages::{
     LEASE, LEASE_BYTES, MAX_LEASES, NewLease, OF_MAP, size_of_leases, write_leases,
 };
 use crate::options::WriteOptions;
-use crate::record::{Record, content};
+use crate::record::{Patch, Record, content};
 use crate::source::Source;
 use crate::stamp::{REDATED, RELEASED, Stamp, Write};
-use crate::write::delta::with_patch;
 use crate::write::{Writer, no_such_key, restarted, ttl_of};
 
 /// Smaller values are sent again, because legacy peers only understand that.

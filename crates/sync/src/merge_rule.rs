@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use rs2p_wire::RawValue;
 
-use crate::map::{History, Patch};
-use crate::record::{Expired, Record};
+use crate::record::{Expired, History, Patch, Record};
+use crate::source::Source;
 
 /// A record that replaces another one.
 pub(crate) struct Joined {
@@ -36,6 +36,11 @@ pub(crate) fn join(key: &[u8], held: Option<&Record>, new: &Record) -> Option<Jo
     }
     let record = with_patches(key, new, held).map_or_else(|| new.clone(), |it| it.record);
     Some(Record { source: new.source, ..record }.into())
+}
+
+/// What is held after a patch of this node; `None` if it does not count.
+pub(crate) fn with_patch(key: &[u8], held: Option<&Record>, patch: Patch) -> Option<Joined> {
+    join(key, held, &Record::of_parts(None, [Arc::new(patch)], Source::OWN)?)
 }
 
 fn has_higher_base(one: &Record, other: &Record) -> bool {

@@ -1,6 +1,6 @@
-//! Gives records from before a change of format, or from before the network had a key, a place in today's order.
+//! Gives records from before the network had a key a place in today's order.
 //!
-//! Each node converts its own replica, and replicas can differ. Both conversions therefore keep the order of any
+//! Each node converts its own replica, and replicas can differ. The conversion therefore keeps the order of any
 //! two writes of a key, whichever nodes convert them.
 
 use rs2p_wire::RawValue;
@@ -10,18 +10,8 @@ use crate::legacy::whole;
 use crate::messages::store_message;
 use crate::owner::Owner;
 use crate::record::Record;
-use crate::stamp::{PER_SECOND, RELEASED, Stamp, TERMS, first_term, period};
+use crate::stamp::{RELEASED, Stamp, TERMS, period};
 use crate::store::Store;
-
-/// The term of a record of format 1. That format ranks a write by `after`: when the previous owner's lease ended,
-/// in milliseconds. Its last digits count the takeovers within a second. `time` is in seconds.
-pub(crate) fn term_of_format_1(after: u64, time: u64, leasing: bool) -> u64 {
-    let period = period(leasing);
-    let millis = after.saturating_sub((time - time % period).saturating_mul(1_000));
-    let takeovers =
-        (millis / 1_000).min(period - 1) * PER_SECOND + (millis % 1_000).min(PER_SECOND - 1);
-    first_term(time - time % period, leasing).saturating_add(takeovers)
-}
 
 /// Signs the records that a node brings into a network that signs. Peers accept only the signature of a record's
 /// owner, so this node becomes the owner. The leases of other nodes end.
@@ -82,6 +72,7 @@ mod tests {
     use rs2p_wire::IdEncoding;
 
     use super::*;
+    use crate::encoding::term_of_format_1;
     use crate::stamp::{LEASE, Write, highest_term};
 
     const NOW: u64 = 1_800_000_000;

@@ -1,11 +1,15 @@
 //! What a replica knows of a key.
 
+mod history;
+mod patch;
+
 use std::sync::Arc;
 
 use rs2p_base::Signature;
 use rs2p_wire::{Limits, RawValue, Sha256};
 
-use crate::map::History;
+pub(crate) use self::history::History;
+pub(crate) use self::patch::{Name, Patch};
 use crate::placeholder;
 use crate::source::Source;
 use crate::stamp::{RELEASED, Stamp};
@@ -179,7 +183,7 @@ pub(crate) fn content(value: &RawValue) -> u64 {
     (u128::from_be_bytes(digest) >> 64) as u64
 }
 
-pub(crate) fn first(digest: &[u8]) -> Hash {
+fn first(digest: &[u8]) -> Hash {
     digest.first_chunk().copied().unwrap_or_default()
 }
 

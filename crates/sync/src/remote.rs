@@ -1,6 +1,7 @@
 //! Writes of other nodes.
 
 mod fetched;
+mod older;
 
 use std::sync::Arc;
 
@@ -13,13 +14,12 @@ use crate::context::{Cx, limits};
 use crate::horizon::Horizon;
 use crate::key::position;
 use crate::legacy::{Hazards, Legacy, WriteKind, is_handed_over, judge_legacy, judge_legacy_delta};
-use crate::map::Patch;
 use crate::merkle::Part;
 use crate::messages::{
     MAX_LEASES, NewLease, OF_MAP, Trailer, read_leases, read_patch, read_records,
 };
 use crate::owner::Owner;
-use crate::record::{Record, content};
+use crate::record::{Patch, Record, content};
 use crate::source::Source;
 use crate::stamp::Stamp;
 use crate::store::{Store, Verdict};

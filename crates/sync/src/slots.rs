@@ -17,8 +17,7 @@ use rs2p_base::Signature;
 use rs2p_wire::RawValue;
 
 use crate::key::Key;
-use crate::map::History;
-use crate::record::{Expired, Hash, Record};
+use crate::record::{Expired, Hash, History, Record};
 use crate::source::Source;
 use crate::stamp::Stamp;
 

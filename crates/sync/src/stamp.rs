@@ -19,9 +19,11 @@
 //!   separate message could be lost alone, and an additional packet would make legacy peers ignore
 //!   the write.
 
+pub(crate) mod marks;
+
 use std::cmp::Ordering;
 
-use crate::legacy::BORROWED;
+use self::marks::BORROWED;
 use crate::owner::Owner;
 
 /// The default lease, and the one of all writes by legacy peers, in seconds.

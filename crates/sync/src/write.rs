@@ -1,6 +1,7 @@
 //! Writes of this node.
 
-pub(crate) mod delta;
+mod delta;
+mod older;
 mod redate;
 
 use std::collections::BTreeMap;
@@ -197,7 +198,7 @@ impl Writer<'_> {
     }
 
     /// Broadcasts the write of a key to all peers that can read it. Returns the signature of the message.
-    pub(crate) fn send_write(
+    fn send_write(
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],

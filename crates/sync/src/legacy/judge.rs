@@ -10,11 +10,11 @@ use super::rule::permits;
 use crate::catch_up::CatchUp;
 use crate::context::{Cx, clock, limits};
 use crate::fit;
+use crate::merge_rule::with_patch;
 use crate::owner::Owner;
 use crate::record::{Record, content};
 use crate::stamp::{LEASE, Write};
 use crate::store::{Store, Verdict};
-use crate::write::delta::{encode, with_patch};
 
 /// Whether a store is one of those that a legacy peer sends to new peers: with the owner and the time.
 pub(crate) fn is_handed_over(payload: &Elements<'_>) -> bool {
@@ -60,7 +60,9 @@ pub(crate) fn judge_legacy_delta(
     let map = held.as_ref().and_then(Record::live);
     let is_permitted = legacy_permits(store, held.as_ref(), true, owner, time, clock)
         && map.is_none_or(|map| matches!(map.element(), Element::Map(_)));
-    let Some(changes) = encode(map, entries, &[], &limits).ok().filter(|_| is_permitted) else {
+    let Some(changes) =
+        fit::encode_changes(map, entries, &[], &limits).ok().filter(|_| is_permitted)
+    else {
         return Verdict::Lost;
     };
     let write = match admit(cx, store, (owner, time), received) {

@@ -7,12 +7,10 @@
 mod hand_over;
 mod hazards;
 mod judge;
-mod marks;
-pub(crate) mod merges;
 mod older;
 mod repeat;
 mod rule;
-mod whole_maps;
+pub(crate) mod whole_maps;
 
 use rs2p_base::{NodeId, VecMap};
 use rs2p_mesh::{PeerInfo, PeerKind};
@@ -20,7 +18,7 @@ use rs2p_mesh::{PeerInfo, PeerKind};
 pub(crate) use hand_over::HandOver;
 pub(crate) use hazards::{Hazards, WriteKind};
 pub(crate) use judge::{is_handed_over, judge_legacy, judge_legacy_delta};
-pub(crate) use marks::BORROWED;
+pub(crate) use older::signed_if_own;
 use repeat::Repeats;
 pub(crate) use whole_maps::whole;
 

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 
 use rs2p_wire::{Limits, RawValue, Sha256, Value, text_bytes, write_values};
 
-use super::marks::{BASES, NO_BASE};
 use crate::error::WriteError;
 use crate::fit;
 use crate::merge_rule::order;
 use crate::record::{Record, content};
 use crate::stamp::Stamp;
+use crate::stamp::marks::{BASES, NO_BASE};
 
 /// A record without its history. After a removal it counts as a `set`, or a union would bring the entry back.
 pub(crate) fn whole(record: &Record) -> Record {
@@ -27,14 +27,14 @@ pub(crate) fn whole(record: &Record) -> Record {
 }
 
 /// What of `held` competes with `new`. The result of deltas is no `set`, and must not remove patches as one does.
-pub(super) fn rival(held: &Record, new: &Record) -> Option<Record> {
+pub(crate) fn rival(held: &Record, new: &Record) -> Option<Record> {
     let removes = held.patches().next().is_some_and(|it| it.stamp.term <= new.stamp.term);
     if removes && new.stamp.base().is_some() { Some(whole(held)) } else { held.base().cloned() }
 }
 
 /// The start with which a node signs a value in place of the owner of a `merged` stamp. The lower start wins within
 /// the term, so it beats that stamp, and the takeovers of smaller maps.
-pub(super) fn start_of_takeover(record: &Record, merged: &Stamp) -> u64 {
+pub(crate) fn start_of_takeover(record: &Record, merged: &Stamp) -> u64 {
     merged.start.saturating_sub(record.size(&[]) as u64)
 }
 
@@ -111,7 +111,7 @@ pub(crate) fn apply(
 }
 
 /// Whether `other` is a takeover of the same merge by a node that lacks some entries.
-pub(super) fn has_merged_more(held: &Record, other: &Record) -> bool {
+pub(crate) fn has_merged_more(held: &Record, other: &Record) -> bool {
     held.is_merged
         && (other.stamp.term, other.stamp.time) == (held.stamp.term, held.stamp.time)
         && other.stamp.start == start_of_takeover(other, &held.stamp)
@@ -166,7 +166,7 @@ fn has_overtaken(held: &Stamp, delta: &Stamp, leasing: bool) -> bool {
 pub(crate) type Entries = Vec<(Value, Value)>;
 
 /// The base of a delta to this record. A new lease does not change it.
-pub(super) fn base_of(held: Option<&Record>) -> u32 {
+pub(crate) fn base_of(held: Option<&Record>) -> u32 {
     let Some(held) = held else { return NO_BASE };
     let mut hash = Sha256::new_with_prefix(held.stamp.term.to_be_bytes());
     match (held.live(), held.stamp.base()) {

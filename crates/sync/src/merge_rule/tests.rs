@@ -10,11 +10,9 @@ use rs2p_wire::{IdEncoding, Limits, Value};
 use super::*;
 use crate::encoding::{read_record, write_record};
 use crate::fit;
-use crate::map::Name;
 use crate::owner::{Owner, Owners};
-use crate::source::Source;
+use crate::record::Name;
 use crate::stamp::Stamp;
-use crate::write::delta::encode;
 
 fn name() -> impl Strategy<Value = Value> {
     let texts = ["", "a", "b"].map(|it| [Value::from(it), Value::Binary(it.into())]);
@@ -28,7 +26,8 @@ fn write() -> impl Strategy<Value = Record> {
         |(kind, term, owner, entries, removed)| {
             let owner = Owner::new(NodeId::from_bytes([owner; NodeId::BYTES]), IdEncoding::Bin);
             let stamp = Stamp { term, start: 0, owner, time: term, seq: 0, lease: 0, ttl: 0 };
-            let changes = encode(None, &entries, &removed, &Limits::default()).unwrap();
+            let changes =
+                fit::encode_changes(None, &entries, &removed, &Limits::default()).unwrap();
             let value = match kind {
                 0 => None,
                 1 => RawValue::new(&1.into(), &Limits::default()).ok(),

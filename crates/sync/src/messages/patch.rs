@@ -4,8 +4,8 @@ use rs2p_base::Signature;
 use rs2p_wire::{Element, Limits, MainFlag, Message, MessageWriter, RawValue, SubFlag};
 
 use crate::fit;
-use crate::map::Patch;
 use crate::owner::Owner;
+use crate::record::Patch;
 use crate::stamp::Stamp;
 
 /// Writes the three packets and the trailer by which an author announces a patch.

@@ -8,13 +8,13 @@ use rs2p_wire::{Value, read_values, write_values};
 use thiserror::Error;
 
 use crate::encoding::{
-    FORMAT, OWN_FILE, RecordError, read_patch, read_record, write_patch, write_record,
+    FORMAT, OWN_FILE, RecordError, read_patch, read_record, term_of_format_1, write_patch,
+    write_record,
 };
 use crate::journal::{BATCH, key_of, name_of};
 use crate::key::{Key, to_bytes};
 use crate::merge_rule::join;
 use crate::merkle::Part;
-use crate::migration::term_of_format_1;
 use crate::record::Record;
 use crate::replica::Replica;
 use crate::source::Source;

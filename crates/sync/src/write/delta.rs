@@ -1,9 +1,6 @@
 //! Deltas of this node.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use rs2p_wire::{Element, Limits, RawValue, Value};
+use rs2p_wire::{Element, RawValue, Value};
 
 use super::{Edit, Writer, no_such_key};
 use crate::context::{Cx, check_peers_read, clock, limits};
@@ -11,11 +8,10 @@ use crate::error::WriteError;
 use crate::fit;
 use crate::key::to_bytes;
 use crate::legacy::WriteKind;
-use crate::map::{Name, Patch};
-use crate::merge_rule::{Joined, join};
+use crate::merge_rule::{Joined, join, with_patch};
 use crate::messages::write_patch;
 use crate::options::WriteOptions;
-use crate::record::Record;
+use crate::record::{Patch, Record};
 use crate::source::Source;
 use crate::stamp::{Stamp, Write};
 
@@ -42,7 +38,7 @@ impl Writer<'_> {
         let (me, limits) = (self.store.me(cx), limits(cx));
         let lease = self.lease_of(key, options.lease, clock(cx));
         let ttl = map.and(held.as_ref()).map_or(0, |held| held.stamp.ttl);
-        let changes = encode(map, entries, removed, &limits)?;
+        let changes = fit::encode_changes(map, entries, removed, &limits)?;
         let patch = self.store.patch(cx, key, &Write { owner: &me, time, lease, ttl }, changes);
 
         // A delta cannot replace a placeholder on legacy peers, nor a value that has expired before its time.
@@ -135,40 +131,6 @@ impl Writer<'_> {
         }
         Ok(())
     }
-}
-
-/// What is held after a patch of this node; `None` if it does not count.
-pub(crate) fn with_patch(key: &[u8], held: Option<&Record>, patch: Patch) -> Option<Joined> {
-    join(key, held, &Record::of_parts(None, [Arc::new(patch)], Source::OWN)?)
-}
-
-/// The two maps of a [`Patch`]. A name that the map has keeps its form, as text or as bytes.
-pub(crate) fn encode(
-    map: Option<&RawValue>,
-    entries: &[(Value, Value)],
-    removed: &[Value],
-    limits: &Limits,
-) -> Result<[RawValue; 2], WriteError> {
-    let mut changes = BTreeMap::new();
-    let removed = removed.iter().map(|name| (name, None));
-    for (name, value) in removed.chain(entries.iter().map(|(name, value)| (name, Some(value)))) {
-        let change = changes.entry(Name::of(&fit::encode(name, limits)?.element()));
-        change.or_insert((name.clone(), None)).1 = value;
-    }
-    let mut texts = map.into_iter().flat_map(Patch::entries_of).map(|(name, _)| name).peekable();
-    for (name, (form, _)) in &mut changes {
-        let Name::Text(text) = name else { break };
-        while texts.next_if(|it| it.text_bytes() < Some(text)).is_some() {}
-        if let Some(known) = texts.next_if(|it| it.text_bytes() == Some(text)) {
-            *form = known.to_value();
-        }
-    }
-    let (mut entries, mut removed) = (Vec::new(), Vec::new());
-    for (name, value) in changes.into_values() {
-        let map = if value.is_some() { &mut entries } else { &mut removed };
-        map.push((name, value.cloned().unwrap_or(Value::Nil)));
-    }
-    Ok([fit::encode(&Value::Map(entries), limits)?, fit::encode(&Value::Map(removed), limits)?])
 }
 
 /// A history is long with so many bytes, and so many more for each byte of its map.

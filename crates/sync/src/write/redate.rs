@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use super::Writer;
 use crate::context::{Cx, check_peers_read, clock};
-use crate::map::Patch;
-use crate::record::Record;
+use crate::record::{Patch, Record};
 use crate::source::Source;
 use crate::stamp::{RELEASED, Stamp, Write, ceiling};
 

@@ -2,15 +2,12 @@
 //!
 //! Each part keeps its author's stamp and signature, so every node can prove the whole, and none signs a merge.
 
-mod patch;
-
 use std::sync::{Arc, OnceLock};
 
 use rpds::RedBlackTreeMapSync;
 use rs2p_wire::{RawValue, Sha256};
 
-pub(crate) use self::patch::{Name, Patch};
-use crate::record::{Hash, Record, first};
+use crate::record::{Hash, Name, Patch, Record, first};
 use crate::source::Source;
 use crate::stamp::Stamp;
 

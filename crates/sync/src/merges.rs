@@ -1,4 +1,4 @@
-//! [Whole maps](super::whole_maps) from simultaneous deltas, in networks that sign.
+//! [Whole maps](crate::legacy::whole_maps) from simultaneous deltas, in networks that sign.
 //!
 //! Every node merges them as it does without signatures, and arrives at the same value and stamp. Only the owner in
 //! that stamp can sign the result. The others hold it as [unsigned](crate::record::Record::is_merged), and send it to
@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 
-use super::whole_maps::start_of_takeover;
 use crate::compare::Comparisons;
 use crate::context::{Cx, Timer, check_peers_read};
 use crate::key::{Key, position};
+use crate::legacy::whole_maps::start_of_takeover;
 use crate::record::Record;
 use crate::source::Source;
 use crate::stamp::{RELEASED, Stamp};

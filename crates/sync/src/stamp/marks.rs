@@ -3,15 +3,15 @@
 use crate::stamp::Stamp;
 
 /// The base of deltas to a key of which their first author knew nothing.
-pub(super) const NO_BASE: u32 = 0;
+pub(crate) const NO_BASE: u32 = 0;
 /// The number of different bases.
-pub(super) const BASES: u32 = 1 << 20;
+pub(crate) const BASES: u32 = 1 << 20;
 
 /// The value results from deltas. The lower bits are their base, and a count below [`COUNTS`].
 const DELTA: u32 = 1 << 31;
 /// The owner has only leased the value, which another node wrote.
 pub(crate) const BORROWED: u32 = 1 << 30;
-pub(super) const COUNTS: u32 = 1 << 10;
+pub(crate) const COUNTS: u32 = 1 << 10;
 
 impl Stamp {
     /// The place of `seq` in the order. Other nodes can set its high bits, and the owner's next write still wins.
@@ -38,19 +38,19 @@ impl Stamp {
     }
 
     /// If the value results from deltas: a digest of the record that the first of them changed.
-    pub(super) fn base(&self) -> Option<u32> {
+    pub(crate) fn base(&self) -> Option<u32> {
         (self.seq & DELTA != 0).then_some(self.seq / COUNTS % BASES)
     }
 
     /// The same, for a value that results from deltas with this base.
-    pub(super) fn with_base(self, base: u32) -> Self {
+    pub(crate) fn with_base(self, base: u32) -> Self {
         let count = self.short_count();
         Self { seq: DELTA | (self.seq & BORROWED) | (base * COUNTS) | count, ..self }
     }
 
     /// Whether the maps of two records both lack deltas that the other one can have, and so are to be united. They
     /// have the same base, or one was built from nothing and cannot have been replaced by the other.
-    pub(super) fn is_sibling(&self, other: &Self) -> bool {
+    pub(crate) fn is_sibling(&self, other: &Self) -> bool {
         let is_unaware = |one: &Self, other: &Self| {
             one.base() == Some(NO_BASE) && (one.cmp(other).is_gt() || one.start > other.time)
         };
