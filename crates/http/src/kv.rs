@@ -80,7 +80,7 @@ async fn patch(api: &Api, key: Vec<u8>, head: &Parts, body: Body) -> Result<Resp
     let (bytes, _reservation) = api.bodies().read(body).await?;
     let _share = Share::for_input(rs2p_host::cost::of_json(&bytes)).await?;
     let text = str::from_utf8(&bytes).map_err(|_| Problem::usage("send a JSON object in UTF-8"))?;
-    let entries = words::entries(text).map_err(|error| Problem::usage(error.to_string()))?;
+    let entries = words::entries(text).map_err(|error| Problem::usage(error.text))?;
     let reply = api.execute(Command::Patch(key, entries)).await?;
     Ok(reply::json(StatusCode::OK, &reply.finish().await?))
 }
