@@ -113,6 +113,21 @@ pub(crate) async fn durable_writes(count: usize, waits_for_each: bool) -> Durati
     took
 }
 
+/// The mean time of a durable change of one entry, in a map of so many.
+pub(crate) async fn delta(entries: usize, rounds: u32) -> Duration {
+    let directory = tempfile::tempdir().unwrap();
+    let node = SyncSocket::builder().store(directory.path().join("file")).start().await.unwrap();
+    let entry = |number, value: u32| (key(number).into(), value.into());
+    node.set("map", Value::Map((0..entries).map(|it| entry(it, 0)).collect())).await.unwrap();
+    let start = Instant::now();
+    for round in 0..rounds {
+        node.patch("map", [entry(round as usize * 7_919 % entries, round)], []).await.unwrap();
+    }
+    let took = start.elapsed();
+    node.close().await.unwrap();
+    took / rounds
+}
+
 /// The mean time from the release of a lock on one node until a waiter on another one has it. Three nodes have a
 /// network key and a store each.
 pub(crate) async fn lock_hand_over(rounds: usize) -> Duration {
