@@ -48,7 +48,7 @@ pub enum Command {
     Renew(Key, Option<Lease>),
     Release(Key),
     /// A delta in which `nil` removes an entry.
-    Patch(Key, Vec<(Value, Value)>),
+    Patch(Key, Vec<(Value, Value)>, Write),
     /// With a prefix.
     List(Listing, Key),
     KeyPage(Range),
@@ -112,6 +112,11 @@ impl Command {
 
     pub fn parse_del(given: Arguments<'_>) -> Result<Self, Error> {
         Ok(Self::Del(given.key()?, Write::parse(given.name, given.rest(1))?))
+    }
+
+    pub fn parse_patch(given: Arguments<'_>) -> Result<Self, Error> {
+        let options = Write::parse(given.name, given.rest(2))?;
+        Ok(Self::Patch(given.key()?, words::entries(given.word(1))?, options))
     }
 
     pub fn parse_set_if(given: Arguments<'_>) -> Result<Self, Error> {

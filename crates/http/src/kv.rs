@@ -5,7 +5,7 @@ mod value;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::header::ETAG;
+use axum::http::header::{CONTENT_TYPE, ETAG};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
@@ -73,15 +73,23 @@ async fn put(api: &Api, key: &[u8], head: &Parts, body: Body) -> Result<Response
 }
 
 async fn patch(api: &Api, key: Vec<u8>, head: &Parts, body: Body) -> Result<Response, Problem> {
-    Query::parse(&head.uri, &[])?;
+    let options = options(&Query::parse(&head.uri, &["force"])?)?;
+    let kind = head.headers.get(CONTENT_TYPE).and_then(|it| it.to_str().ok());
+    if kind.is_some_and(|it| it.to_ascii_lowercase().contains("patch+json")) {
+        return Err(Problem::usage(
+            "PATCH replaces whole top-level entries: send application/json",
+        ));
+    }
     if precondition::parse(&head.headers)?.is_some() {
         return Err(Problem::usage("PATCH takes no condition: use PUT with the whole value"));
     }
     let (bytes, _reservation) = api.bodies().read(body).await?;
     let _share = Share::for_input(rs2p_host::cost::of_json(&bytes)).await?;
-    let text = str::from_utf8(&bytes).map_err(|_| Problem::usage("send a JSON object in UTF-8"))?;
-    let entries = words::entries(text).map_err(|error| Problem::usage(error.text))?;
-    let reply = api.execute(Command::Patch(key, entries)).await?;
+    let entries = str::from_utf8(&bytes).ok().and_then(|text| words::entries(text).ok());
+    let entries = entries.ok_or_else(|| {
+        Problem::usage(r#"send a JSON object within the limits of a value, such as {"cy":true}"#)
+    })?;
+    let reply = api.execute(Command::Patch(key, entries, options)).await?;
     Ok(reply::json(StatusCode::OK, &reply.finish().await?))
 }
 

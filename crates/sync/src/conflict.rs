@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use rs2p_base::NodeId;
-use rs2p_wire::RawValue;
+use rs2p_wire::{Element, RawValue};
 
 use crate::merge_rule::Joined;
 use crate::record::{Name, Patch, Record};
 use crate::stamp::Stamp;
+use crate::stamp::marks::BORROWED;
 
 /// A write that has replaced one of this node.
 pub(crate) struct Conflict<'a> {
@@ -16,23 +17,35 @@ pub(crate) struct Conflict<'a> {
     pub(crate) is_certain: bool,
 }
 
-pub(crate) fn find<'a>(me: NodeId, held: &Record, new: &'a Joined) -> Option<Conflict<'a>> {
+/// `is_fetched`: the winner has not come as a broadcast, so its author may have been out of reach.
+pub(crate) fn find<'a>(
+    me: NodeId,
+    held: &Record,
+    new: &'a Joined,
+    is_fetched: bool,
+) -> Option<Conflict<'a>> {
     let judge = |own: &Stamp, winner: &'a Stamp| {
-        if own.owner.node_id() != Some(me) || own.owner == winner.owner {
+        // A borrowed value is no write of this node, and a whole map of an older release is still to be united.
+        let is_own = own.owner.node_id() == Some(me) && own.marks() & BORROWED == 0;
+        if !is_own || own.owner == winner.owner || (winner.base().is_some() && own.base().is_some())
+        {
             return None;
         }
         let is_certain = winner.is_unaware_of(own);
-        // Within a second, an author's further writes hide what its first one has replaced.
-        let is_direct = winner.count() == 0
-            || held.stamps().rev().any(|it| it.is_of(&winner.owner, winner.time));
-        let has_seen =
-            !is_certain && is_direct && held.stamps().rev().any(|it| it.time == winner.start);
+        // A start names only a second, in which there can be several writes.
+        let is_ambiguous =
+            is_fetched && (winner.count() > 0 || (own.start == own.time && !own.is_first()));
+        let is_known = |it: &Stamp| (it.written()..=it.time).contains(&winner.start);
+        let has_seen = !is_certain && !is_ambiguous && held.stamps().rev().any(is_known);
         (!has_seen).then_some(Conflict { winner, is_certain })
     };
     let (record, base) = (&new.record, held.base().map(|base| &base.stamp));
-    let is_expiry = record.is_expired() && base.is_some_and(|it| it.term == record.stamp.term);
+    let is_expiry = record.is_expired() && held.base_term() == record.stamp.term;
     if is_expiry || held.is_expired() || held.is_placeholder() || record.is_placeholder() {
         return None;
+    }
+    if held.live().is_some_and(|value| !matches!(value.element(), Element::Map(_))) {
+        return judge(&held.stamp, &record.stamp).filter(|_| held.value != record.value);
     }
     let is_rebased = new.added.is_empty();
     if is_rebased

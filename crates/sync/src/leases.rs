@@ -3,16 +3,12 @@
 
 use std::time::Duration;
 
-use rs2p_wire::RawValue;
-
 use crate::context::{Cx, check_peers_read, clock, limits};
 use crate::error::WriteError;
 use crate::fit::count_in_broadcast;
 use crate::key::{Key, position};
 use crate::merge_rule::with_patch;
-use crate::messages::{
-    LEASE, LEASE_BYTES, MAX_LEASES, NewLease, OF_MAP, size_of_leases, write_leases,
-};
+use crate::messages::{LEASE, LEASE_BYTES, MAX_LEASES, NewLease, size_of_leases, write_leases};
 use crate::options::WriteOptions;
 use crate::record::{Patch, Record, content};
 use crate::source::Source;
@@ -46,23 +42,7 @@ pub(crate) fn expire(
     let (held, time) = leasable(writer, cx, key, options.force)?;
     let ttl = options.expiry.map_or(0, |expiry| ttl_of(cx, expiry, time, Some(&held)));
     let (me, lease) = (writer.store.me(cx), writer.lease_of(key, options.lease, clock(cx)));
-    let write = Write { owner: &me, time, lease, ttl };
-    if held.history.is_some() {
-        writer.write_base(cx, key, base_with_expiry(&held, &write))?;
-    }
-    restamp(writer, cx, key, &held, &write)
-}
-
-/// The base of a map decides whether it expires. If it has no value, an empty map takes its rank.
-fn base_with_expiry(held: &Record, write: &Write<'_>) -> Record {
-    let value = held.base().filter(|base| !base.is_placeholder()).and_then(Record::live);
-    let stamp = match held.base() {
-        Some(base) if value.is_some() => write.renewal(&base.stamp),
-        Some(base) => write.just_over(&base.stamp, false),
-        None => write.lowest(0),
-    };
-    let value = value.cloned().unwrap_or_else(|| RawValue::with_entries(None, []));
-    Record::new(Some(value), stamp, Source::OWN)
+    restamp(writer, cx, key, &held, &Write { owner: &me, time, lease, ttl })
 }
 
 /// The stamp of a write that keeps the value of `held`, and its rank among other values.
@@ -158,8 +138,12 @@ fn announce_leases(writer: &mut Writer<'_>, cx: &mut Cx<'_>, stamps: Vec<(Key, S
     for (key, stamp) in stamps {
         let Some(held) = writer.store.table.get(&key) else { continue };
         let (content, signature, new) = if held.history.is_some() {
-            let patch = writer.store.sign_patch(cx, &key, Patch::lease(&key, stamp.clone()));
-            (OF_MAP, patch.signature.clone(), with_patch(&key, Some(&held), patch))
+            let patch = writer.store.sign_patch(
+                cx,
+                &key,
+                Patch::lease(&key, stamp.clone(), held.base_term()),
+            );
+            (held.base_term(), patch.signature.clone(), with_patch(&key, Some(&held), patch))
         } else {
             let mut record = Record::new(held.value, stamp.clone(), Source::OWN);
             writer.store.sign(cx, &key, &mut record);

@@ -44,6 +44,11 @@ pub(crate) fn with_patch(key: &[u8], held: Option<&Record>, patch: Patch) -> Opt
 }
 
 fn has_higher_base(one: &Record, other: &Record) -> bool {
+    match (outlives(one, other), outlives(other, one)) {
+        (true, false) => return true,
+        (false, true) => return false,
+        _ => {}
+    }
     let (Some(own), Some(theirs)) = (one.base(), other.base()) else { return one.base().is_some() };
     let by_expiry = if one.history.is_some() || other.history.is_some() {
         own.is_expired().cmp(&theirs.is_expired())
@@ -51,8 +56,7 @@ fn has_higher_base(one: &Record, other: &Record) -> bool {
         Ordering::Equal
     };
     // Of two equal records, the signed one wins.
-    let rank = order(own, theirs).then(by_expiry).then(theirs.is_merged.cmp(&own.is_merged));
-    outlives(one, theirs).cmp(&outlives(other, own)).then(rank).is_gt()
+    order(own, theirs).then(by_expiry).then(theirs.is_merged.cmp(&own.is_merged)).is_gt()
 }
 
 /// The `winner` with those patches of the other record that count; `None` if it lacks none.
@@ -69,13 +73,16 @@ fn with_patches(key: &[u8], winner: &Record, other: &Record) -> Option<Joined> {
     Some(Joined { record: history.into_record_from(winner.live(), &added, other.source)?, added })
 }
 
-/// Whether `other` is the base of this map, and has only expired because its node lacked a delta, or had a wrong clock.
+/// Whether this map has expired in the `other` record, and only for lack of a later patch, or by a wrong clock.
 fn outlives(map: &Record, other: &Record) -> bool {
-    let is_same = |base: &Record| base.live().is_some() && base.stamp.term == other.stamp.term;
-    let is_restarted =
-        map.stamp.time > other.stamp.time && map.stamp.expiry() > other.stamp.expiry();
-    map.history.as_deref().and_then(History::base).is_some_and(is_same)
-        && other.expired.is_some_and(|it| is_restarted || it.digest == Expired::TOO_EARLY)
+    let Some(Record { expired: Some(expired), stamp, .. }) = other.base() else { return false };
+    let is_same = map.history.is_some()
+        && map.base_term() == stamp.term
+        && Some(map.origin().time) < stamp.expiry()
+        && (stamp.last_patch().is_some() || map.base().is_some_and(|base| base.live().is_some()));
+    let is_later = Some((map.stamp.written(), map.stamp.time)) > stamp.last_patch()
+        && map.stamp.expiry().is_none_or(|own| Some(own) > stamp.expiry());
+    is_same && (is_later || expired.digest == Expired::TOO_EARLY)
 }
 
 /// The order of `set`s and deletions. Greater means that it wins. Equal records are the same on all nodes.

@@ -39,8 +39,6 @@ pub(crate) const LEASE: usize = 9;
 pub(crate) const LEASE_BYTES: usize = 64 + Signature::BYTES;
 /// Leases in one message.
 pub(crate) const MAX_LEASES: usize = 1_024;
-/// In a new lease, instead of a digest: it is a patch without entries.
-pub(crate) const OF_MAP: u64 = 0;
 /// Parts in one message.
 pub(crate) const MAX_PARTS: usize = 256;
 /// Hashes of known records in one message.
@@ -267,7 +265,7 @@ fn read_listed<'a>(
 #[derive(Debug)]
 pub(crate) struct NewLease {
     pub(crate) position: u64,
-    /// The digest of the value.
+    /// The digest of the value. For a map with patches, it is the term of the base.
     pub(crate) content: u64,
     pub(crate) stamp: Stamp,
     pub(crate) signature: Option<Signature>,

@@ -97,10 +97,8 @@ impl Record {
         self.is_merged = false;
         self.expired = Some(Expired { digest: self.digest(key), is_signed });
         (self.value, self.signature) = (None, None);
-        // With the stamp of its last delta, it would also remove a `set` that this node has missed.
-        if let Some(Self { stamp, .. }) = self.history.take().as_deref().and_then(History::base) {
-            let ttl = self.stamp.expiry().unwrap_or(0).saturating_sub(stamp.time);
-            self.stamp = Stamp { ttl: ttl.try_into().unwrap_or(u32::MAX), ..stamp.clone() };
+        if let Some(history) = self.history.take() {
+            self.stamp = self.stamp.of_expired_map(history.base().map(|base| &base.stamp));
         }
     }
 

@@ -15,9 +15,7 @@ use crate::horizon::Horizon;
 use crate::key::position;
 use crate::legacy::{Hazards, Legacy, WriteKind, is_handed_over, judge_legacy, judge_legacy_delta};
 use crate::merkle::Part;
-use crate::messages::{
-    MAX_LEASES, NewLease, OF_MAP, Trailer, read_leases, read_patch, read_records,
-};
+use crate::messages::{MAX_LEASES, NewLease, Trailer, read_leases, read_patch, read_records};
 use crate::owner::Owner;
 use crate::record::{Patch, Record, content};
 use crate::source::Source;
@@ -120,9 +118,9 @@ impl Remote<'_> {
         patch: Patch,
     ) -> Verdict {
         let held = self.store.table.get(key);
-        let base = held.as_ref().map(|held| held.base().map_or(0, |base| base.stamp.term));
-        let expires = held.as_ref().is_some_and(|it| it.live().is_some() && it.stamp.ttl > 0);
-        if base < patch.follows || (base == patch.follows && patch.stamp.ttl > 0 && !expires) {
+        let base = held.as_ref().map(Record::base_term);
+        let has_expired = held.as_ref().is_some_and(Record::is_expired);
+        if base < patch.follows || (base == patch.follows && patch.stamp.ttl > 0 && has_expired) {
             self.comparisons.fetch_keys(cx, self.store, received.neighbour(), [position(key)]);
             return Verdict::Known;
         }
@@ -163,8 +161,8 @@ impl Remote<'_> {
             };
             let Some(held) = self.store.table.get(&key) else { continue };
             let is_news = held.stamp.cmp(&stamp).is_lt();
-            let record = if digest == OF_MAP && held.history.is_some() {
-                let patch = Arc::new(Patch::lease(&key, stamp).signed(signature));
+            let record = if digest == held.base_term() && held.history.is_some() {
+                let patch = Arc::new(Patch::lease(&key, stamp, digest).signed(signature));
                 Record::of_parts(None, [patch], source)
                     .filter(|it| it.stamp.term <= held.stamp.term)
             } else {

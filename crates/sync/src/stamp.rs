@@ -42,6 +42,8 @@ const BURST: u32 = 16;
 
 /// The start of a redated write. It is the same whenever that happens, and leaves room for the changes that lower it.
 pub(crate) const REDATED: u64 = 1 << 20;
+/// The start of an expired map, which beats all changes of the lease of its base.
+const EXPIRED_MAP: u64 = 1 << 19;
 
 /// When and by whom a key was written, and for how long other nodes should not write it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,12 +94,41 @@ impl Stamp {
         self.owner == *owner && self.time == time
     }
 
+    /// The second in which the value was written. Unlike `time`, it stays when the lease changes.
+    pub(crate) fn written(&self) -> u64 {
+        let period = period(self.lease > 0);
+        let second = (self.term % TERMS / PER_SECOND).min(period - 1);
+        (self.term / TERMS * period + second).min(self.time)
+    }
+
+    /// The stamp of an expired map whose last patch had this one. It ranks just above the `base`: in the term of
+    /// the patch, it would also remove a `set` that this node has missed. `seq` keeps the age of the last delta.
+    pub(crate) fn of_expired_map(&self, base: Option<&Self>) -> Self {
+        let start = base.map_or(EXPIRED_MAP, |it| it.start.saturating_sub(1).min(EXPIRED_MAP));
+        let seq = (self.time - self.written()).min((BORROWED - 1).into()) as u32;
+        Self {
+            term: base.map_or(0, |it| it.term),
+            start: start.min(self.time),
+            seq,
+            ..self.clone()
+        }
+    }
+
+    /// If it is [such a stamp](Self::of_expired_map): when the last patch was [written](Self::written), and its time.
+    pub(crate) fn last_patch(&self) -> Option<(u64, u64)> {
+        (self.start <= EXPIRED_MAP).then(|| (self.time.saturating_sub(self.seq.into()), self.time))
+    }
+
+    /// Whether its author knew nothing of the key.
+    pub(crate) fn is_first(&self) -> bool {
+        self.start == self.time && self.term == first_term(self.time, self.lease > 0)
+    }
+
     /// Whether its author certainly had not seen a write that it beats.
     pub(crate) fn is_unaware_of(&self, other: &Self) -> bool {
-        let knew_none =
-            self.start == self.time && self.term == first_term(self.time, self.lease > 0);
         let has_own_start = self.marks() == 0 && self.start > REDATED;
-        self.term == other.term || (has_own_start && (knew_none || self.start < other.time))
+        self.term == other.term
+            || (has_own_start && (self.is_first() || self.start < other.written()))
     }
 }
 

@@ -66,6 +66,8 @@ pub(crate) struct Store {
     pub(crate) withheld: Withheld,
     /// While a peer fetches: the positions of the latest changes.
     pub(crate) changed: Option<Vec<u64>>,
+    /// Whether the records that arrive are those of a fetch.
+    pub(crate) applies_fetch: bool,
     /// Whether new values are reported later.
     pub(crate) defers_events: bool,
     /// Why a write of another node was last rejected.
@@ -140,6 +142,7 @@ impl Store {
             horizon: Horizon::default(),
             withheld: Withheld::default(),
             changed: None,
+            applies_fetch: false,
             defers_events: false,
             rejection: None,
             is_partial: false,
@@ -249,7 +252,8 @@ impl Store {
     /// The event for a write of this node that is about to lose.
     fn conflict(&self, key: &[u8], joined: &Joined) -> Option<SyncEvent> {
         let held = self.table.get(key).filter(|_| self.keeps_histories)?;
-        let Conflict { winner, is_certain } = conflict::find(self.id?, &held, joined)?;
+        let Conflict { winner, is_certain } =
+            conflict::find(self.id?, &held, joined, self.applies_fetch)?;
         let (key, winner) = (to_bytes(key), winner.owner.clone());
         if is_certain {
             tracing::info!(?key, %winner, "a write of this node has lost a conflict");
@@ -400,7 +404,7 @@ impl Store {
         write: &Write<'_>,
         changes: [RawValue; 2],
     ) -> Patch {
-        let follows = self.table.get(key).map(|held| held.base().map_or(0, |it| it.stamp.term));
+        let follows = self.table.get(key).map(|held| held.base_term());
         Patch::new(key, self.stamp(cx, key, write, true), follows, changes)
     }
 

@@ -5,7 +5,6 @@ use crate::names::FORCE;
 use crate::parameter::{EXPIRY, KEY, LEASE, LEASE_OF_WRITE, OBJECT, VALUE, switch};
 use crate::spec::CommandSpec;
 use crate::tables::dictionary::{WITHHELD, on_key};
-use crate::words;
 
 pub(super) const SET: CommandSpec = on_key(
     "set",
@@ -39,8 +38,12 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     on_key("release", &[KEY], "let other nodes write a key")
         .parses(|it| Ok(Command::Release(it.key()?)))
         .writes(),
-    on_key("patch", &[KEY, OBJECT], "change entries of an object; null removes one")
-        .parses(|it| Ok(Command::Patch(it.key()?, words::entries(it.word(1))?)))
-        .writes(),
+    on_key(
+        "patch",
+        &[KEY, OBJECT, switch(FORCE).meaning("Change the key even if another node has its lease")],
+        "change entries of an object; null removes one",
+    )
+    .parses(Command::parse_patch)
+    .writes(),
     WITHHELD,
 ];

@@ -149,6 +149,19 @@ impl SyncLayer {
             return Ok(());
         }
         let id = record.as_ref().and_then(|record| self.truth.identify(key, record));
+        if let Some(expired) = record.as_ref().filter(|it| it.is_expired)
+            && before.last.is_some_and(|it| self.truth.write(it).is_patch)
+        {
+            // The record of an expired map stands for its last `set`, and nothing remains of the deltas.
+            if id.is_none() {
+                expired
+                    .expiry
+                    .map_or(Ok(()), |at| self.progress.on_expired(world, node, key, at))?;
+            }
+            let is_destroyed = self.truth.is_destroyed(key, expired);
+            self.truth.forget_where(node, key, |write| write.is_patch || is_destroyed);
+            before.last = None;
+        }
         let Some(record) = record.filter(|it| id.is_some() || !it.is_expired) else {
             // It is deleted, and forgotten at once or given up. Or no node has shown the value that has expired.
             self.replicas.set(node, key, Held { is_live: false, ..before });
@@ -157,10 +170,6 @@ impl SyncLayer {
         };
         let id = id.map_or_else(|| self.identify_foreign(world, node, key, &record), Ok)?;
         self.truth.note_expiry(id, record.expiry);
-        if record.is_expired && before.last.is_some_and(|it| self.truth.write(it).is_patch) {
-            self.truth.expire_patches(node, key, id);
-            before.last = Some(id);
-        }
         if let Some(expiry) = record.expiry.filter(|_| record.is_expired && before.last == Some(id))
         {
             self.progress.on_expired(world, node, key, expiry)?;

@@ -344,16 +344,18 @@ impl Truth {
 
     /// A node has lost its memory of a key.
     pub(super) fn forget_key(&mut self, node: NodeIndex, key: Key) {
-        for id in self.of_key.get(key as usize).into_iter().flatten() {
-            self.writes[*id as usize].forget(node);
-        }
+        self.forget_where(node, key, |_| true);
     }
 
-    /// A map has expired on a node. Its record is that of the last `set`, and nothing remains of the deltas.
-    pub(super) fn expire_patches(&mut self, node: NodeIndex, key: Key, set: WriteId) {
-        for id in self.of_key(key).to_vec() {
-            if self.write(id).is_patch && !self.is_after(set, id) {
-                self.writes[id as usize].forget(node);
+    pub(super) fn forget_where(
+        &mut self,
+        node: NodeIndex,
+        key: Key,
+        is_lost: impl Fn(&Write) -> bool,
+    ) {
+        for id in self.of_key.get(key as usize).into_iter().flatten() {
+            if is_lost(&self.writes[*id as usize]) {
+                self.writes[*id as usize].forget(node);
             }
         }
     }

@@ -74,7 +74,7 @@ pub(crate) fn judge_legacy_delta(
     if fit::check_map(&value, &patch, &limits).is_err() {
         return Verdict::Lost;
     }
-    // For its author, the map does not expire. Nor has the author checked any limit.
+    // A `set` also ends an expiry, of which the author knows nothing, and has the usual limit.
     let is_usual = held.as_ref().is_none_or(|it| it.stamp.ttl == 0 && !store.is_ahead(it, clock))
         && value.len() <= store.largest_value(cx, key);
     match with_patch(key, held.as_ref(), patch) {

@@ -117,20 +117,20 @@ impl History {
         let entries =
             entries.filter(|(patch, (name, _))| self.writer(&Name::of(name)) == Some(patch));
         let value = RawValue::with_entries(value, entries.map(|(_, entry)| entry));
-        let stamp = Stamp { ttl: self.ttl_after(last.stamp.time), ..last.stamp.clone() };
+        let stamp = Stamp { ttl: self.ttl_after(last), ..last.stamp.clone() };
         let is_merged = self.base().is_some_and(|base| base.is_merged);
         let history = Some(Arc::new(self));
         Some(Record { history, is_merged, ..Record::new(Some(value), stamp, source) })
     }
 
-    /// The base decides whether a map expires, and the last patch restarts that time.
-    fn ttl_after(&self, time: u64) -> u32 {
-        let base = self.base().filter(|it| it.live().is_some() && !it.is_placeholder());
-        base.filter(|it| it.stamp.ttl > 0).map_or(0, |Record { stamp, .. }| {
-            let until_base = u32::try_from(stamp.time.saturating_sub(time)).unwrap_or(u32::MAX);
-            // The second of the patch has begun, so a single one could end at once.
-            stamp.ttl.max(2).saturating_add(until_base)
-        })
+    /// The last patch restarts the time to live. If its author has not seen the base, that of the base counts.
+    fn ttl_after(&self, last: &Patch) -> u32 {
+        match self.base().filter(|base| !base.is_placeholder()) {
+            Some(base) if last.follows != Some(base.stamp.term) => {
+                base.live().map_or(0, |_| base.stamp.ttl)
+            }
+            _ => last.stamp.ttl,
+        }
     }
 
     pub(crate) fn digest(&self, key: &[u8]) -> Hash {
@@ -147,6 +147,11 @@ impl Record {
     /// The last `set` or deletion.
     pub(crate) fn base(&self) -> Option<&Self> {
         self.history.as_deref().map_or(Some(self), History::base)
+    }
+
+    /// The term of the base; 0 if there is none.
+    pub(crate) fn base_term(&self) -> u64 {
+        self.base().map_or(0, |base| base.stamp.term)
     }
 
     pub(crate) fn patches(&self) -> impl DoubleEndedIterator<Item = &Arc<Patch>> {

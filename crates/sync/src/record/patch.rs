@@ -13,7 +13,6 @@ use crate::stamp::Stamp;
 /// A delta with its stamp. Patches are ordered like their stamps. One without entries only changes the lease.
 #[derive(Clone, Debug)]
 pub(crate) struct Patch {
-    /// Its `ttl` only tells whether the author's map was going to expire.
     pub(crate) stamp: Stamp,
     /// If the author had a record of the key: the term of its base, or 0. Nodes that lack it fetch the record first.
     pub(crate) follows: Option<u64>,
@@ -55,9 +54,9 @@ impl Patch {
         Self { stamp, follows, entries, removed, signature: None, digest }
     }
 
-    /// A patch that only changes the lease.
-    pub(crate) fn lease(key: &[u8], stamp: Stamp) -> Self {
-        Self::new(key, stamp, None, [(); 2].map(|()| RawValue::with_entries(None, [])))
+    /// A patch that only changes the lease or the expiry.
+    pub(crate) fn lease(key: &[u8], stamp: Stamp, follows: u64) -> Self {
+        Self::new(key, stamp, Some(follows), [(); 2].map(|()| RawValue::with_entries(None, [])))
     }
 
     pub(crate) fn signed(self, signature: Option<Signature>) -> Self {

@@ -29,7 +29,7 @@ impl Remote<'_> {
         // Tombstones among the records can move the horizon. That says nothing about the others.
         let horizon = self.store.horizon.clone();
         let (mut taken, unsigned) = (0, self.store.counts.unsigned);
-        self.store.rejection = None;
+        (self.store.rejection, self.store.applies_fetch) = (None, true);
         // Only a first fetch can be undone after a crash, so only that one is saved in batches.
         self.store.journal.is_fetching = self.store.table.len() + self.store.table.dead() == 0;
         while let Some(message) = messages.pop() {
@@ -40,6 +40,7 @@ impl Remote<'_> {
             }
         }
         (self.store.defers_events, self.store.journal.is_fetching) = (false, false);
+        self.store.applies_fetch = false;
         self.store.counts.repaired += taken;
         let forged = (self.store.counts.unsigned > unsigned).then_some(DifferenceCause::Unsigned);
         let outcome = Outcome { taken, rejection: self.store.rejection.or(forged) };

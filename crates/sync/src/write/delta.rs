@@ -2,7 +2,7 @@
 
 use rs2p_wire::{Element, RawValue, Value};
 
-use super::{Edit, Writer, no_such_key};
+use super::{Edit, Writer, no_such_key, restarted};
 use crate::context::{Cx, check_peers_read, clock, limits};
 use crate::error::WriteError;
 use crate::fit;
@@ -37,7 +37,7 @@ impl Writer<'_> {
         }
         let (me, limits) = (self.store.me(cx), limits(cx));
         let lease = self.lease_of(key, options.lease, clock(cx));
-        let ttl = map.and(held.as_ref()).map_or(0, |held| held.stamp.ttl);
+        let ttl = map.and(held.as_ref()).map_or(0, |held| restarted(cx, held.stamp.ttl));
         let changes = fit::encode_changes(map, entries, removed, &limits)?;
         let patch = self.store.patch(cx, key, &Write { owner: &me, time, lease, ttl }, changes);
 
@@ -118,7 +118,7 @@ impl Writer<'_> {
     }
 
     /// Puts another base below the deltas of a map. Legacy peers must not take it for the value.
-    pub(crate) fn write_base(
+    fn write_base(
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],

@@ -33,6 +33,12 @@ impl Writer<'_> {
             Write { owner: &me, time, lease, ttl }.redated(stamp, highest)
         };
         let mut base = held.base().cloned();
+        // The wrong clock has ended the map below the deltas. Peers have it, and reject its expired record.
+        base.take_if(|it| {
+            it.is_early(time) && (held.history.is_some() || it.stamp.last_patch().is_some())
+        });
+        let keeps_base =
+            base.as_ref().map_or(0, |it| it.stamp.term.min(highest)) == held.base_term();
         if let Some(base) = base.as_mut().filter(|it| store.is_stamp_ahead(&it.stamp, time)) {
             let ttl = if base.live().is_some() { base.stamp.ttl } else { 0 };
             *base = Record::new(base.value.take(), redated(&base.stamp, highest, ttl), Source::OWN);
@@ -46,11 +52,18 @@ impl Writer<'_> {
             }
             let stamp =
                 Stamp { seq, ..redated(&patch.stamp, highest.max(term) + 1, patch.stamp.ttl) };
-            let patch =
-                Patch::new(key, stamp, None, [patch.entries.clone(), patch.removed.clone()]);
+            let patch = Patch::new(
+                key,
+                stamp,
+                patch.follows.filter(|_| keeps_base),
+                [patch.entries.clone(), patch.removed.clone()],
+            );
             Arc::new(store.sign_patch(cx, key, patch))
         });
-        let Some(mut record) = Record::of_parts(base, patches, Source::OWN) else { return };
+        let Some(mut record) = Record::of_parts(base, patches, Source::OWN) else {
+            self.store.table.remove(key);
+            return self.store.journal.note(&key.into());
+        };
         let is_sent = record.history.is_none()
             && check_peers_read(cx).is_ok()
             && self.send_store(cx, key, &mut record).is_ok();

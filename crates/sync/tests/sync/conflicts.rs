@@ -43,18 +43,30 @@ const DELTA: Act = |s, cx| put(s, cx, "a", 2);
 #[test]
 fn a_write_that_loses_is_reported_unless_the_other_author_had_seen_it() {
     let other_delta: Act = |s, cx| put(s, cx, "a", 3);
+    for (own, other) in [
+        (SET, DELETE),
+        (DELETE, SET),
+        (DELTA, SET),
+        (SET, DELTA),
+        (DELTA, other_delta),
+        (|s, cx| s.set(cx, "k", "text"), DELTA),
+    ] {
+        assert_eq!(conflicts(own, false, &[other]), [true]);
+    }
     for (own, other) in
         [(SET, DELETE), (DELETE, SET), (DELTA, SET), (SET, DELTA), (DELTA, other_delta)]
     {
-        assert_eq!(conflicts(own, false, &[other]), [true]);
         assert!(conflicts(own, true, &[other]).is_empty());
     }
 }
 
 #[test]
-fn other_entries_and_equal_values_are_no_conflict() {
+fn other_entries_renewals_and_equal_values_are_no_conflict() {
+    let renew: Act = |s, cx| s.renew(cx, "k", crate::sync::network::SECOND);
     let other_entry: Act = |s, cx| put(s, cx, "c", 1);
-    for (own, other) in [(DELTA, other_entry), (SET, other_entry), (SET, SET), (DELTA, DELTA)] {
+    for (own, other) in
+        [(DELTA, other_entry), (SET, other_entry), (SET, SET), (DELTA, DELTA), (renew, DELTA)]
+    {
         assert!(conflicts(own, false, &[other]).is_empty());
     }
 }
@@ -62,4 +74,19 @@ fn other_entries_and_equal_values_are_no_conflict() {
 #[test]
 fn after_missed_writes_a_conflict_is_reported_as_possible() {
     assert_eq!(conflicts(DELTA, false, &[DELETE, SET]), [false]);
+}
+
+/// A clock that is behind has the same effect: the write gets the date of the one that it replaces.
+#[test]
+fn a_lost_write_is_reported_also_if_it_shares_its_second_with_one_that_was_seen() {
+    let config = SyncConfig { leasing: false, ..SyncConfig::default() };
+    let mut two = Two::with([config.clone(), config]);
+    two.nodes[0].set("k", 1);
+    two.talk();
+    two.nodes[0].set("k", 2);
+    two.nodes.iter_mut().for_each(|node| node.seconds(3));
+    two.nodes[1].set("k", 3);
+    two.reconnect();
+    two.settle();
+    assert!(two.nodes[0].take_events().iter().any(|it| matches!(it, SyncEvent::Conflict { .. })));
 }

@@ -103,16 +103,38 @@ fn a_map_that_deltas_keep_alive_outlasts_its_expiry_on_an_absent_node() {
 #[test]
 fn a_map_of_nothing_but_deltas_gets_an_expiry_and_loses_it() {
     for mut machines in sharing(|s, cx| put(s, cx, "a", 1)) {
-        machines.alone(2, |s, cx| put(s, cx, "b", 1));
+        machines.alone(1, |s, cx| put(s, cx, "b", 1));
+        machines.meet(&[0, 1, 2]);
         machines
             .alone(1, |s, cx| s.expire(cx, "k", &WriteOptions::new().expire_after(HOUR)).map(drop));
-        let whole = machines.meet(&[0, 1, 2]);
+        let whole = machines.meet(&[0, 1]);
         assert_eq!(whole.as_deref(), Some(r#"{"a": 1, "b": 1}"#));
         let mut kept = machines.clone();
         kept.alone(0, |s, cx| s.expire(cx, "k", &WriteOptions::new().force()).map(drop));
         for (mut machines, expected) in [(machines, None), (kept, whole)] {
             machines.wait(2 * HOUR);
             assert_eq!(machines.meet(&[0, 1, 2]), expected);
+        }
+    }
+}
+
+#[test]
+fn a_new_expiry_loses_against_a_delta_that_its_node_has_missed() {
+    let expire: Act = |s, cx| s.expire(cx, "k", &WriteOptions::new().expire_after(HOUR)).map(drop);
+    let delta: Act = |s, cx| put(s, cx, "b", 1);
+    let firsts: [Act; 2] = [|s, cx| s.set(cx, "k", map(&["a"])), |s, cx| put(s, cx, "a", 1)];
+    for shared in firsts.into_iter().flat_map(sharing) {
+        for (acts, pause) in
+            [([expire, delta], SECOND), ([expire, delta], 2 * HOUR), ([delta, expire], 2 * HOUR)]
+        {
+            let mut machines = shared.clone();
+            for (machine, act) in acts.into_iter().enumerate() {
+                machines.alone(machine, act);
+                machines.wait(pause);
+            }
+            machines.meet(&[0, 1]);
+            machines.wait(2 * HOUR);
+            assert_eq!(machines.meet(&[0, 1]).as_deref(), Some(r#"{"a": 1, "b": 1}"#));
         }
     }
 }

@@ -9,6 +9,7 @@ use rs2p_sync::{Changes, SyncConfig, WriteOptions};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, Value};
 
 use crate::sync::bench::{BEGIN, Bench, Kind, STATE, TERM, id, records, term};
+use crate::sync::maps::{map, put};
 use crate::sync::network::{SECOND, network_that};
 use crate::sync::two::Two;
 
@@ -185,6 +186,20 @@ fn an_author_whose_copy_has_expired_deletes_a_renewed_value_only_if_it_had_repla
         );
         assert_eq!(bench.value("key").as_deref(), expected);
     }
+}
+
+#[test]
+fn a_delta_counts_for_a_map_that_the_wrong_clock_of_its_author_had_ended() {
+    let mut author = start(1, BEGIN, None);
+    let options = WriteOptions::new().expire_after(3_600 * SECOND);
+    author.call(|sync, cx| sync.set_with(cx, "k", map(&["a"]), &options)).unwrap();
+    let files = Two::meet([author, start(2, BEGIN, None)]).nodes.map(|mut it| it.save());
+    let mut ahead = start(2, BEGIN + 86_400, Some(&files[1]));
+    ahead.call(|sync, cx| put(sync, cx, "b", 1)).unwrap();
+    let two =
+        Two::meet([start(1, BEGIN + 9, Some(&files[0])), start(2, BEGIN + 9, Some(&ahead.save()))]);
+    let entry = two.nodes[1].sync().entry("k").unwrap();
+    assert_eq!((entry.value, entry.meta.expiry.is_some()), (map(&["a", "b"]), true));
 }
 
 #[test]

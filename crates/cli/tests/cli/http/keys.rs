@@ -243,6 +243,9 @@ fn a_patch_sets_and_removes_entries_and_takes_no_condition() {
     assert_eq!(patch(&[], r#"{"a":null,"d":4}"#).json(), json!({"reply": "patch", "key": "map"}));
     patch(&[], "[1]").assert_error(400, "object");
     patch(&["If-Match: *"], r#"{"e":5}"#).assert_error(400, "no condition");
-    node.ask(r#"patch map '{"b":null}'"#);
+    patch(&["Content-Type: application/merge-patch+json"], "{}").assert_error(400, "top-level");
+    client.put("/v1/kv/text", "{}");
+    client.send("PATCH /v1/kv/text", &[], b"{}").assert_error(400, "not a map");
+    node.ask(r#"patch map '{"b":null}' --force"#);
     assert_eq!(node.ask("get map")["value"], json!({"bin": {"c": null}, "d": 4}));
 }

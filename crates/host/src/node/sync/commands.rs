@@ -270,11 +270,17 @@ impl Dictionary for SyncNode {
                 self.socket.renew(&key, lease.0).await.map_err(|error| self.refused(error))?;
                 Ok(on("renew", &key).line([remark(self.leased("renewed", Some(lease)))]))
             }
-            Command::Patch(key, changes) => {
+            Command::Patch(key, changes, options) => {
                 let (removed, entries): (Vec<_>, _) =
                     changes.into_iter().partition(|it| it.1.is_nil());
                 let removed = Vec::from_iter(removed.into_iter().map(|(name, _)| name));
-                self.socket.patch(&key, entries, removed).await.map_err(|it| self.refused(it))?;
+                let socket = if options.force { &self.socket.force() } else { &self.socket };
+                socket.patch(&key, entries, removed).await.map_err(|error| match error {
+                    rs2p_sync::SyncError::Write(rs2p_sync::WriteError::NotAMap { .. }) => {
+                        Error::usage(error.to_string())
+                    }
+                    _ => self.refused_without_force(error),
+                })?;
                 Ok(on("patch", &key).line([remark("changed".to_owned())]))
             }
             Command::Release(key) => {
