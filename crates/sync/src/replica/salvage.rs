@@ -27,7 +27,6 @@ pub fn salvage<E>(
 ) -> Result<Omitted, E> {
     let (mut owners, mut omitted) = (Owners::default(), Omitted::default());
     let horizons: Vec<_> = store.memories().iter().filter_map(|it| withheld(it)).collect();
-    let is_sound = store.keys().all(|name| store.is_confirmed(name));
     let mut logs = BTreeMap::<_, Vec<_>>::new();
     for name in store.keys().filter(|name| key_of(name).1.is_some()) {
         logs.entry(key_of(name).0).or_default().push(name);
@@ -51,10 +50,8 @@ pub fn salvage<E>(
         let patches = rows.filter_map(|it| read_patch(key, &it, &mut owners, &OWN_FILE));
         let logged = Record::of_parts(None, patches.map(Arc::new), Source::OWN);
         let record = logged.into_iter().fold(record, joined);
-        // A row that is lost can be the last of any log, so a log counts only where nothing else is in doubt.
-        let last = log.last().and_then(|name| key_of(name).1);
-        let is_whole = last.is_none_or(|last| is_sound && last as usize + 1 == log.len());
-        let is_confirmed = store.is_confirmed(name) && is_whole;
+        // A row that is lost can be the last of any log.
+        let is_confirmed = store.is_confirmed(name) && (log.is_empty() || store.is_whole());
         let Some(value) = record.live() else { continue };
         let expiry = record.stamp.expiry().map(Time::from_secs);
         if expiry.is_some_and(|it| it <= now) || record.is_placeholder() {

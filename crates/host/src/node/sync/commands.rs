@@ -276,9 +276,7 @@ impl Dictionary for SyncNode {
                 let removed = Vec::from_iter(removed.into_iter().map(|(name, _)| name));
                 let socket = if options.force { &self.socket.force() } else { &self.socket };
                 socket.patch(&key, entries, removed).await.map_err(|error| match error {
-                    rs2p_sync::SyncError::Write(rs2p_sync::WriteError::NotAMap { .. }) => {
-                        Error::usage(error.to_string())
-                    }
+                    SyncError::Write(WriteError::NotAMap { .. }) => Error::usage(error.to_string()),
                     _ => self.refused_without_force(error),
                 })?;
                 Ok(on("patch", &key).line([remark("changed".to_owned())]))
