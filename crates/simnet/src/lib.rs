@@ -89,6 +89,8 @@
 mod deprecated;
 mod engine;
 mod fault;
+#[doc(hidden)]
+pub mod hosts;
 #[cfg(feature = "cli")]
 mod program;
 mod report;

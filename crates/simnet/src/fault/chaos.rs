@@ -21,7 +21,7 @@ pub(crate) struct Surroundings<'a> {
 
 /// Many faults, drawn from the seed.
 #[derive(Debug)]
-pub(super) struct Chaos {
+pub(crate) struct Chaos {
     faults: u64,
     /// The kinds that it draws from.
     kinds: Vec<&'static str>,
@@ -30,6 +30,10 @@ pub(super) struct Chaos {
 }
 
 impl Chaos {
+    pub(crate) fn new(faults: u64, kinds: Vec<&'static str>) -> Self {
+        Self { faults, kinds, does: None }
+    }
+
     pub(super) fn read(options: &mut Options<'_>) -> Result<Self, String> {
         let faults = options.required("faults")?;
         let kinds: Option<Vec<String>> = options.get("kinds")?;
@@ -56,7 +60,7 @@ impl Chaos {
     }
 
     /// Faults that begin and end within this time.
-    pub(super) fn plan(
+    pub(crate) fn plan(
         &self,
         seed: u64,
         place: &str,

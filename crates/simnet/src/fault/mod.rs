@@ -21,7 +21,7 @@ use crate::fault::nemesis::{Scene, Tick};
 use crate::scenario::trial::Trial;
 use crate::scenario::world::World;
 
-pub(crate) use chaos::Surroundings;
+pub(crate) use chaos::{Chaos, Surroundings};
 use kind::Kind;
 use options::Options;
 pub use spec::FaultSpec;

@@ -54,18 +54,14 @@ use crate::search::panics::{self, Panic};
 ///
 /// # Panics
 /// The test panics with one of the seeds, or `SIMNET_SEED` is not a number.
-#[expect(clippy::panic, clippy::print_stderr, reason = "this is how a test fails")]
+#[expect(clippy::print_stderr, reason = "this is how a test fails")]
 #[track_caller]
 pub fn explore(seeds: RangeInclusive<u64>, test: impl Fn(u64) + Sync) {
-    if let Ok(seed) = env::var("SIMNET_SEED") {
-        match seed.parse() {
-            Ok(seed) => return test(seed),
-            Err(_) => panic!("SIMNET_SEED={seed}: a seed is a number from 0 to 2^64 - 1"),
-        }
+    if let Some(seed) = chosen_seed() {
+        return test(seed);
     }
     let (first, last) = (*seeds.start(), *seeds.end());
-    let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get);
-    if let Some((seed, Panic { message, place, backtrace })) = search(seeds, threads, &test) {
+    if let Some((seed, Panic { message, place, backtrace })) = search(seeds, cores(), &test) {
         let seeds = format!("seed {seed} of {first} to {last}");
         let place = place.map(|place| format!(" {place}")).unwrap_or_default();
         let text = format!(
@@ -78,23 +74,55 @@ pub fn explore(seeds: RangeInclusive<u64>, test: impl Fn(u64) + Sync) {
     }
 }
 
+/// The value of `SIMNET_SEED`.
+#[expect(clippy::panic, reason = "this is how a test fails")]
+#[must_use]
+#[track_caller]
+pub fn chosen_seed() -> Option<u64> {
+    let text = env::var("SIMNET_SEED").ok()?;
+    let Ok(seed) = text.parse() else {
+        panic!("SIMNET_SEED={text}: a seed is a number from 0 to 2^64 - 1")
+    };
+    Some(seed)
+}
+
+/// The smallest seed for which `test` returns a failure. It searches on all cores, and prints no caught panic.
+pub fn first_failure<F: Send>(
+    seeds: RangeInclusive<u64>,
+    test: &(dyn Fn(u64) -> Option<F> + Sync),
+) -> Option<(u64, F)> {
+    find(seeds, cores(), &|seed| panics::quietly(|| test(seed)))
+}
+
+fn cores() -> usize {
+    thread::available_parallelism().map_or(1, NonZeroUsize::get)
+}
+
 /// The smallest seed that fails, and its panic.
 fn search(
     seeds: RangeInclusive<u64>,
     threads: usize,
     test: &(impl Fn(u64) + Sync),
 ) -> Option<(u64, Panic)> {
+    find(seeds, threads, &|seed| panics::catch(|| test(seed)).err())
+}
+
+fn find<F: Send>(
+    seeds: RangeInclusive<u64>,
+    threads: usize,
+    test: &(dyn Fn(u64) -> Option<F> + Sync),
+) -> Option<(u64, F)> {
     let seeds = Mutex::new(Some(seeds));
     let failed = Mutex::new(None);
     // Seeds are taken in order: when one fails, all smaller ones have been taken.
     let next = || locked(&seeds).as_mut().and_then(Iterator::next);
     let work = || {
         while let Some(seed) = next() {
-            if let Err(panic) = panics::catch(|| test(seed)) {
+            if let Some(failure) = test(seed) {
                 *locked(&seeds) = None;
                 let mut failed = locked(&failed);
                 if failed.as_ref().is_none_or(|(other, _)| seed < *other) {
-                    *failed = Some((seed, panic));
+                    *failed = Some((seed, failure));
                 }
             }
         }
@@ -112,7 +140,8 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// The command that runs the calling test with this seed only.
-fn command(seed: u64) -> String {
+#[must_use]
+pub fn command(seed: u64) -> String {
     let mut command = format!("SIMNET_SEED={seed} cargo test");
     let executable = env::current_exe().unwrap_or_default();
     if executable.components().any(|part| part.as_os_str() == "release") {
@@ -120,6 +149,9 @@ fn command(seed: u64) -> String {
     }
     if let Ok(package) = env::var("CARGO_PKG_NAME") {
         command.push_str(&format!(" -p {package}"));
+    }
+    if executable.parent().is_some_and(|folder| folder.ends_with("examples")) {
+        command.push_str(" --examples");
     }
     // The test harness names the thread of a test after it.
     if let Some(test) = thread::current().name().filter(|name| *name != "main") {

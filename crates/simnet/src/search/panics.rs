@@ -19,8 +19,7 @@ pub(crate) struct Panic {
 
 /// Calls `run`, and returns its panic instead of printing it.
 pub(crate) fn catch<T>(run: impl FnOnce() -> T) -> Result<T, Panic> {
-    static HOOK: Once = Once::new();
-    HOOK.call_once(install);
+    install_hook();
     RECORDED.set(Some(Panic::default()));
     // The state that a panic leaves behind is dropped with the run.
     let ended = panic::catch_unwind(AssertUnwindSafe(run));
@@ -30,6 +29,18 @@ pub(crate) fn catch<T>(run: impl FnOnce() -> T) -> Result<T, Panic> {
         let is_recorded = !recorded.message.is_empty();
         if is_recorded { recorded } else { Panic { message: text(&*payload), ..recorded } }
     })
+}
+
+/// Calls `run`, and prints none of the panics that it catches itself.
+#[expect(clippy::panic, reason = "it passes on a panic")]
+pub fn quietly<T>(run: impl FnOnce() -> T) -> T {
+    catch(run).unwrap_or_else(|panic| panic!("{}", panic.message))
+}
+
+/// Installs the panic hook, unless it is installed.
+pub fn install_hook() {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(install);
 }
 
 /// Adds the node and the virtual time to the report of the panic that is unwinding.
