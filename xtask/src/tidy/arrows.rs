@@ -4,6 +4,7 @@
 //!
 //! - **wire** depends on no other crate of the workspace and does no I/O, so it can be used, tested and fuzzed
 //!   alone.
+//! - **base** depends on simnet only with its feature `sim`, for the schedules of faults and their reduction.
 //! - **sync and chord** do not depend on each other. A program that needs both runs both.
 //! - **kad** depends only on `machine`, for the groups of addresses. XOR distances need neither a wire format nor connections.
 //! - **files** depends on mesh only with its feature `protocol`. Without it, it is the code about files and folders that bytestag uses.
@@ -25,7 +26,7 @@ use crate::workspace::{Package, Workspace};
 const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-machine", &[]),
     ("rs2p-wire", &[]),
-    ("rs2p-base", &["rs2p-machine", "rs2p-wire"]),
+    ("rs2p-base", &["rs2p-machine", "rs2p-wire", "rs2p-simnet"]),
     ("rs2p-portmap", &[]),
     ("rs2p-store", &["rs2p-base"]),
     ("rs2p-mesh", &["rs2p-wire", "rs2p-base", "rs2p-portmap", "rs2p-store"]),
