@@ -1,6 +1,6 @@
-//! Tests five dictionaries in virtual time: a partition, a crash, a restart and an hour.
+//! Tests in virtual time: a counter under drawn faults, and five dictionaries under chosen ones.
 //!
-//! `cargo test --example fault_test`
+//! `cargo test --example fault_test -- --include-ignored`
 
 // ANCHOR: test
 use std::error::Error;
@@ -38,6 +38,65 @@ fn writes_survive() {
     writes_survive_a_partition_and_a_crash(1).unwrap();
 }
 // ANCHOR_END: test
+
+#[cfg(test)]
+mod drawn {
+    // ANCHOR: drawn
+    use std::cell::Cell;
+    use std::rc::Rc;
+    use std::time::Duration;
+
+    use rs2p::chord::{ChordError, ChordSocket, Partition, Retry, Retryable};
+    use rs2p::sim::{self, Host, Sim};
+    use tokio::time::sleep;
+
+    async fn count_orders(sim: Sim, repeats: fn(ChordError) -> bool) {
+        let counted = Rc::new(Cell::new(0));
+        let (orders, seen) = (Cell::new(0), counted.clone());
+        let shop = async move |host: Host| {
+            let ring = ChordSocket::builder().partition(Partition::Consistency);
+            let ring = ring.listen("0.0.0.0:4444").seeds(["a:4444"]).store(host.path("store"));
+            let node = ring.start().await.unwrap();
+            loop {
+                sleep(Duration::from_secs(2)).await;
+                orders.set(orders.get() + 1);
+                let count =
+                    async || node.increment("orders", 1).await.map(|sum| seen.set(sum.value));
+                while count().await.is_err_and(repeats) {
+                    sleep(Duration::from_secs(1)).await;
+                }
+                assert!(seen.get() <= orders.get(), "an order has counted twice");
+            }
+        };
+        let check = async { assert!(counted.get() > 30, "the shops have not recovered") };
+        sim.chaos(["a", "b", "c"], shop).check(check).await;
+    }
+
+    fn repeat_after_any_error() {
+        sim::explore(1..=50, async |sim| count_orders(sim, |_| true).await);
+    }
+
+    fn repeat_if_safe() {
+        let is_safe = |error: ChordError| error.retry() == Retry::Safe;
+        sim::explore(1..=50, async |sim| count_orders(sim, is_safe).await);
+    }
+    // ANCHOR_END: drawn
+
+    mod long {
+        #[test]
+        #[ignore = "slow: cargo xtask ci long runs it"]
+        #[should_panic = "an order has counted twice"]
+        fn a_repeated_increment_is_found() {
+            super::repeat_after_any_error();
+        }
+
+        #[test]
+        #[ignore = "slow: cargo xtask ci long runs it"]
+        fn a_safe_retry_passes() {
+            super::repeat_if_safe();
+        }
+    }
+}
 
 fn main() -> Result<(), Box<dyn Error>> {
     (1..=10).try_for_each(writes_survive_a_partition_and_a_crash)

@@ -3,6 +3,8 @@
 
 mod faults;
 mod holders;
+mod hosts;
+mod planted;
 mod replay;
 mod reports;
 mod slow_reader;

@@ -1,5 +1,6 @@
 //! All layers work in a simulation, and a seed gives the same run in any process.
 
+use std::cell::Cell;
 use std::ops::ControlFlow::Continue;
 use std::process::Command;
 use std::time::UNIX_EPOCH;
@@ -8,8 +9,10 @@ use std::{env, fs, thread};
 use futures_util::future::join_all;
 use rs2p::Node;
 use rs2p::base::NetworkKey;
+use rs2p::base::net::{Tcp, WebSocket};
 use rs2p::bytestag::DhtNode;
 use rs2p::files::TemporaryNode;
+use rs2p::mesh::{MeshBuilder, MeshSocket};
 use rs2p::sim::{self, Host, Sim};
 use tokio::time::sleep;
 
@@ -27,6 +30,63 @@ fn a_seed_gives_the_same_run_in_another_process() {
         String::from_utf8(again.env("RS2P_TEST_REPLAY", "1").output().unwrap().stdout).unwrap();
     assert!(again.contains(&first), "{first}\n{again}");
     assert!(!first.contains(&sim::run(2, temporary_nodes)));
+}
+
+#[test]
+fn the_digest_covers_the_content_of_messages() {
+    let digest = |job| sim::run(1, async |sim| send(sim, MeshSocket::builder, job).await);
+    assert_eq!(digest("job1"), digest("job1"));
+    assert_ne!(digest("job1"), digest("job2"));
+}
+
+#[test]
+fn the_first_difference_between_two_runs_is_named() {
+    let panic = std::panic::catch_unwind(|| {
+        let job = Cell::new("job1");
+        sim::check_repeatable(1, async |sim| {
+            _ = send(sim, MeshSocket::builder, job.replace("job2")).await
+        });
+    });
+    let text = panic.unwrap_err().downcast::<String>().unwrap();
+    for job in ["job1", "job2"] {
+        assert!(
+            text.lines().any(|line| line.contains("[a at 1.000s]") && line.contains(job)),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn traffic_over_websockets_repeats() {
+    let builder = || MeshSocket::builder().transport(WebSocket::new(Tcp));
+    sim::check_repeatable(1, async |sim| _ = send(sim, builder, "job").await);
+}
+
+#[test]
+fn spawned_tasks_under_drawn_faults_repeat() {
+    sim::check_repeatable(1, async |sim| {
+        let service = async |_| {
+            tokio::spawn(async {
+                let node =
+                    MeshSocket::builder().listen("0.0.0.0:1").seeds(["a:1"]).start().await.unwrap();
+                loop {
+                    sleep(SECOND / 2).await;
+                    _ = node.send(["alive".into()]).await;
+                }
+            });
+        };
+        sim.chaos(["a", "b"], service).duration(4 * SECOND).recovery(SECOND).check(async {}).await;
+    });
+}
+
+/// Returns the digest.
+async fn send(sim: Sim, builder: fn() -> MeshBuilder, job: &str) -> u64 {
+    let reader = builder().start().await.unwrap();
+    let node = sim.host("a").run(builder().seeds(reader.address()).start()).await.unwrap();
+    sleep(SECOND).await;
+    node.send([job.into()]).await.unwrap();
+    reader.recv().await.unwrap();
+    sim.digest()
 }
 
 mod long {
@@ -108,7 +168,7 @@ async fn kademlia(sim: Sim) -> String {
 
 async fn temporary_nodes(sim: Sim) -> String {
     let (a, b) = (sim.host("a"), sim.host("b"));
-    // A link depends on the absolute path, so this one has to be the same in each run.
+    // A link depends on the modification time, so this file has to be the same in each run.
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/LICENSE-MIT");
     let node = a.run(TemporaryNode::builder().start()).await.unwrap();
     let link = node.share(path, |_| {}).await.unwrap().link;

@@ -4,4 +4,5 @@ mod harness;
 mod link;
 mod links;
 mod net;
+mod sim;
 mod vectors;

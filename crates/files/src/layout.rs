@@ -40,6 +40,8 @@ impl Head {
     /// The salt depends on `key`, so that nobody else can compute the link from the content. Each path gets a link
     /// of its own.
     pub(crate) fn salted(&self, key: &[u8; 32], path: &Path) -> Self {
+        #[cfg(feature = "net")]
+        let path = rs2p_base::net::System::current().repeatable_path(path);
         let mut hasher = blake3::Hasher::new_keyed(key);
         hasher.update(self.content()).update(path.as_os_str().as_encoded_bytes());
         let bytes = [hasher.finalize().as_bytes(), self.content()].concat();

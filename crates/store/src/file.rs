@@ -33,6 +33,8 @@ pub(crate) struct StoreFile {
     identity: (u64, u64),
     /// Whether nothing may be written any more.
     is_cut_off: Arc<AtomicBool>,
+    #[cfg(feature = "writer")]
+    system: rs2p_base::net::System,
     #[cfg(test)]
     pub(crate) disk: Arc<Disk>,
 }
@@ -89,6 +91,8 @@ impl StoreFile {
             positioned: Arc::new(FileBackend::new(file.try_clone()?)),
             file: Arc::new(Lock(file)),
             is_cut_off: Arc::default(),
+            #[cfg(feature = "writer")]
+            system: rs2p_base::net::System::current(),
             #[cfg(test)]
             disk: Disk::of_this_thread(),
         })
@@ -154,6 +158,8 @@ impl StoreFile {
     }
 
     fn check_access(&self) -> io::Result<()> {
+        #[cfg(feature = "writer")]
+        self.system.check_disk()?;
         let is_cut_off = self.is_cut_off.load(Ordering::Acquire);
         if is_cut_off { Err(io::ErrorKind::PermissionDenied.into()) } else { Ok(()) }
     }
@@ -176,9 +182,14 @@ impl StoreFile {
     /// Whether the disk of this file, which is at `path`, takes as many bytes and a little for the
     /// database. They are written to another file, which loses its name at once. If that cannot be
     /// created for another reason than room, the database has to try.
-    #[cfg_attr(not(test), expect(clippy::unused_self, reason = "tests give it a faulty disk"))]
+    #[cfg_attr(
+        not(any(test, feature = "writer")),
+        expect(clippy::unused_self, reason = "tests give it a faulty disk")
+    )]
     pub(crate) fn try_room(&self, path: &Path, bytes: usize) -> io::Result<()> {
         const AROUND: usize = 64 * 1024;
+        #[cfg(feature = "writer")]
+        self.system.check_disk()?;
         let Ok(path) = fs::canonicalize(path) else { return Ok(()) };
         let path = with_suffix(&path, ".probe");
         // A kill can leave an empty one.

@@ -64,7 +64,7 @@ impl Dialling {
     /// # Errors
     /// [`NoiseError::Random`].
     pub fn new(key: &NetworkKey) -> Result<Self, NoiseError> {
-        let begun = begin(key.current()).and_then(Builder::build_initiator);
+        let begun = begin(key.current(), |builder| builder.build_initiator());
         let mut state = begun.map_err(|_| NoiseError::Random)?;
         let mut message = [0; MESSAGE];
         state.write_message(&[], &mut message).map_err(|_| NoiseError::Random)?;
@@ -102,7 +102,7 @@ pub fn accept(
     first: &[u8; MESSAGE],
 ) -> Result<(Session, [u8; MESSAGE]), NoiseError> {
     let accept = |secret| -> Result<HandshakeState, snow::Error> {
-        let mut state = begin(secret)?.build_responder()?;
+        let mut state = begin(secret, |builder| builder.build_responder())?;
         state.read_message(first, &mut [])?;
         Ok(state)
     };
@@ -112,9 +112,20 @@ pub fn accept(
     Ok((Session::new(state)?, answer))
 }
 
-fn begin(secret: &Secret) -> Result<Builder<'_>, snow::Error> {
+fn begin(
+    secret: &Secret,
+    build: fn(Builder<'_>) -> Result<HandshakeState, snow::Error>,
+) -> Result<HandshakeState, snow::Error> {
     let params = "Noise_NNpsk0_25519_AESGCM_SHA256".parse()?;
-    Builder::new(params).prologue(b"rs2p 1")?.psk(0, secret)
+    let builder = Builder::new(params).prologue(b"rs2p 1")?.psk(0, secret)?;
+    // In a simulation, the ciphertext has to follow from the seed.
+    #[cfg(feature = "sim")]
+    if crate::net::System::current().is_simulated() {
+        let mut key = [0; 32];
+        super::fill_random(&mut key).map_err(|_| snow::Error::Rng)?;
+        return build(builder.fixed_ephemeral_key_for_testing_only(&key));
+    }
+    build(builder)
 }
 
 /// Encrypts and decrypts records, after the handshake.

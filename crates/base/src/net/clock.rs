@@ -29,24 +29,33 @@ pub(crate) struct Clock {
     /// When to look at the system's clock again, in milliseconds since `started`.
     look: AtomicU64,
     steps: Mutex<Steps>,
+    system: System,
 }
 
 impl Clock {
     pub(crate) fn new() -> Self {
         // In this order, an interruption in between does not count as a suspend.
-        let (started, system) = (Instant::now(), System::current());
+        let (started, system) = (System::current().now(), System::current());
         let steps = Steps { booted: uptime_millis(), pending: None };
         Self {
             started,
             runtime: Handle::try_current().ok(),
-            is_virtual: AtomicBool::new(system.is_simulated()),
+            is_virtual: AtomicBool::new(false),
             offset: AtomicU64::new(system.time_of_day().as_millis()),
             look: AtomicU64::new(0),
             steps: Mutex::new(steps),
+            system,
         }
     }
 
     pub(crate) fn now(&self) -> Time {
+        if self.system.is_simulated() {
+            let elapsed = (self.system.now() - self.started).as_millis() as u64;
+            let offset = self.system.time_of_day().as_millis().saturating_sub(elapsed);
+            return Time::from_millis(
+                self.offset.fetch_max(offset, Ordering::Relaxed).max(offset) + elapsed,
+            );
+        }
         let (mut elapsed, look) = (self.elapsed(), self.look.load(Ordering::Relaxed));
         // A reading from before the last look is that of another runtime.
         if elapsed >= look || elapsed + LOOK_EVERY < look {

@@ -239,7 +239,11 @@ impl Driver {
     fn feed<R>(&self, act: impl FnOnce(&mut State) -> R) -> Option<R> {
         let guarded = self.lock()?;
         let result = self.change(act);
-        guarded.after_inputs.get().inspect(|follow| follow());
+        if let Some(follow) = guarded.after_inputs.get() {
+            #[cfg(feature = "sim")]
+            let _entered = self.system.enter();
+            follow();
+        }
         result
     }
 
@@ -377,7 +381,7 @@ impl Driver {
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
         // All tasks have one type, so that the runtime's part of them is compiled once.
         let task: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(task);
-        self.system.spawn_on(self.tasks.track_future(task), &self.runtime)
+        self.system.spawn_own(self.tasks.track_future(task), &self.runtime)
     }
 
     /// Reports a fault of this machine, and its end once it comes.

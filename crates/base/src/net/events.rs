@@ -388,7 +388,7 @@ impl<T, F> Mapped<T, F> {
         }
         let congested = waits && queue.is_full();
         if congested && queue.stretch == Stretch::Idle {
-            queue.stretch = Stretch::WaitingSince(Instant::now());
+            queue.stretch = Stretch::WaitingSince(super::System::current().now());
         }
         drop(queue);
         if let Some(waker) = waker {

@@ -1,7 +1,8 @@
 //! Tests an application in virtual time, under partitions and crashes.
 //!
 //! Within [`run`], every node uses a simulated network, tokio's paused clock, and random numbers from a seed. The code
-//! that starts and uses the nodes stays as it is. `docs/tutorial/test.md` is the tutorial.
+//! that starts and uses the nodes stays as it is. [`Sim::chaos`] draws faults, and [`explore`] searches for a seed that
+//! fails. `docs/tutorial/test.md` is the tutorial.
 //!
 //! ```
 //! # use rs2p_base::net::sim;
@@ -25,28 +26,39 @@
 //! tokio draws random numbers of its own: for a `select!` without `biased;`, and for the order of several tasks that
 //! wait on one `watch` channel or lock guard. They follow the seed only in a build with `--cfg tokio_unstable`.
 
-// All hosts share one runtime, whose clock jumps from one deadline to the next. A runtime for each host, as in turmoil,
-// would also own the tasks of `tokio::spawn`, but the runtimes would have to step through idle time together.
-
+mod cadence;
+mod chaos;
 pub(super) mod datagram;
 mod host;
 mod logs;
 mod network;
+mod outcome;
 mod panics;
 pub(super) mod process;
+mod runtime;
+mod scheduler;
+mod search;
 pub(super) mod stream;
+pub(super) mod supervised;
+mod traffic;
 mod world;
 
 use std::cell::RefCell;
 use std::ops::RangeInclusive;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
-
+pub use self::chaos::{Chaos, FaultKind};
 pub use self::host::Host;
-use self::world::World;
+use self::network::HostId;
+use self::outcome::Outcome;
+use self::scheduler::Scheduler;
+pub use self::search::{check_repeatable, explore};
+use self::supervised::{Code, Supervised};
+pub use self::world::Disk;
+use self::world::{Options, World};
 
 /// Runs `test` on this thread, in a simulation of its own. Call it from a plain `#[test]`.
 ///
@@ -56,45 +68,18 @@ use self::world::World;
 /// Keys and identities that are generated within a simulation follow from the seed, so they are not secret.
 ///
 /// # Panics
-/// The test or a task of a host panics, or the [time limit](Sim::set_time_limit) has passed. The message names the seed,
+/// The test or a [task](Sim::allow_panic) panics, or the [time limit](Sim::set_time_limit) has passed. The message names the seed,
 /// the host and the virtual time. It also panics within a tokio runtime.
 #[track_caller]
-#[expect(clippy::panic, reason = "it fails a test")]
 pub fn run<T>(seed: u64, test: impl AsyncFnOnce(Sim) -> T) -> T {
-    assert!(
-        tokio::runtime::Handle::try_current().is_err(),
-        "a simulation has its own runtime: use `#[test]` instead of `#[tokio::test]`"
-    );
-    panics::install_hook();
-    let _logs = logs::stamp();
-    let runtime = runtime(seed);
-    let world = Arc::new(World::new(seed, runtime.handle().clone()));
-    let sim = Sim { world: world.clone(), hosts: Rc::default() };
-    let process = sim.host("test").process();
-    let entered = process.enter();
-    let result = runtime.block_on(async {
-        let result = tokio::select! {
-            biased;
-            failure = world.failed() => Err(failure),
-            result = process.supervise(Box::pin(async { test(sim.clone()).await })) => Ok(result),
-        };
-        // Stores close before their folder is removed.
-        sim.hosts.take().iter().for_each(Host::end);
-        result
-    });
-    drop(runtime);
-    drop(entered);
-    world.remove_folder();
-    match world.failure().map_or(result, Err) {
-        Ok(result) => result,
-        Err(failure) => panic!("the simulation with the seed {seed} has failed: {failure}"),
-    }
+    simulate(seed, Options::default(), test).finish()
 }
 
 /// Creates the hosts of a simulation, and controls the network between them.
 #[derive(Clone, Debug)]
 pub struct Sim {
     world: Arc<World>,
+    scheduler: Rc<Scheduler>,
     hosts: Rc<RefCell<Vec<Host>>>,
 }
 
@@ -111,9 +96,42 @@ impl Sim {
         );
         let (id, mut hosts) = (self.world.network().add_host(name), self.hosts.borrow_mut());
         if id.0 == hosts.len() {
-            hosts.push(Host::new(self.world.clone(), id, name));
+            hosts.push(Host::new(self.scheduler.clone(), id, name));
         }
         hosts[id.0].clone()
+    }
+
+    /// Prepares to run `service` on each of these hosts, under faults that are drawn from the seed. After a crash, it is
+    /// called again. A service that returns drops its nodes, so end it with `std::future::pending`.
+    ///
+    /// # Panics
+    /// There is no name, a name occurs twice, or one is `test` or [an address](Self::host).
+    #[track_caller]
+    pub fn chaos(
+        &self,
+        hosts: impl IntoIterator<Item: AsRef<str>>,
+        service: impl AsyncFn(Host) + 'static,
+    ) -> Chaos {
+        let hosts = Vec::from_iter(hosts.into_iter().map(|name| self.host(name.as_ref())));
+        let ids = std::collections::BTreeSet::from_iter(hosts.iter().map(Host::id));
+        assert!(
+            !ids.is_empty() && ids.len() == hosts.len() && !ids.contains(&HostId::TEST),
+            "a chaos needs one or more hosts with different names, other than `test`"
+        );
+        let service = Rc::new(service);
+        let start = move |host: &Host| {
+            let (service, own) = (service.clone(), host.clone());
+            host.spawn(async move { service(own).await });
+        };
+        Chaos::new(hosts, Box::new(start))
+    }
+
+    /// From now on, a task's panic whose message contains `text` only reaches its `JoinHandle`.
+    ///
+    /// Other panics fail the test, with one exception: a task of `tokio::spawn` panics while the test, or a future of
+    /// [`Host::run`] or [`Host::spawn`], awaits its `JoinHandle` or `JoinSet`.
+    pub fn allow_panic(&self, text: &str) {
+        self.world.allow_panic(text);
     }
 
     /// Separates these hosts from all others, including later ones, until [`heal`](Self::heal).
@@ -129,7 +147,7 @@ impl Sim {
         self.world.network().cut(from.id(), to.id());
     }
 
-    /// Ends all partitions and cuts. Streams that are still open deliver what has stalled.
+    /// Ends all partitions and cuts, except drawn ones. Streams that are still open deliver what has stalled.
     pub fn heal(&self) {
         self.world.network().heal();
     }
@@ -166,29 +184,51 @@ impl Sim {
         self.world.elapsed()
     }
 
-    /// A hash of the time, hosts and size of all traffic so far. Compare it between two runs to check that a test
-    /// depends only on its seed. The sizes of TLS handshakes vary in any case.
+    /// A hash of the time, hosts and content of all traffic so far. [`check_repeatable`] names the first difference
+    /// between two runs. Traffic over TLS differs in any case.
     #[must_use]
     pub fn digest(&self) -> u64 {
-        self.world.network().digest()
+        self.world.network().traffic.digest()
     }
 }
 
-/// It has no I/O driver, so a real socket panics instead of racing the virtual clock.
-#[expect(clippy::expect_used, reason = "only an I/O driver can fail to start")]
-fn runtime(seed: u64) -> LocalRuntime {
-    let mut builder = Builder::new_current_thread();
-    cfg_select! {
-        tokio_unstable => {
-            builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
-        }
-        _ => {
-            let _ = seed;
-        }
-    }
-    builder
-        .enable_time()
-        .start_paused(true)
-        .build_local(LocalOptions::default())
-        .expect("a runtime")
+#[track_caller]
+fn simulate<T>(seed: u64, options: Options, test: impl AsyncFnOnce(Sim) -> T) -> Outcome<T> {
+    assert_no_runtime();
+    panics::install_hook();
+    let _logs = logs::stamp();
+    let runtime = runtime::shared(seed, Scheduler::on_idle);
+    let world = Arc::new(World::new(seed, runtime.handle().clone(), options));
+    let scheduler = Rc::new(Scheduler::new(world.clone()));
+    let sim = Sim { world: world.clone(), scheduler: scheduler.clone(), hosts: Rc::default() };
+    let process = sim.host("test").process();
+    let entered = process.enter();
+    let whole = async {
+        let result = tokio::select! {
+            biased;
+            failure = world.failed() => Err(failure),
+            result = Supervised::new(&process, Code::Test, Box::pin(async { test(sim.clone()).await })) => Ok(result),
+        };
+        // Stores close before their folder is removed.
+        sim.hosts.take().iter().for_each(Host::end);
+        (result, world.network().traffic.packets.take().unwrap_or_default())
+    };
+    let (result, packets) = scheduler.run(&runtime, pin!(whole));
+    scheduler.shut_down();
+    drop(runtime);
+    drop(entered);
+    world.remove_folder();
+    let faults = std::mem::take(&mut *world.faults.lock());
+    Outcome { seed, result: world.failure().map_or(result, Err), faults, packets }
 }
+
+#[track_caller]
+fn assert_no_runtime() {
+    assert!(
+        tokio::runtime::Handle::try_current().is_err(),
+        "a simulation has its own runtime: use `#[test]` instead of `#[tokio::test]`"
+    );
+}
+
+/// The beginning of the name of a simulation's temporary folder.
+pub(super) const FOLDER_PREFIX: &str = "rs2p-sim-";

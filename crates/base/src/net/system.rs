@@ -1,7 +1,9 @@
 //! What the layers take from the machine that they run on, which can be a simulated one.
 
+use std::io;
 use std::net::IpAddr;
 use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::path::Path;
 #[cfg(feature = "sim")]
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -12,7 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 #[cfg(feature = "sim")]
-use super::sim::process::Process;
+use super::sim::{FOLDER_PREFIX, process::Process, supervised::Code};
 
 /// The real machine, or a host of a simulation. Without the feature `sim`, it has no size and no branches.
 #[derive(Clone, Debug)]
@@ -67,6 +69,41 @@ impl System {
         Time::default() + time
     }
 
+    /// As tokio's `Instant::now`, but exactly the same on all hosts of a simulation.
+    #[must_use]
+    pub fn now(&self) -> Instant {
+        #[cfg(feature = "sim")]
+        if let Some(process) = &self.process {
+            return process.now();
+        }
+        Instant::now()
+    }
+
+    /// Checks that the disk takes a write.
+    ///
+    /// # Errors
+    /// The disk of a simulated host is full, or fails.
+    pub fn check_disk(&self) -> io::Result<()> {
+        #[cfg(feature = "sim")]
+        if let Some(process) = &self.process {
+            return process.check_disk();
+        }
+        Ok(())
+    }
+
+    /// The path without the temporary folder of a simulation, whose name differs in each run.
+    #[must_use]
+    pub fn repeatable_path<'a>(&self, path: &'a Path) -> &'a Path {
+        #[cfg(feature = "sim")]
+        if self.is_simulated() {
+            let mut parts = path.iter();
+            if parts.any(|part| part.as_encoded_bytes().starts_with(FOLDER_PREFIX.as_bytes())) {
+                return parts.as_path();
+            }
+        }
+        path
+    }
+
     /// Draws random bytes, which in a simulation follow from its seed.
     ///
     /// # Errors
@@ -80,12 +117,25 @@ impl System {
         getrandom::fill(bytes)
     }
 
-    /// As `tokio::spawn`. The task ends when a simulated host crashes.
+    /// As `tokio::spawn`, for rs2p's own code. The task ends when a simulated host crashes.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
-        self.spawn_on(task, &Handle::current())
+        self.spawn_own(task, &Handle::current())
     }
 
     /// As [`spawn`](Self::spawn), on a given runtime.
+    pub(super) fn spawn_own(
+        &self,
+        task: impl Future<Output = ()> + Send + 'static,
+        runtime: &Handle,
+    ) -> JoinHandle<()> {
+        #[cfg(feature = "sim")]
+        if let Some(process) = &self.process {
+            return process.spawn(Code::Library, Box::pin(task));
+        }
+        runtime.spawn(task)
+    }
+
+    /// As [`spawn`](Self::spawn), on a given runtime, for a task that can contain code of the application.
     pub fn spawn_on(
         &self,
         task: impl Future<Output = ()> + Send + 'static,
@@ -93,7 +143,7 @@ impl System {
     ) -> JoinHandle<()> {
         #[cfg(feature = "sim")]
         if let Some(process) = &self.process {
-            return process.spawn(Box::pin(task));
+            return process.spawn(Code::Application, Box::pin(task));
         }
         runtime.spawn(task)
     }
@@ -114,7 +164,7 @@ impl System {
     ) -> JoinHandle<R> {
         #[cfg(feature = "sim")]
         if let Some(process) = &self.process {
-            return runtime.spawn(process.supervise(Box::pin(async { work() })));
+            return process.spawn_blocking(work);
         }
         runtime.spawn_blocking(work)
     }
@@ -131,7 +181,7 @@ impl System {
     /// Makes it the current system, until the result is dropped.
     #[cfg(feature = "sim")]
     pub(super) fn enter(&self) -> impl Sized {
-        self.process.as_ref().map(Process::enter)
+        self.process.as_ref().map(|process| (process.enter(), process.enter_runtime()))
     }
 }
 

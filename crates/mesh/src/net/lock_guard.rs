@@ -124,5 +124,5 @@ impl fmt::Debug for LockGuard {
 
 /// By tokio's clock, which a test can pause.
 pub(super) fn monotonic_now() -> Instant {
-    tokio::time::Instant::now().into_std()
+    rs2p_base::net::System::current().now().into_std()
 }

@@ -37,7 +37,7 @@ impl Socket {
         if from.ip().is_unspecified() {
             from.set_ip(host.source(to));
         }
-        let arrival = network.transmit(*host, peer, datagrams.iter().map(Bytes::len).sum());
+        let arrival = network.transmit(*host, peer, &datagrams.concat());
         let kept = Vec::from_iter(datagrams.iter().filter(|_| !network.loses_datagram()).cloned());
         world.runtime.spawn(async move {
             sleep_until(arrival).await;

@@ -1,7 +1,6 @@
 //! The addresses of simulated hosts, and the rules of the lines between them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -11,15 +10,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
+use tokio::runtime::Handle;
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::time::Instant;
 
+use super::runtime::now;
+use super::traffic::Traffic;
 use crate::net::transport::Incoming;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct HostId(pub(super) usize);
 
 impl HostId {
+    pub(super) const TEST: Self = Self(0);
+
     /// Nodes limit their peers by subnet, so each host has its own.
     pub(super) fn ip(self) -> IpAddr {
         Ipv4Addr::new(10, self.0 as u8, (self.0 >> 8) as u8, 1).into()
@@ -36,13 +40,25 @@ impl HostId {
     }
 }
 
+/// What a drawn fault does to the lines of some hosts.
+pub(super) enum Disturbance {
+    Partition(BTreeSet<HostId>),
+    /// Blocks what the hosts send to the others.
+    Mute(BTreeSet<HostId>),
+    Delay(BTreeSet<HostId>, Duration),
+}
+
 pub(super) struct Network {
+    pub(super) traffic: Traffic,
     pub(super) rng: Xoshiro256PlusPlus,
     pub(super) latency: RangeInclusive<Duration>,
     pub(super) loss: f64,
     pub(super) listeners: Ports<Incoming>,
     pub(super) datagrams: Ports<(SocketAddr, Bytes)>,
-    names: BTreeMap<String, HostId>,
+    /// The index is the id of the host.
+    names: Vec<String>,
+    /// The key is the number of the fault.
+    disturbances: BTreeMap<usize, Disturbance>,
     sides: Vec<BTreeSet<HostId>>,
     cuts: BTreeSet<(HostId, HostId)>,
     /// For each line, how often its sender has crashed while it was blocked.
@@ -50,34 +66,38 @@ pub(super) struct Network {
     /// The tasks that wait for a blocked line.
     stalled: Vec<Waker>,
     started: Instant,
-    digest: DefaultHasher,
+    runtime: Handle,
 }
 
 impl Network {
-    pub(super) fn new(seed: u64, started: Instant) -> Self {
+    pub(super) fn new(seed: u64, runtime: Handle) -> Self {
         Self {
             rng: Xoshiro256PlusPlus::seed_from_u64(seed),
             latency: Duration::from_millis(1)..=Duration::from_millis(10),
             loss: 0.0,
             listeners: Ports::new(),
             datagrams: Ports::new(),
-            names: BTreeMap::new(),
+            names: Vec::new(),
+            disturbances: BTreeMap::new(),
             sides: Vec::new(),
             cuts: BTreeSet::new(),
             power_cuts: BTreeMap::new(),
             stalled: Vec::new(),
-            started,
-            digest: DefaultHasher::new(),
+            started: now(&runtime),
+            runtime,
+            traffic: Traffic::default(),
         }
     }
 
     pub(super) fn add_host(&mut self, name: &str) -> HostId {
-        let next = HostId(self.names.len());
-        *self.names.entry(name.to_ascii_lowercase()).or_insert(next)
+        self.host_named(name).unwrap_or_else(|| {
+            self.names.push(name.to_owned());
+            HostId(self.names.len() - 1)
+        })
     }
 
     pub(super) fn host_named(&self, name: &str) -> Option<HostId> {
-        self.names.get(&name.to_ascii_lowercase()).copied()
+        self.names.iter().position(|known| known.eq_ignore_ascii_case(name)).map(HostId)
     }
 
     /// The host that accepts or refuses a dial.
@@ -85,7 +105,7 @@ impl Network {
         if to.ip().is_loopback() || to.ip().is_unspecified() {
             return Some(self.listeners.find(from, to).map_or(from, |port| port.host));
         }
-        self.names.values().copied().find(|host| host.ip() == to.ip())
+        (0..self.names.len()).map(HostId).find(|host| host.ip() == to.ip())
     }
 
     pub(super) fn partition(&mut self, side: BTreeSet<HostId>) {
@@ -102,9 +122,23 @@ impl Network {
         self.stalled.drain(..).for_each(Waker::wake);
     }
 
+    pub(super) fn disturb(&mut self, number: usize, disturbance: Option<Disturbance>) {
+        self.disturbances.extend(disturbance.map(|disturbance| (number, disturbance)));
+    }
+
+    pub(super) fn end_disturbance(&mut self, number: usize) {
+        self.disturbances.remove(&number);
+        self.stalled.drain(..).for_each(Waker::wake);
+    }
+
     pub(super) fn is_blocked(&self, from: HostId, to: HostId) -> bool {
         self.cuts.contains(&(from, to))
             || self.sides.iter().any(|side| side.contains(&from) != side.contains(&to))
+            || self.disturbances.values().any(|disturbance| match disturbance {
+                Disturbance::Partition(side) => side.contains(&from) != side.contains(&to),
+                Disturbance::Mute(side) => side.contains(&from) && !side.contains(&to),
+                Disturbance::Delay(..) => false,
+            })
     }
 
     /// Whether a line is blocked. If so, the task wakes when it heals.
@@ -117,14 +151,18 @@ impl Network {
     }
 
     /// Records traffic, and draws the time of its arrival.
-    pub(super) fn transmit(&mut self, from: HostId, to: HostId, bytes: usize) -> Instant {
-        let now = Instant::now();
-        (now - self.started, from, to, bytes).hash(&mut self.digest);
+    pub(super) fn transmit(&mut self, from: HostId, to: HostId, bytes: &[u8]) -> Instant {
+        let now = now(&self.runtime);
+        self.traffic.record(now - self.started, &self.names[from.0], &self.names[to.0], bytes);
         // Without a delay, two nodes that keep answering each other would stop the clock.
         let millis = |delay: &Duration| delay.as_millis().clamp(1, u32::MAX.into()) as u64;
         let delay =
             self.rng.random_range(millis(self.latency.start())..=millis(self.latency.end()));
-        now + Duration::from_millis(delay)
+        let added = self.disturbances.values().filter_map(|disturbance| match disturbance {
+            Disturbance::Delay(hosts, by) if hosts.contains(&from) => Some(*by),
+            _ => None,
+        });
+        now + Duration::from_millis(delay) + added.sum()
     }
 
     pub(super) fn loses_datagram(&mut self) -> bool {
@@ -137,17 +175,13 @@ impl Network {
 
     /// Frees the ports of a host, and loses the bytes that wait for its blocked lines.
     pub(super) fn on_crash(&mut self, host: HostId) {
-        for peer in self.names.values() {
-            if self.is_blocked(host, *peer) {
-                *self.power_cuts.entry((host, *peer)).or_default() += 1;
+        for peer in (0..self.names.len()).map(HostId) {
+            if self.is_blocked(host, peer) {
+                *self.power_cuts.entry((host, peer)).or_default() += 1;
             }
         }
         self.listeners.unbind(host);
         self.datagrams.unbind(host);
-    }
-
-    pub(super) fn digest(&self) -> u64 {
-        self.digest.finish()
     }
 }
 

@@ -2,27 +2,40 @@
 
 use std::cell::RefCell;
 use std::fmt;
-use std::future::poll_fn;
 use std::io;
 use std::net::IpAddr;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Poll;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::task::Waker;
 
 use parking_lot::Mutex;
 use rand::Rng as _;
 use rs2p_machine::Time;
+use tokio::runtime::{EnterGuard, Handle};
 use tokio::task::{AbortHandle, JoinHandle};
+use tokio::time::Instant;
 
 use super::network::HostId;
-use super::world::World;
-use crate::net::stop::panic_message;
+use super::runtime;
+use super::supervised::{Code, Supervised};
+use super::world::{Disk, World};
 
 pub(in crate::net) struct Process {
     pub(super) world: Arc<World>,
     pub(super) host: HostId,
     pub(super) name: String,
+    /// The number of supervised futures with application code.
+    pub(super) futures: AtomicUsize,
+    /// The runtime for application code, and the start of the simulation by its clock. The test uses the shared one.
+    runtime: Option<(Handle, Instant)>,
+    has_runtime: AtomicBool,
+    /// Whether application code has run since the runtime's last turn.
+    is_active: AtomicBool,
+    is_alive: AtomicBool,
+    is_paused: AtomicBool,
+    /// The tasks that wait for the end of the pause.
+    held_back: Mutex<Vec<Waker>>,
     /// `None` after the crash.
     owned: Mutex<Option<Owned>>,
 }
@@ -34,8 +47,25 @@ struct Owned {
 }
 
 impl Process {
-    pub(super) fn new(world: Arc<World>, host: HostId, name: &str) -> Arc<Self> {
-        Arc::new(Self { world, host, name: name.to_owned(), owned: Some(Owned::default()).into() })
+    pub(super) fn new(
+        world: Arc<World>,
+        host: HostId,
+        name: &str,
+        runtime: Option<(Handle, Instant)>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            world,
+            host,
+            name: name.to_owned(),
+            futures: 0.into(),
+            runtime,
+            has_runtime: true.into(),
+            is_active: false.into(),
+            is_alive: true.into(),
+            is_paused: false.into(),
+            held_back: Mutex::default(),
+            owned: Some(Owned::default()).into(),
+        })
     }
 
     /// The process whose code runs on this thread; `None` outside of a simulation.
@@ -56,41 +86,99 @@ impl Process {
     }
 
     pub(in crate::net) fn time_of_day(&self) -> Time {
-        self.world.time_of_day()
+        self.world.time_of_day(self.host)
     }
 
     pub(in crate::net) fn fill_random(&self, bytes: &mut [u8]) {
         self.world.network().rng.fill_bytes(bytes);
     }
 
-    /// Polls a future as part of this process. Its panic fails the simulation.
-    pub(in crate::net) fn supervise<F: Future + Unpin>(
-        self: &Arc<Self>,
-        mut future: F,
-    ) -> impl Future<Output = F::Output> + use<F> {
-        let (process, mut has_panicked) = (self.clone(), false);
-        poll_fn(move |cx| {
-            if has_panicked {
-                return Poll::Pending;
+    pub(in crate::net) fn now(&self) -> Instant {
+        self.world.now()
+    }
+
+    pub(in crate::net) fn check_disk(&self) -> io::Result<()> {
+        match self.world.hardware(self.host).disk {
+            Disk::Working => Ok(()),
+            Disk::Full => {
+                Err(io::Error::new(io::ErrorKind::StorageFull, "the simulated disk is full"))
             }
-            let _entered = process.enter();
-            catch_unwind(AssertUnwindSafe(|| Pin::new(&mut future).poll(cx))).unwrap_or_else(
-                |panic| {
-                    has_panicked = true;
-                    process.world.fail(format!("{process} {}", panic_message(&*panic)));
-                    Poll::Pending
-                },
-            )
-        })
+            Disk::Failing => Err(io::Error::other("the simulated disk fails")),
+        }
     }
 
     pub(in crate::net) fn spawn(
         self: &Arc<Self>,
+        code: Code,
         task: Pin<Box<dyn Future<Output = ()> + Send>>,
     ) -> JoinHandle<()> {
-        let task = self.world.runtime.spawn(self.supervise(task));
+        let task = self.world.runtime.spawn(Supervised::new(self, code, task));
         self.adopt(task.abort_handle());
         task
+    }
+
+    /// A crash does not cancel the work, because its caller can be on another host.
+    pub(in crate::net) fn spawn_blocking<R: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce() -> R + Send + 'static,
+    ) -> JoinHandle<R> {
+        let process = self.clone();
+        let work = async move {
+            let _runtime = process.enter_runtime();
+            work()
+        };
+        self.world.runtime.spawn(Supervised::new(self, Code::Library, Box::pin(work)))
+    }
+
+    /// Directs `tokio::spawn` and new timers to this process.
+    pub(in crate::net) fn enter_runtime(&self) -> EnterGuard<'_> {
+        let Some((runtime, started)) = &self.runtime else { return self.world.runtime.enter() };
+        let (now, entered) = (*started + self.world.elapsed(), runtime.enter());
+        runtime::advance(runtime, now.duration_since(Instant::now()));
+        entered
+    }
+
+    pub(super) fn has_runtime(&self) -> bool {
+        self.has_runtime.load(Relaxed)
+    }
+
+    pub(super) fn on_runtime_end(&self) {
+        self.has_runtime.store(false, Relaxed);
+    }
+
+    pub(super) fn has_futures(&self) -> bool {
+        self.futures.load(Relaxed) > 0
+    }
+
+    pub(super) fn on_activity(&self) {
+        self.is_active.store(true, Relaxed);
+        self.world.request_turn();
+    }
+
+    pub(super) fn take_activity(&self) -> bool {
+        self.is_active.swap(false, Relaxed)
+    }
+
+    pub(super) fn pause(&self) {
+        self.is_paused.store(true, Relaxed);
+    }
+
+    pub(super) fn resume(&self) {
+        self.is_paused.store(false, Relaxed);
+        self.held_back.lock().drain(..).for_each(Waker::wake);
+        self.world.request_turn();
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_paused.load(Relaxed)
+    }
+
+    /// Whether the process is paused. If so, the task wakes when it resumes.
+    pub(super) fn holds_back(&self, task: &Waker) -> bool {
+        if self.is_paused() {
+            self.held_back.lock().push(task.clone());
+        }
+        self.is_paused()
     }
 
     /// Lets a task end with this process.
@@ -113,19 +201,26 @@ impl Process {
         act();
     }
 
+    pub(super) fn is_alive(&self) -> bool {
+        self.is_alive.load(Relaxed)
+    }
+
     pub(super) fn check_alive(&self) -> io::Result<()> {
-        match *self.owned.lock() {
-            Some(_) => Ok(()),
-            None => Err(io::Error::other("the simulated host has crashed")),
+        if self.is_alive() {
+            Ok(())
+        } else {
+            Err(io::Error::other("the simulated host has crashed"))
         }
     }
 
     /// Nodes and stores stop before the tasks are dropped, so that destructors can neither send nor save.
     pub(super) fn crash(&self) {
         let Some(owned) = self.owned.lock().take() else { return };
+        self.is_alive.store(false, Relaxed);
         self.world.network().on_crash(self.host);
         owned.on_crash.into_iter().for_each(|act| act());
         owned.tasks.iter().for_each(AbortHandle::abort);
+        self.resume();
     }
 }
 

@@ -80,7 +80,7 @@ struct Line {
 
 impl Line {
     fn open(self) -> (Reader, Writer) {
-        let (pipe, delay) = (Arc::default(), Box::pin(sleep_until(Instant::now())));
+        let (pipe, delay) = (Arc::default(), Box::pin(self.sleep_until(self.world.now())));
         let power_cuts = self.power_cuts();
         let reader = Reader { line: self.clone(), pipe: Arc::clone(&pipe), delay, power_cuts };
         (reader, Writer { line: self, pipe })
@@ -92,11 +92,17 @@ impl Line {
 
     /// Waits for one packet to arrive.
     async fn travel(&self) {
-        sleep_until(self.transmit(0)).await;
+        self.sleep_until(self.transmit(&[])).await;
         poll_fn(|cx| self.poll_unblocked(cx)).await;
     }
 
-    fn transmit(&self, bytes: usize) -> Instant {
+    /// The timer is on the shared runtime, because a line outlives the process that has opened it.
+    fn sleep_until(&self, deadline: Instant) -> Sleep {
+        let _entered = self.world.runtime.enter();
+        sleep_until(deadline)
+    }
+
+    fn transmit(&self, bytes: &[u8]) -> Instant {
         self.world.network().transmit(self.from, self.to, bytes)
     }
 
@@ -122,7 +128,7 @@ struct Pipe {
 
 impl Pipe {
     fn push(&mut self, line: &Line, bytes: &[u8]) {
-        self.writes.push_back((line.transmit(bytes.len()), Bytes::copy_from_slice(bytes)));
+        self.writes.push_back((line.transmit(bytes), Bytes::copy_from_slice(bytes)));
         self.unread += bytes.len();
         wake(&mut self.reader);
     }

@@ -1,40 +1,100 @@
 //! What the hosts of a simulation share: the clock, the network, a folder and the outcome.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::task::Waker;
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use rs2p_machine::Time;
 use tempfile::TempDir;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-use super::network::Network;
+use super::network::{HostId, Network};
+use super::runtime::now;
+
+/// The state of a host's disk, for [`Host::set_disk`](super::Host::set_disk).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Disk {
+    /// Writes succeed.
+    #[default]
+    Working,
+    /// Each write fails for lack of space.
+    Full,
+    /// Each write fails with an I/O error.
+    Failing,
+}
+
+/// The faults of a host that outlast its crashes.
+#[derive(Default)]
+pub(super) struct Hardware {
+    pub(super) skew_millis: i64,
+    pub(super) disk: Disk,
+}
+
+#[derive(Default)]
+pub(super) struct Options {
+    /// The numbers of the drawn faults that occur; `None` for all.
+    pub(super) only_faults: Option<BTreeSet<usize>>,
+    pub(super) keeps_packets: bool,
+    /// Whether panics print no note.
+    pub(super) is_quiet: bool,
+}
+
+#[derive(Clone)]
+pub(super) struct Failure {
+    pub(super) text: String,
+    /// The place of the panic in the source.
+    pub(super) location: Option<String>,
+}
 
 pub(super) struct World {
     pub(super) seed: u64,
     pub(super) runtime: Handle,
-    started: Instant,
+    pub(super) started: Instant,
+    pub(super) options: Options,
+    /// The drawn faults that have begun, by number.
+    pub(super) faults: Mutex<BTreeMap<usize, String>>,
+    /// The panic of a task, while it is unknown whether another one awaits that task.
+    pub(super) pending_panic: Mutex<Option<Failure>>,
+    allowed_panics: Mutex<Vec<String>>,
+    next_fault: AtomicUsize,
+    hardware: Mutex<BTreeMap<HostId, Hardware>>,
+    scheduler: OnceLock<Waker>,
+    is_turn_requested: AtomicBool,
     network: Mutex<Network>,
     folder: Mutex<Option<TempDir>>,
     time_limit: Mutex<Duration>,
-    failure: OnceLock<String>,
+    failure: OnceLock<Failure>,
     /// Notified of a failure, and of a new time limit.
     changed: Notify,
 }
 
 impl World {
-    pub(super) fn new(seed: u64, runtime: Handle) -> Self {
+    pub(super) fn new(seed: u64, runtime: Handle, options: Options) -> Self {
         let started = now(&runtime);
+        let mut network = Network::new(seed, runtime.clone());
+        network.traffic.packets = options.keeps_packets.then(Vec::new);
         Self {
             seed,
             runtime,
             started,
-            network: Network::new(seed, started).into(),
+            options,
+            faults: Mutex::default(),
+            pending_panic: Mutex::default(),
+            allowed_panics: Mutex::default(),
+            next_fault: 0.into(),
+            hardware: Mutex::default(),
+            scheduler: OnceLock::new(),
+            is_turn_requested: false.into(),
+            network: network.into(),
             folder: Mutex::default(),
             time_limit: Duration::from_hours(24).into(),
             failure: OnceLock::new(),
@@ -50,13 +110,61 @@ impl World {
         now(&self.runtime) - self.started
     }
 
-    pub(super) fn time_of_day(&self) -> Time {
-        Time::from_secs(1_800_000_000) + self.elapsed()
+    pub(super) fn now(&self) -> Instant {
+        now(&self.runtime)
+    }
+
+    pub(super) fn time_of_day(&self, host: HostId) -> Time {
+        let right = Time::from_secs(1_800_000_000) + self.elapsed();
+        Time::from_millis(right.as_millis().saturating_add_signed(self.hardware(host).skew_millis))
+    }
+
+    pub(super) fn hardware(&self, host: HostId) -> MappedMutexGuard<'_, Hardware> {
+        MutexGuard::map(self.hardware.lock(), |all| all.entry(host).or_default())
+    }
+
+    /// Returns the first of the numbers.
+    pub(super) fn reserve_fault_numbers(&self, count: usize) -> usize {
+        self.next_fault.fetch_add(count, Relaxed)
+    }
+
+    pub(super) fn set_scheduler(&self, waker: &Waker) {
+        self.scheduler.get_or_init(|| waker.clone());
+    }
+
+    /// Lets the runtimes of the hosts run before any time passes.
+    pub(super) fn request_turn(&self) {
+        self.is_turn_requested.store(true, Relaxed);
+        self.scheduler.get().inspect(|waker| waker.wake_by_ref());
+    }
+
+    pub(super) fn is_turn_requested(&self) -> bool {
+        self.is_turn_requested.load(Relaxed)
+    }
+
+    pub(super) fn begin_turn(&self) {
+        self.is_turn_requested.store(false, Relaxed);
+    }
+
+    pub(super) fn allow_panic(&self, text: &str) {
+        self.allowed_panics.lock().push(text.to_owned());
+    }
+
+    pub(super) fn allows_panic(&self, message: &str) -> bool {
+        self.allowed_panics.lock().iter().any(|text| message.contains(text))
+    }
+
+    /// Fails the simulation if a panic is still pending.
+    pub(super) fn judge_panic(&self) {
+        let pending = self.pending_panic.lock().take();
+        if let Some(failure) = pending {
+            self.fail(failure);
+        }
     }
 
     pub(super) fn folder(&self) -> io::Result<PathBuf> {
         let mut slot = self.folder.lock();
-        let folder = slot.take().map_or_else(|| TempDir::with_prefix("rs2p-sim-"), Ok)?;
+        let folder = slot.take().map_or_else(|| TempDir::with_prefix(super::FOLDER_PREFIX), Ok)?;
         Ok(slot.insert(folder).path().to_owned())
     }
 
@@ -69,17 +177,17 @@ impl World {
         self.changed.notify_one();
     }
 
-    pub(super) fn fail(&self, failure: String) {
+    pub(super) fn fail(&self, failure: Failure) {
         self.failure.get_or_init(|| failure);
         self.changed.notify_one();
     }
 
-    pub(super) fn failure(&self) -> Option<String> {
+    pub(super) fn failure(&self) -> Option<Failure> {
         self.failure.get().cloned()
     }
 
     /// Waits for the first failure.
-    pub(super) async fn failed(&self) -> String {
+    pub(super) async fn failed(&self) -> Failure {
         loop {
             if let Some(failure) = self.failure() {
                 return failure;
@@ -87,9 +195,10 @@ impl World {
             let limit = *self.time_limit.lock();
             if timeout(limit.saturating_sub(self.elapsed()), self.changed.notified()).await.is_err()
             {
-                return format!(
+                let text = format!(
                     "the test still waits after {limit:?} of virtual time; if it needs longer, call `Sim::set_time_limit`"
                 );
+                return Failure { text, location: None };
             }
         }
     }
@@ -99,9 +208,4 @@ impl fmt::Debug for World {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("World").field("seed", &self.seed).finish_non_exhaustive()
     }
-}
-
-fn now(runtime: &Handle) -> Instant {
-    let _entered = runtime.enter();
-    Instant::now()
 }

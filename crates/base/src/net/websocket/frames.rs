@@ -310,7 +310,11 @@ impl Sender {
 
     fn push(&mut self, opcode: OpCode, is_final: bool, payload: &[u8]) -> io::Result<()> {
         let mask = match self.role {
-            Role::Client => Some(getrandom::u32().map_err(io::Error::other)?.to_ne_bytes()),
+            Role::Client => {
+                let mut mask = [0; 4];
+                crate::net::System::current().fill_random(&mut mask).map_err(io::Error::other)?;
+                Some(mask)
+            }
             Role::Server => None,
         };
         let header = FrameHeader { is_final, opcode, mask, ..FrameHeader::default() };

@@ -20,8 +20,13 @@ pub(in crate::net) struct RefusedPage(ForeignOrigin);
 
 /// Asks the node at `to` for a WebSocket. Returns the stream of its frames.
 pub(super) async fn request(mut connection: Connection, to: &Endpoint) -> io::Result<Connection> {
-    let request = format!("ws://{to}/").into_client_request();
-    let (request, key) = request.and_then(client::generate_request).map_err(io::Error::other)?;
+    let mut request = format!("ws://{to}/").into_client_request().map_err(io::Error::other)?;
+    if crate::net::System::current().is_simulated() {
+        // A random key would make runs differ.
+        let key = header::HeaderValue::from_static("AAAAAAAAAAAAAAAAAAAAAA==");
+        request.headers_mut().insert(header::SEC_WEBSOCKET_KEY, key);
+    }
+    let (request, key) = client::generate_request(request).map_err(io::Error::other)?;
     send(&mut connection, &request).await?;
     let (response, rest) = read_head::<client::Response>(&mut connection, "node").await?;
     if response.status() != StatusCode::SWITCHING_PROTOCOLS {
