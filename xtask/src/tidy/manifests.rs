@@ -66,7 +66,9 @@ fn broken(manifest: &str) -> Vec<(usize, String)> {
         let nested = line.starts_with(char::is_whitespace);
         if is_dependencies(section) && !nested && !key.starts_with('#') {
             let inherits = key.ends_with(".workspace") || value.contains("workspace = true");
-            if !inherits || value.contains("version") {
+            // With a version, a cycle through tests would keep both crates from being published.
+            let is_sibling = section == "dev-dependencies" && value.starts_with("{ path = \"../");
+            if !(inherits || is_sibling) || value.contains("version") {
                 let name = key.split('.').next().unwrap_or(key);
                 let what = format!(
                     "`{name}` names its own version or source: put that into \
