@@ -50,42 +50,43 @@ mod drawn {
     use rs2p::sim::{self, Host, Sim};
     use tokio::time::sleep;
 
-    async fn count_orders(sim: Sim, repeats: fn(ChordError) -> bool) {
-        let counted = Rc::new(Cell::new(0));
-        let (orders, seen) = (Cell::new(0), counted.clone());
+    async fn charge_orders(sim: Sim, repeats: fn(ChordError) -> bool) {
+        let paid = Rc::new(Cell::new(0));
+        let (orders, receipts) = (Cell::new(0), paid.clone());
         let shop = async move |host: Host| {
             let ring = ChordSocket::builder().partition(Partition::Consistency);
             let ring = ring.listen("0.0.0.0:4444").seeds(["a:4444"]).store(host.path("store"));
             let node = ring.start().await.unwrap();
             loop {
                 sleep(Duration::from_secs(2)).await;
-                orders.set(orders.get() + 1);
-                let count =
-                    async || node.increment("orders", 1).await.map(|sum| seen.set(sum.value));
-                while count().await.is_err_and(repeats) {
+                let order = format!("order {}", orders.replace(orders.get() + 1));
+                while node.increment(&order, 1).await.is_err_and(repeats) {
                     sleep(Duration::from_secs(1)).await;
                 }
-                assert!(seen.get() <= orders.get(), "an order has counted twice");
+                if let Ok(Some(charges)) = node.get(&order).await {
+                    assert!(charges == 1.into(), "{order} was charged twice");
+                    receipts.set(receipts.get() + 1);
+                }
             }
         };
-        let check = async { assert!(counted.get() > 30, "the shops have not recovered") };
+        let check = async { assert!(paid.get() > 30, "too few orders were paid") };
         sim.chaos(["a", "b", "c"], shop).check(check).await;
     }
 
     fn repeat_after_any_error() {
-        sim::explore(1..=50, async |sim| count_orders(sim, |_| true).await);
+        sim::explore(1..=50, async |sim| charge_orders(sim, |_| true).await);
     }
 
     fn repeat_if_safe() {
         let is_safe = |error: ChordError| error.retry() == Retry::Safe;
-        sim::explore(1..=50, async |sim| count_orders(sim, is_safe).await);
+        sim::explore(1..=50, async |sim| charge_orders(sim, is_safe).await);
     }
     // ANCHOR_END: drawn
 
     mod long {
         #[test]
         #[ignore = "slow: cargo xtask ci long runs it"]
-        #[should_panic = "an order has counted twice"]
+        #[should_panic = "was charged twice"]
         fn a_repeated_increment_is_found() {
             super::repeat_after_any_error();
         }

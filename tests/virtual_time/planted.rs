@@ -41,6 +41,7 @@ async fn sell_seats(sim: Sim, swaps: bool) {
     sim.chaos(HOSTS, shop).check(async { assert!(sold.borrow().len() > 10) }).await;
 }
 
+/// A pause has to outlast the lease and the repair of the ring, so the faults are longer than by default.
 async fn write_as_leader(sim: Sim, fences: bool) {
     let written = Rc::new(RefCell::new(Vec::new()));
     let storage = written.clone();
@@ -59,7 +60,10 @@ async fn write_as_leader(sim: Sim, fences: bool) {
             }
         }
     };
-    sim.chaos(HOSTS, service).check(async { assert!(written.borrow().len() > 20) }).await;
+    sim.chaos(HOSTS, service)
+        .duration(150 * SECOND)
+        .check(async { assert!(written.borrow().len() > 20) })
+        .await;
 }
 
 /// Each host caches all rows of a database, and the test announces which one it has changed.
