@@ -7,6 +7,8 @@
 //! **Scripted peers**, with the feature `peers`, complete a handshake as py2p, js2p or rs2p nodes do, and
 //! otherwise send what a test tells them. `Peer` creates the messages of one peer. `PeerBench` runs one
 //! node among such peers, in the `TestBench` of the simulator.
+//!
+//! **Simulated networks**, with the same feature. A `Net` runs many nodes of one layer.
 
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on fails")]
 
@@ -16,6 +18,8 @@ mod http;
 #[cfg(feature = "peers")]
 mod modes;
 mod namespace;
+#[cfg(feature = "peers")]
+mod net;
 mod node;
 #[cfg(feature = "peers")]
 mod peer;
@@ -32,6 +36,8 @@ pub use wait::{Attempt, DEADLINE, now, try_until, until, until_within};
 #[cfg(feature = "peers")]
 pub use {
     bench::PeerBench,
+    easy_ext::ext,
+    net::{Fixture, Net},
     peer::{Peer, PeerKind, START, address, id},
     recording::Recording,
 };
