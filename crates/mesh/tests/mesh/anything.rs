@@ -8,7 +8,7 @@ use rs2p_base::LinkConfig;
 use rs2p_mesh::MeshConfig;
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
-use crate::mesh::harness::{Net, Who, address, id};
+use crate::mesh::harness::{MeshNet as _, Net, Who, address, id};
 use crate::mesh::seeded;
 
 const NODES: std::ops::RangeInclusive<u8> = 1..=4;
@@ -203,7 +203,7 @@ proptest! {
             net.log = Some(Vec::new());
             steps.iter().for_each(|step| apply(&mut net, step.clone()));
             net.run_for(100_000);
-            net.log.unwrap()
+            net.fixture.log.unwrap()
         };
         let (one, other) = (run(), run());
         prop_assert!(!one.is_empty());

@@ -11,7 +11,7 @@ use rs2p_wire::{
     EncodeError, Frame, IdEncoding, Limits, MainFlag, Message, MessageError, SubFlag, Value,
 };
 
-use crate::mesh::harness::{Net, START, Who, address, at, id};
+use crate::mesh::harness::{MeshNet as _, Net, START, Who, address, at, id};
 use crate::mesh::{passive, with_old_peers};
 
 fn net_of(count: u8, edges: impl IntoIterator<Item = (u8, u8)>) -> Net {

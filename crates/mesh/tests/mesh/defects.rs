@@ -7,7 +7,7 @@ use rs2p_base::CloseReason;
 use rs2p_mesh::{MeshConfig, MeshEvent};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
-use crate::mesh::harness::{Net, OldPeer, Who, address, at, id};
+use crate::mesh::harness::{MeshNet as _, Net, OldPeer, Who, address, at, id};
 use crate::mesh::{passive, with_old_peers};
 
 const BOTH: [IdEncoding; 2] = [IdEncoding::Bin, IdEncoding::Str];

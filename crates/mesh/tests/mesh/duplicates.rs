@@ -5,7 +5,7 @@ use std::time::Duration;
 use rs2p_base::{CloseReason, Endpoint};
 use rs2p_mesh::{ConnectError, MeshConfig, MeshEvent};
 
-use crate::mesh::harness::{Net, Who, address, id};
+use crate::mesh::harness::{MeshNet as _, Net, Who, address, id};
 use crate::mesh::{dialled_by, passive, seeded};
 
 const HOUR: u64 = 3_600_000;

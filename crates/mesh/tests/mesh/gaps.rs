@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use rs2p_base::{LinkConfig, LinkId};
 use rs2p_mesh::{MeshConfig, MeshEvent};
 
-use crate::mesh::harness::{Net, Who, id};
+use crate::mesh::harness::{MeshNet as _, Net, Who, id};
 use crate::mesh::{passive, seeded};
 
 /// Nodes 1 to 4 in a line, and the link on which node 3 does not read. A queue takes about 200 messages.

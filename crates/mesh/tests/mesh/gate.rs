@@ -8,7 +8,7 @@ use rs2p_mesh::{ConnectError, MeshConfig, PeerMatch, Verdict};
 use rs2p_testkit::PeerKind;
 use rs2p_wire::{IdEncoding, MainFlag, SubFlag, Value};
 
-use crate::mesh::harness::{Net, address, id};
+use crate::mesh::harness::{MeshNet as _, Net, address, id};
 use crate::mesh::{passive, seeded, with_old_peers};
 
 const MINUTE: Duration = Duration::from_secs(60);

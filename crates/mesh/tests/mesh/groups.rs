@@ -2,7 +2,7 @@
 
 use rs2p_mesh::MeshConfig;
 
-use crate::mesh::harness::{Net, Who, address};
+use crate::mesh::harness::{MeshNet as _, Net, Who, address};
 use crate::mesh::{dialled_by, passive, seeded};
 
 /// Node 1 opens one link, to node 2, which is the only connection to the nodes `outside`. Nodes 3 to 5 have

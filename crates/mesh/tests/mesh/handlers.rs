@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use rs2p_mesh::{MeshEvent, Received};
 use rs2p_wire::{IdEncoding, MainFlag, SubFlag};
 
-use crate::mesh::harness::{Net, id};
+use crate::mesh::harness::{MeshNet as _, Net, id};
 use crate::mesh::{passive, with_old_peers};
 
 type Seen = Arc<Mutex<Vec<(&'static str, String)>>>;

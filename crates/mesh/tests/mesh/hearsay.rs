@@ -4,7 +4,7 @@ use rs2p_base::{Endpoint, NodeId};
 use rs2p_mesh::{MeshConfig, MeshEvent};
 use rs2p_wire::{IdEncoding, SubFlag, Value};
 
-use crate::mesh::harness::{Net, Who, address, id};
+use crate::mesh::harness::{MeshNet as _, Net, Who, address, id};
 use crate::mesh::{dialled_by, passive, seeded};
 
 const HOUR: u64 = 3_600_000;

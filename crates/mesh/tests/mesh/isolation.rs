@@ -5,7 +5,7 @@ use std::time::Duration;
 use rs2p_mesh::MeshEvent;
 use rs2p_wire::IdEncoding;
 
-use crate::mesh::harness::{Net, address};
+use crate::mesh::harness::{MeshNet as _, Net, address};
 use crate::mesh::{passive, seeded};
 
 /// What a node has reported of its isolation since it was asked last: how long it was, at its end.

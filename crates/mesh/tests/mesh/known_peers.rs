@@ -3,7 +3,7 @@
 use rs2p_base::NodeId;
 use rs2p_mesh::{KnownPeer, MeshConfig};
 
-use crate::mesh::harness::{Net, Who, address, id};
+use crate::mesh::harness::{MeshNet as _, Net, Who, address, id};
 use crate::mesh::{dialled_by, passive, seeded};
 
 fn known(number: u8) -> KnownPeer {

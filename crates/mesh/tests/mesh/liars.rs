@@ -4,7 +4,7 @@ use rs2p_base::Capability;
 use rs2p_mesh::MeshEvent;
 use rs2p_wire::{IdEncoding, Message, SubFlag, Value};
 
-use crate::mesh::harness::Net;
+use crate::mesh::harness::{MeshNet as _, Net};
 use crate::mesh::notices::{received, send};
 use crate::mesh::passive;
 

@@ -6,7 +6,7 @@ use rs2p_base::{CloseReason, Time};
 use rs2p_mesh::{MeshConfig, MeshEvent, SendError};
 use rs2p_wire::IdEncoding;
 
-use crate::mesh::harness::{Net, Who, address, at, id};
+use crate::mesh::harness::{MeshNet as _, Net, Who, address, at, id};
 use crate::mesh::{dialled_by, is_one_component, passive, seeded};
 
 /// When node 1 dialled node 2, in seconds since `since`.

@@ -4,7 +4,7 @@ use rs2p_base::{CloseReason, Time};
 use rs2p_mesh::{MeshConfig, MeshEvent};
 use rs2p_wire::{IdEncoding, SubFlag};
 
-use crate::mesh::harness::{Net, Who, address, id};
+use crate::mesh::harness::{MeshNet as _, Net, Who, address, id};
 use crate::mesh::{dialled_by, passive, seeded};
 
 const MINUTE: u64 = 60_000;

@@ -41,7 +41,7 @@ use rs2p_base::Endpoint;
 use rs2p_mesh::MeshConfig;
 use rs2p_wire::IdEncoding;
 
-use crate::mesh::harness::{Net, address, at};
+use crate::mesh::harness::{MeshNet as _, Net, address, at};
 
 /// A node that opens no links by itself.
 fn passive() -> MeshConfig {

@@ -4,7 +4,7 @@ use rs2p_base::Time;
 use rs2p_mesh::MeshEvent;
 use rs2p_wire::{IdEncoding, MainFlag, Message, SubFlag};
 
-use crate::mesh::harness::{Net, OldPeer, Who, address, at, id};
+use crate::mesh::harness::{MeshNet as _, Net, OldPeer, Who, address, at, id};
 use crate::mesh::passive;
 
 const HOUR: i64 = 3_600;

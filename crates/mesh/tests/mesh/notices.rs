@@ -3,7 +3,7 @@
 use rs2p_base::Capability;
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Value};
 
-use crate::mesh::harness::Net;
+use crate::mesh::harness::{MeshNet as _, Net};
 use crate::mesh::seeded;
 
 const NOTICE: u8 = 0x23;

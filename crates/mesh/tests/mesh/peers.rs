@@ -6,7 +6,7 @@ use rs2p_base::{CloseReason, Endpoint};
 use rs2p_mesh::{ConnectError, MeshConfig, MeshEvent};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
-use crate::mesh::harness::{Net, START, Who, address, at, id};
+use crate::mesh::harness::{MeshNet as _, Net, START, Who, address, at, id};
 use crate::mesh::{dialled_by, is_one_component, passive, seeded, with_old_peers};
 
 const BOTH: [IdEncoding; 2] = [IdEncoding::Bin, IdEncoding::Str];

@@ -4,7 +4,7 @@ use rs2p_base::{CloseReason, LinkConfig, LinkId};
 use rs2p_mesh::{DeliverError, MeshConfig, MeshEvent, Receipt, SendError};
 use rs2p_wire::{IdEncoding, SubFlag};
 
-use crate::mesh::harness::{Net, Who, address, at, id};
+use crate::mesh::harness::{MeshNet as _, Net, Who, address, at, id};
 use crate::mesh::passive;
 
 const LIMIT: usize = 64 << 10;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rs2p_wire::{Frame, IdEncoding, Limits, MainFlag, Message};
 use serde_json::Value as Json;
 
-use crate::mesh::harness::Net;
+use crate::mesh::harness::{MeshNet as _, Net};
 use crate::mesh::passive;
 
 fn load(name: &str) -> Json {

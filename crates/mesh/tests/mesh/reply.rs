@@ -3,7 +3,7 @@
 use rs2p_mesh::{DeliverError, MeshConfig, MeshEvent, Received, SendError};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, MessageId, SubFlag, Value, text_bytes};
 
-use crate::mesh::harness::{Net, address, at, id};
+use crate::mesh::harness::{MeshNet as _, Net, address, at, id};
 use crate::mesh::{dialled_by, passive, seeded, with_old_peers};
 
 /// How messages to one node went, since it was asked last.

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use rs2p_mesh::{MeshConfig, MeshCounts, SendError};
 use rs2p_wire::{Compression, IdEncoding, MainFlag, SubFlag, Value};
 
-use crate::mesh::harness::{Net, Who, address};
+use crate::mesh::harness::{MeshNet as _, Net, Who, address};
 use crate::mesh::{passive, with_old_peers};
 
 /// Few broadcasts are remembered, so that a burst is soon larger.

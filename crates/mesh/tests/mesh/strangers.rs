@@ -6,7 +6,7 @@ use rs2p_base::Identity;
 use rs2p_mesh::{DeliverError, MeshConfig, MeshEvent, SendError};
 use rs2p_wire::IdEncoding;
 
-use crate::mesh::harness::{Net, id};
+use crate::mesh::harness::{MeshNet as _, Net, id};
 use crate::mesh::passive;
 
 const NODES: u8 = 80;

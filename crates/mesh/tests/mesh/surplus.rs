@@ -3,7 +3,7 @@
 use rs2p_mesh::MeshEvent;
 use rs2p_wire::{IdEncoding, SubFlag};
 
-use crate::mesh::harness::{Net, Who, address, at, id};
+use crate::mesh::harness::{MeshNet as _, Net, Who, address, at, id};
 use crate::mesh::passive;
 
 fn connections(net: &mut Net, number: u8) -> usize {

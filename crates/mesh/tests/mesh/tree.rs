@@ -2,7 +2,7 @@
 
 use rs2p_mesh::MeshConfig;
 
-use crate::mesh::harness::{Net, Who, id};
+use crate::mesh::harness::{MeshNet as _, Net, Who, id};
 use crate::mesh::{passive, seeded};
 
 /// Nodes that are each linked to each. Node 1 is the root of their tree.

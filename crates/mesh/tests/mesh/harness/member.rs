@@ -7,7 +7,7 @@ use rs2p_wire::MessageId;
 use super::{Node, OldPeer, address};
 
 #[expect(clippy::large_enum_variant, reason = "a network of a test has few members")]
-pub(super) enum Member {
+pub(crate) enum Member {
     Node(Node),
     Old(OldPeer),
 }

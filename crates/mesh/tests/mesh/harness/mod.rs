@@ -64,7 +64,9 @@ fn number(ip: IpAddr) -> u8 {
     ip.octets()[7]
 }
 
-pub(crate) struct Net {
+pub(crate) type Net = rs2p_testkit::Net<Observed>;
+
+pub(crate) struct Observed {
     pub(crate) now: Time,
     /// Dials that were asked for: when, by whom, where to.
     pub(crate) dials: Vec<(Time, u8, Endpoint)>,
@@ -72,7 +74,6 @@ pub(crate) struct Net {
     pub(crate) frames: usize,
     /// Everything that left a machine, as far as it is asked for.
     pub(crate) log: Option<Vec<u8>>,
-    sim: Sim<Member>,
     outputs: mpsc::Receiver<Record>,
     /// Events that a test has not taken yet.
     events: BTreeMap<u8, Vec<MeshEvent>>,
@@ -80,6 +81,10 @@ pub(crate) struct Net {
     used: BTreeSet<(u8, DialId)>,
     /// Links that were cut silently, which nothing opens again.
     cut: BTreeSet<LinkId>,
+}
+
+impl rs2p_testkit::Fixture for Observed {
+    type Node = Member;
 }
 
 /// An output of a node or legacy peer.
@@ -90,8 +95,9 @@ struct Record {
     output: Output<MeshEvent>,
 }
 
-impl Net {
-    pub(crate) fn new() -> Self {
+#[rs2p_testkit::ext(MeshNet)]
+pub(crate) impl Net {
+    fn new() -> Self {
         let latency = Latency::uniform(LATENCY, LATENCY);
         let (jitter, encoded) = (Duration::ZERO, true);
         let mut sim = Sim::new(1, Network { latency, jitter, encoded, ..Network::default() });
@@ -102,59 +108,48 @@ impl Net {
                 let _ = sender.send(Record { at, by, peer, output });
             }
         });
-        Self {
+        let observed = Observed {
             now: START,
             dials: Vec::new(),
             frames: 0,
             log: None,
-            sim,
             outputs,
             events: BTreeMap::new(),
             used: BTreeSet::new(),
             cut: BTreeSet::new(),
-        }
+        };
+        Self::of(sim, observed)
     }
 
     /// Adds nodes of the default configuration, which listen and advertise where they do.
-    pub(crate) fn nodes<const N: usize>(numbers: [u8; N]) -> Self {
+    fn nodes<const N: usize>(numbers: [u8; N]) -> Self {
         let mut net = Self::new();
         numbers.into_iter().for_each(|number| net.add(number, MeshConfig::default()));
         net
     }
 
-    pub(crate) fn add(&mut self, number: u8, config: MeshConfig) {
+    fn add(&mut self, number: u8, config: MeshConfig) {
         self.add_claimant(number, id(number), address(number), config);
     }
 
     /// Adds a node that has the id of this other number.
-    pub(crate) fn add_clone(&mut self, number: u8, of: u8, config: MeshConfig) {
+    fn add_clone(&mut self, number: u8, of: u8, config: MeshConfig) {
         self.add_claimant(number, id(of), address(number), config);
     }
 
     /// Adds a node that announces an id and an address that it may not have.
-    pub(crate) fn add_claimant(
-        &mut self,
-        number: u8,
-        id: NodeId,
-        advertised: Endpoint,
-        config: MeshConfig,
-    ) {
+    fn add_claimant(&mut self, number: u8, id: NodeId, advertised: Endpoint, config: MeshConfig) {
         self.start(number, id, Some(advertised), config);
         self.alias(address(number), Who::Node(number));
     }
 
     /// Adds a node that is found at `advertised`, if anywhere.
-    pub(crate) fn add_dialler(
-        &mut self,
-        number: u8,
-        advertised: Option<Endpoint>,
-        config: MeshConfig,
-    ) {
+    fn add_dialler(&mut self, number: u8, advertised: Option<Endpoint>, config: MeshConfig) {
         self.start(number, id(number), advertised, config);
     }
 
     /// Adds a node of a network with a key.
-    pub(crate) fn add_member(&mut self, number: u8) {
+    fn add_member(&mut self, number: u8) {
         let (protocol, config) = (NetworkId::new("mesh", "noise"), MeshConfig::default());
         self.join(number, |seed| {
             let mesh = Mesh::new(id(number), &protocol, Some(address(number)), config, seed);
@@ -171,7 +166,7 @@ impl Net {
     }
 
     /// Adds an old peer that listens and greets whoever comes.
-    pub(crate) fn add_old(&mut self, number: u8, encoding: IdEncoding) {
+    fn add_old(&mut self, number: u8, encoding: IdEncoding) {
         self.join(number, |_| Member::Old(OldPeer::new(number, encoding)));
         self.alias(address(number), Who::Old(number));
     }
@@ -191,23 +186,23 @@ impl Net {
     }
 
     /// Lets an address lead to a node as well.
-    pub(crate) fn alias(&mut self, address: Endpoint, who: Who) {
+    fn alias(&mut self, address: Endpoint, who: Who) {
         self.sim.add_address(who.index(), address);
     }
 
     /// From now on, dials to the address of a node time out. The node can still dial others.
-    pub(crate) fn hide(&mut self, number: u8) {
+    fn hide(&mut self, number: u8) {
         self.reserve(GONE);
         self.sim.add_address(GONE, address(number));
     }
 
     /// Ends [`hide`](Self::hide).
-    pub(crate) fn show(&mut self, number: u8) {
+    fn show(&mut self, number: u8) {
         self.sim.add_address(index(number), address(number));
     }
 
     /// From now on nodes drop frames of known messages before they are hashed, as real drivers do.
-    pub(crate) fn drop_known(&mut self) {
+    fn drop_known(&mut self) {
         for node in self.sim.nodes() {
             if let Some(Member::Node(node)) = self.sim.machine_mut(node) {
                 node.drops_known = true;
@@ -217,39 +212,39 @@ impl Net {
 
     /// A node stops, and with it its links; the others notice after the latency, unless the link was cut
     /// silently before.
-    pub(crate) fn stop(&mut self, number: u8) {
+    fn stop(&mut self, number: u8) {
         self.sim.stop(index(number));
         self.events.remove(&number);
         self.used.retain(|(by, _)| *by != number);
     }
 
     /// Sets a node's clock; ahead only, unless it has not started yet.
-    pub(crate) fn set_ahead(&mut self, number: u8, seconds: i64) {
+    fn set_ahead(&mut self, number: u8, seconds: i64) {
         self.reserve(index(number));
         let time = Time::from_millis(self.now.as_millis().strict_add_signed(1_000 * seconds));
         self.sim.set_clock(index(number), time);
     }
 
     /// What a node's clock tells.
-    pub(crate) fn clock(&self, number: u8) -> Time {
+    fn clock(&self, number: u8) -> Time {
         self.sim.clock_of(index(number))
     }
 
-    pub(crate) fn mesh(&self, number: u8) -> &Mesh {
+    fn mesh(&self, number: u8) -> &Mesh {
         match self.sim.machine(index(number)) {
             Some(Member::Node(node)) => &node.mesh,
             _ => panic!("there is no node {number}"),
         }
     }
 
-    pub(crate) fn old(&self, number: u8) -> &OldPeer {
+    fn old(&self, number: u8) -> &OldPeer {
         match self.sim.machine(index(number)) {
             Some(Member::Old(old)) => old,
             _ => panic!("there is no old peer {number}"),
         }
     }
 
-    pub(crate) fn old_mut(&mut self, number: u8) -> &mut OldPeer {
+    fn old_mut(&mut self, number: u8) -> &mut OldPeer {
         match self.sim.machine_mut(index(number)) {
             Some(Member::Old(old)) => old,
             _ => panic!("there is no old peer {number}"),
@@ -257,11 +252,7 @@ impl Net {
     }
 
     /// An operation of a node's user.
-    pub(crate) fn call<R>(
-        &mut self,
-        number: u8,
-        operation: impl FnOnce(&mut Mesh, Time) -> R,
-    ) -> R {
+    fn call<R>(&mut self, number: u8, operation: impl FnOnce(&mut Mesh, Time) -> R) -> R {
         let result = self.sim.call(index(number), |member, now| match member {
             Member::Node(node) => operation(&mut node.mesh, now),
             Member::Old(_) => panic!("{number} is an old peer"),
@@ -271,18 +262,14 @@ impl Net {
     }
 
     /// Connects two nodes, and fails when that does not come about within a second.
-    pub(crate) fn connect(&mut self, from: u8, to: u8) {
+    fn connect(&mut self, from: u8, to: u8) {
         let request = self.call(from, |mesh, now| mesh.connect(now, address(to)));
         self.run_for(1_000);
         assert_eq!(self.connected(from, request).unwrap().unwrap(), id(to));
     }
 
     /// How a call of `connect` went, and forgets it.
-    pub(crate) fn connected(
-        &mut self,
-        number: u8,
-        call: RequestId,
-    ) -> Option<Result<NodeId, ConnectError>> {
+    fn connected(&mut self, number: u8, call: RequestId) -> Option<Result<NodeId, ConnectError>> {
         let events = self.events.get_mut(&number)?;
         let is_it = |event: &MeshEvent| matches!(event, MeshEvent::ConnectResult { request, .. } if *request == call);
         match events.remove(events.iter().position(is_it)?) {
@@ -292,13 +279,13 @@ impl Net {
     }
 
     /// What a node has told since it was asked last.
-    pub(crate) fn events(&mut self, number: u8) -> Vec<MeshEvent> {
+    fn events(&mut self, number: u8) -> Vec<MeshEvent> {
         self.events.remove(&number).unwrap_or_default()
     }
 
     /// The texts of the messages that a node has told of since it was asked last; what else it has
     /// told is forgotten.
-    pub(crate) fn texts(&mut self, number: u8) -> Vec<String> {
+    fn texts(&mut self, number: u8) -> Vec<String> {
         let text = |event: &MeshEvent| match event {
             MeshEvent::Message(received) => {
                 Some(received.packets()[0].as_str().unwrap().to_owned())
@@ -308,47 +295,47 @@ impl Net {
         self.events(number).iter().filter_map(text).collect()
     }
 
-    pub(crate) fn peers(&self, number: u8) -> Vec<PeerInfo> {
+    fn peers(&self, number: u8) -> Vec<PeerInfo> {
         self.mesh(number).peers().collect()
     }
 
     /// The ids of a node's peers, by their numbers.
-    pub(crate) fn peer_numbers(&self, number: u8) -> Vec<u8> {
+    fn peer_numbers(&self, number: u8) -> Vec<u8> {
         self.peers(number).iter().map(|peer| peer.id.to_bytes()[0]).collect()
     }
 
-    pub(crate) fn is_up(&self, number: u8) -> bool {
+    fn is_up(&self, number: u8) -> bool {
         self.sim.is_up(index(number))
     }
 
     /// A member's links that have not ended.
-    pub(crate) fn links_of(&self, who: Who) -> Vec<LinkId> {
+    fn links_of(&self, who: Who) -> Vec<LinkId> {
         self.sim.links_of(who.index()).to_vec()
     }
 
     /// Whether a node or old peer is at the other end of a link.
-    pub(crate) fn leads_to(&self, link: LinkId, who: Who) -> bool {
+    fn leads_to(&self, link: LinkId, who: Who) -> bool {
         self.sim.peer_of(link) == Some(who.index())
     }
 
     /// A node's link to another node or old peer.
-    pub(crate) fn link(&self, from: Who, to: Who) -> LinkId {
+    fn link(&self, from: Who, to: Who) -> LinkId {
         self.links_of(from).into_iter().rfind(|link| self.leads_to(*link, to)).unwrap()
     }
 
     /// An old peer dials a node; the link is open and both have been greeted a little later.
-    pub(crate) fn dial_by_old(&mut self, number: u8, to: u8) {
+    fn dial_by_old(&mut self, number: u8, to: u8) {
         self.call_old(number, |old| old.dial(address(to)));
     }
 
     /// An old peer sends a message on the newest of its links.
-    pub(crate) fn say(&mut self, number: u8, message: &Message) {
+    fn say(&mut self, number: u8, message: &Message) {
         let link = *self.links_of(Who::Old(number)).last().unwrap();
         self.call_old(number, |old| old.send(link, message.clone()));
     }
 
     /// An old peer sends a frame, or what is none, on the newest of its links.
-    pub(crate) fn say_bytes(&mut self, number: u8, bytes: Bytes) {
+    fn say_bytes(&mut self, number: u8, bytes: Bytes) {
         let link = *self.links_of(Who::Old(number)).last().unwrap();
         match Frame::decode(bytes, &Limits::default()).map(Message::parse) {
             Ok(Ok(message)) => {
@@ -390,19 +377,19 @@ impl Net {
     }
 
     /// A node asks its peers for their lists, and this old peer names these entries.
-    pub(crate) fn list(&mut self, number: u8, to: u8, entries: Vec<Value>) {
+    fn list(&mut self, number: u8, to: u8, entries: Vec<Value>) {
         self.old_mut(number).lists.push_back(entries);
         self.call(to, |mesh, now| mesh.request_peers(now));
     }
 
     /// Ends a link: the one end learns it at once, the other after the latency.
-    pub(crate) fn cut(&mut self, link: LinkId) {
+    fn cut(&mut self, link: LinkId) {
         self.sim.close_link(link, CloseReason::Io("cut".into()));
         self.observe();
     }
 
     /// From now on nothing gets through a link any more, and nobody is told.
-    pub(crate) fn cut_silently(&mut self, link: LinkId) {
+    fn cut_silently(&mut self, link: LinkId) {
         for end in [Some(link), self.sim.other_end(link)].into_iter().flatten() {
             self.sim.block_link(end);
             self.cut.insert(end);
@@ -410,24 +397,24 @@ impl Net {
     }
 
     /// What is sent on a link stays in its send queue from now on.
-    pub(crate) fn hold(&mut self, link: LinkId) {
+    fn hold(&mut self, link: LinkId) {
         self.sim.block_link(link);
     }
 
     /// What was held on a link leaves, as does what follows.
-    pub(crate) fn release(&mut self, link: LinkId) {
+    fn release(&mut self, link: LinkId) {
         if !self.cut.contains(&link) {
             self.sim.unblock_link(link);
             self.observe();
         }
     }
 
-    pub(crate) fn run_for(&mut self, millis: u64) {
+    fn run_for(&mut self, millis: u64) {
         self.run(self.now + Duration::from_millis(millis));
     }
 
     /// Lets everything happen that happens until `end`.
-    pub(crate) fn run(&mut self, end: Time) {
+    fn run(&mut self, end: Time) {
         self.sim.run_until(end.since(START), |_, _, _| {});
         self.now = self.sim.now();
         self.observe();
@@ -435,13 +422,13 @@ impl Net {
 
     /// Notes and checks what nodes have done since the last call.
     fn observe(&mut self) {
-        for Record { at, by, peer, output } in self.outputs.try_iter() {
+        for Record { at, by, peer, output } in self.fixture.outputs.try_iter() {
             let number = by.0 as u8;
             if !matches!(self.sim.machine(by), Some(Member::Node(_))) {
                 continue;
             }
             let at = START + at;
-            if let Some(log) = &mut self.log {
+            if let Some(log) = &mut self.fixture.log {
                 log.extend_from_slice(format!("{at} {number} ").as_bytes());
                 match &output {
                     Output::Send { link, frame, gather } => {
@@ -453,13 +440,13 @@ impl Net {
                 log.push(b'\n');
             }
             match output {
-                Output::Event(event) => self.events.entry(number).or_default().push(event),
+                Output::Event(event) => self.fixture.events.entry(number).or_default().push(event),
                 Output::Dial { dial, to } => {
-                    assert!(self.used.insert((number, dial)), "{dial:?} comes twice");
-                    self.dials.push((at, number, to));
+                    assert!(self.fixture.used.insert((number, dial)), "{dial:?} comes twice");
+                    self.fixture.dials.push((at, number, to));
                 }
                 Output::Send { gather, .. } => {
-                    self.frames += 1;
+                    self.fixture.frames += 1;
                     let peer = peer.and_then(|peer| self.sim.machine(peer));
                     let is_legacy = matches!(peer, Some(Member::Old(old)) if !old.handshake.can(Capability::RS2P));
                     assert!(!gather || !is_legacy, "too much in a write");

@@ -7,7 +7,7 @@ use rs2p_base::{Input, LinkId, Machine, OutFrame, Output, Time};
 use rs2p_mesh::{Mesh, MeshEvent};
 use rs2p_wire::MessageId;
 
-pub(super) struct Node {
+pub(crate) struct Node {
     pub(super) mesh: Mesh,
     /// Whether frames of known messages are dropped before they are hashed, as real drivers do.
     pub(super) drops_known: bool,
