@@ -21,18 +21,27 @@ const LINE: &[(u32, u32)] = &[(1, 0), (2, 1), (3, 2), (4, 3)];
 type Request = (NodeIndex, RequestId);
 
 /// Nodes with exactly the given links.
-struct Net(Sim<SyncNode>);
+type Net = rs2p_testkit::Net<Locks>;
 
+struct Locks;
+
+impl rs2p_testkit::Fixture for Locks {
+    type Node = SyncNode;
+}
+
+#[rs2p_testkit::ext(LockNet)]
 impl Net {
     fn new(links: &[(u32, u32)], latency: Duration) -> Self {
         let (latency, jitter) = (Latency::uniform(latency, latency), Duration::ZERO);
-        let mut net =
-            Self(Sim::new(7, Network { latency, jitter, encoded: true, ..Network::default() }));
+        let mut net = Self::of(
+            Sim::new(7, Network { latency, jitter, encoded: true, ..Network::default() }),
+            Locks,
+        );
         for _ in 0..=links.iter().map(|link| link.0).max().unwrap_or(0) {
-            net.0.add(start);
+            net.sim.add(start);
         }
         links.iter().for_each(|link| net.connect(*link));
-        net.0.run_for(15 * SECOND);
+        net.sim.run_for(15 * SECOND);
         net
     }
 
@@ -40,14 +49,16 @@ impl Net {
         let connect = |node: &mut SyncNode, now| {
             node.with_mesh(now, |mesh| mesh.connect(now, NodeIndex(to).address()))
         };
-        self.0.call(NodeIndex(from), connect).unwrap();
+        self.sim.call(NodeIndex(from), connect).unwrap();
     }
 
     fn request(&mut self, node: u32, lease: Duration, wait: Option<Duration>) -> Request {
         let node = NodeIndex(node);
         (
             node,
-            call(&mut self.0, node, |sync, cx| sync.lock(cx, "job", lease, wait)).unwrap().unwrap(),
+            call(&mut self.sim, node, |sync, cx| sync.lock(cx, "job", lease, wait))
+                .unwrap()
+                .unwrap(),
         )
     }
 
@@ -62,11 +73,11 @@ impl Net {
     }
 
     fn unlock(&mut self, (node, id): Request) {
-        call(&mut self.0, node, |sync, cx| sync.unlock(cx, id)).unwrap();
+        call(&mut self.sim, node, |sync, cx| sync.unlock(cx, id)).unwrap();
     }
 
     fn state(&self, (node, id): Request) -> LockState {
-        self.0.machine(node).unwrap().lock_state(id)
+        self.sim.machine(node).unwrap().lock_state(id)
     }
 
     fn token(&self, request: Request) -> Option<u64> {
@@ -79,16 +90,17 @@ impl Net {
         let is_held = |sim: &Sim<SyncNode>, (node, id): &Request| {
             matches!(sim.machine(*node).unwrap().lock_state(*id), LockState::Held { .. })
         };
-        let is_granted = self.0.wait_for(within, |sim| requests.iter().any(|it| is_held(sim, it)));
+        let is_granted =
+            self.sim.wait_for(within, |sim| requests.iter().any(|it| is_held(sim, it)));
         assert!(is_granted, "{:?}", self.state(requests[0]));
-        *requests.iter().find(|it| is_held(&self.0, it)).unwrap()
+        *requests.iter().find(|it| is_held(&self.sim, it)).unwrap()
     }
 
     #[track_caller]
     fn keeps_waiting(&mut self, (node, id): Request, time: Duration) {
         let has_ended =
             |sim: &Sim<SyncNode>| sim.machine(node).unwrap().lock_state(id) != LockState::Waiting;
-        assert!(!self.0.wait_for(time, has_ended), "{:?}", self.state((node, id)));
+        assert!(!self.sim.wait_for(time, has_ended), "{:?}", self.state((node, id)));
     }
 }
 
@@ -111,19 +123,19 @@ fn start(init: NodeInit<SyncNode>) -> SyncNode {
 fn nodes_that_ask_at_once_hold_one_after_the_other_with_rising_tokens() {
     for (links, latency) in [(PAIR, SLOW), (TRIANGLE, FAST), (LINE, FAST), (LINE, SLOW)] {
         let mut net = Net::new(links, latency);
-        let mut open: Vec<_> = net.0.nodes().map(|node| net.lock(node.0)).collect();
+        let mut open: Vec<_> = net.sim.nodes().map(|node| net.lock(node.0)).collect();
         let mut last = 1 << 53;
         while !open.is_empty() {
             let holder = net.granted(&open, 40 * latency);
             open.retain(|it| *it != holder);
-            net.0.run_for(2 * LEASE);
+            net.sim.run_for(2 * LEASE);
             assert!(open.iter().all(|it| net.state(*it) == LockState::Waiting));
             let token = net.token(holder).unwrap();
             assert!(std::mem::replace(&mut last, token) < token);
             net.unlock(holder);
         }
-        net.0.run_for(20 * latency);
-        assert!(net.0.all(|node| !node.contains("job")));
+        net.sim.run_for(20 * latency);
+        assert!(net.sim.all(|node| !node.contains("job")));
     }
 }
 
@@ -132,11 +144,11 @@ fn waiters_are_served_in_the_order_of_their_calls_after_three_messages_each() {
     let mut net = Net::new(TRIANGLE, FAST);
     let mut holder = net.hold(0);
     let waiters = [0, 0, 1, 0, 2, 2, 1].map(|node| {
-        net.0.run_for(10 * FAST);
+        net.sim.run_for(10 * FAST);
         net.lock(node)
     });
     for waiter in waiters {
-        net.0.run_for(10 * FAST);
+        net.sim.run_for(10 * FAST);
         net.unlock(holder);
         holder = net.granted(&waiters, 6 * FAST);
         assert_eq!(holder, waiter);
@@ -148,12 +160,12 @@ fn only_the_time_in_which_another_has_the_lock_counts_as_waiting() {
     let mut net = Net::new(PAIR, SLOW);
     let tries = [0, 1].map(|node| net.request(node, LEASE, Some(Duration::ZERO)));
     let holder = net.granted(&tries, 10 * SECOND);
-    net.0.run_for(SECOND);
+    net.sim.run_for(SECOND);
     assert_eq!(tries.iter().filter(|it| net.state(**it) == LockState::Busy).count(), 1);
     for node in [0, 1] {
         let waiter = net.request(node, LEASE, Some(3 * SECOND));
         net.keeps_waiting(waiter, 3 * SECOND - 2 * FAST);
-        net.0.run_for(4 * FAST);
+        net.sim.run_for(4 * FAST);
         assert_eq!(net.state(waiter), LockState::Busy);
     }
     assert!(net.token(holder).is_some());
@@ -163,7 +175,7 @@ fn only_the_time_in_which_another_has_the_lock_counts_as_waiting() {
 fn a_lease_that_is_shorter_than_a_round_trip_is_refused() {
     let mut net = Net::new(PAIR, SLOW);
     let request = net.request(0, SECOND, None);
-    net.0.run_for(10 * SECOND);
+    net.sim.run_for(10 * SECOND);
     assert_eq!(net.state(request), LockState::Refused(LockRefusal::LeaseTooShort));
 }
 
@@ -174,11 +186,11 @@ fn a_crashed_holder_or_waiter_delays_others_by_its_lease() {
             let mut net = Net::new(TRIANGLE, FAST);
             let holder = net.hold(0);
             net.lock(1);
-            net.0.run_for(SECOND);
+            net.sim.run_for(SECOND);
             let last = net.lock(2);
-            net.0.crash(NodeIndex(victim), how);
+            net.sim.crash(NodeIndex(victim), how);
             if victim == 0 {
-                net.0.crash(NodeIndex(1), how);
+                net.sim.crash(NodeIndex(1), how);
             } else {
                 net.unlock(holder);
             }
@@ -191,15 +203,15 @@ fn a_crashed_holder_or_waiter_delays_others_by_its_lease() {
 #[test]
 fn a_frozen_relay_delays_a_lock_but_does_not_end_one() {
     let mut net = Net::new(LINE, FAST);
-    net.0.pause(NodeIndex(2));
+    net.sim.pause(NodeIndex(2));
     let requests = [net.lock(0), net.lock(4)];
     requests.iter().for_each(|it| net.keeps_waiting(*it, LEASE * 2 / 5));
-    net.0.resume(NodeIndex(2));
+    net.sim.resume(NodeIndex(2));
     let holder = net.granted(&requests, 2 * SECOND);
-    net.0.pause(NodeIndex(2));
-    net.0.run_for(LEASE * 4 / 5);
-    net.0.resume(NodeIndex(2));
-    net.0.run_for(LEASE);
+    net.sim.pause(NodeIndex(2));
+    net.sim.run_for(LEASE * 4 / 5);
+    net.sim.resume(NodeIndex(2));
+    net.sim.run_for(LEASE);
     assert_eq!(requests.map(|it| net.token(it).is_some()), requests.map(|it| it == holder));
 }
 
@@ -207,7 +219,7 @@ fn a_frozen_relay_delays_a_lock_but_does_not_end_one() {
 fn a_peer_that_talks_but_does_not_hear_delays_a_lock_no_longer_than_a_silent_one() {
     let mut net = Net::new(TRIANGLE, FAST);
     let [from, to] = [0, 1].map(|node| NodeSet::from_iter([NodeIndex(node)]));
-    net.0.add_rule(Rule { from, to, effect: Effect::Block });
+    net.sim.add_rule(Rule { from, to, effect: Effect::Block });
     // Node 2 tells node 1 of each ticket, and node 1 passes it on.
     let request = net.request(0, 5 * SECOND, None);
     net.granted(&[request], 7 * SECOND);
@@ -217,11 +229,11 @@ fn a_peer_that_talks_but_does_not_hear_delays_a_lock_no_longer_than_a_silent_one
 fn a_peer_that_answers_later_than_the_lease_delays_no_lock_for_longer_than_that() {
     let mut net = Net::new(TRIANGLE, FAST);
     let (from, to) = (NodeSet::from_iter([NodeIndex(1)]), NodeSet::all());
-    net.0.add_rule(Rule { from, to, effect: Effect::Delay(8 * SECOND) });
+    net.sim.add_rule(Rule { from, to, effect: Effect::Delay(8 * SECOND) });
     for _ in 0..10 {
         let request = net.request(0, 5 * SECOND, None);
         net.granted(&[request], 7 * SECOND);
-        net.0.run_for(2 * SECOND);
+        net.sim.run_for(2 * SECOND);
         net.unlock(request);
     }
 }
@@ -232,10 +244,10 @@ fn a_peer_that_lags_delays_a_lock_once_and_depends_on_no_other_peer() {
     for (links, lagging) in [(TRIANGLE, 1), (SQUARE, 3)] {
         let mut net = Net::new(links, FAST);
         let (from, to) = (NodeSet::all(), NodeSet::from_iter([NodeIndex(lagging)]));
-        net.0.add_rule(Rule { from, to, effect: Effect::Delay(3 * SECOND) });
+        net.sim.add_rule(Rule { from, to, effect: Effect::Delay(3 * SECOND) });
         let request = net.request(0, 10 * SECOND, None);
         // It has received the question by then, and could not have an answer of node 2 yet.
-        net.0.run_for(4 * SECOND);
+        net.sim.run_for(4 * SECOND);
         assert!(net.token(request).is_some(), "node {lagging}: {:?}", net.state(request));
     }
 }
@@ -244,20 +256,20 @@ fn a_peer_that_lags_delays_a_lock_once_and_depends_on_no_other_peer() {
 fn a_paused_node_neither_keeps_its_lock_nor_takes_that_of_another() {
     let mut net = Net::new(PAIR, FAST);
     let (holder, waiter) = (net.hold(0), net.lock(1));
-    net.0.run_for(SECOND);
+    net.sim.run_for(SECOND);
     let LockState::Held { until, .. } = net.state(holder) else { panic!("it is not held") };
-    net.0.pause(NodeIndex(0));
+    net.sim.pause(NodeIndex(0));
     net.granted(&[waiter], LEASE + 2 * SECOND);
-    assert!(until < net.0.clock_of(NodeIndex(0)));
-    net.0.resume(NodeIndex(0));
-    net.0.run_for(SECOND);
+    assert!(until < net.sim.clock_of(NodeIndex(0)));
+    net.sim.resume(NodeIndex(0));
+    net.sim.run_for(SECOND);
     assert_eq!(net.state(holder), LockState::Lost);
 
     let mut net = Net::new(TRIANGLE, FAST);
     let (holder, waiter) = (net.hold(0), net.lock(1));
-    net.0.pause(NodeIndex(1));
-    net.0.run_for(LEASE + 10 * SECOND);
-    net.0.resume(NodeIndex(1));
+    net.sim.pause(NodeIndex(1));
+    net.sim.run_for(LEASE + 10 * SECOND);
+    net.sim.resume(NodeIndex(1));
     net.keeps_waiting(waiter, LEASE);
     assert!(net.token(holder).is_some());
 }
@@ -267,16 +279,16 @@ fn nodes_wait_for_a_peer_that_is_briefly_disconnected_or_restarts_between_them()
     for says_goodbye in [false, true] {
         let mut net = Net::new(LINE, FAST);
         if says_goodbye {
-            call(&mut net.0, NodeIndex(2), |sync, cx| sync.announce_stop(cx));
+            call(&mut net.sim, NodeIndex(2), |sync, cx| sync.announce_stop(cx));
         }
-        net.0.run_for(10 * FAST);
-        net.0.crash(NodeIndex(2), Crash::Process);
-        net.0.run_for(10 * FAST);
+        net.sim.run_for(10 * FAST);
+        net.sim.crash(NodeIndex(2), Crash::Process);
+        net.sim.run_for(10 * FAST);
         let requests = [net.lock(0), net.lock(4)];
         requests.iter().for_each(|it| net.keeps_waiting(*it, 3 * SECOND));
-        net.0.restart(NodeIndex(2), start);
+        net.sim.restart(NodeIndex(2), start);
         [(2, 1), (2, 3)].into_iter().for_each(|link| net.connect(link));
-        net.0.run_for(LEASE);
+        net.sim.run_for(LEASE);
         assert_eq!(requests.iter().filter_map(|it| net.token(*it)).count(), 1);
     }
 }
@@ -285,10 +297,10 @@ fn nodes_wait_for_a_peer_that_is_briefly_disconnected_or_restarts_between_them()
 fn nobody_waits_for_a_node_that_has_announced_its_stop() {
     let mut net = Net::new(TRIANGLE, FAST);
     let (holder, _) = (net.hold(0), net.lock(1));
-    call(&mut net.0, NodeIndex(1), |sync, cx| sync.announce_stop(cx));
-    net.0.run_for(10 * FAST);
-    net.0.crash(NodeIndex(1), Crash::Process);
-    net.0.run_for(10 * FAST);
+    call(&mut net.sim, NodeIndex(1), |sync, cx| sync.announce_stop(cx));
+    net.sim.run_for(10 * FAST);
+    net.sim.crash(NodeIndex(1), Crash::Process);
+    net.sim.run_for(10 * FAST);
     let next = net.lock(2);
     net.unlock(holder);
     net.granted(&[next], 10 * FAST);
@@ -297,12 +309,12 @@ fn nobody_waits_for_a_node_that_has_announced_its_stop() {
 #[test]
 fn the_sides_of_a_partition_have_different_tokens_and_one_loses_afterwards() {
     let mut net = Net::new(PAIR, FAST);
-    let partition = net.0.partition(&[NodeIndex(0)]);
+    let partition = net.sim.partition(&[NodeIndex(0)]);
     let requests = [0, 1].map(|node| net.request(node, 5 * SECOND, None));
-    net.0.run_for(10 * SECOND);
+    net.sim.run_for(10 * SECOND);
     assert_ne!(net.token(requests[0]).unwrap(), net.token(requests[1]).unwrap());
-    net.0.heal(partition);
-    net.0.run_for(5 * SECOND);
+    net.sim.heal(partition);
+    net.sim.run_for(5 * SECOND);
     assert_eq!(requests.iter().filter(|it| net.state(**it) == LockState::Lost).count(), 1);
 }
 
@@ -311,19 +323,19 @@ fn a_lock_in_use_stays_until_its_lease_ends_also_for_its_own_node() {
     for (has_value, restarts) in [(false, false), (false, true), (true, false), (true, true)] {
         let (mut net, node) = (Net::new(&[], FAST), NodeIndex(0));
         if has_value {
-            call(&mut net.0, node, |sync, cx| sync.set(cx, "job", 1)).unwrap().unwrap();
+            call(&mut net.sim, node, |sync, cx| sync.set(cx, "job", 1)).unwrap().unwrap();
         }
         let first = net.hold(0);
         let token = net.token(first);
         if restarts {
-            call(&mut net.0, node, |sync, cx| sync.release_all(cx));
-            net.0.crash(node, Crash::Process);
-            net.0.restart(node, start);
+            call(&mut net.sim, node, |sync, cx| sync.release_all(cx));
+            net.sim.crash(node, Crash::Process);
+            net.sim.restart(node, start);
         } else {
-            call(&mut net.0, node, |sync, cx| sync.abandon_lock(cx, first.1));
+            call(&mut net.sim, node, |sync, cx| sync.abandon_lock(cx, first.1));
         }
-        let entry = net.0.machine(node).unwrap().entry("job").unwrap();
-        assert!(entry.meta.lease_end.unwrap() >= net.0.now() + LEASE);
+        let entry = net.sim.machine(node).unwrap().entry("job").unwrap();
+        assert!(entry.meta.lease_end.unwrap() >= net.sim.now() + LEASE);
         let second = net.lock(0);
         net.keeps_waiting(second, LEASE - FAST);
         net.granted(&[second], 2 * SECOND);
@@ -334,20 +346,21 @@ fn a_lock_in_use_stays_until_its_lease_ends_also_for_its_own_node() {
 #[test]
 fn a_lock_and_an_ordinary_lease_exclude_each_other() {
     let mut net = Net::new(PAIR, FAST);
-    let set =
-        |net: &mut Net| call(&mut net.0, NodeIndex(0), |sync, cx| sync.set(cx, "job", 1)).unwrap();
+    let set = |net: &mut Net| {
+        call(&mut net.sim, NodeIndex(0), |sync, cx| sync.set(cx, "job", 1)).unwrap()
+    };
     set(&mut net).unwrap();
-    net.0.run_for(SECOND);
+    net.sim.run_for(SECOND);
     let waiter = net.lock(1);
     net.keeps_waiting(waiter, 2 * LEASE);
     let owner = net.hold(0);
     net.unlock(owner);
     net.granted(&[waiter], SECOND);
-    net.0.run_for(2 * LEASE);
+    net.sim.run_for(2 * LEASE);
     assert!(matches!(set(&mut net), Err(WriteError::Leased { .. })));
     net.unlock(waiter);
-    net.0.run_for(SECOND);
-    assert!(net.0.all(|node| node.get("job") == Some(1.into())));
+    net.sim.run_for(SECOND);
+    assert!(net.sim.all(|node| node.get("job") == Some(1.into())));
 }
 
 #[test]
@@ -366,7 +379,7 @@ fn peers_that_take_no_part_in_locks_see_only_the_lease() {
 #[test]
 fn the_requests_of_a_node_are_limited() {
     let mut net = Net::new(&[], FAST);
-    let count = call(&mut net.0, NodeIndex(0), |sync, cx| {
+    let count = call(&mut net.sim, NodeIndex(0), |sync, cx| {
         let mut accepts = |key: &str| sync.lock(cx, key, LEASE, None).is_ok();
         let for_one = (0..5_000).filter(|_| accepts("job")).count();
         (for_one, (0..2_000).filter(|number| accepts(&number.to_string())).count())
@@ -380,14 +393,15 @@ fn each_of_a_thousand_locks_is_renewed_and_reacts_at_once() {
     let mut net = Net::new(PAIR, FAST);
     let mut lock_all = |node| {
         let lock = |key: usize| {
-            let id = call(&mut net.0, node, |sync, cx| sync.lock(cx, key.to_string(), LEASE, None));
-            net.0.run_for(FAST);
+            let id =
+                call(&mut net.sim, node, |sync, cx| sync.lock(cx, key.to_string(), LEASE, None));
+            net.sim.run_for(FAST);
             (node, id.unwrap().unwrap())
         };
         Vec::from_iter((0..1_000).map(lock))
     };
     let (holders, waiters) = (lock_all(NodeIndex(0)), lock_all(NodeIndex(1)));
-    net.0.run_for(LEASE);
+    net.sim.run_for(LEASE);
     assert!(holders.iter().all(|holder| net.token(*holder).is_some()));
     // Within less than a tick, at which a node looks at all its locks.
     for key in [10, 500] {
@@ -396,10 +410,10 @@ fn each_of_a_thousand_locks_is_renewed_and_reacts_at_once() {
     }
     for key in [20, 600] {
         let force = WriteOptions::new().force();
-        call(&mut net.0, NodeIndex(1), |sync, cx| sync.set_with(cx, key.to_string(), 1, &force))
+        call(&mut net.sim, NodeIndex(1), |sync, cx| sync.set_with(cx, key.to_string(), 1, &force))
             .unwrap()
             .unwrap();
-        net.0.run_for(10 * FAST);
+        net.sim.run_for(10 * FAST);
         assert_eq!(net.state(holders[key]), LockState::Lost);
     }
     assert_eq!(holders.iter().filter(|holder| net.token(**holder).is_some()).count(), 996);
@@ -409,13 +423,13 @@ fn each_of_a_thousand_locks_is_renewed_and_reacts_at_once() {
 fn a_lock_does_not_end_with_its_value() {
     let mut net = Net::new(PAIR, FAST);
     let brief = rs2p_sync::WriteOptions::new().expire_after(3 * SECOND);
-    call(&mut net.0, NodeIndex(0), |sync, cx| sync.set_with(cx, "job", 1, &brief))
+    call(&mut net.sim, NodeIndex(0), |sync, cx| sync.set_with(cx, "job", 1, &brief))
         .unwrap()
         .unwrap();
     let holder = net.hold(0);
     let (token, waiter) = (net.token(holder), net.lock(1));
     net.keeps_waiting(waiter, LEASE + 2 * SECOND);
-    assert!(net.0.all(|node| node.entry("job").unwrap().meta.is_lock));
+    assert!(net.sim.all(|node| node.entry("job").unwrap().meta.is_lock));
     net.keeps_waiting(waiter, 2 * LEASE);
     assert_eq!(net.token(holder), token);
 }
@@ -424,14 +438,14 @@ fn a_lock_does_not_end_with_its_value() {
 fn a_write_of_the_holder_does_not_extend_the_lock_beyond_a_crash() {
     let mut net = Net::new(PAIR, FAST);
     net.hold(0);
-    call(&mut net.0, NodeIndex(0), |sync, cx| sync.set(cx, "job", 5)).unwrap().unwrap();
-    net.0.run_for(SECOND);
-    net.0.crash(NodeIndex(0), Crash::Process);
+    call(&mut net.sim, NodeIndex(0), |sync, cx| sync.set(cx, "job", 5)).unwrap().unwrap();
+    net.sim.run_for(SECOND);
+    net.sim.crash(NodeIndex(0), Crash::Process);
     let waiter = net.lock(1);
     net.granted(&[waiter], LEASE + 2 * SECOND);
     net.unlock(waiter);
-    net.0.run_for(2 * LEASE);
-    assert_eq!(net.0.machine(NodeIndex(1)).unwrap().get("job"), Some(5.into()));
+    net.sim.run_for(2 * LEASE);
+    assert_eq!(net.sim.machine(NodeIndex(1)).unwrap().get("job"), Some(5.into()));
 }
 
 #[test]
@@ -443,9 +457,9 @@ fn a_short_lease_of_the_holder_does_not_open_the_locked_key() {
             let brief = rs2p_sync::WriteOptions::new().lease(SECOND);
             if renews { sync.renew(cx, "job", SECOND) } else { sync.set_with(cx, "job", 1, &brief) }
         };
-        call(&mut net.0, NodeIndex(0), shorten).unwrap().unwrap();
-        net.0.run_for(3 * SECOND);
-        let refused = call(&mut net.0, NodeIndex(1), |sync, cx| sync.set(cx, "job", 2)).unwrap();
+        call(&mut net.sim, NodeIndex(0), shorten).unwrap().unwrap();
+        net.sim.run_for(3 * SECOND);
+        let refused = call(&mut net.sim, NodeIndex(1), |sync, cx| sync.set(cx, "job", 2)).unwrap();
         assert!(matches!(refused, Err(WriteError::Leased { .. })), "{refused:?}");
     }
     assert!(net.token(holder).is_some());
@@ -465,21 +479,21 @@ fn the_lock_of_an_absent_key_destroys_no_write_that_it_has_not_seen() {
             let touch = |sync: &mut Replica, cx: &mut rs2p_sync::Context<'_, Replica>| {
                 sync.set(cx, "job", 0).and_then(|()| sync.del(cx, "job"))
             };
-            call(&mut net.0, NodeIndex(before - 1), touch).unwrap().unwrap();
+            call(&mut net.sim, NodeIndex(before - 1), touch).unwrap().unwrap();
         }
-        net.0.run_for(5 * SECOND);
+        net.sim.run_for(5 * SECOND);
         let lock = net.lock(holder);
-        assert!(net.0.wait_for(LEASE, |sim| sim.machine(lock.0).unwrap().contains("job")));
+        assert!(net.sim.wait_for(LEASE, |sim| sim.machine(lock.0).unwrap().contains("job")));
         if is_released {
             net.unlock(lock);
         }
-        net.0.run_for(delay * SLOW / 2);
-        call(&mut net.0, writer, |sync, cx| sync.set(cx, "job", 7)).unwrap().unwrap();
-        net.0.run_for(5 * SECOND);
+        net.sim.run_for(delay * SLOW / 2);
+        call(&mut net.sim, writer, |sync, cx| sync.set(cx, "job", 7)).unwrap().unwrap();
+        net.sim.run_for(5 * SECOND);
         net.unlock(lock);
-        net.0.run_for(2 * LEASE);
+        net.sim.run_for(2 * LEASE);
         let case = (before, holder, delay, is_released);
-        assert!(net.0.all(|node| node.get("job") == Some(7.into())), "{case:?}");
+        assert!(net.sim.all(|node| node.get("job") == Some(7.into())), "{case:?}");
     }
 }
 
@@ -490,20 +504,20 @@ fn a_lock_destroys_no_value_that_has_expired_only_on_its_side_of_a_partition() {
         let beat = |net: &mut Net| {
             let brief = rs2p_sync::WriteOptions::new().expire_after(5 * LEASE);
             let set =
-                call(&mut net.0, NodeIndex(1), |sync, cx| sync.set_with(cx, "job", 7, &brief));
+                call(&mut net.sim, NodeIndex(1), |sync, cx| sync.set_with(cx, "job", 7, &brief));
             set.unwrap().unwrap();
-            net.0.run_for(3 * LEASE);
+            net.sim.run_for(3 * LEASE);
         };
         beat(&mut net);
-        let cut = net.0.partition(&[NodeIndex(0)]);
+        let cut = net.sim.partition(&[NodeIndex(0)]);
         beat(&mut net);
         let lock = net.hold(0);
         if is_released {
             net.unlock(lock);
         }
-        net.0.heal(cut);
+        net.sim.heal(cut);
         net.connect((1, 0));
-        net.0.run_for(LEASE / 2);
-        assert!(net.0.all(|node| node.get("job") == Some(7.into())), "{is_released}");
+        net.sim.run_for(LEASE / 2);
+        assert!(net.sim.all(|node| node.get("job") == Some(7.into())), "{is_released}");
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_simnet::{Crash, NodeIndex, Sim};
+use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_sync::{DifferenceCause, Replica, SyncConfig, SyncNode, WriteError, WriteOptions};
 use rs2p_wire::Value;
 
@@ -29,16 +29,23 @@ struct File {
 }
 
 /// Three nodes, and the file of the last one.
-struct Net {
-    sim: Sim<SyncNode>,
+type Net = rs2p_testkit::Net<Away>;
+
+struct Away {
     file: File,
     signs: bool,
 }
 
+impl rs2p_testkit::Fixture for Away {
+    type Node = SyncNode;
+}
+
+#[rs2p_testkit::ext(AwayNet)]
 impl Net {
     /// With keys that `author` has written, and one that stays.
     fn new(signs: bool, author: NodeIndex) -> Self {
-        let mut net = Self { sim: network_that(signs, 3, &config()), file: File::default(), signs };
+        let mut net =
+            Self::of(network_that(signs, 3, &config()), Away { file: File::default(), signs });
         call(&mut net.sim, AWAY, |sync, _| sync.keep_changes()).unwrap();
         net.set(author, "kept", 1);
         (0..KEYS).for_each(|key| net.set(author, &format!("{key}"), 1));
