@@ -7,7 +7,7 @@ use rs2p_files::{FetchError, Files, Link, Manifest, Memory, ShareError};
 use rs2p_mesh::{MeshInit, MeshNode, Protocol, SubFlag, Value};
 use rs2p_testkit::{PeerBench, PeerKind, START, address, id};
 
-use crate::protocol::network::{Net, PART, content};
+use crate::protocol::network::{FilesNet as _, Net, PART, content};
 
 const PROTOCOL: SubFlag = SubFlag::Other(0x24);
 const LENGTH: usize = 256 << 10;

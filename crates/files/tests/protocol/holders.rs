@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use rs2p_files::{FetchError, Files, FilesConfig, FilesEvent, Link, Memory, ShareError, Source};
 use rs2p_simnet::{Crash, NodeIndex};
 
-use crate::protocol::network::{Net, PART, SECOND, content};
+use crate::protocol::network::{FilesNet as _, Net, PART, SECOND, content};
 
 /// Counts the bytes that are read.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rs2p_files::Memory;
 use rs2p_mesh::{MeshEvent, NodeEvent};
 
-use crate::protocol::network::{Net, SECOND, content};
+use crate::protocol::network::{FilesNet as _, Net, SECOND, content};
 
 /// Returns the share of the bandwidth that a transfer uses, and the longest time that another message takes.
 fn measure(bandwidth: u64, round_trip: Duration) -> (f64, Duration) {

@@ -12,12 +12,30 @@ use rs2p_simnet::{Latency, Network, NodeIndex, Sim};
 pub(crate) const PART: usize = 16 << 10;
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
-pub(crate) struct Net {
-    pub(crate) sim: Sim<MeshNode<Files>>,
+pub(crate) type Net = rs2p_testkit::Net<Transfers>;
+
+#[derive(Default)]
+pub(crate) struct Transfers {
     pub(crate) events: Vec<(NodeIndex, FilesEvent)>,
     /// Nodes whose jobs wait.
     pub(crate) slow_disks: Vec<NodeIndex>,
     results: BTreeMap<NodeIndex, Result<Fetched, FetchError>>,
+}
+
+impl rs2p_testkit::Fixture for Transfers {
+    type Node = MeshNode<Files>;
+
+    fn on_event(net: &mut Net, node: NodeIndex, event: NodeEvent<FilesEvent>) {
+        match event {
+            NodeEvent::Protocol(FilesEvent::Jobs) if net.slow_disks.contains(&node) => {}
+            NodeEvent::Protocol(FilesEvent::Jobs) => net.run_jobs(node),
+            NodeEvent::Protocol(FilesEvent::Fetched { result, .. }) => {
+                net.results.insert(node, result);
+            }
+            NodeEvent::Protocol(event) => net.events.push((node, event)),
+            NodeEvent::Mesh(_) => {}
+        }
+    }
 }
 
 /// Bytes in which no two parts are equal.
@@ -27,27 +45,23 @@ pub(crate) fn content(length: usize) -> Vec<u8> {
     bytes
 }
 
-impl Net {
+#[rs2p_testkit::ext(FilesNet)]
+pub(crate) impl Net {
     /// Links of 1 MB/s, with a round trip of 20 ms.
-    pub(crate) fn new() -> Self {
+    fn new() -> Self {
         Self::with(1_000_000, Duration::from_millis(20))
     }
 
-    pub(crate) fn with(bandwidth: u64, round_trip: Duration) -> Self {
+    fn with(bandwidth: u64, round_trip: Duration) -> Self {
         let network = Network {
             latency: Latency::uniform(round_trip / 2, round_trip / 2),
             bandwidth: Some(bandwidth),
             ..Network::default()
         };
-        let sim = Sim::new(1, network);
-        Self { sim, events: Vec::new(), slow_disks: Vec::new(), results: BTreeMap::new() }
+        Self::of(Sim::new(1, network), Transfers::default())
     }
 
-    pub(crate) fn add_with(
-        &mut self,
-        mut files: Files,
-        change: impl FnOnce(&mut MeshInit),
-    ) -> NodeIndex {
+    fn add_with(&mut self, mut files: Files, change: impl FnOnce(&mut MeshInit)) -> NodeIndex {
         files.set_identity(&Identity::from_secret([self.sim.nodes().len() as u8; 32]));
         self.sim.add(|it| {
             let mut init = MeshInit::new("files", it.address, it.seed).seeds(it.first);
@@ -57,13 +71,13 @@ impl Net {
     }
 
     /// Adds nodes, and lets them connect.
-    pub(crate) fn add<const N: usize>(&mut self) -> [NodeIndex; N] {
+    fn add<const N: usize>(&mut self) -> [NodeIndex; N] {
         let nodes = [(); N].map(|()| self.add_with(Files::default(), |_| {}));
         self.run(5 * SECOND);
         nodes
     }
 
-    pub(crate) fn call<R>(
+    fn call<R>(
         &mut self,
         node: NodeIndex,
         act: impl FnOnce(&mut Files, &mut Context<'_, Files>) -> R,
@@ -71,36 +85,26 @@ impl Net {
         self.sim.call(node, |node, now| node.with(now, act)).unwrap()
     }
 
-    pub(crate) fn id(&self, node: NodeIndex) -> NodeId {
+    fn id(&self, node: NodeIndex) -> NodeId {
         self.sim.machine(node).unwrap().id()
     }
 
-    pub(crate) fn share(&mut self, node: NodeIndex, bytes: &[u8]) -> Link {
+    fn share(&mut self, node: NodeIndex, bytes: &[u8]) -> Link {
         self.share_from(node, bytes, Arc::new(Memory::new(bytes.to_vec())))
     }
 
     /// Shares the manifest of `bytes`, whatever the source returns.
-    pub(crate) fn share_from(
-        &mut self,
-        node: NodeIndex,
-        bytes: &[u8],
-        source: Arc<dyn Source>,
-    ) -> Link {
+    fn share_from(&mut self, node: NodeIndex, bytes: &[u8], source: Arc<dyn Source>) -> Link {
         let manifest = Arc::new(Manifest::of_bytes("file", bytes, PART as u32).unwrap());
         self.call(node, |files, _| files.share(manifest, source, "file".into())).unwrap()
     }
 
-    pub(crate) fn begin(
-        &mut self,
-        node: NodeIndex,
-        link: &Link,
-        to: &Memory,
-    ) -> rs2p_base::RequestId {
+    fn begin(&mut self, node: NodeIndex, link: &Link, to: &Memory) -> rs2p_base::RequestId {
         self.call(node, |files, cx| files.fetch(cx, link, Box::new(to.clone()))).unwrap()
     }
 
     /// Waits for the end of a node's fetch.
-    pub(crate) fn finish(&mut self, node: NodeIndex) -> Result<Fetched, FetchError> {
+    fn finish(&mut self, node: NodeIndex) -> Result<Fetched, FetchError> {
         let until = self.sim.elapsed() + 300 * SECOND;
         while !self.results.contains_key(&node) {
             assert!(self.step(until), "the fetch has not ended");
@@ -109,7 +113,7 @@ impl Net {
     }
 
     /// Fetches a link, and checks the copy.
-    pub(crate) fn fetch(&mut self, node: NodeIndex, link: &Link, expected: &[u8]) -> Fetched {
+    fn fetch(&mut self, node: NodeIndex, link: &Link, expected: &[u8]) -> Fetched {
         let copy = Memory::default();
         self.begin(node, link, &copy);
         let fetched = self.finish(node).unwrap();
@@ -117,29 +121,13 @@ impl Net {
         fetched
     }
 
-    pub(crate) fn run(&mut self, time: Duration) {
-        let until = self.sim.elapsed() + time;
-        while self.step(until) {}
+    fn run(&mut self, time: Duration) {
+        self.advance(time);
     }
 
-    pub(crate) fn run_jobs(&mut self, node: NodeIndex) {
+    fn run_jobs(&mut self, node: NodeIndex) {
         for job in self.sim.call(node, |node, _| node.take_jobs()).unwrap_or_default() {
             self.call(node, |files, cx| files.on_done(cx, job.run()));
         }
-    }
-
-    /// Handles the next event. Returns `false` if the time is up first.
-    pub(crate) fn step(&mut self, until: Duration) -> bool {
-        let Some((node, event)) = self.sim.next_event(until) else { return false };
-        match event {
-            NodeEvent::Protocol(FilesEvent::Jobs) if self.slow_disks.contains(&node) => {}
-            NodeEvent::Protocol(FilesEvent::Jobs) => self.run_jobs(node),
-            NodeEvent::Protocol(FilesEvent::Fetched { result, .. }) => {
-                self.results.insert(node, result);
-            }
-            NodeEvent::Protocol(event) => self.events.push((node, event)),
-            NodeEvent::Mesh(_) => {}
-        }
-        true
     }
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rs2p_files::{FetchError, FilesEvent, Manifest, Memory};
 
-use crate::protocol::network::{Net, PART, SECOND, content};
+use crate::protocol::network::{FilesNet as _, Net, PART, SECOND, content};
 
 fn manifest_len(bytes: &[u8]) -> u64 {
     Manifest::of_bytes("file", bytes, PART as u32).unwrap().as_bytes().len() as u64
