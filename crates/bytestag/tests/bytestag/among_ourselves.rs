@@ -5,7 +5,7 @@ use std::time::Duration;
 use rs2p_bytestag::{Dht, DhtConfig, GetError, Key, ValueId};
 use rs2p_simnet::{Crash, Datagrams, Network, NodeIndex, Sim};
 
-use crate::bytestag::network::{Net, SECOND, sha1};
+use crate::bytestag::network::{DhtNet as _, Net, SECOND, sha1};
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]

@@ -11,7 +11,7 @@ use rs2p_bytestag::{
 };
 use rs2p_simnet::{Crash, NodeIndex};
 
-use crate::bytestag::network::{Net, SECOND};
+use crate::bytestag::network::{DhtNet as _, Net, SECOND};
 
 /// A network, whose first node asks.
 struct Asker {

@@ -8,7 +8,7 @@ use rs2p_simnet::{Crash, Datagrams, Network, NodeIndex};
 use serde_json::{Value as Json, json};
 
 use crate::bytestag::bench::{BEGIN, Bench, address, findval, listed, ping, store};
-use crate::bytestag::network::{Net, SECOND};
+use crate::bytestag::network::{DhtNet as _, Net, SECOND};
 
 const WEEK: Duration = Duration::from_secs(7 * 86_400);
 

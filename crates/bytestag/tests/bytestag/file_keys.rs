@@ -9,7 +9,7 @@ use rs2p_simnet::NodeIndex;
 use serde_json::json;
 
 use crate::bytestag::bench::{Bench, address, chunk, confirmation, end, listed, number_of, peer};
-use crate::bytestag::network::Net;
+use crate::bytestag::network::{DhtNet as _, Net};
 
 const DESCRIPTION: &[u8] = b"another description";
 

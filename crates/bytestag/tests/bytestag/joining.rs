@@ -9,7 +9,7 @@ use rs2p_simnet::{Crash, Network, NodeIndex};
 use serde_json::json;
 
 use crate::bytestag::bench::{Bench, address, listed, peer};
-use crate::bytestag::network::{Net, SECOND, sha1};
+use crate::bytestag::network::{DhtNet as _, Net, SECOND, sha1};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -115,6 +115,7 @@ fn addresses_of_another_ip_version_are_refused_at_once() {
     assert!(matches!(bench.events()[..], [DhtEvent::Joined { result: Err(_), .. }]));
 }
 
+#[rs2p_testkit::ext(Joining)]
 impl Net {
     fn start(&mut self, seeds: impl IntoIterator<Item = u32>) -> NodeIndex {
         let config = with_seeds(seeds.into_iter().map(|node| NodeIndex(node).address_v4().into()));

@@ -13,29 +13,39 @@ use rs2p_simnet::{Network, NodeIndex, Sim};
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
 /// A network, and what its nodes have told and nobody has asked for yet.
-pub(crate) struct Net {
-    pub(crate) sim: Sim<Dht>,
+pub(crate) type Net = rs2p_testkit::Net<Results>;
+
+#[derive(Default)]
+pub(crate) struct Results {
     told: BTreeMap<(NodeIndex, RequestId), DhtEvent>,
     /// The events of single stores.
     pub(crate) stores: Vec<DhtEvent>,
 }
 
-impl Net {
-    pub(crate) fn new(seed: u64, network: Network) -> Self {
-        Self { sim: Sim::new(seed, network), told: BTreeMap::new(), stores: Vec::new() }
+impl rs2p_testkit::Fixture for Results {
+    type Node = Dht;
+
+    fn on_event(net: &mut Net, node: NodeIndex, event: DhtEvent) {
+        if matches!(event, DhtEvent::StoreStarted { .. } | DhtEvent::StoreEnded { .. }) {
+            net.stores.push(event);
+        } else if let Some(request) = Dht::completes(&event) {
+            net.told.insert((node, request), event);
+        }
+    }
+}
+
+#[rs2p_testkit::ext(DhtNet)]
+pub(crate) impl Net {
+    fn new(seed: u64, network: Network) -> Self {
+        Self::of(Sim::new(seed, network), Results::default())
     }
 
     /// So many nodes, which have come one after the other by way of another.
-    pub(crate) fn settled(nodes: usize, seed: u64, config: &DhtConfig) -> Self {
+    fn settled(nodes: usize, seed: u64, config: &DhtConfig) -> Self {
         Self::settled_within(nodes, seed, config, Network::default())
     }
 
-    pub(crate) fn settled_within(
-        nodes: usize,
-        seed: u64,
-        config: &DhtConfig,
-        network: Network,
-    ) -> Self {
+    fn settled_within(nodes: usize, seed: u64, config: &DhtConfig, network: Network) -> Self {
         let mut net = Self::new(seed, network);
         for _ in 0..nodes {
             net.add(config);
@@ -45,13 +55,13 @@ impl Net {
         net
     }
 
-    pub(crate) fn add(&mut self, config: &DhtConfig) -> NodeIndex {
+    fn add(&mut self, config: &DhtConfig) -> NodeIndex {
         let known = self.sim.nodes().last();
         self.add_by(known, config)
     }
 
     /// A node that joins by another.
-    pub(crate) fn add_by(&mut self, known: Option<NodeIndex>, config: &DhtConfig) -> NodeIndex {
+    fn add_by(&mut self, known: Option<NodeIndex>, config: &DhtConfig) -> NodeIndex {
         let node = self.sim.add(|init| {
             let seeds = known.into_iter().map(|known| known.address_v4().into()).collect();
             let config = DhtConfig { seeds, ..config.clone() };
@@ -62,28 +72,15 @@ impl Net {
         node
     }
 
-    pub(crate) fn run_for(&mut self, time: Duration) {
-        let until = self.sim.elapsed() + time;
-        while let Some((node, event)) = self.sim.next_event(until) {
-            if matches!(event, DhtEvent::StoreStarted { .. } | DhtEvent::StoreEnded { .. }) {
-                self.stores.push(event);
-            } else if let Some(request) = Dht::completes(&event) {
-                self.told.insert((node, request), event);
-            }
-        }
+    fn run_for(&mut self, time: Duration) {
+        self.advance(time);
     }
 
-    pub(crate) fn wait(&mut self, node: NodeIndex, request: RequestId) -> DhtEvent {
-        for _ in 0..30_000 {
-            if let Some(event) = self.told.remove(&(node, request)) {
-                return event;
-            }
-            self.run_for(SECOND / 100);
-        }
-        panic!("an operation that never ends");
+    fn wait(&mut self, node: NodeIndex, request: RequestId) -> DhtEvent {
+        self.result_within(300 * SECOND, |seen| seen.told.remove(&(node, request)))
     }
 
-    pub(crate) fn put(
+    fn put(
         &mut self,
         node: NodeIndex,
         value: impl Into<Bytes>,
@@ -96,7 +93,7 @@ impl Net {
         }
     }
 
-    pub(crate) fn get(&mut self, node: NodeIndex, id: ValueId) -> Result<Got, GetError> {
+    fn get(&mut self, node: NodeIndex, id: ValueId) -> Result<Got, GetError> {
         let get = |dht: &mut Dht, now| dht.get(now, id.key, Some(id.index), []);
         let request = self.sim.call(node, get).unwrap();
         match self.wait(node, request) {
@@ -105,7 +102,7 @@ impl Net {
         }
     }
 
-    pub(crate) fn find(&mut self, node: NodeIndex, key: Key) -> Found {
+    fn find(&mut self, node: NodeIndex, key: Key) -> Found {
         let request = self.sim.call(node, |dht, now| dht.find(now, key)).unwrap();
         match self.wait(node, request) {
             DhtEvent::Found { found, .. } => found,
@@ -114,7 +111,7 @@ impl Net {
     }
 
     /// The ids of all nodes that are up, nearest to a key first.
-    pub(crate) fn nearest(&self, key: &Key) -> Vec<Key> {
+    fn nearest(&self, key: &Key) -> Vec<Key> {
         let up = self.sim.nodes().filter(|node| self.sim.is_up(*node));
         let mut ids: Vec<_> = up.map(|node| self.sim.machine(node).unwrap().id()).collect();
         ids.sort_unstable_by_key(|id| key.distance(id));
@@ -122,7 +119,7 @@ impl Net {
     }
 
     /// How many nodes have a value.
-    pub(crate) fn copies(&self, id: &ValueId) -> usize {
+    fn copies(&self, id: &ValueId) -> usize {
         let up = self.sim.nodes().filter(|node| self.sim.is_up(*node));
         up.filter(|node| self.sim.machine(*node).unwrap().has(id)).count()
     }

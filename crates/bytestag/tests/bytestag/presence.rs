@@ -8,7 +8,7 @@ use rs2p_simnet::{Crash, Network, NodeIndex};
 use serde_json::{Value as Json, json};
 
 use crate::bytestag::bench::{Bench, address, call, findval, joined, listed, peer};
-use crate::bytestag::network::{Net, SECOND, sha1};
+use crate::bytestag::network::{DhtNet as _, Net, SECOND, sha1};
 
 const MINUTE: Duration = Duration::from_secs(60);
 

@@ -7,7 +7,7 @@ use rs2p_simnet::NodeIndex;
 use serde_json::json;
 
 use crate::bytestag::bench::{BEGIN, Bench, address, chunk, end, entry, joined, own, peer, store};
-use crate::bytestag::network::{Net, SECOND};
+use crate::bytestag::network::{DhtNet as _, Net, SECOND};
 use crate::bytestag::sharers::Files;
 
 const SHARER: NodeIndex = NodeIndex(0);

@@ -12,7 +12,7 @@ use rs2p_simnet::{Crash, NodeIndex};
 use serde_json::{Value as Json, json};
 
 use crate::bytestag::bench::{Bench, address, call, findval, joined, listed, number_of, peer};
-use crate::bytestag::network::{Net, SECOND};
+use crate::bytestag::network::{DhtNet as _, Net, SECOND};
 
 /// Values that a node shares.
 pub(crate) struct Files(BTreeMap<ValueId, Bytes>);

@@ -6,7 +6,7 @@ use rs2p_base::{RequestId, Time};
 use rs2p_bytestag::{Dht, DhtConfig, DhtEvent, Read, ValueId};
 use rs2p_simnet::NodeIndex;
 
-use crate::bytestag::network::{Net, SECOND};
+use crate::bytestag::network::{DhtNet as _, Net, SECOND};
 use crate::bytestag::sharers::Files;
 
 const SHARER: NodeIndex = NodeIndex(0);
