@@ -12,7 +12,7 @@ use rs2p_wire::Value;
 
 use crate::chord::bench::id;
 use crate::chord::disks::ring;
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 fn forgetful() -> ChordConfig {
     ChordConfig { tombstone_age: 10 * SECOND, ..ChordConfig::default() }

@@ -7,7 +7,7 @@ use rs2p_simnet::{Crash, Effect, NodeSet, Rule};
 use rs2p_wire::Value;
 
 use crate::chord::majorities::consistency;
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// The messages and bytes that arrive during an action.
 fn traffic(net: &mut Net, act: impl FnOnce(&mut Net)) -> [f64; 2] {

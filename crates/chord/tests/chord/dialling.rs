@@ -3,7 +3,7 @@
 use rs2p_chord::ChordConfig;
 use rs2p_simnet::{Crash, NodeIndex};
 
-use crate::chord::network::{Net, SECOND};
+use crate::chord::network::{ChordNet as _, Net, SECOND};
 
 const GONE: usize = 10;
 const LINKS: usize = 3;

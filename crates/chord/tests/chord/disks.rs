@@ -3,7 +3,7 @@
 use rs2p_chord::{Chord, ChordConfig, ReadError, RecoverError, Refusal, Storage as _, Unavailable};
 use rs2p_simnet::{Crash, NodeIndex};
 
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// A ring of nodes with disks.
 pub(crate) fn ring(nodes: usize, seed: u64, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {

@@ -4,7 +4,7 @@ use rs2p_chord::{Chord, ChordConfig, ChordNode, ReadError, WriteError};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::Crash;
 
-use crate::chord::network::{Net, SECOND};
+use crate::chord::network::{ChordNet as _, Net, SECOND};
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]

@@ -8,7 +8,7 @@ use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 fn config() -> ChordConfig {
     ChordConfig::default()

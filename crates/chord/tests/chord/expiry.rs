@@ -7,7 +7,7 @@ use rs2p_chord::{Chord, ChordEvent, Refusal, Table, WriteError, WriteOptions};
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 pub(crate) fn set_for(net: &mut Net, node: NodeIndex, key: &str, ttl: Duration) {
     let (value, options) = (Value::Map(Vec::new()), WriteOptions::new().expire_after(ttl));

@@ -9,7 +9,7 @@ use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
 use crate::chord::bench::{Bench, Kind, NIL, encoded, id, list, write};
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 fn begin(bench: &mut Bench, amount: i64, options: WriteOptions) -> RequestId {
     bench.call(|chord, cx| chord.increment(cx, "key", amount, options)).unwrap()

@@ -5,7 +5,7 @@ use rs2p_mesh::MeshInit;
 use rs2p_simnet::Network;
 use rs2p_wire::Value;
 
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]

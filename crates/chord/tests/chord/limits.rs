@@ -11,7 +11,7 @@ use rs2p_wire::Value;
 use crate::chord::bench::{
     Bench, Kind, NIL, REPLICA, RING, binary, contact, encoded, home, id, list, offer, record, write,
 };
-use crate::chord::network::{Net, SECOND};
+use crate::chord::network::{ChordNet as _, Net, SECOND};
 
 #[test]
 fn operations_of_the_user_are_limited() {

@@ -6,7 +6,7 @@ use rs2p_chord::{ChordConfig, NotServing};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use rs2p_wire::Value;
 
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// 256 kbit/s.
 const THIN: Effect = Effect::Bandwidth(32_000);

@@ -7,7 +7,7 @@ use rs2p_chord::{Chord, ChordConfig, ChordEvent, Context, LockError, LockState, 
 use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
 
 use crate::chord::bench::{Bench, Kind, NIL, encoded, id, list};
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 const RECORD: &str = "rs2p:lock/job";
 const LEASE: Duration = Duration::from_secs(10);

@@ -10,7 +10,7 @@ use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, Network, NodeIndex, stream};
 
 use crate::chord::bench::{Bench, REPLICA, binary, id, list};
-use crate::chord::network::{Net, SECOND};
+use crate::chord::network::{ChordNet as _, Net, SECOND};
 
 const KEYS: u64 = 20;
 
@@ -451,6 +451,7 @@ mod long {
     }
 }
 
+#[rs2p_testkit::ext(Joining)]
 impl Net {
     /// Adds a member with a disk, whose seed is this node.
     fn join_at(&mut self, seed: NodeIndex, config: &ChordConfig) -> NodeIndex {

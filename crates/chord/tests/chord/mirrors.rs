@@ -7,7 +7,7 @@ use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::{SubFlag, Value};
 
 use crate::chord::bench::{Bench, REPLICA, RING, encoded, id, list, slot};
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 const KEYS: u64 = 30;
 

@@ -13,8 +13,10 @@ use rs2p_simnet::{Network, NodeIndex, Sim};
 use rs2p_wire::Value;
 
 /// A network, and the results of its operations.
-pub(crate) struct Net {
-    pub(crate) sim: Sim<ChordNode>,
+pub(crate) type Net = rs2p_testkit::Net<Surroundings>;
+
+#[derive(Default)]
+pub(crate) struct Surroundings {
     reads: BTreeMap<(NodeIndex, RequestId), Result<Option<Value>, ReadError>>,
     writes: BTreeMap<(NodeIndex, RequestId), Result<Acknowledgement, WriteError>>,
     left: BTreeMap<(NodeIndex, RequestId), usize>,
@@ -24,6 +26,76 @@ pub(crate) struct Net {
     pub(crate) disks: BTreeMap<NodeIndex, Disk>,
     /// The options of new nodes, if they keep their values on disk.
     pub(crate) paged: Option<ChordOptions>,
+}
+
+impl rs2p_testkit::Fixture for Surroundings {
+    type Node = ChordNode;
+
+    fn due(&self) -> Option<Duration> {
+        self.disks.values().flat_map(|disk| [disk.due, disk.reads_due]).flatten().min()
+    }
+
+    /// Ends the reads and writes of disks that are due.
+    fn on_due(net: &mut Net) {
+        let elapsed = net.sim.elapsed();
+        for (node, disk) in &mut net.fixture.disks {
+            if disk.reads_due.take_if(|due| *due <= elapsed).is_some() {
+                net.sim.call(*node, |node, now| {
+                    node.with(now, |chord, cx| {
+                        for name in chord.take_reads() {
+                            chord.on_read(cx, &name, disk.saved.get(&name));
+                        }
+                    });
+                });
+            }
+            if disk.due.take_if(|due| *due <= elapsed).is_none() {
+                continue;
+            }
+            net.sim.call(*node, |node, now| {
+                node.with(now, |chord, cx| {
+                    let count = (!disk.is_full).then(|| {
+                        disk.saved.write(chord.take_changes()).unwrap();
+                        chord.change_count()
+                    });
+                    chord.on_saved(cx, count);
+                });
+            });
+        }
+    }
+
+    fn on_event(net: &mut Net, node: NodeIndex, event: NodeEvent<ChordEvent>) {
+        if let NodeEvent::Protocol(event) = event {
+            match event {
+                ChordEvent::Unsaved => {
+                    let due = net.sim.elapsed() + SECOND / 200;
+                    let disk = net.fixture.disks.entry(node).or_default();
+                    disk.due.get_or_insert(due + disk.write_delay);
+                    net.reschedule();
+                }
+                ChordEvent::Unread => {
+                    let disk = net.fixture.disks.entry(node).or_default();
+                    disk.reads_due = Some(net.sim.elapsed() + SECOND / 500 + disk.read_delay);
+                    net.reschedule();
+                }
+                ChordEvent::Read { request, result } => {
+                    net.reads.insert((node, request), result);
+                }
+                ChordEvent::Written { request, result } => {
+                    net.writes.insert((node, request), result);
+                }
+                ChordEvent::Left { request: Some(request), lost } => {
+                    net.left.insert((node, request), lost);
+                }
+                ChordEvent::Add { .. }
+                | ChordEvent::Delete { .. }
+                | ChordEvent::Place { .. }
+                | ChordEvent::Unsubscribed { .. } => {
+                    net.events.push((node, event));
+                }
+                _ => {}
+            }
+        }
+    }
 }
 
 /// A disk that needs some time for each write.
@@ -47,9 +119,10 @@ pub(crate) fn both_modes() -> [ChordConfig; 2] {
         .map(|partition| ChordConfig { partition, ..ChordConfig::default() })
 }
 
-impl Net {
+#[rs2p_testkit::ext(ChordNet)]
+pub(crate) impl Net {
     /// A ring of so many members, each with a lease.
-    pub(crate) fn settled(nodes: usize, seed: u64, config: &ChordConfig) -> Self {
+    fn settled(nodes: usize, seed: u64, config: &ChordConfig) -> Self {
         let mut net = Self::new(seed);
         for _ in 0..nodes {
             net.join(config);
@@ -61,33 +134,24 @@ impl Net {
         net
     }
 
-    pub(crate) fn new(seed: u64) -> Self {
+    fn new(seed: u64) -> Self {
         Self::within(seed, Network::default())
     }
 
-    pub(crate) fn within(seed: u64, network: Network) -> Self {
-        let sim = Sim::new(seed, network);
-        Self {
-            sim,
-            reads: BTreeMap::new(),
-            writes: BTreeMap::new(),
-            left: BTreeMap::new(),
-            events: Vec::new(),
-            disks: BTreeMap::new(),
-            paged: None,
-        }
+    fn within(seed: u64, network: Network) -> Self {
+        Self::of(Sim::new(seed, network), Surroundings::default())
     }
 
-    pub(crate) fn join(&mut self, config: &ChordConfig) -> NodeIndex {
+    fn join(&mut self, config: &ChordConfig) -> NodeIndex {
         self.join_as(config, None)
     }
 
-    pub(crate) fn join_as(&mut self, config: &ChordConfig, id: Option<NodeId>) -> NodeIndex {
+    fn join_as(&mut self, config: &ChordConfig, id: Option<NodeId>) -> NodeIndex {
         self.join_through(None, config, id)
     }
 
     /// The default seed is the first node.
-    pub(crate) fn join_through(
+    fn join_through(
         &mut self,
         seed: Option<Endpoint>,
         config: &ChordConfig,
@@ -103,7 +167,7 @@ impl Net {
     }
 
     /// Starts a crashed node with its id and this disk. All other nodes are its seeds.
-    pub(crate) fn restart(&mut self, node: NodeIndex, config: &ChordConfig, disk: &MemoryStorage) {
+    fn restart(&mut self, node: NodeIndex, config: &ChordConfig, disk: &MemoryStorage) {
         let seeds = self.sim.nodes().filter(|it| *it != node).map(NodeIndex::address);
         let chord = self.new_chord(config, disk);
         assert!(self.sim.restart(node, |init| {
@@ -126,18 +190,18 @@ impl Net {
     }
 
     /// A disk with the current state of a node.
-    pub(crate) fn snapshot(&mut self, node: NodeIndex) -> MemoryStorage {
+    fn snapshot(&mut self, node: NodeIndex) -> MemoryStorage {
         let mut disk = MemoryStorage::default();
         disk.write(self.call(node, |chord, _| chord.take_all()).unwrap()).unwrap();
         disk
     }
 
-    pub(crate) fn chord(&self, node: NodeIndex) -> &Chord {
+    fn chord(&self, node: NodeIndex) -> &Chord {
         self.sim.machine(node).unwrap()
     }
 
     /// How often the running nodes have taken a rare branch.
-    pub(crate) fn marks(&self, name: &str) -> u32 {
+    fn marks(&self, name: &str) -> u32 {
         let nodes = self.sim.nodes().filter_map(|node| self.sim.machine(node));
         nodes
             .map(|chord| chord.status().counts.marks.all().find(|it| it.0 == name).unwrap().1)
@@ -145,95 +209,24 @@ impl Net {
     }
 
     /// The members in the order of the ring.
-    pub(crate) fn ring(&self) -> Vec<NodeIndex> {
+    fn ring(&self) -> Vec<NodeIndex> {
         self.members().into_iter().map(|(_, node)| node).collect()
     }
 
     /// The members counterclockwise from the home of a key: its owner, its replicas, and the rest.
-    pub(crate) fn ring_from(&self, key: &str) -> Vec<NodeIndex> {
+    fn ring_from(&self, key: &str) -> Vec<NodeIndex> {
         let home = Table::HOME.position(key.as_bytes()).point();
         let mut members = self.members();
         members.sort_by_key(|(id, _)| rs2p_chord::distance(*id, home));
         members.into_iter().map(|(_, node)| node).collect()
     }
 
-    pub(crate) fn run_for(&mut self, time: Duration) {
-        let until = self.sim.elapsed() + time;
-        loop {
-            let due =
-                self.disks.values().flat_map(|disk| [disk.due, disk.reads_due]).flatten().min();
-            self.run_until(due.map_or(until, |due| due.min(until)));
-            if due.is_none_or(|due| due > until) && self.sim.elapsed() >= until {
-                return;
-            }
-            self.save();
-        }
-    }
-
-    /// Ends the reads and writes of disks that are due.
-    fn save(&mut self) {
-        let elapsed = self.sim.elapsed();
-        for (node, disk) in &mut self.disks {
-            if disk.reads_due.take_if(|due| *due <= elapsed).is_some() {
-                self.sim.call(*node, |node, now| {
-                    node.with(now, |chord, cx| {
-                        for name in chord.take_reads() {
-                            chord.on_read(cx, &name, disk.saved.get(&name));
-                        }
-                    });
-                });
-            }
-            if disk.due.take_if(|due| *due <= elapsed).is_none() {
-                continue;
-            }
-            self.sim.call(*node, |node, now| {
-                node.with(now, |chord, cx| {
-                    let count = (!disk.is_full).then(|| {
-                        disk.saved.write(chord.take_changes()).unwrap();
-                        chord.change_count()
-                    });
-                    chord.on_saved(cx, count);
-                });
-            });
-        }
-    }
-
-    fn run_until(&mut self, until: Duration) {
-        while let Some((node, event)) = self.next_event(until) {
-            match event {
-                ChordEvent::Unsaved => {
-                    let due = self.sim.elapsed() + SECOND / 200;
-                    let disk = self.disks.entry(node).or_default();
-                    disk.due.get_or_insert(due + disk.write_delay);
-                    return;
-                }
-                ChordEvent::Unread => {
-                    let disk = self.disks.entry(node).or_default();
-                    disk.reads_due = Some(self.sim.elapsed() + SECOND / 500 + disk.read_delay);
-                    return;
-                }
-                ChordEvent::Read { request, result } => {
-                    self.reads.insert((node, request), result);
-                }
-                ChordEvent::Written { request, result } => {
-                    self.writes.insert((node, request), result);
-                }
-                ChordEvent::Left { request: Some(request), lost } => {
-                    self.left.insert((node, request), lost);
-                }
-                ChordEvent::Add { .. }
-                | ChordEvent::Delete { .. }
-                | ChordEvent::Place { .. }
-                | ChordEvent::Unsubscribed { .. } => {
-                    self.events.push((node, event));
-                }
-                _ => {}
-            }
-        }
+    fn run_for(&mut self, time: Duration) {
+        self.advance(time);
     }
 
     /// Calls an operation of a node, if it is up.
-    pub(crate) fn call<R>(
+    fn call<R>(
         &mut self,
         node: NodeIndex,
         act: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> R,
@@ -242,7 +235,7 @@ impl Net {
     }
 
     /// The next event of the DHT.
-    pub(crate) fn next_event(&mut self, until: Duration) -> Option<(NodeIndex, ChordEvent)> {
+    fn next_event(&mut self, until: Duration) -> Option<(NodeIndex, ChordEvent)> {
         loop {
             if let (node, NodeEvent::Protocol(event)) = self.sim.next_event(until)? {
                 return Some((node, event));
@@ -251,7 +244,7 @@ impl Net {
     }
 
     /// The ids of the members, in the order of the ring.
-    pub(crate) fn members(&self) -> Vec<(NodeId, NodeIndex)> {
+    fn members(&self) -> Vec<(NodeId, NodeIndex)> {
         let nodes = self.sim.nodes().filter(|node| self.sim.is_up(*node));
         let members = nodes.filter_map(|node| {
             let chord = self.sim.machine(node)?;
@@ -263,7 +256,7 @@ impl Net {
     }
 
     /// Whether every member's successor and predecessor are the next members.
-    pub(crate) fn is_one_ring(&self) -> bool {
+    fn is_one_ring(&self) -> bool {
         let members = self.members();
         members.iter().enumerate().all(|(at, (_, node))| {
             let next = members[(at + 1) % members.len()].0;
@@ -273,7 +266,7 @@ impl Net {
         })
     }
 
-    pub(crate) fn wait_for_ring(&mut self) {
+    fn wait_for_ring(&mut self) {
         for _ in 0..600 {
             let nodes = self.sim.nodes().filter(|node| self.sim.is_up(*node)).count();
             if self.members().len() == nodes && self.is_one_ring() {
@@ -284,7 +277,7 @@ impl Net {
         panic!("no ring after two minutes, {} members", self.members().len());
     }
 
-    pub(crate) fn set(
+    fn set(
         &mut self,
         node: NodeIndex,
         key: &str,
@@ -295,27 +288,17 @@ impl Net {
         self.written(node, request).map(|_| ())
     }
 
-    pub(crate) fn get(&mut self, node: NodeIndex, key: &str) -> Result<Option<Value>, ReadError> {
+    fn get(&mut self, node: NodeIndex, key: &str) -> Result<Option<Value>, ReadError> {
         let request = self.call(node, |chord, cx| chord.get(cx, key)).unwrap()?;
         self.read(node, request)
     }
 
-    pub(crate) fn read(
-        &mut self,
-        node: NodeIndex,
-        request: RequestId,
-    ) -> Result<Option<Value>, ReadError> {
-        for _ in 0..1_200 {
-            if let Some(result) = self.reads.remove(&(node, request)) {
-                return result;
-            }
-            self.run_for(SECOND / 100);
-        }
-        panic!("a read that never ends");
+    fn read(&mut self, node: NodeIndex, request: RequestId) -> Result<Option<Value>, ReadError> {
+        self.result_within(12 * SECOND, |seen| seen.reads.remove(&(node, request)))
     }
 
     /// Sets this many keys, each by another member.
-    pub(crate) fn fill(&mut self, keys: usize) {
+    fn fill(&mut self, keys: usize) {
         let members = self.members();
         for number in 0..keys {
             let (_, node) = members[number % members.len()];
@@ -324,7 +307,7 @@ impl Net {
     }
 
     /// Reads as many keys, each by another node.
-    pub(crate) fn expect_all(&mut self, keys: usize) {
+    fn expect_all(&mut self, keys: usize) {
         let nodes: Vec<_> = self.sim.nodes().filter(|node| self.sim.is_up(*node)).collect();
         for number in 0..keys {
             let node = nodes[(7 * number + 3) % nodes.len()];
@@ -335,12 +318,7 @@ impl Net {
 
     /// Sets so many keys at the same moment, each to its number plus `base`.
     #[track_caller]
-    pub(crate) fn write_all(
-        &mut self,
-        node: NodeIndex,
-        keys: u64,
-        base: u64,
-    ) -> Vec<Acknowledgement> {
+    fn write_all(&mut self, node: NodeIndex, keys: u64, base: u64) -> Vec<Acknowledgement> {
         let mut requests = Vec::new();
         for number in 0..keys {
             let (key, value) = (format!("key {number}"), Value::from(base + number));
@@ -355,7 +333,7 @@ impl Net {
 
     /// Each reader reads those keys at the same moment, and has to find those values.
     #[track_caller]
-    pub(crate) fn read_all(&mut self, readers: &[NodeIndex], keys: u64, base: u64) {
+    fn read_all(&mut self, readers: &[NodeIndex], keys: u64, base: u64) {
         let mut requests = Vec::new();
         for &node in readers {
             for number in 0..keys {
@@ -375,7 +353,7 @@ impl Net {
     }
 
     /// Lists the keys of the whole ring, and sorts them. Duplicates stay.
-    pub(crate) fn keys(&mut self, node: NodeIndex) -> Vec<String> {
+    fn keys(&mut self, node: NodeIndex) -> Vec<String> {
         let (mut all, mut from) = (Vec::new(), None);
         loop {
             let request = self.call(node, |chord, cx| chord.list(cx, from)).unwrap().unwrap();
@@ -397,7 +375,7 @@ impl Net {
     }
 
     /// Starts a write, and waits for it.
-    pub(crate) fn change(
+    fn change(
         &mut self,
         node: NodeIndex,
         begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, WriteError>,
@@ -407,19 +385,13 @@ impl Net {
     }
 
     /// Leaves, and returns the number of records that no member has taken.
-    pub(crate) fn unjoin(&mut self, node: NodeIndex) -> usize {
+    fn unjoin(&mut self, node: NodeIndex) -> usize {
         let request = self.call(node, Chord::unjoin).unwrap();
-        for _ in 0..4_000 {
-            if let Some(lost) = self.left.remove(&(node, request)) {
-                return lost;
-            }
-            self.run_for(SECOND / 100);
-        }
-        panic!("it never leaves");
+        self.result_within(40 * SECOND, |seen| seen.left.remove(&(node, request)))
     }
 
     /// The members that have something of a key in a table, and what.
-    pub(crate) fn holders(&self, table: Table, key: &str) -> Vec<(NodeIndex, Record)> {
+    fn holders(&self, table: Table, key: &str) -> Vec<(NodeIndex, Record)> {
         let members = self.members().into_iter();
         let held = |(_, node)| {
             let record = self.sim.machine(node)?.record(table, key)?;
@@ -429,7 +401,7 @@ impl Net {
     }
 
     /// Waits for a write, and returns the value in its acknowledgement.
-    pub(crate) fn written(
+    fn written(
         &mut self,
         node: NodeIndex,
         request: RequestId,
@@ -437,17 +409,11 @@ impl Net {
         self.acknowledged(node, request).map(|it| it.value)
     }
 
-    pub(crate) fn acknowledged(
+    fn acknowledged(
         &mut self,
         node: NodeIndex,
         request: RequestId,
     ) -> Result<Acknowledgement, WriteError> {
-        for _ in 0..1_200 {
-            if let Some(result) = self.writes.remove(&(node, request)) {
-                return result;
-            }
-            self.run_for(SECOND / 100);
-        }
-        panic!("a write that never ends");
+        self.result_within(12 * SECOND, |seen| seen.writes.remove(&(node, request)))
     }
 }

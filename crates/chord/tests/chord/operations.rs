@@ -7,7 +7,7 @@ use rs2p_chord::{ChordConfig, Membership, ReadError, Table, Unavailable, WriteEr
 use rs2p_simnet::Crash;
 use rs2p_wire::Value;
 
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 fn pair(name: impl Into<Value>, value: impl Into<Value>) -> Vec<(Value, Value)> {
     vec![(name.into(), value.into())]

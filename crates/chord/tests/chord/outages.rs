@@ -9,7 +9,7 @@ use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use crate::chord::bench::{Bench, Kind, REPLICA, agreement, binary, contact, id, list};
 use crate::chord::disks;
 use crate::chord::majorities::consistency;
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// A consistent ring with disks. The owner of "key" comes first, then its replicas, and its successor last.
 fn ring(nodes: usize, replicas: usize) -> (Net, Vec<NodeIndex>, ChordConfig) {

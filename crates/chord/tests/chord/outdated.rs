@@ -7,7 +7,7 @@ use rs2p_simnet::{Crash, NodeIndex};
 
 use crate::chord::disks::ring;
 use crate::chord::expiry::set_for;
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// A member returns after the others have deleted all keys, purged their tombstones, and restarted.
 fn after_absence(nodes: usize, config: &ChordConfig) -> (Net, NodeIndex) {

@@ -11,7 +11,7 @@ use rs2p_chord::{
 };
 use rs2p_simnet::{Crash, NodeIndex, stream};
 
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// A ring whose members have no cache, so that each use of a value reads it.
 fn ring(nodes: usize, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {

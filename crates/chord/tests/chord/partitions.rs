@@ -5,7 +5,7 @@ use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
 use crate::chord::bench::{Bench, NIL, REPLICA, binary, id, list};
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 fn consistency() -> ChordConfig {
     ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() }

@@ -10,7 +10,7 @@ use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
 use rs2p_wire::Value;
 
 use crate::chord::bench::{Bench, Kind, NIL, encoded, id, list, write};
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 const TTL: Duration = Duration::from_secs(10);
 

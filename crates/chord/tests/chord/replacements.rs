@@ -11,7 +11,7 @@ use rs2p_wire::Value;
 
 use crate::chord::disks;
 use crate::chord::majorities::start_with;
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// A ring, and what it has acknowledged.
 struct Ring {

@@ -9,7 +9,7 @@ use rs2p_chord::{
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
 
-use crate::chord::network::{Net, SECOND};
+use crate::chord::network::{ChordNet as _, Net, SECOND};
 
 fn consistency() -> ChordConfig {
     ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() }

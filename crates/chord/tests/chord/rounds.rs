@@ -8,7 +8,7 @@ use rs2p_simnet::Crash;
 use rs2p_wire::Value;
 
 use crate::chord::bench::{Bench, REPLICA, agreement, list};
-use crate::chord::network::{Net, SECOND};
+use crate::chord::network::{ChordNet as _, Net, SECOND};
 
 /// The owner of almost the whole ring, and its replicas.
 fn owner(config: ChordConfig) -> (Bench, [LinkId; 2]) {

@@ -6,7 +6,7 @@ use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rs2p_chord::{Chord, ChordConfig};
 use rs2p_simnet::{Crash, NodeIndex, stream};
 
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 const KEYS: u64 = 30;
 /// The seed of all nodes. It never stops.

@@ -9,7 +9,7 @@ use rs2p_wire::SubFlag;
 
 use crate::chord::bench::{Bench, REPLICA, RING, binary, id, list};
 use crate::chord::disks::ring;
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 use crate::chord::outages::time_until;
 
 #[test]

@@ -3,7 +3,7 @@
 use rs2p_chord::ChordConfig;
 use rs2p_simnet::{Crash, NodeIndex};
 
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]

@@ -7,7 +7,7 @@ use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use rs2p_wire::Value;
 
 use crate::chord::majorities::{consistency, ring, start_with};
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 use crate::chord::outages::time_until;
 
 fn local() -> Network {

@@ -7,7 +7,7 @@ use rs2p_chord::{Chord, ChordConfig, ChordEvent, Partition, ReadError, WatchEven
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// The reader of a watch.
 struct Reader {

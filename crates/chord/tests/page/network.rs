@@ -14,7 +14,7 @@ pub(crate) fn messages() -> Vec<Message> {
     let sent = Sent::default();
     for (seed, story) in (1..).zip([join, operations, lost_range, late_requests, recovery]) {
         let sim = Sim::new(seed, Network::default());
-        story(&mut Net { sim, sent: sent.clone(), config: ChordConfig::default() });
+        story(&mut Net::of(sim, Story { sent: sent.clone(), config: ChordConfig::default() }));
     }
     let mut sent = sent.lock().unwrap().clone();
     sent.extend(legacy_peer());
@@ -132,19 +132,25 @@ fn recovery(net: &mut Net) {
     net.sim.run_for(5 * SECOND);
 }
 
-struct Net {
-    sim: Sim<Recorded>,
+type Net = rs2p_testkit::Net<Story>;
+
+struct Story {
     sent: Sent,
     config: ChordConfig,
 }
 
+impl rs2p_testkit::Fixture for Story {
+    type Node = Recorded;
+}
+
+#[rs2p_testkit::ext(StoryNet)]
 impl Net {
     fn add(&mut self, id: NodeId, joins: bool) -> NodeIndex {
         self.sim.add(|init| {
             let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
             mesh_init.id = id;
-            let chord = Chord::new(ChordConfig { joins, ..self.config.clone() });
-            Recorded { node: ChordNode::new(mesh_init, chord), sent: self.sent.clone() }
+            let chord = Chord::new(ChordConfig { joins, ..self.fixture.config.clone() });
+            Recorded { node: ChordNode::new(mesh_init, chord), sent: self.fixture.sent.clone() }
         })
     }
 
