@@ -213,6 +213,12 @@ impl<A: Clone + PartialEq, const N: usize> Bucket<A, N> {
         self.nodes.iter()
     }
 
+    /// Returns `true` if the bucket has a node with this id and address. Spare nodes do not count.
+    #[must_use]
+    pub fn contains(&self, node: &Node<A, N>) -> bool {
+        self.nodes().any(|it| it.id == node.id && it.address == node.address)
+    }
+
     /// Returns the spare nodes, least recently seen first.
     pub fn spares(&self) -> impl ExactSizeIterator<Item = &Node<A, N>> {
         self.spares.iter()

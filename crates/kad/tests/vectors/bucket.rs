@@ -195,3 +195,16 @@ fn an_outcome_that_nobody_asked_for_changes_nothing() {
         assert_eq!(Json::Bool(changed), step["last_update_changed"]);
     }
 }
+
+#[test]
+fn a_bucket_contains_its_nodes_but_not_its_spares() {
+    let node = |id: u8, port: u16| rs2p_kad::Node::new(rs2p_kad::Key::new([id; 20]), port);
+    let mut bucket = Bucket::new();
+    for id in [1, 2] {
+        let _ = bucket.update(Duration::ZERO, node(id, 7), 1);
+    }
+    assert_eq!(
+        [node(1, 7), node(1, 8), node(2, 7)].map(|it| bucket.contains(&it)),
+        [true, false, false]
+    );
+}
