@@ -27,6 +27,7 @@ use crate::event::FilesEvent;
 use crate::layout::Area;
 use crate::link::{Secret, Topic};
 use crate::message::{Access, Message, Offer, Refusal, Want};
+use crate::rate::Allowance;
 use crate::storage::{Destination, Progress};
 
 #[derive(Default)]
@@ -75,6 +76,12 @@ impl Fetches {
             cx.emit(FilesEvent::Fetched { request, result: Err(error) });
         }
         was_running
+    }
+
+    pub(crate) fn limit(&mut self, request: RequestId, rate: u64) {
+        if let Some(download) = self.downloads.get_mut(&request) {
+            download.allowance = Some(Allowance::new(rate));
+        }
     }
 
     pub(crate) fn progress(&self, request: RequestId) -> Option<Progress> {

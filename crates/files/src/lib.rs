@@ -72,6 +72,8 @@ mod net;
 #[cfg(feature = "protocol")]
 mod paths;
 #[cfg(feature = "protocol")]
+mod rate;
+#[cfg(feature = "protocol")]
 mod serve;
 #[cfg(feature = "protocol")]
 mod storage;

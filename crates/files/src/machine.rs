@@ -120,6 +120,16 @@ impl Files {
         Ok(request)
     }
 
+    /// Limits what this node sends of a link, to all receivers together. Less than 32 KiB counts as that.
+    pub fn limit_share(&mut self, link: &Link, bytes_per_second: u64) {
+        self.shelf.limit(&link.secret().topic(), bytes_per_second);
+    }
+
+    /// Limits what a running fetch requests, from all holders together. Less than 32 KiB counts as that.
+    pub fn limit_fetch(&mut self, request: RequestId, bytes_per_second: u64) {
+        self.fetches.limit(request, bytes_per_second);
+    }
+
     /// How far a running fetch has come. The total is 0 until the manifest has arrived.
     #[must_use]
     pub fn progress(&self, request: RequestId) -> Option<Progress> {

@@ -32,6 +32,7 @@ pub use direct::{TemporaryBuilder, TemporaryNode};
 #[derive(Clone, Debug)]
 pub struct FilesSocket {
     handle: Handle<Files>,
+    rate: Option<u64>,
 }
 
 /// The result of [`FilesSocket::share`].
@@ -74,7 +75,14 @@ impl FilesSocket {
         };
         // A node that has stopped has no jobs.
         let _ = handle.with(|files, _| files.run_jobs_with(run));
-        Self { handle }
+        Self { handle, rate: None }
+    }
+
+    /// Returns a handle that limits each share and each fetch that it begins to so many bytes per second, or to none.
+    /// Less than 32 KiB counts as that.
+    #[must_use]
+    pub fn with_rate(&self, bytes_per_second: Option<u64>) -> Self {
+        Self { handle: self.handle.clone(), rate: bytes_per_second }
     }
 
     /// The mesh that the protocol runs on.
@@ -141,7 +149,8 @@ impl FilesSocket {
             (item.others, item.is_once) = (others, selection.is_once);
             Ok::<_, ShareError>((item, skipped, warnings))
         };
-        let (item, skipped, warnings) = self.blocking(scan).await??;
+        let (mut item, skipped, warnings) = self.blocking(scan).await??;
+        item.rate = self.rate;
         let (path, size, files) = (item.path.clone(), item.manifest.size(), item.manifest.files());
         let link = self.handle.with(|it, _| it.share_item(item, Some(sharer)))??;
         Ok(Shared { link, path, size, files, skipped, warnings })
@@ -216,7 +225,9 @@ impl FilesSocket {
     ) -> Result<Fetched, FetchError> {
         let fetch = async {
             match link.invitation() {
-                Some(_) => TemporaryNode::builder().fetch_into(link, to, progress).await,
+                Some(_) => {
+                    TemporaryNode::builder().rate(self.rate).fetch_into(link, to, progress).await
+                }
                 None => self.fetch_in_network(link, to, progress).await,
             }
         };
@@ -241,7 +252,11 @@ impl FilesSocket {
             }
         });
         let fetch = self.handle.request(|files, cx| {
-            files.fetch(cx, link, destination).map(|id| *request.get_or_init(|| id))
+            let id = files.fetch(cx, link, destination)?;
+            if let Some(rate) = self.rate {
+                files.limit_fetch(id, rate);
+            }
+            Ok::<_, FetchError>(*request.get_or_init(|| id))
         });
         tokio::pin!(fetch);
         let mut ticks = interval(Duration::from_millis(100));

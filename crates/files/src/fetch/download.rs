@@ -20,6 +20,7 @@ use crate::manifest::{EntryKind, FileHashes, Manifest};
 use crate::memory::Memory;
 use crate::message::{Access, Offer, Want};
 use crate::paths::Paths;
+use crate::rate::Allowance;
 use crate::storage::{Destination, Progress, Sink, State, Stored};
 
 pub(super) struct Download {
@@ -53,6 +54,7 @@ pub(super) struct Download {
     outdated: Paths,
     /// The files of the manifest that the copy lacks.
     left_out: Paths,
+    pub(super) allowance: Option<Allowance>,
 }
 
 /// A copy that waits for its review.
@@ -97,6 +99,7 @@ impl Download {
             skipped: Paths::default(),
             outdated: Paths::default(),
             left_out: Paths::default(),
+            allowance: None,
         }
     }
 
@@ -168,7 +171,10 @@ impl Download {
     pub(super) fn request(&mut self, holder: NodeId, number: u64, room: usize) -> Option<Want> {
         let is_sharer = self.sharer == Some(holder);
         let needs_sharer = self.ending.is_some() || self.paused.is_some();
-        if !self.search.has(holder) || needs_sharer && !is_sharer {
+        if !self.search.has(holder)
+            || needs_sharer && !is_sharer
+            || self.allowance.as_ref().is_some_and(Allowance::is_spent)
+        {
             return None;
         }
         let (area, (offset, length), done) = if let Some((_, review, _)) = &mut self.ending {
@@ -182,6 +188,7 @@ impl Download {
             let done = if area == Area::Stream { transfer.stored() } else { self.progress.done };
             (area, transfer.request(holder, number, room)?, done)
         };
+        self.allowance.iter_mut().for_each(|it| it.spend(length));
         Some(Want { access: self.access, number, area, offset, length, done })
     }
 
@@ -227,6 +234,7 @@ impl Download {
 
     /// Fails if the holders have been silent for too long. The time of steps does not count.
     pub(super) fn on_tick(&mut self, config: &FilesConfig) -> Result<(), FetchError> {
+        self.allowance.iter_mut().for_each(Allowance::on_tick);
         let awaits_holders =
             self.transfer.as_ref().map_or(self.head.is_none(), Transfer::awaits_holders);
         if awaits_holders || self.ending.is_some() { self.search.wait(config) } else { Ok(()) }

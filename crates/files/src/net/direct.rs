@@ -55,6 +55,7 @@ pub struct TemporaryBuilder {
     has_transport: bool,
     relay: Option<String>,
     updates: bool,
+    rate: Option<u64>,
 }
 
 impl TemporaryNode {
@@ -151,6 +152,13 @@ impl TemporaryBuilder {
         self
     }
 
+    /// Limits each share or the fetch, as [`FilesSocket::with_rate`] does. Default: no limit.
+    #[must_use]
+    pub const fn rate(mut self, bytes_per_second: Option<u64>) -> Self {
+        self.rate = bytes_per_second;
+        self
+    }
+
     /// Starts a node that shares, on the current tokio runtime.
     ///
     /// # Errors
@@ -163,7 +171,7 @@ impl TemporaryBuilder {
         let invitation = Invitation::new(key, self.advertised).with_relay(self.relay);
         let text = "the URL of a relay has up to 1,024 visible ASCII characters";
         let invitation = invitation.ok_or_else(|| StartError::Transport(io::Error::other(text)))?;
-        let files = join(self.mesh.listen(listen), &invitation).await?;
+        let files = join(self.mesh.listen(listen), &invitation).await?.with_rate(self.rate);
         if System::current().is_simulated() {
             return Ok(TemporaryNode { files, invitation, interfaces: Vec::new() });
         }
@@ -215,7 +223,7 @@ impl TemporaryBuilder {
             });
         }
         let files = join(self.mesh.listen(None), invitation).await;
-        let files = files.map_err(|error| FetchError::Start(error.into()))?;
+        let files = files.map_err(|error| FetchError::Start(error.into()))?.with_rate(self.rate);
         let mesh = files.mesh();
         let reached = dial(mesh, addresses, &mut |_| {}).await?;
         let fetched = tokio::select! {

@@ -30,6 +30,8 @@ pub(crate) struct Item {
     pub(crate) hashes: Option<(Head, FileHashes)>,
     /// Whether the share ends with its first copy.
     pub(crate) is_once: bool,
+    /// The limit in bytes per second, for all receivers together.
+    pub(crate) rate: Option<u64>,
     /// Whether it is a second link to another item.
     is_alias: bool,
     /// The entries whose files have failed since the scan.
@@ -50,6 +52,7 @@ impl Item {
             others: Vec::new(),
             hashes: None,
             is_once: false,
+            rate: None,
             is_alias: false,
             failed: BTreeSet::new(),
             head,
@@ -166,6 +169,13 @@ impl Shelf {
         self.items.retain(|_, item| item.path != path && item.others.iter().all(|it| it != path));
         self.fetched.retain(|topic| self.items.contains_key(topic));
         self.items.len() < before
+    }
+
+    /// Limits an item under both of its links.
+    pub(crate) fn limit(&mut self, topic: &Topic, rate: u64) {
+        let Some(source) = self.get(topic).map(|it| it.source.clone()) else { return };
+        let same = self.items.values_mut().filter(|it| Arc::ptr_eq(&it.source, &source));
+        same.for_each(|item| item.rate = Some(rate));
     }
 
     /// Returns whether that is news.

@@ -17,6 +17,7 @@ use crate::layout::Area;
 use crate::link::Topic;
 use crate::message::{Access, MAX_PIECE, MAX_REQUESTS, Message, Refusal, Want};
 use crate::paths::Paths;
+use crate::rate::Allowance;
 use crate::storage::Progress;
 
 #[derive(Default)]
@@ -26,6 +27,8 @@ pub(crate) struct Uploads {
     reading: BTreeMap<NodeId, usize>,
     /// The peer whose read began last.
     last: Option<NodeId>,
+    /// For the limited shares that peers are fetching, each with its rate.
+    allowances: BTreeMap<Topic, (u64, Allowance)>,
 }
 
 #[derive(Default)]
@@ -79,6 +82,12 @@ impl Uploads {
             return cx.mesh().report_limit(now, &REQUESTS, Some(peer));
         }
         if let Some(item) = item {
+            let topic = want.access.topic;
+            match item.rate {
+                Some(rate) if self.allowances.get(&topic).is_some_and(|it| it.0 == rate) => {}
+                Some(rate) => _ = self.allowances.insert(topic, (rate, Allowance::new(rate))),
+                None => _ = self.allowances.remove(&topic),
+            }
             queue
                 .progress
                 .insert(want.access.topic, (want.progress(item.manifest.stream_len()), 0));
@@ -148,6 +157,10 @@ impl Uploads {
             queue.idle += u64::from(!queue.answers.is_empty() || queue.wants.is_empty());
             queue.idle < Self::IDLE
         });
+        self.allowances.retain(|topic, (_, allowance)| {
+            allowance.on_tick();
+            self.peers.values().any(|queue| queue.progress.contains_key(topic))
+        });
         if !self.peers.is_empty() {
             keep_ticking(cx);
         }
@@ -183,7 +196,9 @@ impl Uploads {
         let ahead = (Self::MAX_BYTES / self.peers.len()).clamp(MAX_PIECE, Self::MAX_AHEAD);
         let later = self.peers.range((self.last.map_or(Unbounded, Excluded), Unbounded));
         let (&peer, _) = later.chain(&self.peers).find(|(peer, queue)| {
-            !queue.wants.is_empty() && queue.bytes <= ahead / 2 && !self.reading.contains_key(peer)
+            queue.wants.front().is_some_and(|want| is_allowed(&self.allowances, want))
+                && queue.bytes <= ahead / 2
+                && !self.reading.contains_key(peer)
         })?;
         let used = self.peers.values().map(|it| it.bytes).chain(self.reading.values().copied());
         if used.sum::<usize>() + ahead > Self::MAX_BYTES {
@@ -192,8 +207,11 @@ impl Uploads {
         let queue = self.peers.get_mut(&peer)?;
         let (mut pieces, mut bytes) = (Vec::new(), 0);
         while bytes < ahead / 2
-            && let Some(want) = queue.wants.pop_front()
+            && let Some(want) = queue.wants.pop_front_if(|want| is_allowed(&self.allowances, want))
         {
+            if let Some((_, allowance)) = self.allowances.get_mut(&want.access.topic) {
+                allowance.spend(want.length);
+            }
             bytes += want.length;
             pieces.push(Piece::new(want, shelf.open(peer, &want.access)));
         }
@@ -212,6 +230,10 @@ impl Uploads {
         };
         self.peers.iter().flat_map(of_peer).collect()
     }
+}
+
+fn is_allowed(allowances: &BTreeMap<Topic, (u64, Allowance)>, want: &Want) -> bool {
+    !allowances.get(&want.access.topic).is_some_and(|(_, it)| it.is_spent())
 }
 
 fn has_room(cx: &mut Context<'_, impl Host>, peer: NodeId) -> bool {

@@ -155,3 +155,23 @@ fn a_fetch_opens_its_destination_only_after_a_cancelled_one_has_released_it() {
     net.call(receiver, |files, cx| files.on_done(cx, write.run()));
     net.finish(receiver).unwrap();
 }
+
+#[test]
+fn a_limited_share_or_fetch_keeps_its_rate() {
+    for (limits_share, rate) in [(true, 40_000), (false, 40_000), (true, 400_000), (false, 400_000)]
+    {
+        let mut net = Net::new();
+        let [holder, receiver] = net.add();
+        let (bytes, copy) = (content(12 * rate as usize), Memory::default());
+        let (link, begun) = (net.share(holder, &bytes), net.sim.elapsed());
+        let request = net.begin(receiver, &link, &copy);
+        match limits_share {
+            true => net.call(holder, |files, _| files.limit_share(&link, rate)),
+            false => net.call(receiver, |files, _| files.limit_fetch(request, rate)),
+        }
+        net.finish(receiver).unwrap();
+        let took = net.sim.elapsed() - begun;
+        assert!((11 * SECOND..14 * SECOND).contains(&took), "{limits_share} {rate}: {took:?}");
+        assert!(copy.to_vec() == bytes);
+    }
+}
