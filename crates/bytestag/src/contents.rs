@@ -48,6 +48,23 @@ pub trait Contents: Send {
     fn is_behind(&self) -> bool {
         false
     }
+
+    /// Returns the entries that [`write_signed`](Self::write_signed) has stored. Default: none.
+    ///
+    /// # Errors
+    /// Fails if the entries cannot be read.
+    fn read_signed(&self) -> Result<Vec<Vec<u8>>, ContentsError> {
+        Ok(Vec::new())
+    }
+
+    /// Stores the entry of a [signed record](crate::SignedRecord) under a name, or removes it if
+    /// `entry` is `None`. By default, signed records are lost when the node stops.
+    ///
+    /// # Errors
+    /// Fails if the entry cannot be stored.
+    fn write_signed(&mut self, _name: &[u8], _entry: Option<&[u8]>) -> Result<(), ContentsError> {
+        Ok(())
+    }
 }
 
 /// The metadata of a stored value.

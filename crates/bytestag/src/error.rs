@@ -106,6 +106,61 @@ pub enum GetError {
     /// Too many operations are in progress. Retry after some have finished.
     #[error("{0} operations are under way, as many as are allowed: wait for some to end")]
     Busy(usize),
+    /// The value is part of a shared file that is missing or unreadable, and no other node has it.
+    #[error("it is unavailable, because the node that shares it cannot read the file")]
+    #[non_exhaustive]
+    Unreadable {
+        /// The id of the value.
+        id: ValueId,
+    },
+}
+
+/// An error setting or reading a signed record.
+///
+/// After `Alone`, `TooFewNodes` and `Refused`, the node keeps a record that was set, and retries in
+/// the background. After the others, nothing has changed.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum SignedError {
+    /// The value exceeds [`SignedRecord::MAX_VALUE`](crate::SignedRecord::MAX_VALUE).
+    #[error(
+        "a record of {0} bytes, where 1000 are the most: put the value, and store its key in the record"
+    )]
+    TooLong(usize),
+    /// The lifetime is shorter than a minute, or longer than a day.
+    #[error(
+        "the lifetime of a record must be between a minute and a day; its node renews it while it runs"
+    )]
+    Lifetime,
+    /// The state machine has no [identity](crate::Dht::set_identity).
+    #[error("this node has no identity to sign with: call `Dht::set_identity` first")]
+    NoIdentity,
+    /// The storage backend failed.
+    #[error("the record cannot be kept here: {0}")]
+    Contents(String),
+    /// No other node responds.
+    #[error("no other node answers: join a network first")]
+    Alone,
+    /// Too few of the closest nodes store records. A record that was not found may still exist.
+    #[error(
+        "only {capable} of the {closest} nodes closest to the key answer for signed records: add or upgrade rs2p nodes"
+    )]
+    #[non_exhaustive]
+    TooFewNodes {
+        /// The number of nodes that store records and have responded.
+        capable: usize,
+        /// The number of nodes that the lookup has found.
+        closest: usize,
+    },
+    /// No node has accepted the record.
+    #[error("no node took the record: {0}")]
+    Refused(Unpublished),
+    /// A concurrent write of the same author has replaced the record.
+    #[error("a newer record of the same author has replaced this one")]
+    Superseded,
+    /// Too many operations are in progress. Retry after some have finished.
+    #[error("{0} operations are under way, as many as are allowed: wait for some to end")]
+    Busy(usize),
 }
 
 /// An error publishing a value.

@@ -7,10 +7,12 @@ use std::net::{IpAddr, SocketAddr};
 use bytes::Bytes;
 use rs2p_base::{Endpoint, RequestId};
 
-pub use self::results::{Holder, Located, Placement, Response, StoreOutcome};
+pub use self::results::{
+    FoundRecords, Holder, Located, Placement, RecordCopies, Response, StoreOutcome,
+};
 use crate::codec::packet::{Contact, Entry};
 use crate::codec::value::ValueId;
-use crate::error::{AskError, GetError, PutError, ReachError};
+use crate::error::{AskError, GetError, PutError, ReachError, SignedError};
 
 /// An event that a node emits.
 #[derive(Clone, Debug)]
@@ -166,6 +168,23 @@ pub enum DhtEvent {
         node: Contact,
         /// The outcome.
         outcome: StoreOutcome,
+    },
+    /// A call of [`Dht::set_record`](crate::Dht::set_record) or
+    /// [`Dht::remove_record`](crate::Dht::remove_record) has finished.
+    #[non_exhaustive]
+    RecordSet {
+        /// The id of the request.
+        request: RequestId,
+        /// The confirmed copies, or the error.
+        result: Result<RecordCopies, SignedError>,
+    },
+    /// A call of [`Dht::records`](crate::Dht::records) has finished.
+    #[non_exhaustive]
+    RecordsFound {
+        /// The id of the request.
+        request: RequestId,
+        /// The records, or the error.
+        result: Result<FoundRecords, SignedError>,
     },
 }
 

@@ -33,6 +33,7 @@
 //! | start a node, put and get values | `DhtNode`, `DhtNodeBuilder` (feature `net`, on by default) |
 //! | name a value | [`Key`], [`ValueId`] |
 //! | share and fetch files | [`Magnet`], `Shared`, `Fetched` |
+//! | publish under a name that stays, or list who offers something | [`SignedRecord`], `DhtNode::set_record` |
 //! | set limits and timeouts | [`DhtConfig`] |
 //! | monitor a node | [`DhtEvent`], [`DhtStatus`] |
 //! | run without I/O, as in the simulator | [`Dht`] |
@@ -54,8 +55,8 @@
 //! - **Legacy peers only receive what they can handle**, because some valid messages make them
 //!   hang. rs2p nodes recognise each other by a field that legacy peers ignore. Between them, short
 //!   values travel within requests, and long ones in a sliding window.
-//! - **Publishers are not authenticated, and nothing is encrypted.** A node sees which values its
-//!   peers request.
+//! - **Only signed records have an authenticated author, and nothing is encrypted.** A node sees
+//!   which values its peers request.
 //!
 //! # Limits
 //!
@@ -82,6 +83,7 @@ pub use codec::address::IpVersions;
 pub use codec::datagram::{DatagramError, MAX_INFLATED, MAX_RECEIVED, MAX_SENT};
 pub use codec::info::{CollectionInfo, FileInfo, InfoError, PartsIn};
 pub use codec::packet::{Contact, Entry, MAX_INLINE, NETWORK, NodeList};
+pub use codec::signed::SignedRecord;
 pub use codec::value::ValueId;
 pub use codec::version::PROTOCOL_VERSION;
 pub use config::{DhtConfig, MAX_VALUE};
@@ -89,8 +91,13 @@ pub use contents::{Contents, Library, MemoryContents, Record};
 pub use dht::machine::Dht;
 #[doc(hidden)]
 pub use dht::machine::{Read, ReadDone};
-pub use error::{AskError, ContentsError, GetError, PutError, ReachError, Unpublished};
-pub use event::{Copies, DhtEvent, Found, Got, Holder, Located, Placement, Response, StoreOutcome};
+pub use error::{
+    AskError, ContentsError, GetError, PutError, ReachError, SignedError, Unpublished,
+};
+pub use event::{
+    Copies, DhtEvent, Found, FoundRecords, Got, Holder, Located, Placement, RecordCopies, Response,
+    StoreOutcome,
+};
 #[doc(hidden)]
 pub use files::{
     Bencode, BencodeError, Catalog, CatalogChanges, HashedFile, Known, Mark, Modified, PartHasher,
@@ -111,7 +118,7 @@ pub use net::node::{DhtError, DhtNode};
 #[cfg(feature = "plain")]
 pub use net::shares::ShareSummary;
 #[cfg(feature = "plain")]
-pub use net::sharing::{ShareError, SharePreview, Shared};
+pub use net::sharing::{ShareCopies, ShareError, SharePreview, Shared};
 #[cfg(feature = "sim")]
 pub use rs2p_base::net::sim;
 #[cfg(feature = "upnp")]
@@ -119,13 +126,14 @@ pub use rs2p_portmap::{
     MappedPort, PortMapping, PortMappingChanges, PortMappingConfig, PortMappingError,
     PortMappingState,
 };
-pub use status::{Counts, DhtStatus, Download};
+pub use status::{Availability, Counts, DhtStatus, Download};
 
 // Types that appear in this crate's signatures, so that users need no other dependency.
 #[cfg(feature = "plain")]
 pub use rs2p_base::net::{EventStream, RecvError, StopCause, Stopped, StreamConfig};
 pub use rs2p_base::{
-    Endpoint, EndpointError, IntoEndpoint, IntoEndpoints, RequestId, Retry, Retryable, Time,
+    Endpoint, EndpointError, Identity, IntoEndpoint, IntoEndpoints, NodeId, RequestId, Retry,
+    Retryable, Time,
 };
 pub use rs2p_kad::Key;
 #[cfg(feature = "net")]

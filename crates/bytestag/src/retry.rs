@@ -3,7 +3,7 @@
 
 use rs2p_base::{Retry, Retryable};
 
-use crate::error::{AskError, GetError, PutError, ReachError, Unpublished};
+use crate::error::{AskError, GetError, PutError, ReachError, SignedError, Unpublished};
 #[cfg(feature = "plain")]
 use crate::net::{fetch::FetchError, node::DhtError, sharing::ShareError};
 
@@ -28,6 +28,15 @@ impl Retryable for GetError {
     }
 }
 
+impl Retryable for SignedError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::Alone | Self::TooFewNodes { .. } | Self::Refused(_) => Retry::IfIdempotent,
+            other => safe_if(matches!(other, Self::Busy(_))),
+        }
+    }
+}
+
 impl Retryable for PutError {
     fn retry(&self) -> Retry {
         match self {
@@ -45,6 +54,7 @@ impl Retryable for DhtError {
             Self::Ask(error) => error.retry(),
             Self::Get(error) => error.retry(),
             Self::Put(error) => error.retry(),
+            Self::Signed(error) => error.retry(),
             #[cfg(feature = "net")]
             Self::Unsaved(error) | Self::Backup(error) => error.retry(),
             #[cfg(feature = "net")]

@@ -37,10 +37,25 @@ pub struct DhtStatus {
     pub operations: usize,
     /// The number of own values scheduled for publication.
     pub to_publish: usize,
-    /// The number of own values that no other node is known to have yet.
+    /// The number of own values that no other node is known to have.
     pub unpublished: usize,
+    /// The number of signed records stored here. One that is also listed here counts twice.
+    pub signed_records: usize,
     /// The datagram counters.
     pub counts: Counts,
+}
+
+/// The copies that other nodes have confirmed of some own values.
+///
+/// The node checks them every [hour](crate::DhtConfig::replicate). In between, it stops counting a
+/// holder that leaves or fails to respond.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Availability {
+    /// The copies of the value that has fewest; 0 if there are no values.
+    pub copies: usize,
+    /// When the first value expires if this node stops now; `None` if `copies` is 0.
+    pub until: Option<Time>,
 }
 
 /// A value that a node is receiving.

@@ -10,6 +10,7 @@
 //! | 3, 4 | receiver | the transfer (20) has ended: the value is right (3), or not wanted (4) |
 //! | 5, 6, 7 | sender | the value of the transfer (20) cannot be sent: it is not here (5), its file has changed (6), or too many are being sent (7) |
 //! | 8 | sender | the request for the transfer (20) has no valid token: repeat it with this one (8) |
+//! | 11 | sender | the shared file of the transfer (20) cannot be read. Kind 5 follows, for receivers that lack this kind |
 //!
 //! Sequence numbers count the pieces to one address, whatever transfer they belong to; a piece that
 //! is sent again gets a new one. So one acknowledgement covers all transfers between two nodes.
@@ -26,7 +27,7 @@ pub(crate) const PIECE: usize = 1_200;
 const MARK: u8 = 0x52;
 
 /// Bytes of a piece's header.
-const HEADER: usize = 32;
+pub(crate) const HEADER: usize = 32;
 
 /// A datagram of a windowed transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,6 +75,8 @@ pub(crate) enum Refusal {
     Absent,
     /// It was part of a file that is another one now.
     Changed,
+    /// It is part of a file that is missing or unreadable.
+    Unreadable,
     /// The node sends as many values as it is allowed to. The request may be repeated.
     Busy,
 }
@@ -106,6 +109,7 @@ impl Frame {
             5 => refused(Refusal::Absent),
             6 => refused(Refusal::Changed),
             7 => refused(Refusal::Busy),
+            11 => refused(Refusal::Unreadable),
             _ => return None,
         };
         rest.is_empty().then_some(frame)
@@ -126,6 +130,7 @@ impl Frame {
             Self::Refused { reason: Refusal::Changed, .. } => 6,
             Self::Refused { reason: Refusal::Busy, .. } => 7,
             Self::Challenge { .. } => 8,
+            Self::Refused { reason: Refusal::Unreadable, .. } => 11,
         });
         match self {
             Self::Piece(piece) => {
@@ -279,6 +284,7 @@ mod tests {
                 Frame::Refused { transfer, reason: Refusal::Absent },
                 Frame::Refused { transfer, reason: Refusal::Changed },
                 Frame::Refused { transfer, reason: Refusal::Busy },
+                Frame::Refused { transfer, reason: Refusal::Unreadable },
                 Frame::Challenge { transfer, token },
             ];
             for frame in frames {

@@ -165,6 +165,7 @@ const MEMBERS: &[&str] = &[
     "rs2p_refused",
     "rs2p_sharers",
     "rs2p_sharers6",
+    "rs2p_calls",
 ];
 
 /// The members of a node or a value in a list.

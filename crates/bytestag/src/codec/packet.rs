@@ -1,7 +1,6 @@
 //! Encodes and decodes requests, replies and transfer pieces: see `docs/protocol/bytestag.md`.
 
 mod answer;
-mod decline;
 mod models;
 mod nodes;
 
@@ -14,10 +13,11 @@ use rs2p_kad::{Key, Node};
 use serde_json::Value;
 
 pub(crate) use self::answer::Answer;
-pub(crate) use self::decline::Decline;
 pub use self::models::NodeList;
 use crate::codec::address::IpVersions;
+use crate::codec::compact::{Body, Compact, Query};
 use crate::codec::datagram::{self, Object};
+pub(crate) use crate::codec::decline::Decline;
 use crate::codec::members::MAX_ITEMS;
 use crate::codec::tokens::Token;
 use crate::codec::value::ValueId;
@@ -157,6 +157,8 @@ pub(crate) enum Ask {
     Announce {
         key: Key,
     },
+    /// A request in binary form, for nodes that have shown that they know it.
+    Compact(Query),
     /// The sender stops: no answer is wanted.
     Leave,
     /// A call of which nothing is known or that lacks something: its sender is noted, no more.
@@ -257,7 +259,7 @@ impl Ask {
     fn write(&self, object: &mut Object) {
         let mut put = |member: &str, value: Value| object.insert(member.into(), value);
         match self {
-            Self::Ping | Self::Unknown => {
+            Self::Ping | Self::Unknown | Self::Compact(_) => {
                 put("rpc", "ping".into());
             }
             Self::Leave => {
@@ -329,6 +331,11 @@ pub(crate) fn request(
     request_id: Option<&Key>,
     extended: Option<Extensions>,
 ) -> Bytes {
+    if let (Ask::Compact(query), Some(&request_id), Some(extended)) = (ask, request_id, extended) {
+        let Extensions { is_client, token, time, .. } = extended;
+        let body = Body::Query { is_client, time: time.unwrap_or(0), query: query.clone() };
+        return Compact { request_id, token: token.unwrap_or(0), sender: *own, body }.write();
+    }
     let mut object = common(own);
     ask.write(&mut object);
     if let Some(request_id) = request_id {

@@ -16,6 +16,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::codec::compact::Compact;
+use crate::codec::tokens::Token;
+
 use bytes::Bytes;
 use rs2p_base::{Deadlines, RequestId, Time};
 use rs2p_kad::Key;
@@ -44,6 +47,8 @@ pub(crate) struct Call {
     /// How long answers count after the question was sent.
     lasts: Duration,
     stage: Stage,
+    /// Whether the request was repeated with another token.
+    has_new_token: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +70,36 @@ impl Call {
         longest: [Duration; 2],
     ) -> Self {
         let lasts = longest[0] + longest[1];
-        Self { to, node, purpose, sent: now, datagram, timeouts, lasts, stage: Stage::Sent }
+        Self {
+            to,
+            node,
+            purpose,
+            sent: now,
+            datagram,
+            timeouts,
+            lasts,
+            stage: Stage::Sent,
+            has_new_token: false,
+        }
+    }
+
+    /// The same compact call with another token, and its datagram. That is tried once.
+    pub(crate) fn with_token(
+        &self,
+        now: Time,
+        request_id: Key,
+        token: Token,
+    ) -> Option<(Self, Bytes)> {
+        let request = Compact::read(&self.datagram).filter(|_| !self.has_new_token)?;
+        let datagram = Compact { request_id, token, ..request }.write();
+        let call = Self {
+            sent: now,
+            datagram: datagram.clone(),
+            stage: Stage::Sent,
+            has_new_token: true,
+            ..*self
+        };
+        Some((call, datagram))
     }
 }
 
@@ -94,6 +128,12 @@ pub(crate) enum Purpose {
     Store(RequestId),
     /// A node that was sent a value was asked whether it has it.
     Verify(RequestId),
+    /// A sweep compares what a node holds.
+    Compare(RequestId),
+    /// A node was sent announcements.
+    Announce(RequestId),
+    /// A node was sent a signed record, or asked for some.
+    Record(RequestId),
 }
 
 /// The part that a lookup belongs to.
@@ -105,6 +145,8 @@ pub(crate) enum Searcher {
     Get,
     Put,
     Announcement,
+    Sweep,
+    Record,
 }
 
 /// What a deadline means.
@@ -134,7 +176,7 @@ impl Purpose {
 
     /// Whether a node answers at once, whatever else it does.
     pub(crate) const fn is_quick(self) -> bool {
-        !matches!(self, Self::Store(_) | Self::Verify(_))
+        !matches!(self, Self::Store(_) | Self::Verify(_) | Self::Compare(_) | Self::Announce(_))
     }
 }
 

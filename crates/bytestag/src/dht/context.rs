@@ -9,6 +9,7 @@ use rand::rngs::StdRng;
 use rs2p_base::{RequestId, Time};
 use rs2p_kad::{Key, RoutingTable};
 
+use crate::codec::compact::Query;
 use crate::codec::frame::Frame;
 use crate::codec::packet::{self, Ask, Contact, Extensions, TransferId};
 use crate::codec::value::ValueId;
@@ -40,6 +41,8 @@ pub(crate) struct Context {
     pub(crate) transfers: Transfers,
     pub(crate) load: Load,
     pub(crate) overlap: Overlap,
+    /// When a lookup last asked all of this node's neighbours.
+    pub(crate) explored: Option<Time>,
     last_request: u64,
 }
 
@@ -54,10 +57,11 @@ impl Context {
             calls: Calls::default(),
             peers: Peers::default(),
             rates: Rates::new(config.rate),
-            store: Store::new(&config),
+            store: Store::new(&config, &id),
             transfers: Transfers::new(&config),
             load: Load::default(),
             overlap: Overlap::default(),
+            explored: None,
             last_request: 0,
             config,
         }
@@ -98,7 +102,23 @@ impl Context {
     /// Checks whether a contact still responds. The request is not a ping, because an rs2p node
     /// adds to other responses the address at which it sees this node.
     pub(crate) fn check_contact(&mut self, node: &Contact) {
-        self.ask(node, &Ask::FindNode { key: self.id }, Purpose::KeepAlive);
+        let ask = if self.knows_compact(node) {
+            Ask::Compact(Query::Hello)
+        } else {
+            Ask::FindNode { key: self.id }
+        };
+        self.ask(node, &ask, Purpose::KeepAlive);
+    }
+
+    /// Whether this node and a peer both know the compact calls.
+    pub(crate) fn knows_compact(&self, node: &Contact) -> bool {
+        self.config.extended && self.peers.knows_compact(&node.address)
+    }
+
+    /// The leading bits that this node shares with all its `k` neighbours, if it has so many.
+    pub(crate) fn depth(&self) -> Option<u32> {
+        let farthest = self.table.closest(&self.id).nth(self.config.lookup.k.get() - 1)?;
+        Some(self.id.common_prefix(&farthest.id))
     }
 
     /// Sends a request, and waits for its response: no longer than `longest`, and shorter where
@@ -115,7 +135,11 @@ impl Context {
         if let Ask::Store { stamp, .. } = &mut ask {
             *stamp = stamp.saturating_sub(self.store.stamps().lead());
         }
-        let datagram = packet::request(&self.id, &ask, Some(&request_id), self.extensions(&to.0));
+        let mut extensions = self.extensions(&to.0);
+        if let (Ask::Compact(_), Some(extensions)) = (&ask, &mut extensions) {
+            extensions.time = Some(self.store.stamps().to_wire(self.now));
+        }
+        let datagram = packet::request(&self.id, &ask, Some(&request_id), extensions);
         let timeouts =
             if purpose.is_quick() { self.peers.timeouts(&to.0, longest) } else { longest };
         let call = Call::new(self.now, to, (purpose, datagram.clone()), timeouts, longest);
@@ -162,7 +186,9 @@ impl Context {
 
     /// Reads the values that transfers wait for, and sends the datagrams that they have queued.
     pub(crate) fn flush_transfers(&mut self) {
-        while let Some(unread) = self.transfers.poll_unread() {
+        loop {
+            self.transfers.pace(self.now);
+            let Some(unread) = self.transfers.poll_unread() else { break };
             let waiter = Waiter::Transfer(unread);
             if let Some(value) = self.store.read(self.now, unread.id(), waiter, &mut self.out) {
                 self.transfers.provide(self.now, &mut self.rng, &self.config, unread, value);

@@ -86,6 +86,8 @@ struct Get {
     wrong: usize,
     /// Nodes whose file with the value has changed.
     changed: usize,
+    /// Whether a node cannot read its file with the value.
+    is_unreadable: bool,
     /// This node had a copy at the start, which it could not read.
     was_here: bool,
     /// The link whose sharers are still to be asked.
@@ -175,6 +177,7 @@ impl Gets {
             contributors: BTreeSet::new(),
             wrong: 0,
             changed: 0,
+            is_unreadable: false,
             link: link.filter(|link| *link != key),
             was_here: cx.store.values().ids_of(&key).any(|id| wanted.is_none_or(|it| it == id)),
             failure: None,
@@ -415,6 +418,7 @@ impl Get {
     fn error(&self) -> GetError {
         match self.wanted.or_else(|| self.given_up.first().copied()) {
             Some(id) if self.changed > 0 => GetError::Changed { id },
+            Some(id) if self.is_unreadable => GetError::Unreadable { id },
             Some(id) if !self.known.is_empty() => {
                 GetError::Unavailable { id, sources: self.known.len(), wrong: self.wrong }
             }
@@ -455,6 +459,7 @@ impl Get {
     fn settle(&mut self, id: ValueId, fetching: &mut Fetching, ended: &mut Ended) -> Settled {
         if let Some(reason) = ended.refusal {
             self.changed += usize::from(reason == Refusal::Changed);
+            self.is_unreadable |= reason == Refusal::Unreadable;
             return Settled::Leave;
         }
         let node = fetching.holder.node.id;

@@ -56,3 +56,9 @@ pub(crate) const VALUES: PeerLimit = PeerLimit::new(
     "refused a value, because this node stores too many",
     "add nodes to the network (in Rust: `DhtConfig::max_values`)",
 );
+
+pub(crate) const RECORDS: PeerLimit = PeerLimit::new(
+    "signed_records",
+    "refused a signed record, because its key, its author, its network or this node has too many",
+    "block the address if it floods this node, or add nodes to the network",
+);

@@ -4,6 +4,7 @@ mod driver;
 mod nodes;
 mod operations;
 mod replies;
+mod signed;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,9 +15,11 @@ use rs2p_kad::Key;
 use tracing::debug;
 
 use crate::codec::address;
+use crate::codec::compact::{Body, Compact};
 use crate::codec::datagram;
 use crate::codec::frame::Frame;
 use crate::codec::packet::{Ask, Contact, Packet, Request};
+use crate::codec::version::PROTOCOL_VERSION;
 use crate::config::DhtConfig;
 use crate::contents::Contents;
 use crate::dht::announcements::Announcements;
@@ -31,10 +34,12 @@ use crate::dht::lookups::Lookups;
 use crate::dht::own_address::OwnAddress;
 use crate::dht::pings::Pings;
 use crate::dht::puts::Puts;
+use crate::dht::records::Records;
 use crate::dht::refresh::Refresh;
 use crate::dht::same_id::SameId;
 use crate::dht::server::{self, Server};
 pub use crate::dht::store::{Read, ReadDone};
+use crate::dht::upkeep::Upkeep;
 use crate::error::ContentsError;
 use crate::event::DhtEvent;
 use crate::transfer::TransferEvent;
@@ -61,6 +66,8 @@ pub struct Dht {
     lookups: Lookups,
     gets: Gets,
     puts: Puts,
+    records: Records,
+    upkeep: Upkeep,
     announcements: Announcements,
     server: Server,
     has_left: bool,
@@ -85,6 +92,8 @@ impl Dht {
             lookups: Lookups::default(),
             gets: Gets::default(),
             puts: Puts::default(),
+            records: Records::default(),
+            upkeep: Upkeep::new(seed),
             announcements: Announcements::default(),
             server: Server::new(seed),
             has_left: false,
@@ -103,7 +112,9 @@ impl Dht {
         now: Time,
         contents: Box<dyn Contents>,
     ) -> Result<Self, ContentsError> {
-        self.cx.store.restore(now, contents, &mut self.cx.rng)?;
+        self.cx.store.restore(now, contents)?;
+        self.upkeep.schedule(self.cx.at(now));
+        self.records.resume(&self.cx);
         Ok(self)
     }
 
@@ -134,6 +145,7 @@ impl Dht {
             cx.store.wait_again(now);
         }
         if paused >= GIVEN_UP {
+            self.refresh.postpone(now);
             self.network_changed(now);
         }
     }
@@ -143,7 +155,8 @@ impl Dht {
         cx.peers.on_datagram(cx.now, from);
         self.keep_alive.on_heard(cx.now);
         // What belongs to no transfer is dropped at once, and costs less than to keep count of it.
-        if Frame::is_one(data) {
+        let is_compact = cx.config.extended && Compact::is_one(data);
+        if Frame::is_one(data) && !is_compact {
             cx.out.counts.received += 1;
             return self.on_frame(from, data);
         }
@@ -152,6 +165,9 @@ impl Dht {
             return cx.out.report_limit(cx.now, &limits::RATE, from);
         }
         cx.out.counts.received += 1;
+        if is_compact {
+            return self.on_compact(from, data);
+        }
         let mut inflated = 0;
         let object = datagram::decode_counting(data, &mut inflated);
         cx.rates.charge(cx.now, from, inflated);
@@ -162,6 +178,31 @@ impl Dht {
             }
             Some(Packet::Request(request)) => self.on_request(from, request, data.len()),
             None => cx.out.counts.unreadable += 1,
+        }
+    }
+
+    fn on_compact(&mut self, from: SocketAddr, data: &[u8]) {
+        let Some(Compact { request_id, token, sender, body }) = Compact::read(data) else {
+            self.cx.out.counts.unreadable += 1;
+            return;
+        };
+        match body {
+            Body::Query { is_client, time, query } => {
+                let request = Request {
+                    sender: Some(sender),
+                    request_id: request_id.to_base64().into(),
+                    version: Some(PROTOCOL_VERSION),
+                    is_client,
+                    both_ip_versions: false,
+                    token: Some(token),
+                    time: Some(time),
+                    ask: Ask::Compact(query),
+                };
+                self.on_request(from, request, data.len());
+            }
+            Body::Report(report) => {
+                self.on_report(Contact::new(sender, from), (request_id, token), report)
+            }
         }
     }
 
@@ -202,6 +243,7 @@ impl Dht {
                 }
             }
             Some(node) if request.ask == Ask::Leave => {
+                self.upkeep.on_gone(cx, &node);
                 // It is not tried again: where no other node is known, that would never end.
                 if self.contacts.on_leave(cx, &node) {
                     self.joiner.on_removed(cx);
@@ -226,13 +268,12 @@ impl Dht {
         if self.contacts.learn(cx, node) {
             self.joiner.on_first_contact(cx.now);
             self.keep_alive.check(cx);
-            self.puts.start_due(cx);
         }
     }
 
     /// Passes on the results of transfers, until nothing is left to do.
     fn pump(&mut self) {
-        let Self { cx, direct, gets, puts, announcements, .. } = self;
+        let Self { cx, direct, gets, puts, records, upkeep, announcements, .. } = self;
         cx.store.announcer.set_contacts(cx.table.len());
         loop {
             cx.flush_transfers();
@@ -263,12 +304,16 @@ impl Dht {
                     gets.advance(cx, request);
                     puts.advance(cx, request);
                 }
-            } else if Puts::next_due(cx).is_some_and(|due| due <= cx.now) {
-                puts.start_due(cx);
-            } else if Announcements::next_due(cx).is_some_and(|due| due <= cx.now) {
+            } else if let Some(request) = puts.poll_placed() {
+                upkeep.on_placed(cx, puts, request);
+            } else if upkeep.next_due(cx).is_some_and(|due| due <= cx.now) {
+                upkeep.start_due(cx, puts);
+            } else if records.next_due(cx).is_some_and(|due| due <= cx.now) {
+                records.start_due(cx);
+            } else if announcements.next_due(cx).is_some_and(|due| due <= cx.now) {
                 announcements.start_due(cx);
             } else {
-                return;
+                return upkeep.schedule(cx);
             }
         }
     }
@@ -304,10 +349,14 @@ impl Machine for Dht {
         cx.transfers.handle_timeout(now, &mut cx.rng, &cx.config);
         self.joiner.handle_timeout(cx, &mut self.refresh);
         self.keep_alive.handle_timeout(cx);
+        let had_twin = self.same_id.other().is_some();
         self.same_id.handle_timeout(cx);
+        if had_twin && self.same_id.other().is_none() {
+            // Neighbours may only know the other node under this id.
+            self.joiner.on_network_changed(cx, &mut self.refresh);
+        }
         self.refresh.handle_timeout(cx);
         cx.store.expire(now, &mut cx.out);
-        self.puts.start_due(cx);
         self.pump();
     }
 
@@ -324,8 +373,9 @@ impl Machine for Dht {
             self.same_id.poll_timeout(),
             self.refresh.poll_timeout(),
             self.cx.store.poll_timeout(),
-            Puts::next_due(&self.cx),
-            Announcements::next_due(&self.cx),
+            self.upkeep.next_due(&self.cx),
+            self.records.next_due(&self.cx),
+            self.announcements.next_due(&self.cx),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -345,6 +395,9 @@ impl Machine for Dht {
                 size_of_val(&*it.nodes) + values.sum::<usize>()
             }
             DhtEvent::Republished { result: Ok(it), .. } => size_of_val(&*it.stores),
+            DhtEvent::RecordsFound { result: Ok(it), .. } => {
+                it.records.iter().map(|it| size_of_val(it) + it.as_bytes().len()).sum()
+            }
             _ => 0,
         }
     }
@@ -358,6 +411,8 @@ impl Machine for Dht {
             | DhtEvent::Offered { request, .. }
             | DhtEvent::Located { request, .. }
             | DhtEvent::Republished { request, .. }
+            | DhtEvent::RecordSet { request, .. }
+            | DhtEvent::RecordsFound { request, .. }
             | DhtEvent::Got { request, .. } => Some(*request),
             DhtEvent::Joined { request, .. } | DhtEvent::Published { request, .. } => *request,
             _ => None,

@@ -8,7 +8,10 @@
 //! | `contacts` | decides which nodes enter and leave the routing table |
 //! | `join`, `refresh`, `keep_alive` | join and rejoin the network, refresh buckets, and detect outages |
 //! | `own_address`, `same_id` | detect a change of the node's address, and another node with its id |
-//! | `pings`, `lookups`, `gets`, `puts` | run operations; `puts` also republishes, replicates and caches values |
+//! | `pings`, `lookups`, `gets`, `puts` | run operations; `puts` also sends the values of sweeps, and caches values |
+//! | `records` | sets, renews and reads signed records |
+//! | `upkeep` | republishes and replicates, by comparing digests with the nodes of each region |
+//! | `survey` | finds the nodes of a region of keys |
 //! | `announcements` | announces the node as the sharer of its links |
 //! | `server` | answers the requests of peers, and accepts their values |
 //! | `search` | the lookup on which joins, refreshes, announcements and operations build |
@@ -84,8 +87,11 @@ mod peers;
 mod pings;
 mod puts;
 mod rates;
+mod records;
 mod refresh;
 mod same_id;
 mod search;
 mod server;
 mod store;
+mod survey;
+mod upkeep;

@@ -25,6 +25,8 @@ pub(crate) struct Peers {
     by_address: BTreeMap<SocketAddr, Peer>,
     heard: Heard,
     extended: ExtendedPeers,
+    /// The peers that know the compact calls.
+    compact: Recent<SocketAddr, (), MAX_PEERS>,
     versions: OtherVersions,
     /// Addresses that were sent a request, or sent one as rs2p nodes: they may have this node in
     /// their tables. Those that have responded as legacy peers are not among them.
@@ -140,6 +142,11 @@ impl Peers {
         if let Some(version) = version {
             self.versions.note(from, version);
         }
+        if answer.knows_compact {
+            self.compact.insert(from, ());
+        } else if !is_ping {
+            self.compact.remove(&from);
+        }
         if answer.extended {
             self.extended.note(now, from, answer.token);
         } else if !is_ping {
@@ -171,6 +178,15 @@ impl Peers {
     /// Whether a peer is known to support this version of the extension.
     pub(crate) fn is_extended(&self, peer: &SocketAddr) -> bool {
         self.extended.contains(peer)
+    }
+
+    pub(crate) fn knows_compact(&self, peer: &SocketAddr) -> bool {
+        self.compact.contains(peer)
+    }
+
+    /// A peer has not answered, or has stopped. An earlier release may run at its address next.
+    pub(crate) fn forget_compact(&mut self, peer: &SocketAddr) {
+        self.compact.remove(peer);
     }
 
     /// The version of a peer, if it is known to be another one.

@@ -63,11 +63,15 @@ impl Rates {
 
     /// So many bytes were decompressed for a datagram from there.
     pub(crate) fn charge(&mut self, now: Time, from: SocketAddr, inflated: usize) {
-        let datagrams = (inflated / CHARGED) as i64;
+        self.charge_datagrams(now, from, inflated / CHARGED);
+    }
+
+    /// A request from there has cost as much as so many further datagrams.
+    pub(crate) fn charge_datagrams(&mut self, now: Time, from: SocketAddr, datagrams: usize) {
         if datagrams > 0 {
             let from = address::sender(from);
             let mut allowance = self.allowance(now, from);
-            allowance.left -= 1_000 * datagrams;
+            allowance.left -= 1_000 * datagrams as i64;
             self.addresses.insert(from, allowance);
         }
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rs2p_base::{RequestId, Time};
+use rs2p_kad::Key;
 
 use crate::codec::packet::Contact;
 use crate::dht::calls::Searcher;
@@ -19,6 +20,8 @@ pub(crate) struct Refresh {
     next: Option<Time>,
     /// When the own neighbourhood is due.
     neighbours: Option<Time>,
+    /// The neighbours when they were last due.
+    known: Vec<Key>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -30,11 +33,21 @@ enum Place {
 impl Refresh {
     /// Refreshes all buckets up to that of the nearest known node.
     pub(crate) fn start(&mut self, cx: &mut Context) {
-        self.places = (0..cx.table.buckets().len() as u32).map(Place::Bucket).collect();
+        // Nodes that join at the same time need the first lookups to find each other.
+        let is_wanted = |bucket: &u32| self.next.is_none() || !is_explored(cx, *bucket);
+        self.places =
+            (0..cx.table.buckets().len() as u32).filter(is_wanted).map(Place::Bucket).collect();
         self.next = Some(cx.now + CHECK);
         let soon = SECOND_LOOK.mul_f64(cx.rng.random_range(0.3..1.0));
         self.neighbours = Some(cx.now + soon);
         self.start_next(cx);
+    }
+
+    /// The node rejoins, which refreshes the table anyway.
+    pub(crate) fn postpone(&mut self, now: Time) {
+        for due in [&mut self.next, &mut self.neighbours].into_iter().flatten() {
+            *due = (*due).max(now + SECOND_LOOK);
+        }
     }
 
     pub(crate) fn on_response(
@@ -53,12 +66,18 @@ impl Refresh {
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context) {
         if self.neighbours.is_some_and(|at| at <= cx.now) {
             self.neighbours = Some(cx.now + CHECK);
-            self.places.push_front(Place::Neighbours);
-            self.start_next(cx);
+            let neighbours = cx.table.closest(&cx.id).take(cx.config.lookup.k.get());
+            let before =
+                std::mem::replace(&mut self.known, neighbours.map(|node| node.id).collect());
+            if before != self.known || !is_explored(cx, <Key>::BITS) {
+                self.places.push_front(Place::Neighbours);
+                self.start_next(cx);
+            }
         }
         if self.next.is_some_and(|at| at <= cx.now) {
             let stale = cx.table.stale(cx.table_time(), cx.config.refresh);
-            self.places = stale.map(Place::Bucket).collect();
+            self.places =
+                stale.filter(|bucket| !is_explored(cx, *bucket)).map(Place::Bucket).collect();
             self.next = Some(cx.now + CHECK);
             self.start_next(cx);
         }
@@ -100,6 +119,12 @@ impl Refresh {
             self.start_next(cx);
         }
     }
+}
+
+/// Whether a recent lookup of the neighbours has found all nodes of a bucket.
+fn is_explored(cx: &Context, bucket: u32) -> bool {
+    cx.explored.is_some_and(|at| cx.now.since(at) < cx.config.refresh)
+        && cx.depth().is_none_or(|depth| bucket > depth)
 }
 
 /// The interval between checks for stale buckets.

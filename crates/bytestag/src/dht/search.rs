@@ -178,7 +178,8 @@ impl Search {
         let (key, index) = match self.wants {
             Wants::Values(index) => (self.key(), index),
             Wants::Linked(id) => (id.key, Some(id.index)),
-            Wants::Nodes | Wants::Placement(_) | Wants::FilePlacement(_) => return,
+            Wants::Nodes => return self.note_explored(cx),
+            Wants::Placement(_) | Wants::FilePlacement(_) => return,
         };
         while self.has_found_closest()
             && let Some(node) = self.sharers.pop()
@@ -189,6 +190,19 @@ impl Search {
                 self.asked += 1;
                 cx.ask(&node, &Ask::FindValue { key, index, wants_nodes: false }, self.purpose);
             }
+        }
+    }
+
+    /// In a small network, each lookup asks all neighbours. Legacy peers do not report their closest
+    /// contacts (D7 in `docs/protocol/bytestag.md`), so a lookup among them proves less.
+    fn note_explored(&self, cx: &mut Context) {
+        let is_near = self.key() == cx.id || cx.table.len() < cx.config.lookup.k.get();
+        if is_near
+            && self.answers > 0
+            && self.is_done()
+            && self.nearest().all(|node| cx.peers.is_extended(&node.address))
+        {
+            cx.explored = Some(cx.now);
         }
     }
 

@@ -1,5 +1,6 @@
 //! Answers the requests of other nodes.
 
+mod queries;
 mod sharers;
 mod storing;
 
@@ -15,6 +16,7 @@ use serde_json::Value;
 use self::sharers::Sharers;
 pub(crate) use self::storing::{on_fetched, on_received};
 use crate::codec::address::{IpVersions, is_for};
+use crate::codec::compact::{Query, Report};
 use crate::codec::datagram::MAX_SENT;
 use crate::codec::frame::{Frame, Refusal};
 use crate::codec::packet::{
@@ -175,7 +177,13 @@ impl Server {
         let asker = Asker { id: request.sender, address: from, ip_versions };
         let issued = Some(self.tokens.issue(cx.now, from)).filter(|issued| token != Some(*issued));
         let seen_from = Some(from.ip());
-        let plain = Answer { extended, seen_from, token: issued, ..Answer::default() };
+        let plain = Answer {
+            extended,
+            knows_compact: extended,
+            seen_from,
+            token: issued,
+            ..Answer::default()
+        };
         let answer = match request.ask {
             Ask::Ping => Answer { extended: false, ..plain },
             Ask::FindNode { key } => {
@@ -243,6 +251,18 @@ impl Server {
                     self.sharers.insert(cx.now, key, Contact::new(id, from));
                 }
                 return;
+            }
+            Ask::Compact(query) => {
+                let report = match request.sender {
+                    Some(id) if token.is_some() || query == Query::Hello => queries::answer(
+                        cx,
+                        &mut self.sharers,
+                        (Contact::new(id, from), request.time),
+                        query,
+                    ),
+                    _ => Report::WrongToken,
+                };
+                Answer { report: Some(report), token: issued.or(token), ..plain }
             }
             Ask::Leave | Ask::Unknown => return,
         };

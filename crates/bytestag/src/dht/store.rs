@@ -1,37 +1,44 @@
-//! The values of a node, and when each is republished or replicated.
+//! The values and signed records of a node, and the copies of its own values.
 
 mod announcer;
+mod confirmed;
 mod publishers;
 mod reads;
 mod schedule;
+mod signed;
 mod stamps;
 mod values;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rand::Rng;
 use rs2p_base::{RequestId, Time};
+use rs2p_kad::Key;
 use tracing::info;
 
 use self::announcer::Announcer;
+use self::confirmed::{Confirmation, Confirmed};
 pub(crate) use self::publishers::Publisher;
 use self::reads::{Outcome, Reads, Terms};
 pub use self::reads::{Read, ReadDone};
-use self::schedule::Schedule;
+use self::schedule::{Grid, Schedule};
+pub(crate) use self::signed::{Held, Signed};
 use self::stamps::Stamps;
 use self::values::Values;
 pub(crate) use self::values::{Verdict, lifetime};
+use crate::codec::compact::Keys;
 use crate::codec::frame::Refusal;
+use crate::codec::packet::Contact;
 use crate::codec::value::ValueId;
 use crate::config::DhtConfig;
 use crate::contents::{Contents, Library, MemoryContents, Record};
 use crate::dht::outbox::Outbox;
 use crate::error::{ContentsError, Unpublished};
 use crate::event::DhtEvent;
+use crate::status::Availability;
 use crate::transfer::Unread;
 
 /// Keeps the schedules in step with the values.
@@ -39,8 +46,12 @@ pub(crate) struct Store {
     values: Values,
     /// For this node's own values.
     publisher: Schedule,
-    /// For those of other nodes.
-    replicator: Schedule,
+    confirmed: Confirmed,
+    /// Shared values whose files have changed or gone. They are only renewed if they can be read.
+    doubtful: BTreeSet<ValueId>,
+    /// How long copies last.
+    expire: Duration,
+    signed: Signed,
     pub(crate) announcer: Announcer,
     /// The reads that the driver carries out, if it does.
     reads: Option<Reads<Waiter>>,
@@ -58,20 +69,22 @@ pub(crate) enum Waiter {
     Answer(u64, SocketAddr),
     Get(RequestId),
     Put(RequestId),
-    Republication,
-    Replication,
 }
 
 /// The bytes of a value, or the reason that a peer gets.
 pub(crate) type Loaded = Result<Bytes, Refusal>;
 
 impl Store {
-    pub(crate) fn new(config: &DhtConfig) -> Self {
+    pub(crate) fn new(config: &DhtConfig, id: &Key) -> Self {
+        let grid = Grid(id.as_bytes().last_chunk().map_or(0, |it| u32::from_be_bytes(*it)));
         Self {
             values: Values::new(Box::new(MemoryContents::default())),
-            publisher: Schedule::new(config.republish, PUBLISHED_AT_ONCE),
-            replicator: Schedule::new(config.replicate, PUBLISHED_AT_ONCE),
-            announcer: Announcer::default(),
+            publisher: Schedule::new(config.republish, grid),
+            confirmed: Confirmed::default(),
+            doubtful: BTreeSet::new(),
+            expire: config.expire,
+            signed: Signed::default(),
+            announcer: Announcer::new(grid),
             reads: None,
             reader: None,
             failing: None,
@@ -83,15 +96,12 @@ impl Store {
         &mut self,
         now: Time,
         contents: Box<dyn Contents>,
-        rng: &mut impl Rng,
     ) -> Result<(), ContentsError> {
         self.values = Values::new(contents);
         for id in self.values.restore()? {
             self.publisher.add(now, id);
         }
-        for (id, _) in self.values.foreign() {
-            self.replicator.done(now, *id, rng);
-        }
+        self.signed = Signed::restore(&*self.values.contents)?;
         Ok(())
     }
 
@@ -188,8 +198,11 @@ impl Store {
             self.failing = Some(reason.clone());
             out.emit(DhtEvent::Failing { id, reason });
         }
-        let is_shared = matches!(error, ContentsError::Library(_));
-        if is_shared { Refusal::Changed } else { Refusal::Absent }
+        match error {
+            ContentsError::Library(_) => Refusal::Changed,
+            _ if self.values.record(&id).is_none() => Refusal::Unreadable,
+            _ => Refusal::Absent,
+        }
     }
 
     // Own values.
@@ -204,6 +217,7 @@ impl Store {
         self.failing = None;
         let [added, removed] = self.values.share(library, values);
         for id in removed {
+            self.confirmed.remove(&id);
             self.publisher.remove(&id);
             self.announcer.remove_refused(&id);
         }
@@ -226,44 +240,122 @@ impl Store {
 
     /// Removes a value, and returns whether it was there.
     pub(crate) fn withdraw(&mut self, id: &ValueId) -> bool {
+        self.confirmed.remove(id);
         self.publisher.remove(id);
         self.announcer.remove_refused(id);
         self.values.remove(id).is_some()
     }
 
-    /// Returns the next own value that is due. It takes one of a few places until
-    /// [`end_republication`](Self::end_republication).
-    pub(crate) fn begin_republication(&mut self, now: Time) -> Option<ValueId> {
+    /// Makes an own value due. It counts as unpublished until nodes have confirmed it again.
+    pub(crate) fn renew(&mut self, now: Time, id: ValueId) {
+        if self.values.is_original(&id) {
+            self.publisher.add(now, id);
+        }
+    }
+
+    /// Returns the next own value that is to be published.
+    pub(crate) fn pop_due(&mut self, now: Time) -> Option<ValueId> {
         self.publisher.pop_due(now)
     }
 
-    pub(crate) fn end_republication(&mut self) {
-        self.publisher.release();
+    pub(crate) fn set_doubtful(&mut self, now: Time, ids: BTreeSet<ValueId>) {
+        if !self.doubtful.is_subset(&ids) {
+            self.failing = None;
+            self.publisher.retry_failed(now);
+        }
+        self.doubtful = ids;
+    }
+
+    pub(crate) fn is_doubtful(&self, id: &ValueId) -> bool {
+        self.doubtful.contains(id)
+    }
+
+    /// The timestamp with which other nodes should have a value. An own value without copies has none.
+    pub(crate) fn stamp_of(&self, id: &ValueId) -> Option<Time> {
+        if self.values.is_original(id) {
+            self.confirmation(id).map(|it| it.stamp)
+        } else {
+            self.values.record(id).map(|it| it.stamp)
+        }
+    }
+
+    /// A check has found these holders. That counts for an own value that was not renewed meanwhile.
+    pub(crate) fn on_checked(
+        &mut self,
+        now: Time,
+        id: ValueId,
+        stamp: Time,
+        holders: Vec<Contact>,
+    ) {
+        if self.confirmation(&id).is_some_and(|it| it.stamp == stamp) {
+            if holders.is_empty() {
+                self.publisher.add(now, id);
+            }
+            self.confirmed.set(id, stamp, holders);
+        }
+    }
+
+    /// A node has gone. Values without another holder are due at once. Returns the fewest copies
+    /// among its other values.
+    pub(crate) fn on_gone(&mut self, now: Time, node: &Contact) -> Option<usize> {
+        let (lost, others): (Vec<_>, Vec<_>) =
+            self.confirmed.lose(node).into_iter().partition(|(_, left)| *left == 0);
+        lost.into_iter().for_each(|(id, _)| self.publisher.add(now, id));
+        others.into_iter().map(|(_, left)| left).min()
+    }
+
+    /// The copies of these own values, or of all.
+    pub(crate) fn availability(&self, now: Time, ids: Option<&[ValueId]>) -> Availability {
+        let all: Option<Vec<_>> = match ids {
+            Some(ids) => ids.iter().map(|id| self.confirmation(id)).collect(),
+            None => (self.unpublished() == 0).then(|| self.confirmed.all().collect()),
+        };
+        let all = all.unwrap_or_default();
+        let until = all.iter().map(|it| it.stamp.whole_secs() + self.expire).min();
+        match (all.iter().map(|it| it.holders.len()).min(), until) {
+            (Some(copies), Some(until)) if now < until => {
+                Availability { copies, until: Some(self.clock(until)) }
+            }
+            _ => Availability::default(),
+        }
+    }
+
+    fn confirmation(&self, id: &ValueId) -> Option<&Confirmation> {
+        self.confirmed.get(id).filter(|_| !self.publisher.is_fresh(id))
     }
 
     /// Schedules the next publication of an own value, unless it was withdrawn. `attempt` has the
-    /// timestamp with which other nodes have the value.
+    /// timestamp with which other nodes have the value, and these nodes.
     pub(crate) fn reschedule(
         &mut self,
         now: Time,
         id: ValueId,
-        attempt: Result<Time, Unpublished>,
-        rng: &mut impl Rng,
+        attempt: Result<(Time, Vec<Contact>), Unpublished>,
     ) {
         if !self.values.is_original(&id) {
             return self.publisher.remove(&id);
         }
         match attempt {
-            Ok(stamp) => {
+            Ok((stamp, holders)) => {
+                self.confirmed.set(id, stamp, holders);
                 self.values.stamp(&id, stamp);
                 let was_waiting = self.unpublished() > 0;
-                self.publisher.done(now, id, rng);
+                self.publisher.done(now, id);
                 if was_waiting && self.unpublished() == 0 {
                     let values = self.values.own_count();
                     info!(values, "other nodes have all values that this node publishes");
                 }
             }
-            Err(reason) => self.publisher.failed(now, id, reason, rng),
+            Err(reason) => {
+                // The copies of an unreadable value last until they expire.
+                if reason != Unpublished::Unreadable
+                    || self.availability(now, Some(&[id])).copies == 0
+                {
+                    self.confirmed.remove(&id);
+                    self.publisher.unconfirm(id);
+                }
+                self.publisher.failed(now, id, reason);
+            }
         }
     }
 
@@ -297,7 +389,7 @@ impl Store {
 
     // Values of other nodes.
 
-    /// As [`Values::judge`]. A value that was just republished needs no replication for a while.
+    /// As [`Values::judge`].
     pub(crate) fn judge(
         &mut self,
         now: Time,
@@ -305,49 +397,58 @@ impl Store {
         offer: (i64, i64),
         lives: Duration,
         config: &DhtConfig,
-        rng: &mut impl Rng,
     ) -> Verdict {
-        let verdict = self.values.judge(now, &id, offer, lives, config);
-        if verdict == Verdict::Renewed {
-            self.replicator.done(now, id, rng);
-        }
-        verdict
+        self.values.judge(now, &id, offer, lives, config)
     }
 
     /// Keeps the value of a peer. If it displaces another one, returns which.
     pub(crate) fn keep_foreign(
         &mut self,
-        now: Time,
         from: SocketAddr,
         (id, record, value): (ValueId, Record, &Bytes),
         config: &DhtConfig,
-        rng: &mut impl Rng,
     ) -> Result<Option<ValueId>, ContentsError> {
-        let displaced = self.values.keep_foreign(id, record, value, (from.into(), config))?;
-        if let Some(id) = &displaced {
-            self.replicator.remove(id);
-        }
-        self.replicator.done(now, id, rng);
-        Ok(displaced)
+        self.values.keep_foreign(id, record, value, (from.into(), config))
     }
 
-    /// Returns the next value of another node that is due. It takes one of a few places until
-    /// [`end_replication`](Self::end_replication).
-    pub(crate) fn begin_replication(&mut self, now: Time) -> Option<ValueId> {
-        self.replicator.pop_due(now)
+    // Signed records.
+
+    pub(crate) const fn signed(&self) -> &Signed {
+        &self.signed
     }
 
-    pub(crate) fn end_replication(&mut self, now: Time, id: ValueId, rng: &mut impl Rng) {
-        self.replicator.release();
-        if self.values.record(&id).is_some() {
-            self.replicator.done(now, id, rng);
-        }
+    /// Saves a verified record, if the limits allow it.
+    pub(crate) fn keep_signed(
+        &mut self,
+        now: Time,
+        config: &DhtConfig,
+        held: Held,
+    ) -> Result<(), ContentsError> {
+        let clock = self.clock(now);
+        self.signed.keep(&mut *self.values.contents, (clock, config), held)
+    }
+
+    /// A time of the driver, as the system's clock shows it.
+    pub(crate) fn clock(&self, time: Time) -> Time {
+        self.stamps().to_stored(time)
+    }
+
+    // Both.
+
+    /// The values and records in a range, ordered by key.
+    pub(crate) fn range(&self, keys: &Keys) -> impl Iterator<Item = ValueId> + use<'_> {
+        values::merge(self.values.range(keys), self.signed.range(keys).map(|(id, _)| id))
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.values.own_count() + self.values.foreign_count().0 + self.signed.len() == 0
     }
 
     /// Removes the values that have expired.
     pub(crate) fn expire(&mut self, now: Time, out: &mut Outbox) {
+        let clock = self.clock(now);
+        self.signed.expire(&mut *self.values.contents, clock);
         while let Some(id) = self.values.pop_expired(now) {
-            self.replicator.remove(&id);
             out.emit(DhtEvent::Expired { id });
         }
     }
@@ -355,17 +456,16 @@ impl Store {
     /// When the next value expires, or a read times out.
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
         let read = self.reads.as_ref().and_then(Reads::poll_timeout);
-        self.values.poll_timeout().into_iter().chain(read).min()
+        let lead = Duration::from_secs(self.stamps().lead().unsigned_abs());
+        let record = self.signed.poll_timeout().map(|clock| clock + lead);
+        self.values.poll_timeout().into_iter().chain(read).chain(record).min()
     }
 
-    /// When the next value is to be republished or replicated, if there is a place for it.
+    /// When the next own value is to be published.
     pub(crate) fn next_due(&self) -> Option<Time> {
-        self.publisher.poll_timeout().into_iter().chain(self.replicator.poll_timeout()).min()
+        self.publisher.poll_timeout()
     }
 }
-
-/// Own values that are republished at a time, and others' that are replicated.
-const PUBLISHED_AT_ONCE: usize = 4;
 
 /// How long a read may take: a disk that spins up needs up to 20 s.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);

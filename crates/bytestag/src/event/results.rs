@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rs2p_base::Time;
+
 use crate::codec::packet::{Contact, Entry};
+use crate::codec::signed::SignedRecord;
 use crate::codec::value::ValueId;
 use crate::event::Copies;
 
@@ -78,6 +81,35 @@ pub enum StoreOutcome {
     Refused,
     /// The node timed out, or lost the value in transfer.
     Silent,
+}
+
+/// The result of setting or removing a signed record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RecordCopies {
+    /// The sequence number of the record.
+    pub sequence: u64,
+    /// When the record expires if this node stops now.
+    pub expires: Time,
+    /// The other nodes that hold it for readers that name its author: at least one.
+    pub copies: usize,
+    /// The other nodes that list it among all authors of its key: 0 if their lists are full.
+    pub listed: usize,
+    /// Whether `copies` or `listed` is below three, although more nodes are close to the key.
+    pub too_few_nodes: bool,
+}
+
+/// The result of reading signed records.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FoundRecords {
+    /// The newest record of each author, unless that has expired, ordered by author.
+    pub records: Vec<SignedRecord>,
+    /// The other nodes that have answered with their records, or that they have none.
+    pub answered: usize,
+    /// Whether no node has answered, or fewer than three although more are close to the key. Newer
+    /// or further records may exist then.
+    pub too_few_nodes: bool,
 }
 
 /// The first of the items that occur most often.

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use rs2p_base::NodeId;
 use rs2p_kad::{Key, KeyError};
 use thiserror::Error;
 
@@ -43,6 +44,22 @@ impl Magnet {
     #[must_use]
     pub fn new(key: Key) -> Self {
         Self { parameters: Vec::new() }.with("xt", format!("{BYTESTAG}{}", key.to_base32()))
+    }
+
+    /// Creates a stable link: it refers to the link in the [record](crate::SignedRecord) of `author`
+    /// under `key`.
+    #[must_use]
+    pub fn of_record(key: Key, author: NodeId) -> Self {
+        Self { parameters: Vec::new() }.with("xt", format!("{RECORD}{}:{author}", key.to_base32()))
+    }
+
+    /// Returns the key and the author of a [stable link](Self::of_record).
+    #[must_use]
+    pub fn record(&self) -> Option<(Key, NodeId)> {
+        self.parameters("xt").find_map(|topic| {
+            let (key, author) = topic.strip_prefix(RECORD)?.split_once(':')?;
+            Some((key.parse().ok()?, author.parse().ok()?))
+        })
     }
 
     /// Sets the index of the value under the key (`x.index`).
@@ -275,6 +292,7 @@ fn encode(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
 
 const BYTESTAG: &str = "urn:bstagih:";
 const BITTORRENT: &str = "urn:btih:";
+const RECORD: &str = "urn:rs2p:";
 const INDEX: &str = "x.index";
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 #[cfg(feature = "net")]
 use rs2p_base::Time;
 use rs2p_base::net::{ListenError, NodeBuilder, Stopped, System, Tcp, fit_memory};
-use rs2p_base::{Endpoint, EndpointError, IntoEndpoint};
+use rs2p_base::{Endpoint, EndpointError, Identity, IntoEndpoint};
 use rs2p_kad::Key;
 #[cfg(feature = "net")]
 #[cfg(feature = "upnp")]
@@ -33,6 +33,7 @@ use crate::net::node::blocking;
 use crate::net::node::{Boxed, DhtNode};
 use crate::net::reader::Reader;
 use crate::net::shares::Shares;
+use crate::net::watch;
 
 /// Configures and starts a node. The order of the options does not matter.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +46,8 @@ pub struct DhtNodeBuilder {
     store: Option<PathBuf>,
     seeds: Vec<Endpoint>,
     is_client: bool,
+    identity: Option<Identity>,
+    upload_rate: Option<u64>,
     capacity: Option<u64>,
     config: Option<DhtConfig>,
     #[cfg(feature = "upnp")]
@@ -85,6 +88,21 @@ impl DhtNodeBuilder {
     #[must_use]
     pub fn id(mut self, id: Key) -> Self {
         self.id = Some(id);
+        self
+    }
+
+    /// Sets the key pair that signs this node's [records](DhtNode::set_record). It is not saved.
+    /// Default: the one in the store, or else a random one.
+    #[must_use]
+    pub fn identity(mut self, identity: Identity) -> Self {
+        self.identity = Some(identity);
+        self
+    }
+
+    /// Limits what the node sends: see [`Dht::set_upload_rate`]. Default: no limit.
+    #[must_use]
+    pub fn upload_rate(mut self, bytes_per_second: u64) -> Self {
+        self.upload_rate = Some(bytes_per_second);
         self
     }
 
@@ -137,8 +155,9 @@ impl DhtNodeBuilder {
         self
     }
 
-    /// Persists values, the node's id, its contacts and its shares in a file, which is created if
-    /// missing. Opening verifies the whole file, so it takes time proportional to its size.
+    /// Persists values, records, the node's id and secret key, its contacts and its shares in a file,
+    /// which is created if missing. Opening verifies the whole file, so it takes time
+    /// proportional to its size.
     #[cfg(feature = "net")]
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
@@ -198,6 +217,11 @@ impl DhtNodeBuilder {
             #[cfg(feature = "net")]
             let id = id.or(saved.as_ref().and_then(|saved| saved.id));
             let id = id.unwrap_or(drawn);
+            let mut secret = [0; Identity::SECRET];
+            System::current().fill_random(&mut secret)?;
+            #[cfg(feature = "net")]
+            let secret = saved.as_ref().and_then(|saved| saved.secret).unwrap_or(secret);
+            let identity = self.identity.unwrap_or_else(|| Identity::from_secret(secret));
             let mut builder = NodeBuilder::new(Tcp);
             let address = builder.listen_for_datagrams(listen).await?;
             let addresses = builder.datagram_addresses();
@@ -206,6 +230,10 @@ impl DhtNodeBuilder {
                 v6: addresses.iter().any(SocketAddr::is_ipv6),
             };
             let mut dht = Dht::new(id, config, seed);
+            dht.set_identity(identity.clone());
+            if let Some(rate) = self.upload_rate {
+                dht.set_upload_rate(rate);
+            }
             #[cfg(feature = "net")]
             let store = saved.as_ref().map(|saved| saved.contents.reader());
             #[cfg(not(feature = "net"))]
@@ -216,7 +244,7 @@ impl DhtNodeBuilder {
             let writer = saved.as_ref().map(|saved| saved.contents.writer().clone());
             #[cfg(feature = "net")]
             let (dht, shares, save) = match saved {
-                Some(saved) => saved.restore(dht, id, has_capacity).await?,
+                Some(saved) => saved.restore(dht, (id, secret), has_capacity).await?,
                 None => (dht, shares, save),
             };
             let node = Arc::new(builder.start(dht));
@@ -232,6 +260,8 @@ impl DhtNodeBuilder {
                 pace: Arc::default(),
                 shares: Arc::new(Mutex::new(shares)),
                 sources: Arc::default(),
+                identity: Arc::new(identity),
+                throttle: None,
                 #[cfg(feature = "upnp")]
                 port_mapping: self
                     .port_mapping
@@ -239,6 +269,7 @@ impl DhtNodeBuilder {
                     .map(|config| Arc::new(PortMapping::open(address, config))),
             };
             node.resume_sharing()?;
+            watch::start(&node.node, &node.shares)?;
             node.node.call(|dht, now| dht.start(now))?;
             Ok(node)
         })
@@ -266,6 +297,7 @@ fn listen_for(seeds: &[Endpoint]) -> Endpoint {
 struct Saved {
     contents: DiskContents,
     id: Option<Key>,
+    secret: Option<[u8; Identity::SECRET]>,
     known: KnownNodes,
     shares: Shares,
 }
@@ -276,8 +308,9 @@ impl Saved {
         blocking(move || {
             let store = Store::open(path, DiskContents::KIND).map_err(name_newer_format)?;
             let id = store.meta(ID)?.and_then(|id| Key::try_from(&id[..]).ok());
+            let secret = store.meta(SECRET)?.and_then(|secret| secret.try_into().ok());
             let (known, shares) = (KnownNodes::load(&store)?, Shares::load(&store)?);
-            Ok(Self { contents: DiskContents::new(store)?, id, known, shares })
+            Ok(Self { contents: DiskContents::new(store)?, id, secret, known, shares })
         })
         .await
     }
@@ -286,13 +319,13 @@ impl Saved {
     async fn restore(
         self,
         mut dht: Dht,
-        id: Key,
+        (id, secret): (Key, [u8; Identity::SECRET]),
         has_capacity: bool,
     ) -> Result<(Dht, Shares, Save), ContentsError> {
         let Self { contents, mut known, shares, .. } = self;
         let writer = contents.writer().clone();
-        if self.id != Some(id) {
-            save_id(&writer, id).await;
+        if self.id != Some(id) || self.secret.is_none() {
+            save_id(&writer, id, &secret).await;
         }
         let contents = if has_capacity { contents } else { contents.reserving() };
         dht = blocking(move || {
@@ -330,9 +363,9 @@ fn name_newer_format(error: StoreError) -> StoreError {
 /// A node that is killed next must not come back as another one. A disk that fails is no reason not
 /// to start: the writer goes on trying.
 #[cfg(feature = "net")]
-async fn save_id(writer: &Writer, id: Key) {
+async fn save_id(writer: &Writer, id: Key, secret: &[u8]) {
     let mut changes = Changes::new();
-    changes.set_meta(ID, id.as_bytes().to_vec());
+    changes.set_meta(ID, id.as_bytes().to_vec()).set_meta(SECRET, secret);
     if writer.write(changes).is_ok() {
         let _ = writer.flush().await;
     }
@@ -341,6 +374,9 @@ async fn save_id(writer: &Writer, id: Key) {
 /// The node's id, beside the entries of its file.
 #[cfg(feature = "net")]
 const ID: &str = "id";
+/// The secret key that signs its records.
+#[cfg(feature = "net")]
+const SECRET: &str = "author";
 
 /// An error starting a node.
 #[derive(Debug, Error)]

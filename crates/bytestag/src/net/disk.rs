@@ -125,6 +125,27 @@ impl Contents for DiskContents {
         let _ = self.writer.write(changes);
     }
 
+    fn read_signed(&self) -> Result<Vec<Vec<u8>>, ContentsError> {
+        let mut entries = Vec::new();
+        let Some(store) = self.store.upgrade() else { return Ok(entries) };
+        let visited = store.entries_of(&[SIGNED], |_, entry| entries.push(entry.to_vec()));
+        visited.map_err(|error| ContentsError::Store(error.to_string()))?;
+        Ok(entries)
+    }
+
+    /// While the disk fails, entries wait in the writer's queue.
+    fn write_signed(&mut self, name: &[u8], entry: Option<&[u8]>) -> Result<(), ContentsError> {
+        let (mut changes, name) = (Changes::new(), [&[SIGNED], name].concat());
+        match entry {
+            Some(entry) => changes.put(name, entry),
+            None => changes.remove(name),
+        };
+        self.writer
+            .write(changes)
+            .map(drop)
+            .map_err(|error| ContentsError::Store(error.to_string()))
+    }
+
     /// A store that fails is not behind: peers learn that it refuses their values.
     fn is_behind(&self) -> bool {
         self.writer.queued_bytes() > BEHIND && self.writer.problems().borrow().is_none()
@@ -215,6 +236,7 @@ impl Disk {
 const RECORD: u8 = b'r';
 
 const VALUE: u8 = b'v';
+const SIGNED: u8 = b'n';
 
 fn name_of(kind: u8, id: &ValueId) -> Vec<u8> {
     let mut name = Vec::with_capacity(41);

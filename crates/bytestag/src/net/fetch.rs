@@ -66,12 +66,27 @@ impl DhtNode {
         to: impl AsRef<Path>,
         mut progress: impl FnMut(FetchProgress<'_>) + Send,
     ) -> Result<Fetched, FetchError> {
+        let magnet = &self.resolve(magnet).await?;
         let key = match magnet.topic()? {
             Topic::Bytestag(key) => key,
             Topic::BitTorrent(key) => return Err(FetchError::Torrent(key)),
         };
         let node = Self { sources: Sources::of_link(key).into(), ..self.clone() };
         self.on_runtime(node.fetch_link(Link { key, magnet, to: to.as_ref() }, &mut progress)).await
+    }
+
+    /// Returns the link to which a stable link leads now, and any other link as it is.
+    async fn resolve(&self, magnet: &Magnet) -> Result<Magnet, FetchError> {
+        let Some((key, author)) = magnet.record() else { return Ok(magnet.clone()) };
+        let found = self.records(key, Some(author)).await?;
+        let record = found.records.first().ok_or(FetchError::Ended)?;
+        if found.too_few_nodes {
+            tracing::warn!(
+                nodes = found.answered,
+                "few nodes know this link, so it may lead to an earlier version"
+            );
+        }
+        Ok(String::from_utf8_lossy(record.value()).parse()?)
     }
 
     fn fetch_link<'a>(

@@ -14,3 +14,5 @@ mod reader;
 pub(crate) mod shares;
 pub(crate) mod sharing;
 mod sources;
+mod throttle;
+mod watch;

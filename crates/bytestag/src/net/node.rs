@@ -1,6 +1,7 @@
 //! The async handle to a node.
 
 mod nodes;
+mod records;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -12,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::net::{EventStream, Node, StopCause, Stopped, System, on_runtime};
-use rs2p_base::{Endpoint, EndpointError, LimitReport, RequestId, Time};
+use rs2p_base::{Endpoint, EndpointError, Identity, LimitReport, RequestId, Time};
 use rs2p_kad::Key;
 #[cfg(feature = "upnp")]
 use rs2p_portmap::PortMapping;
@@ -25,7 +26,7 @@ use tokio::sync::watch;
 use crate::codec::packet::Contact;
 use crate::codec::value::ValueId;
 use crate::dht::machine::Dht;
-use crate::error::{AskError, GetError, PutError, ReachError, Unpublished};
+use crate::error::{AskError, GetError, PutError, ReachError, SignedError, Unpublished};
 use crate::event::{Copies, DhtEvent, Found, Got};
 use crate::net::background;
 #[cfg(feature = "net")]
@@ -34,7 +35,8 @@ use crate::net::background::KnownNodes;
 use crate::net::pace::Pace;
 use crate::net::shares::Shares;
 use crate::net::sources::Sources;
-use crate::status::DhtStatus;
+use crate::net::throttle::Throttle;
+use crate::status::{Availability, DhtStatus};
 
 /// A running node of the Kademlia DHT. Clones are handles to the same node; it stops when the last
 /// one is dropped.
@@ -76,6 +78,8 @@ pub struct DhtNode {
     pub(crate) shares: Arc<Mutex<Shares>>,
     /// Each fetch uses a handle with its own.
     pub(crate) sources: Arc<Sources>,
+    pub(super) throttle: Option<Arc<Throttle>>,
+    pub(super) identity: Arc<Identity>,
     #[cfg(feature = "upnp")]
     pub(crate) port_mapping: Option<Arc<PortMapping>>,
 }
@@ -276,6 +280,21 @@ impl DhtNode {
         Ok(self.node.read(|dht| dht.why_unpublished(&id))?)
     }
 
+    /// Returns the confirmed copies of these own values, or of all if `ids` is `None`.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn availability(&self, ids: Option<&[ValueId]>) -> Result<Availability, DhtError> {
+        Ok(self.node.read(|dht| dht.availability(self.node.now(), ids))?)
+    }
+
+    /// Returns a handle whose [fetches](Self::fetch) together request at most so many bytes per
+    /// second, a whole part at a time. Less than 32 KiB counts as that.
+    #[must_use]
+    pub fn with_fetch_rate(&self, bytes_per_second: u64) -> Self {
+        Self { throttle: Some(Arc::new(Throttle::new(bytes_per_second))), ..self.clone() }
+    }
+
     /// Stops publishing a value and removes the local copy. Returns `true` if there was one.
     ///
     /// # Errors
@@ -284,8 +303,8 @@ impl DhtNode {
         Ok(self.node.call(|dht, _| dht.withdraw(&id))?)
     }
 
-    /// Waits until each of this node's values, including those of shared files, has been published
-    /// at least once. Cancel safe.
+    /// Waits until each of this node's values, including those of shared files, has a confirmed
+    /// copy on another node. Cancel safe.
     ///
     /// # Errors
     /// The node has stopped.
@@ -337,8 +356,9 @@ impl DhtNode {
 
     /// Copies the store of the running node to `path`, and returns the size of the copy.
     ///
-    /// The copy is a [store](crate::DhtNodeBuilder::store) with the node's id, values, contacts and list
-    /// of shared files, but without the content of those files. Cancel safe: a started copy runs to
+    /// The copy is a [store](crate::DhtNodeBuilder::store) with the node's id, secret key, values,
+    /// records, contacts and list of shared files,
+    /// but without the content of those files. Cancel safe: a started copy runs to
     /// completion.
     ///
     /// # Errors
@@ -496,4 +516,7 @@ pub enum DhtError {
     #[cfg(feature = "net")]
     #[error("no backup was made: {0}")]
     Backup(Arc<StoreError>),
+    /// A signed record could not be set or read.
+    #[error(transparent)]
+    Signed(#[from] SignedError),
 }

@@ -1,6 +1,6 @@
 //! The shared roots and files of a node, and their entries in its store.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -17,7 +17,9 @@ use crate::codec::info::InfoError;
 use crate::codec::value::ValueId;
 use crate::contents::Library;
 use crate::error::ContentsError;
-use crate::files::{Catalog, Collection, Magnet, Scan, ScanConfig, ScanRoot, SharedFile};
+use crate::files::{
+    Catalog, Collection, Magnet, ReadError, Scan, ScanConfig, ScanRoot, SharedFile,
+};
 
 /// A file or directory that a node shares: see [`DhtNode::shares`](crate::DhtNode::shares).
 #[derive(Clone, Debug)]
@@ -34,6 +36,9 @@ pub struct ShareSummary {
     /// The number of files that are no longer shared after a restart, because the store has no
     /// readable hashes for them. Sharing the path again restores them.
     pub lost: usize,
+    /// The number of shared files that are not on the disk now, as when a drive is removed. The
+    /// node notices a missing path within 10 s, and single files within an hour.
+    pub missing: usize,
 }
 
 /// What a node shares. Each file is below a root, so that the user can list and unshare it.
@@ -48,6 +53,8 @@ pub(crate) struct Shares {
     lost: BTreeMap<PathBuf, Vec<u8>>,
     /// Replaces the entries that earlier versions wrote in another form, with the next change.
     migration: Changes,
+    /// The shared files that were not on the disk at the last check.
+    pub(super) missing: BTreeSet<PathBuf>,
 }
 
 impl Shares {
@@ -135,9 +142,38 @@ impl Shares {
             files: self.catalog.files_under(path).count(),
             size: self.catalog.files_under(path).map(|file| file.size()).sum(),
             magnet: self.magnet(path).and_then(Result::ok),
+            missing: self.missing_under(path).count(),
             lost: self.lost.range(path.clone()..).take_while(|it| it.0.starts_with(path)).count(),
         };
         self.roots.keys().map(summary).collect()
+    }
+
+    /// For each root, a file that was there and one that was missing, each with whether it was there.
+    pub(super) fn samples(&self) -> Vec<(PathBuf, bool)> {
+        let of_root = |root: &PathBuf| {
+            let there = self
+                .catalog
+                .files_under(root)
+                .map(|it| it.path())
+                .find(|it| !self.missing.contains(*it));
+            [
+                there.map(|it| (it.to_owned(), true)),
+                self.missing_under(root).next().map(|it| (it.clone(), false)),
+            ]
+        };
+        self.roots.keys().flat_map(of_root).flatten().collect()
+    }
+
+    fn missing_under(&self, root: &Path) -> impl Iterator<Item = &PathBuf> {
+        self.missing.range(root.to_owned()..).take_while(move |it| it.starts_with(root))
+    }
+
+    /// The values that the link of a root needs.
+    pub(crate) fn values_of(&self, root: &Path) -> Vec<ValueId> {
+        let documents =
+            self.collections.get(root).into_iter().flatten().flat_map(|it| &it.documents);
+        let of_files = self.catalog.files_under(root).flat_map(|file| file.values());
+        of_files.chain(documents.map(|it| ValueId::of(it))).collect()
     }
 
     /// Replaces the files of one root by those of a scan, and adds no others. Without files, the path
@@ -185,6 +221,7 @@ impl Shares {
         for (_, name) in self.lost.extract_if(.., |path, _| scan.is_complete && is_scanned(path)) {
             changes.remove(name);
         }
+        self.missing.retain(|path| !(scan.is_complete && is_scanned(path)));
         let changed = Arc::make_mut(&mut self.catalog).apply(scan);
         for file in &changed.files_added {
             self.lost.remove(file.path());
@@ -260,7 +297,10 @@ impl Library for SharedValues {
         {
             return Ok(Some(document.clone()));
         }
-        self.catalog.read(id).map_err(|error| ContentsError::Library(error.to_string()))
+        self.catalog.read(id).map_err(|error| match &error {
+            ReadError::Io { source, .. } => std::io::Error::new(source.kind(), error).into(),
+            ReadError::Changed { .. } => ContentsError::Library(error.to_string()),
+        })
     }
 }
 

@@ -7,19 +7,25 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rs2p_base::net::Stopped;
+use rs2p_base::{Retry, Retryable as _};
 use rs2p_files::fs::real_path;
+use rs2p_kad::Key;
 #[cfg(feature = "net")]
 use rs2p_store::{Refused, Writer};
 use thiserror::Error;
 use tracing::info;
 
 use crate::codec::info::InfoError;
+use crate::codec::signed::SignedRecord;
 use crate::error::PutError;
+use crate::event::RecordCopies;
 use crate::files::{
     Magnet, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress, ScanRoot, SharedFile,
 };
 use crate::net::node::{Boxed, DhtError, DhtNode, blocking};
 use crate::net::shares::{Changes, ShareSummary, Shares, magnet_of};
+use crate::net::watch;
+use crate::status::Availability;
 
 /// Is told how far a scan has come, and can stop it.
 type Progress = dyn FnMut(ScanProgress<'_>) -> ControlFlow<()> + Send;
@@ -48,6 +54,18 @@ pub struct Shared {
     pub notes: Vec<ScanNote>,
     /// The number of notes dropped because there were too many.
     pub notes_left_out: u64,
+    /// The [stable link](DhtNode::stable_link), if the path has been [given one](DhtNode::publish_link).
+    pub stable: Option<Magnet>,
+}
+
+/// The result of [`DhtNode::share_copies`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ShareCopies {
+    /// The copies of all that the link needs: the files, and the description of their folder.
+    pub availability: Availability,
+    /// The number of files that other nodes do not have in full.
+    pub unpublished_files: usize,
 }
 
 /// An error sharing or unsharing files.
@@ -117,7 +135,8 @@ impl DhtNode {
     ///
     /// The node hashes new and changed files, serves them in place, and publishes them in the
     /// background; [`published`](Self::published) waits for that. Sharing a path again rescans it,
-    /// and stops sharing files that no longer exist. Other shared paths are not rescanned.
+    /// renews its copies, and stops sharing files that no longer exist.
+    /// Other shared paths are not rescanned.
     ///
     /// [`Scan::run`] describes which files are shared. Hidden files are skipped, unless you pass a
     /// [`ScanRoot`] that includes them. To show the files to a user before publishing them, use
@@ -174,6 +193,7 @@ impl DhtNode {
     ) -> Boxed<'_, Result<Shared, ShareError>> {
         Box::pin(async move {
             let path = root.path.clone();
+            let earlier = self.lock_shares().values_of(&path);
             let scanned = self.change_shares(move |node| {
                 let known = node.lock_shares().catalog().known();
                 let (roots, config) = (std::slice::from_ref(&root), ScanConfig::default());
@@ -186,6 +206,8 @@ impl DhtNode {
             if !is_complete {
                 return Err(ShareError::Interrupted);
             }
+            self.node.call(|dht, now| dht.renew(now, &earlier))?;
+            let stable = self.linked(&path)?.map(|_| self.stable_link(&path));
             let shares = self.lock_shares();
             let Some(magnet) = shares.magnet(&path).filter(|_| !is_empty) else {
                 return Err(ShareError::Nothing { path, notes });
@@ -193,7 +215,7 @@ impl DhtNode {
             let files: Vec<_> = shares.catalog().files_under(&path).map(with_magnet).collect();
             let magnet =
                 magnet.map_err(|source| ShareError::Collection { files: files.len(), source })?;
-            Ok(Shared { magnet, files, notes, notes_left_out })
+            Ok(Shared { magnet, files, notes, notes_left_out, stable })
         })
     }
 
@@ -263,6 +285,87 @@ impl DhtNode {
         catalog.files().map(with_magnet).collect()
     }
 
+    /// As [`shares`](Self::shares), but first checks whether the paths are still on the disk.
+    pub async fn check_shares(&self) -> Vec<ShareSummary> {
+        let (node, shares) = (Arc::downgrade(&self.node), Arc::clone(&self.shares));
+        self.on_runtime(blocking(move || watch::look(&node, &shares, false))).await;
+        self.shares()
+    }
+
+    /// Returns the confirmed copies of one of the [shared roots](Self::shared_roots).
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn share_copies(&self, root: &Path) -> Result<ShareCopies, DhtError> {
+        let shares = self.lock_shares();
+        let availability = self.availability(Some(&shares.values_of(root)))?;
+        let mut unpublished_files = 0;
+        if availability.copies == 0 {
+            for file in shares.catalog().files_under(root) {
+                if self.availability(Some(&Vec::from_iter(file.values())))?.copies == 0 {
+                    unpublished_files += 1;
+                }
+            }
+        }
+        Ok(ShareCopies { availability, unpublished_files })
+    }
+
+    /// Returns a link to one of the [shared roots](Self::shared_roots) that stays the same when its
+    /// files change. It works after [`publish_link`](Self::publish_link).
+    ///
+    /// The link depends on the path and on the node's [identity](crate::DhtNodeBuilder::identity).
+    #[must_use]
+    pub fn stable_link(&self, root: &Path) -> Magnet {
+        let name = root.file_name().unwrap_or_default().to_string_lossy();
+        Magnet::of_record(self.link_key(root), self.author()).with_name(&name)
+    }
+
+    /// Makes the [stable link](Self::stable_link) of a shared root lead to its current files. From
+    /// then on, each scan updates the link, and [`unshare`](Self::unshare) ends it.
+    ///
+    /// # Errors
+    /// Fails if the path is not a shared root with a link, or as [`set_record`](Self::set_record).
+    pub async fn publish_link(&self, root: &Path) -> Result<RecordCopies, ShareError> {
+        let nothing = || ShareError::Nothing { path: root.to_owned(), notes: Vec::new() };
+        let link = self.current_link(root).ok_or_else(nothing)?;
+        Ok(self.set_record(self.link_key(root), link, SignedRecord::MAX_LIFETIME).await?)
+    }
+
+    /// Makes a stable link follow its root. The node retries if no other node takes the record.
+    async fn update_link(&self, root: &Path) -> Result<(), DhtError> {
+        let key = self.link_key(root);
+        let updated = match (self.linked(root)?, self.current_link(root)) {
+            (Some(old), Some(new)) if old != new => {
+                self.set_record(key, new, SignedRecord::MAX_LIFETIME).await
+            }
+            (Some(_), None) => self.remove_record(key).await,
+            _ => return Ok(()),
+        };
+        match updated {
+            Err(error) if error.retry() != Retry::IfIdempotent => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    fn current_link(&self, root: &Path) -> Option<Vec<u8>> {
+        let shares = self.lock_shares();
+        shares.roots().find(|it| it.path == root)?;
+        Some(shares.magnet(root)?.ok()?.to_string().into())
+    }
+
+    /// The link to which the stable link of a root leads.
+    fn linked(&self, root: &Path) -> Result<Option<Vec<u8>>, Stopped> {
+        let key = self.link_key(root);
+        self.node.read(|dht| dht.own_record(key).map(|record| record.value().to_vec()))
+    }
+
+    /// The signature keeps others from guessing the path.
+    fn link_key(&self, root: &Path) -> Key {
+        SignedRecord::key_of(
+            self.identity.sign("rs2p kad link", root.as_os_str().as_encoded_bytes()).to_bytes(),
+        )
+    }
+
     fn lock_shares(&self) -> MutexGuard<'_, Shares> {
         self.shares.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -272,7 +375,7 @@ impl DhtNode {
         &self,
         change: impl FnOnce(&Self) -> (Changes, T) + Send + 'static,
     ) -> Result<T, ShareError> {
-        let node = self.clone();
+        let (node, roots) = (self.clone(), self.shared_roots());
         let outcome = blocking(move || {
             #[cfg_attr(
                 not(feature = "net"),
@@ -287,6 +390,9 @@ impl DhtNode {
             Ok::<_, DhtError>(outcome)
         });
         let outcome = self.on_runtime(outcome).await?;
+        for root in roots {
+            self.update_link(&root).await?;
+        }
         let files = self.lock_shares().catalog().files().count();
         info!(files, "shared files are up to date");
         #[cfg(feature = "net")]

@@ -12,6 +12,7 @@
 mod congestion;
 pub(crate) mod downloads;
 pub(crate) mod load;
+mod pacer;
 mod path;
 mod places;
 mod receiver;
@@ -140,7 +141,7 @@ impl Transfers {
             return Ok(());
         }
         let (id, offset) = value.ok_or(Refusal::Absent)?;
-        if !self.streams.has_room(to) {
+        if !self.streams.has_room(to) || !self.streams.pacer.has_room(to) {
             return Err(Refusal::Busy);
         }
         self.streams.send(now, (to, transfer), Content::Value(id, offset), None);
@@ -203,6 +204,24 @@ impl Transfers {
         }
     }
 
+    pub(crate) fn set_rate(&mut self, bytes_per_second: u64) {
+        self.streams.pacer.set_rate(bytes_per_second);
+    }
+
+    pub(crate) const fn is_paced(&self) -> bool {
+        self.streams.pacer.is_limited()
+    }
+
+    /// Applies the limit of the rate, before datagrams are polled.
+    pub(crate) fn pace(&mut self, now: Time) {
+        while self.is_paced()
+            && let Some((to, datagram)) = self.uploads.poll_datagram()
+        {
+            self.streams.pacer.delay(to, datagram);
+        }
+        self.streams.release(now);
+    }
+
     pub(crate) fn poll_datagram(&mut self) -> Option<(SocketAddr, Bytes)> {
         let sent = self.streams.poll_datagram().or_else(|| self.uploads.poll_datagram());
         sent.or_else(|| self.downloads.poll_datagram())
@@ -228,7 +247,11 @@ impl Transfers {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
-        let sending = [self.uploads.poll_timeout(), self.streams.poll_timeout()];
+        let sending = [
+            self.uploads.poll_timeout(),
+            self.streams.poll_timeout(),
+            self.streams.pacer.poll_timeout(),
+        ];
         sending.into_iter().flatten().chain(self.downloads.poll_timeout()).min()
     }
 

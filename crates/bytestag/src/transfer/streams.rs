@@ -13,8 +13,9 @@ use rs2p_base::{Deadlines, Time};
 use rs2p_kad::Key;
 
 use crate::codec::address;
-use crate::codec::frame::{Ack, Frame, PIECE, Piece, Refusal};
+use crate::codec::frame::{Ack, Frame, HEADER, PIECE, Piece, Refusal};
 use crate::codec::value::ValueId;
+use crate::transfer::pacer::Pacer;
 use crate::transfer::path::{Path, PieceId};
 use crate::transfer::uploads::{Job, Outcome};
 
@@ -29,6 +30,7 @@ const MAX_IDLE_PATHS: usize = 256;
 
 #[derive(Debug, Default)]
 pub(crate) struct Streams {
+    pub(super) pacer: Pacer,
     open: BTreeMap<u64, Stream>,
     next: u64,
     by_transfer: BTreeMap<(Key, SocketAddr), u64>,
@@ -214,6 +216,11 @@ impl Streams {
             Err(reason) => {
                 let transfer = stream.transfer;
                 self.datagrams.push_back((to, Frame::Refused { transfer, reason }.write()));
+                if reason == Refusal::Unreadable {
+                    // Earlier releases do not know that reason.
+                    let absent = Frame::Refused { transfer, reason: Refusal::Absent };
+                    self.datagrams.push_back((to, absent.write()));
+                }
                 self.end(unread.stream, Outcome::Refused);
                 self.fill(now, to);
             }
@@ -243,6 +250,9 @@ impl Streams {
                     break;
                 }
             };
+            if !self.pacer.admits(now, to) {
+                break;
+            }
             let number = stream.next_piece();
             if !stream.has_more() {
                 route.ready.remove(&turn);
@@ -252,9 +262,11 @@ impl Streams {
             // A value that has to be read first can take any time.
             let next = route.ready.first().and_then(|turn| self.open.get(&turn.1));
             let is_last = next.is_none_or(|next| matches!(next.content, Content::Value(..)));
+            let from = usize::from(number) * PIECE;
+            self.pacer.charge(now, HEADER + PIECE.min(data.len() - from));
+            let is_last = is_last || !self.pacer.is_free(now);
             let (sequence, asks) = route.path.send(now, (turn.1, number), is_last);
             let wants_ack = asks || !route.path.has_room();
-            let from = usize::from(number) * PIECE;
             let piece = Piece {
                 transfer,
                 sequence,
@@ -266,6 +278,16 @@ impl Streams {
             self.datagrams.push_back((to, Frame::Piece(piece).write()));
         }
         self.set_deadline(to);
+    }
+
+    /// Sends what has waited for the limit of the rate.
+    pub(crate) fn release(&mut self, now: Time) {
+        while let Some((to, datagram)) = self.pacer.pop(now) {
+            match datagram {
+                Some(datagram) => self.datagrams.push_back((to, datagram)),
+                None => self.fill(now, to),
+            }
+        }
     }
 
     fn set_deadline(&mut self, to: SocketAddr) {
@@ -302,7 +324,7 @@ impl Streams {
     /// The receiver has requested a transfer again. It would give up on a node that is silent while
     /// it waits for its disk.
     pub(crate) fn on_repeated(&mut self, to: SocketAddr, transfer: Key) {
-        if self.paths.get(&to).is_some_and(|route| route.reading > 0) {
+        if self.paths.get(&to).is_some_and(|route| route.reading > 0 || self.pacer.is_limited()) {
             let busy = Frame::Refused { transfer, reason: Refusal::Busy };
             self.datagrams.push_back((to, busy.write()));
         }

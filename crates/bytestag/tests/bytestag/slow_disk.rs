@@ -63,6 +63,7 @@ fn a_disk_that_never_answers_fails_the_fetches_and_keeps_nothing_waiting() {
     let (own, other) = (get(&mut net, SHARER, ids[0]), get(&mut net, FETCHER, ids[1]));
     assert!(!is_got(&mut net, SHARER, own) && !is_got(&mut net, FETCHER, other));
     assert_eq!(net.sim.machine(SHARER).unwrap().status().uploads, 0);
+    ids[2..].iter().for_each(|id| _ = get(&mut net, SHARER, *id));
     assert_eq!(reads.try_iter().count(), 4);
 }
 

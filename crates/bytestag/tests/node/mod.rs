@@ -8,6 +8,7 @@ mod asking;
 mod disk;
 mod files;
 mod lives;
+mod names;
 mod shares;
 
 use std::time::Duration;

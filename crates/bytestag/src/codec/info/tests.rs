@@ -193,3 +193,13 @@ fn any_description_is_read_back_as_it_was_written() {
         proptest::prop_assert_eq!(CollectionInfo::from_bytes(&of.to_bytes()).unwrap(), of);
     });
 }
+
+#[test]
+fn a_collection_keeps_its_comment_and_timestamp_within_its_size() {
+    let key = Key::new([1; 20]);
+    let plain = CollectionInfo::new(vec![FileInfo::new(key, vec![key]).unwrap()]).unwrap();
+    let noted = plain.clone().with_comment("für alle").unwrap().with_timestamp(1_234).unwrap();
+    let read = CollectionInfo::from_bytes(&noted.to_bytes()).unwrap();
+    assert_eq!((read.comment(), read.timestamp()), (Some("für alle"), Some(1_234)));
+    assert!(plain.with_comment("a".repeat(FileInfo::MAX_BYTES)).is_err());
+}

@@ -8,13 +8,14 @@ use bytes::Bytes;
 use rs2p_kad::Key;
 use serde_json::Value;
 
-use super::decline::Decline;
 use super::nodes::{read_compact, read_nodes, write_compact, write_node};
 use super::{
     Contact, Entry, INLINE, NODES, TIME, TOKEN, TransferId, bytes, common, read_entries,
     read_token, short_text, write_token,
 };
+use crate::codec::compact::{Body, Compact, Holding, Report};
 use crate::codec::datagram::{self, Object};
+use crate::codec::decline::Decline;
 use crate::codec::tokens::Token;
 use crate::codec::version::{self, EXTENDED, PROTOCOL_VERSION, SEEN_FROM};
 
@@ -38,9 +39,32 @@ pub(crate) struct Answer {
     /// The nodes that have announced the key. A list, also an empty one, shows that the sender
     /// accepts announcements.
     pub(crate) sharers: Option<Vec<Contact>>,
+    /// Whether the sender knows the compact calls.
+    pub(crate) knows_compact: bool,
+    /// The reply to a compact call, which has no other members but the token.
+    pub(crate) report: Option<Report>,
 }
 
 impl Answer {
+    /// The reply to a compact call.
+    pub(crate) fn of_report(report: Report, token: Token) -> Self {
+        let holding = report.holding();
+        Self {
+            kept: holding == Some(Holding::Has),
+            declined: if let Some(Holding::Declines(reason)) = holding {
+                Some(reason)
+            } else {
+                None
+            },
+            seen_from: if let Report::SeenFrom(ip) = report { Some(ip) } else { None },
+            extended: true,
+            knows_compact: true,
+            token: Some(token),
+            report: Some(report),
+            ..Self::default()
+        }
+    }
+
     /// Adds so many seconds to the timestamps of the entries.
     pub(crate) fn shift_stamps(&mut self, seconds: i64) {
         for entry in self.entries.iter_mut().flatten() {
@@ -56,6 +80,11 @@ impl Answer {
         request_id: &Value,
         limit: usize,
     ) -> Option<Bytes> {
+        if let Some(report) = self.report.clone() {
+            let (request_id, token) = (super::key(request_id)?, self.token?);
+            let reply = Compact { request_id, token, sender: *own, body: Body::Report(report) };
+            return Some(reply.write()).filter(|datagram| datagram.len() <= limit);
+        }
         loop {
             let object = self.object(own, request_id.clone());
             let mut datagram = datagram::encode(&object);
@@ -113,6 +142,9 @@ impl Answer {
         }
         if self.extended {
             object.insert(EXTENDED.into(), PROTOCOL_VERSION.into());
+            if self.knows_compact {
+                object.insert(CALLS.into(), 1.into());
+            }
             if let Some(ip) = self.seen_from {
                 object.insert(SEEN_FROM.into(), ip.to_string().into());
             }
@@ -160,6 +192,8 @@ impl Answer {
             token: extension(TOKEN).and_then(read_token),
             time: extension(TIME).and_then(Value::as_i64),
             declined: extension(REFUSED).and_then(Value::as_str).and_then(Decline::read),
+            knows_compact: extension(CALLS).is_some() && version == Some(PROTOCOL_VERSION),
+            report: None,
             sharers: extension(SHARERS[0]).and_then(|v4| read_compact(v4, body.get(SHARERS[1]))),
         }
     }
@@ -174,6 +208,8 @@ fn insert_compact(object: &mut Object, members: [&str; 2], nodes: &[Contact]) {
     }
 }
 
+/// The member by which a node shows that it knows the compact calls.
+const CALLS: &str = "rs2p_calls";
 /// The member with nodes that are reached over IPv6, which have 38 bytes each.
 const NODES_V6: &str = "rs2p_nodes6";
 

@@ -1,5 +1,6 @@
 //! What the async handle adds to the machine: reads on other threads, links, and the system's time.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -54,6 +55,22 @@ impl Dht {
         self.pump();
     }
 
+    /// Publishes own values again. They count as unpublished until nodes have confirmed them.
+    #[doc(hidden)]
+    pub fn renew(&mut self, now: Time, ids: &[ValueId]) {
+        let store = &mut self.cx.at(now).store;
+        ids.iter().for_each(|id| store.renew(now, *id));
+        self.pump();
+    }
+
+    /// Replaces the shared values whose files have changed or gone. The node reads these before it
+    /// renews their copies.
+    #[doc(hidden)]
+    pub fn set_doubtful(&mut self, now: Time, ids: BTreeSet<ValueId>) {
+        self.cx.at(now).store.set_doubtful(now, ids);
+        self.pump();
+    }
+
     /// As [`get`](Self::get), for a value that belongs to the link with the key `link`. If no node
     /// has a copy, the sharers of the link are asked.
     #[doc(hidden)]
@@ -78,8 +95,6 @@ impl Dht {
             Waiter::Answer(number, _) => server.on_read(cx, number, value.ok()),
             Waiter::Get(request) => gets.on_read(cx, request, id, value.ok()),
             Waiter::Put(request) => puts.on_read(cx, request, id, value.ok()),
-            Waiter::Republication => puts.republish(cx, id, value.ok()),
-            Waiter::Replication => puts.replicate(cx, id, value.ok()),
         }
     }
 }

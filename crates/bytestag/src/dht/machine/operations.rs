@@ -20,7 +20,7 @@ use crate::dht::machine::Dht;
 use crate::dht::search::Wants;
 use crate::error::{GetError, PutError, ReachError, Unpublished};
 use crate::event::{DhtEvent, Found};
-use crate::status::DhtStatus;
+use crate::status::{Availability, DhtStatus};
 
 impl Dht {
     /// Pings `address` to learn the id of its node. The result is a [`DhtEvent::Pinged`].
@@ -164,6 +164,18 @@ impl Dht {
         self.cx.store.why_unpublished(id)
     }
 
+    /// Returns the confirmed copies of these own values, or of all if `ids` is `None`.
+    #[must_use]
+    pub fn availability(&self, now: Time, ids: Option<&[ValueId]>) -> Availability {
+        self.cx.store.availability(now, ids)
+    }
+
+    /// Limits the bytes per second of all transfers from this node. Less than 32 KiB counts as that,
+    /// because receivers drop slower senders. Requests and their answers are not limited.
+    pub fn set_upload_rate(&mut self, bytes_per_second: u64) {
+        self.cx.transfers.set_rate(bytes_per_second);
+    }
+
     /// Stops publishing a value and removes the local copy. Returns `true` if there was one. Other
     /// nodes keep their copies until these expire.
     pub fn withdraw(&mut self, id: &ValueId) -> bool {
@@ -173,8 +185,7 @@ impl Dht {
     /// Serves and publishes `values`, which maps ids to sizes, reading their bytes from `library`.
     /// This replaces the values of any earlier call.
     pub fn share(&mut self, now: Time, library: Arc<dyn Library>, values: BTreeMap<ValueId, u64>) {
-        self.cx.store.share(now, library, values);
-        self.puts.start_due(self.cx.at(now));
+        self.cx.at(now).store.share(now, library, values);
         self.pump();
     }
 
@@ -236,7 +247,8 @@ impl Dht {
             downloads: cx.transfers.downloads.len(),
             questions: cx.calls.len(),
             operations: self.operation_count(),
-            to_publish: cx.store.scheduled(),
+            to_publish: cx.store.scheduled() + self.upkeep.waiting(),
+            signed_records: cx.store.signed().len(),
             unpublished: cx.store.unpublished(),
             counts: cx.out.counts,
         }
@@ -288,5 +300,7 @@ impl Dht {
             + gets.len()
             + puts.len()
             + self.announcements.len()
+            + self.upkeep.len()
+            + self.records.len()
     }
 }

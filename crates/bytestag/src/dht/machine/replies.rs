@@ -2,7 +2,11 @@
 
 use std::net::SocketAddr;
 
+use rs2p_kad::Key;
+
+use crate::codec::compact::Report;
 use crate::codec::packet::{Answer, Contact, Reply};
+use crate::codec::tokens::Token;
 use crate::codec::version;
 use crate::dht::calls::{Call, Late, Purpose, Searcher};
 use crate::dht::contacts;
@@ -24,11 +28,45 @@ impl Dht {
             }
             return;
         };
+        let version = version::of_answer(&reply.body);
+        self.on_answer(call, (reply.sender, version), Answer::read(&reply.body));
+    }
+
+    /// The reply to a compact call.
+    pub(super) fn on_report(
+        &mut self,
+        node: Contact,
+        (request_id, token): (Key, Token),
+        report: Report,
+    ) {
+        let cx = &mut self.cx;
+        let Some(call) = cx.calls.close(&request_id, node.address) else {
+            cx.out.counts.unexpected += 1;
+            return;
+        };
+        if report == Report::WrongToken {
+            let request_id = Key::random(&mut cx.rng);
+            let Some((call, datagram)) = call.with_token(cx.now, request_id, token) else {
+                return self.on_ended(&call, None);
+            };
+            cx.calls.open(request_id, call);
+            return cx.send_request(node.address, datagram);
+        }
+        self.on_answer(call, (Some(node.id), None), Answer::of_report(report, token));
+    }
+
+    fn on_answer(
+        &mut self,
+        call: Call,
+        (sender, version): (Option<Key>, Option<u64>),
+        mut answer: Answer,
+    ) {
+        let (cx, from) = (&mut self.cx, call.to);
         if call.purpose.is_quick() {
             cx.peers.on_answer(cx.now, from, cx.now.since(call.sent));
         }
         // A node without an id can neither be a contact, nor be distinguished from another.
-        let Some(id) = reply.sender.or(call.node) else { return self.on_silent(&call) };
+        let Some(id) = sender.or(call.node) else { return self.on_silent(&call) };
         let node = Contact::new(id, from);
         let is_stranger = id != cx.id && cx.table.get(&id).is_none();
         self.learn(node);
@@ -39,7 +77,7 @@ impl Dht {
             }
             return self.on_silent(&call);
         }
-        let (cx, mut answer) = (&mut self.cx, Answer::read(&reply.body));
+        let cx = &mut self.cx;
         answer.shift_stamps(cx.store.stamps().correction(cx.now, answer.time));
         if id == cx.id {
             self.same_id.on_reply(cx, from);
@@ -47,7 +85,6 @@ impl Dht {
             self.joiner.on_network_changed(cx, &mut self.refresh);
             cx.store.announcer.restart();
         }
-        let version = version::of_answer(&reply.body);
         cx.peers.on_extensions(cx.now, from, version, &answer, call.purpose.is_ping());
         contacts::on_alive(cx, &call);
         match call.purpose {
@@ -74,6 +111,7 @@ impl Dht {
             }
             // Some of many datagrams get lost. A node that has sent others meanwhile is not gone.
             Late::Silent(call) if cx.peers.is_alive(cx.now, call.to) => {
+                cx.peers.forget_compact(&call.to);
                 contacts::on_alive(cx, &call);
                 self.on_ended(&call, None);
             }
@@ -83,6 +121,9 @@ impl Dht {
 
     /// No node has responded, or another one than expected.
     fn on_silent(&mut self, call: &Call) {
+        if let Some(id) = call.node {
+            self.upkeep.on_gone(&mut self.cx, &Contact::new(id, call.to));
+        }
         if contacts::on_silent(&mut self.cx, call) {
             self.joiner.on_lost(&self.cx, call.to);
         }
@@ -103,6 +144,13 @@ impl Dht {
             (Purpose::Search(..), _) => {
                 self.on_search(call, answer.map_or(Response::Silent, Response::Answer));
             }
+            (Purpose::Compare(request), _) => {
+                self.upkeep.on_compared(cx, &mut self.puts, request, answer)
+            }
+            (Purpose::Announce(request), _) => self.announcements.on_delivered(cx, request, answer),
+            (Purpose::Record(request), Some(id)) => {
+                self.records.on_report(cx, request, &Contact::new(id, call.to), answer)
+            }
             (Purpose::Store(request), Some(id)) => self.puts.on_offered(cx, (request, id), answer),
             (Purpose::Verify(request), Some(id)) => {
                 self.puts.on_verified(cx, (request, id), answer);
@@ -116,7 +164,9 @@ impl Dht {
         let (Purpose::Search(searcher, request), Some(id)) = (call.purpose, call.node) else {
             return;
         };
-        let Self { cx, joiner, refresh, lookups, gets, puts, announcements, .. } = self;
+        let Self {
+            cx, joiner, refresh, lookups, gets, puts, records, upkeep, announcements, ..
+        } = self;
         let node = &Contact::new(id, call.to);
         match searcher {
             Searcher::Join => joiner.on_response(cx, refresh, request, node, response),
@@ -124,6 +174,8 @@ impl Dht {
             Searcher::Lookup => lookups.on_response(cx, request, node, response),
             Searcher::Get => gets.on_response(cx, puts, request, node, response),
             Searcher::Put => puts.on_response(cx, request, node, response),
+            Searcher::Sweep => upkeep.on_response(cx, puts, request, node, response),
+            Searcher::Record => records.on_response(cx, request, node, response),
             Searcher::Announcement => announcements.on_response(cx, request, node, response),
         }
     }

@@ -58,6 +58,12 @@ impl Tally {
         self.copies
     }
 
+    /// The nodes that have confirmed a copy.
+    pub(super) fn holders(&self) -> Vec<Contact> {
+        let has = |outcome| matches!(outcome, StoreOutcome::Stored | StoreOutcome::Had);
+        self.stores.iter().filter(|it| has(it.1)).map(|it| it.0).collect()
+    }
+
     pub(super) fn placement(mut self) -> Placement {
         self.stores.sort_by_key(|(node, _)| self.id.key.distance(&node.id));
         Placement { copies: self.copies, stores: self.stores }

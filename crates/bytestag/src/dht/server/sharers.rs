@@ -9,6 +9,7 @@ use std::time::Duration;
 use rs2p_base::Time;
 use rs2p_kad::Key;
 
+use crate::codec::compact::Keys;
 use crate::codec::packet::{Contact, MAX_SHARERS};
 use crate::dht::store::Publisher;
 
@@ -60,6 +61,17 @@ impl Sharers {
     pub(crate) fn of(&mut self, now: Time, key: &Key) -> impl Iterator<Item = Contact> {
         self.expire(now);
         self.of_key(key).rev().map(|(_, record)| record.node)
+    }
+
+    /// The keys of a range that `node` has announced, and how many records were read for that.
+    pub(crate) fn keys_of(&mut self, now: Time, node: &Contact, keys: &Keys) -> (Vec<Key>, usize) {
+        self.expire(now);
+        let Some(numbers) = self.by_network.get(&node.address.into()) else {
+            return (Vec::new(), 0);
+        };
+        let records = numbers.iter().filter_map(|number| self.records.get(number));
+        let own = records.filter(|it| it.node == *node && keys.contains(&it.key));
+        (own.map(|it| it.key).collect(), numbers.len())
     }
 
     /// The record of `key` that has to make room for a new one of `network`.

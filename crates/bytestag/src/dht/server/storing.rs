@@ -28,31 +28,11 @@ pub(super) fn on_store(
     value: Option<(Bytes, bool)>,
     plain: Answer,
 ) -> Answer {
-    let nearer = count_nearer(cx, &id.key);
-    let lives = lifetime(cx.config.expire, nearer, cx.config.copies);
-    let verdict = cx.store.judge(cx.now, id, (size, stamp), lives, &cx.config, &mut cx.rng);
-    let declined = match verdict {
-        Verdict::Known | Verdict::Renewed => return Answer { kept: plain.extended, ..plain },
-        Verdict::NoRoom => {
-            report_full(cx, from);
-            Some(Decline::Full)
-        }
-        Verdict::WrongSize => Some(Decline::Invalid),
-        Verdict::WrongTime => {
-            report_time(cx, from, stamp);
-            Some(Decline::Time)
-        }
-        Verdict::Accept if !cx.store.values().has_place(&id, from.into(), &cx.config) => {
-            cx.out.report_limit(cx.now, &limits::VALUES_PER_KEY, from);
-            Some(Decline::Full)
-        }
-        Verdict::Accept => None,
+    let record = match judge(cx, from, id, (size, stamp)) {
+        Ok(Some(record)) => record,
+        Ok(None) => return Answer { kept: plain.extended, ..plain },
+        Err(reason) => return Answer { declined: Some(reason), ..plain },
     };
-    if declined.is_some() {
-        return Answer { declined, ..plain };
-    }
-    let stamp = Time::from_secs(u64::try_from(stamp).unwrap_or(0));
-    let record = Record { size: size.unsigned_abs(), stamp, lives, original: false };
     if let Some((value, is_proven)) = value {
         // Without a token the sender learns the right one by this answer, and repeats the request.
         if value.len() as u64 != record.size || !is_proven {
@@ -74,6 +54,36 @@ pub(super) fn on_store(
     let purpose = Purpose::Store(id, record);
     cx.transfers.downloads.expect(cx.now, (transfer.clone(), from), purpose, [idle; 2], None);
     Answer { transfer: Some(transfer), ..plain }
+}
+
+/// Decides on an offer. Returns the record for a value that is wanted, or `None` if it is here.
+pub(super) fn judge(
+    cx: &mut Context,
+    from: SocketAddr,
+    id: ValueId,
+    (size, stamp): (i64, i64),
+) -> Result<Option<Record>, Decline> {
+    let lives = lifetime(cx.config.expire, count_nearer(cx, &id.key), cx.config.copies);
+    match cx.store.judge(cx.now, id, (size, stamp), lives, &cx.config) {
+        Verdict::Known | Verdict::Renewed => Ok(None),
+        Verdict::NoRoom => {
+            report_full(cx, from);
+            Err(Decline::Full)
+        }
+        Verdict::WrongSize => Err(Decline::Invalid),
+        Verdict::WrongTime => {
+            report_time(cx, from, stamp);
+            Err(Decline::Time)
+        }
+        Verdict::Accept if !cx.store.values().has_place(&id, from.into(), &cx.config) => {
+            cx.out.report_limit(cx.now, &limits::VALUES_PER_KEY, from);
+            Err(Decline::Full)
+        }
+        Verdict::Accept => {
+            let stamp = Time::from_secs(u64::try_from(stamp).unwrap_or(0));
+            Ok(Some(Record { size: size.unsigned_abs(), stamp, lives, original: false }))
+        }
+    }
 }
 
 /// All of a value that another stores here has come.
@@ -110,7 +120,7 @@ pub(crate) fn on_fetched(cx: &mut Context, holder: SocketAddr, id: ValueId, valu
 }
 
 /// Keeps a value of another if it is what it is said to be.
-fn accept(
+pub(super) fn accept(
     cx: &mut Context,
     from: SocketAddr,
     id: ValueId,
@@ -143,7 +153,7 @@ fn keep(
         report_full(cx, from);
         return Err(Decline::Full);
     }
-    match cx.store.keep_foreign(cx.now, from, (id, record, value), &cx.config, &mut cx.rng) {
+    match cx.store.keep_foreign(from, (id, record, value), &cx.config) {
         Ok(displaced) => {
             if let Some(id) = displaced {
                 cx.out.emit(DhtEvent::Expired { id });

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rand::{Rng, RngExt as _};
 use rs2p_base::{Deadlines, Time};
 
+use crate::codec::compact::Keys;
 use crate::codec::value::ValueId;
+use crate::dht::store::schedule::Grid;
 
-/// The schedule of announcements. Each one is a lookup, followed by a datagram to the closest nodes.
+/// The schedule of announcements.
 #[derive(Debug, Default)]
 pub(crate) struct Announcer {
     /// The values that links name, the most important first.
@@ -18,12 +19,18 @@ pub(crate) struct Announcer {
     refused: BTreeSet<ValueId>,
     /// A time up to [`LAST_RANK`] is a rank among those that are due at once.
     due: Deadlines<ValueId>,
-    running: usize,
+    grid: Grid,
+    /// When all values are announced again.
+    round: Time,
     /// The number of contacts when all values were last due, or the lowest one since.
     contacts: usize,
 }
 
 impl Announcer {
+    pub(crate) fn new(grid: Grid) -> Self {
+        Self { grid, ..Self::default() }
+    }
+
     /// Replaces the values that links name.
     pub(crate) fn set_links(&mut self, links: impl IntoIterator<Item = ValueId>) {
         let before = std::mem::take(&mut self.linked);
@@ -72,25 +79,25 @@ impl Announcer {
         self.contacts = self.contacts.min(contacts);
     }
 
-    /// The next value to announce, if there is a place for it. Call [`release`](Self::release)
-    /// afterwards.
-    pub(crate) fn pop_due(&mut self, now: Time, rng: &mut impl Rng) -> Option<ValueId> {
-        if self.running >= AT_ONCE {
-            return None;
-        }
-        let id = self.due.pop_due(now)?;
-        self.running += 1;
-        self.due.set(id, Some(now + EVERY.mul_f64(rng.random_range(0.8..1.0))));
-        Some(id)
+    /// The values to announce now, the most important first.
+    pub(crate) fn due(&self, now: Time) -> impl Iterator<Item = ValueId> {
+        let mut ids: Vec<_> = self.due.until(now).collect();
+        ids.sort_by_cached_key(|id| self.due.get(id));
+        ids.into_iter()
     }
 
-    /// An announcement has ended.
-    pub(crate) const fn release(&mut self) {
-        self.running = self.running.saturating_sub(1);
+    /// Returns the values of a range that are due, and schedules them for the next round.
+    pub(crate) fn take(&mut self, now: Time, keys: &Keys) -> Vec<ValueId> {
+        if self.round <= now {
+            self.round = self.grid.before(now + EVERY, EVERY / 5);
+        }
+        let ids: Vec<_> = self.due(now).filter(|id| keys.contains(&id.key)).collect();
+        ids.iter().for_each(|id| self.due.set(*id, Some(self.round)));
+        ids
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
-        self.due.next().filter(|_| self.running < AT_ONCE)
+        self.due.next()
     }
 }
 
@@ -102,17 +109,11 @@ const MAX_REFUSED: usize = 4_096;
 
 const LAST_RANK: Time = Time::from_millis(MAX_LINKS as u64);
 
-/// Announcements in progress.
-const AT_ONCE: usize = 8;
-
 /// The interval between two announcements of a value, at most.
 const EVERY: Duration = Duration::from_secs(1_800);
 
 #[cfg(test)]
 mod tests {
-    use rand::SeedableRng as _;
-    use rand::rngs::StdRng;
-
     use super::*;
 
     const NOW: Time = Time::from_secs(1_000);
@@ -122,9 +123,7 @@ mod tests {
     }
 
     fn due(announcer: &mut Announcer, now: Time) -> Vec<ValueId> {
-        let mut rng = StdRng::seed_from_u64(1);
-        let next = || announcer.pop_due(now, &mut rng).inspect(|_| announcer.release());
-        std::iter::from_fn(next).collect()
+        announcer.take(now, &crate::codec::compact::ALL_KEYS)
     }
 
     #[test]

@@ -1,9 +1,8 @@
-//! Schedules the republication of own values and the replication of other nodes' values.
+//! Schedules the republication of own values .
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rand::{Rng, RngExt as _};
 use rs2p_base::{Deadlines, Time};
 
 use crate::codec::value::ValueId;
@@ -18,8 +17,7 @@ const RETRY_BUSY: Duration = Duration::from_secs(1);
 /// How long after a failure it is tried again at most.
 const LONGEST_RETRY: Duration = Duration::from_secs(3_600);
 
-/// The deadlines of values, of which only a few are processed at a time. A node has one schedule
-/// for republishing its own values, and one for replicating those of other nodes.
+/// The deadlines of own values.
 #[derive(Debug)]
 pub(crate) struct Schedule {
     due: Deadlines<ValueId>,
@@ -27,17 +25,29 @@ pub(crate) struct Schedule {
     failed: BTreeMap<ValueId, u32>,
     /// Why the last attempt has failed.
     reasons: BTreeMap<ValueId, Unpublished>,
-    /// Those that have not succeeded yet.
+    /// The values without a confirmed copy.
     fresh: BTreeSet<ValueId>,
-    running: usize,
-    at_once: usize,
+    grid: Grid,
     every: Duration,
 }
 
+/// Rounds deadlines, so that values are due together and share their lookups. Each node has
+/// another offset.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Grid(pub(crate) u32);
+
+impl Grid {
+    /// A time less than `step` before `latest`.
+    pub(crate) fn before(self, latest: Time, step: Duration) -> Time {
+        let early = (u128::from(latest.as_millis()) + u128::from(self.0)) % step.as_millis().max(1);
+        latest - Duration::from_millis(early as u64)
+    }
+}
+
 impl Schedule {
-    pub(crate) fn new(every: Duration, at_once: usize) -> Self {
+    pub(crate) fn new(every: Duration, grid: Grid) -> Self {
         let (due, failed, fresh) = (Deadlines::new(), BTreeMap::new(), BTreeSet::new());
-        Self { due, failed, reasons: BTreeMap::new(), fresh, running: 0, at_once, every }
+        Self { due, failed, reasons: BTreeMap::new(), fresh, grid, every }
     }
 
     /// It is due now.
@@ -52,18 +62,27 @@ impl Schedule {
         self.fresh.insert(id);
     }
 
-    /// It was done at that time, here or elsewhere: it is due a round later. A little earlier at
-    /// random, so that values that came together do not stay together.
-    pub(crate) fn done(&mut self, at: Time, id: ValueId, rng: &mut impl Rng) {
+    /// The value was published. It is due up to 5 % before a round has passed, which leaves time to
+    /// renew many values.
+    pub(crate) fn done(&mut self, at: Time, id: ValueId) {
         self.failed.remove(&id);
         self.reasons.remove(&id);
         self.fresh.remove(&id);
-        let early = rng.random_range(0.0..0.05);
-        self.due.set(id, Some(at + self.every.mul_f64(1.0 - early)));
+        let step = self.every / 40;
+        self.due.set(id, Some(self.grid.before(at + (self.every - step), step)));
+    }
+
+    /// The value has no confirmed copy any more.
+    pub(crate) fn unconfirm(&mut self, id: ValueId) {
+        self.fresh.insert(id);
+    }
+
+    pub(crate) fn is_fresh(&self, id: &ValueId) -> bool {
+        self.fresh.contains(id)
     }
 
     /// It failed: it is tried again sooner than a round later, or with the first contact.
-    pub(crate) fn failed(&mut self, now: Time, id: ValueId, why: Unpublished, rng: &mut impl Rng) {
+    pub(crate) fn failed(&mut self, now: Time, id: ValueId, why: Unpublished) {
         self.reasons.insert(id, why);
         if why == Unpublished::Alone {
             return self.add(now, id);
@@ -72,8 +91,8 @@ impl Schedule {
         let failed = self.failed.entry(id).or_default();
         *failed = failed.saturating_add(1);
         let wait = first * 2_u32.pow((*failed - 1).min(10));
-        let wait = wait.min(LONGEST_RETRY).mul_f64(rng.random_range(0.75..1.25));
-        self.due.set(id, Some(now + wait));
+        let wait = wait.min(LONGEST_RETRY);
+        self.due.set(id, Some(self.grid.before(now + wait + wait / 4, wait / 2)));
     }
 
     /// Why the last attempt has failed, if it has.
@@ -100,25 +119,12 @@ impl Schedule {
         self.fresh.remove(id);
     }
 
-    /// The next value whose time has come, if there is a place for it. Give the place back with
-    /// [`release`](Self::release).
     pub(crate) fn pop_due(&mut self, now: Time) -> Option<ValueId> {
-        if self.running >= self.at_once {
-            return None;
-        }
-        let id = self.due.pop_due(now)?;
-        self.running += 1;
-        Some(id)
+        self.due.pop_due(now)
     }
 
-    /// What was begun has ended.
-    pub(crate) fn release(&mut self) {
-        self.running = self.running.saturating_sub(1);
-    }
-
-    /// When something is due; nothing while all places are taken.
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
-        self.due.next().filter(|_| self.running < self.at_once)
+        self.due.next()
     }
 
     /// How many values have not succeeded yet.

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use rs2p_base::{Deadlines, Time};
 use rs2p_kad::Key;
 
+use crate::codec::compact::{Keys, ids_in};
 use crate::codec::packet::Entry;
 use crate::codec::value::ValueId;
 use crate::config::{DhtConfig, MAX_VALUE};
@@ -38,7 +39,7 @@ pub(crate) struct Values {
     kept: BTreeMap<ValueId, Record>,
     /// In files that are shared.
     shared: BTreeMap<ValueId, u64>,
-    contents: Box<dyn Contents>,
+    pub(super) contents: Box<dyn Contents>,
     library: Arc<dyn Library>,
     publishers: Publishers,
     /// Bytes of values that others published.
@@ -293,9 +294,10 @@ impl Values {
         certain.into_iter().chain(self.publishers.in_turn(key).filter(move |id| !is_certain(id)))
     }
 
-    /// All values of others that are kept.
-    pub(crate) fn foreign(&self) -> impl Iterator<Item = (&ValueId, &Record)> {
-        self.kept.iter().filter(|(_, record)| !record.original)
+    /// The values in a range of keys, in order.
+    pub(crate) fn range(&self, keys: &Keys) -> impl Iterator<Item = ValueId> + use<'_> {
+        let kept = self.kept.range(ids_in(keys)).map(|(id, _)| *id);
+        merge(kept, self.shared.range(ids_in(keys)).map(|(id, _)| *id))
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = ValueId> {
@@ -316,6 +318,20 @@ impl Values {
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
         self.expiry.next()
     }
+}
+
+/// The union of two sequences that are ordered by key.
+pub(super) fn merge(
+    one: impl Iterator<Item = ValueId>,
+    other: impl Iterator<Item = ValueId>,
+) -> impl Iterator<Item = ValueId> {
+    let (mut one, mut other) = (one.peekable(), other.peekable());
+    std::iter::from_fn(move || match (one.peek(), other.peek()) {
+        (Some(first), Some(second)) if first == second => one.next().and(other.next()),
+        (Some(first), Some(second)) if first > second => other.next(),
+        (Some(_), _) => one.next(),
+        (None, _) => other.next(),
+    })
 }
 
 /// Returns the lifetime of a value on a node with `nearer` contacts closer to its key: the full

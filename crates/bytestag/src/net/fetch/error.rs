@@ -105,6 +105,11 @@ pub enum FetchError {
     /// A DHT operation failed.
     #[error(transparent)]
     Node(#[from] DhtError),
+    /// The record of a stable link has expired or was removed.
+    #[error(
+        "this link has ended: its path is no longer shared, or its node has been offline for too long"
+    )]
+    Ended,
 }
 
 #[doc(hidden)]

@@ -16,6 +16,7 @@ use crate::codec::info::FileInfo;
 use crate::codec::value::ValueId;
 use crate::error::GetError;
 use crate::event::Got;
+use crate::files::PART_SIZE;
 use crate::net::node::{DhtError, DhtNode};
 use crate::net::sources::Sources;
 
@@ -64,7 +65,14 @@ impl DhtNode {
             while let Some(part) = queue.next(tasks.len(), sources) {
                 let (node, id) = (self.clone(), ValueId::plain(info.parts()[part]));
                 let from = sources.for_part(part);
+                let whole = u64::from(PART_SIZE.get());
+                let size = info
+                    .size()
+                    .map_or(whole, |it| it.saturating_sub(part as u64 * whole).min(whole));
                 tasks.spawn(async move {
+                    if let Some(throttle) = &node.throttle {
+                        throttle.admit(size).await;
+                    }
                     let got = node.get_from(id.key, Some(id.index), from.iter().copied()).await;
                     (part, from, got)
                 });
@@ -159,6 +167,10 @@ impl Queue {
 
     /// Waits before another attempt; whether there is to be one.
     async fn pause(&mut self) -> bool {
+        // The sharer has answered, and a drive does not return within seconds.
+        if self.pauses > 0 && matches!(self.last, Some(GetError::Unreadable { .. })) {
+            return false;
+        }
         let Some(pause) = PAUSES.get(self.pauses) else { return false };
         self.pauses += 1;
         self.failures = 0;

@@ -11,7 +11,11 @@ pub(crate) enum Decline {
 }
 
 impl Decline {
-    pub(super) const fn word(self) -> &'static str {
+    /// In the order of their codes.
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Full, Self::Busy, Self::Disk, Self::Time, Self::Invalid];
+
+    pub(crate) const fn word(self) -> &'static str {
         match self {
             Self::Full => "full",
             Self::Busy => "busy",
@@ -21,8 +25,7 @@ impl Decline {
         }
     }
 
-    pub(super) fn read(word: &str) -> Option<Self> {
-        let all = [Self::Full, Self::Busy, Self::Disk, Self::Time, Self::Invalid];
-        all.into_iter().find(|reason| reason.word() == word)
+    pub(crate) fn read(word: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|reason| reason.word() == word)
     }
 }

@@ -1,0 +1,92 @@
+//! Stable links and records across restarts, and shared folders that go missing.
+
+use std::fs;
+use std::ops::ControlFlow::Continue;
+
+use rs2p_bytestag::{DhtConfig, DhtNode, FetchError, GetError, SignedRecord};
+
+use super::{nodes, nodes_with, within};
+
+#[tokio::test]
+async fn a_stable_link_follows_its_folder_across_a_restart_until_that_is_unshared() {
+    let directory = tempfile::tempdir().unwrap();
+    let place = |name: &str| dunce::canonicalize(directory.path()).unwrap().join(name);
+    let (folder, reader, mut links) = (place("notes"), nodes(1).await.remove(0), Vec::new());
+    fs::create_dir(&folder).unwrap();
+    for text in ["first", "second"] {
+        let sharer = DhtNode::builder().store(place("store")).start().await.unwrap();
+        sharer.join([reader.address()]).await.unwrap();
+        fs::write(folder.join("text"), text).unwrap();
+        let shared = sharer.share(&folder, |_| Continue(())).await.unwrap();
+        assert_eq!(shared.stable.as_ref(), links.first());
+        if text == "first" {
+            assert_eq!(sharer.publish_link(&folder).await.unwrap().copies, 1);
+            links.push(sharer.stable_link(&folder).to_string().parse().unwrap());
+        }
+        within(reader.fetch(&links[0], place(text), |_| {})).await.unwrap();
+        assert_eq!(fs::read_to_string(place(text).join("text")).unwrap(), text);
+        if text == "second" {
+            sharer.unshare(&folder).await.unwrap();
+            assert!(matches!(
+                reader.fetch(&links[0], place("third"), |_| {}).await,
+                Err(FetchError::Ended)
+            ));
+        }
+        sharer.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_holder_saves_the_records_of_others() {
+    let directory = tempfile::tempdir().unwrap();
+    let builder = DhtNode::builder().store(directory.path().join("store"));
+    let (holder, author) = (builder.clone().start().await.unwrap(), nodes(1).await.remove(0));
+    let key = SignedRecord::key_of("name");
+    author.join([holder.address()]).await.unwrap();
+    author.set_record(key, "saved", SignedRecord::MAX_LIFETIME).await.unwrap();
+    author.close().await.unwrap();
+    holder.close().await.unwrap();
+    let holder = builder.start().await.unwrap();
+    for author in [None, Some(author.author())] {
+        assert_eq!(holder.records(key, author).await.unwrap().records[0].value(), b"saved");
+    }
+}
+
+#[tokio::test]
+async fn a_missing_folder_is_reported_by_its_sharer_and_unavailable_to_receivers() {
+    let directory = tempfile::tempdir().unwrap();
+    let [folder, away, copy] = ["drive", "away", "copy"].map(|it| directory.path().join(it));
+    fs::create_dir(&folder).unwrap();
+    fs::write(folder.join("film"), [1; 5_000]).unwrap();
+    let nodes = nodes_with(2, &DhtConfig { capacity: 0, ..DhtConfig::default() }).await;
+    let link = nodes[0].share(&folder, |_| Continue(())).await.unwrap().magnet;
+    fs::rename(&folder, &away).unwrap();
+    let summary = nodes[0].check_shares().await.remove(0);
+    assert_eq!(
+        (summary.missing, nodes[0].share_copies(&summary.path).unwrap().unpublished_files),
+        (1, 1)
+    );
+    let error = within(nodes[1].fetch(&link, &copy, |_| {})).await.unwrap_err();
+    assert!(
+        matches!(error, FetchError::Missing { source: GetError::Unreadable { .. }, .. }),
+        "{error}"
+    );
+    fs::rename(&away, &folder).unwrap();
+    assert_eq!(nodes[0].check_shares().await[0].missing, 0);
+    within(nodes[1].fetch(&link, &copy, |_| {})).await.unwrap();
+}
+
+#[tokio::test]
+async fn the_copies_of_a_deleted_file_are_not_renewed() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, nodes) = (directory.path().join("regretted"), nodes(2).await);
+    fs::write(&path, "text").unwrap();
+    nodes[0].share(&path, |_| Continue(())).await.unwrap();
+    within(nodes[0].published()).await.unwrap();
+    fs::remove_file(&path).unwrap();
+    nodes[0].check_shares().await;
+    let (part, sharer) = (rs2p_bytestag::ValueId::of(b"text"), nodes[0].machine());
+    sharer.call(|dht, now| dht.renew(now, &[part])).unwrap();
+    let reason = within(sharer.wait_for(|dht, _| dht.why_unpublished(&part))).await;
+    assert_eq!(reason.unwrap(), rs2p_bytestag::Unpublished::Unreadable);
+}
