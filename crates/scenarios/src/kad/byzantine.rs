@@ -27,6 +27,7 @@ pub(super) const BEHAVIOURS: &[(&str, &str)] = &[
     ("drip", "sends one piece of a value a second"),
     ("hoard", "requests values, and places for values, and does nothing with them"),
     ("expand", "sends small datagrams that expand to large ones"),
+    ("revive", "returns and stores outdated or forged signed records"),
     ("silence", "receives everything, and answers nothing"),
     ("omit", "does not send half of its datagrams"),
     ("reorder", "delays half of its datagrams by up to 20 s, so that they arrive out of order"),
@@ -48,6 +49,9 @@ pub(super) fn behaviour(does: &str, seed: u64, node: NodeIndex) -> Option<Boxed>
     let kind = match does {
         "disrupt" => return behaviour(DISRUPTIONS.choose(&mut rng)?, seed, node),
         "forge" => return behaviour(FORGERIES.choose(&mut rng)?, seed, node),
+        "revive" => {
+            return Some(Box::new(super::revival::Reviver { rng, oldest: BTreeMap::new() }));
+        }
         "omit" => Kind::Omit,
         "reorder" => Kind::Reorder,
         "replay" => Kind::Replay,

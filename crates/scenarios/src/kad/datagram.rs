@@ -53,3 +53,16 @@ pub(super) fn key(object: &Object, member: &str) -> Option<Key> {
 pub(super) fn ticket<'a>(object: &'a Object, member: &str) -> Option<&'a str> {
     object.get(member)?.as_str()
 }
+
+/// The code and the content of a compact request.
+pub(super) fn query(datagram: &[u8]) -> Option<&[u8]> {
+    datagram.get(QUERY_BODY..).filter(|_| datagram.starts_with(&[0x52, 9]))
+}
+
+/// The code and the content of a compact reply.
+pub(super) fn report(datagram: &[u8]) -> Option<&[u8]> {
+    datagram.get(REPORT_BODY..).filter(|_| datagram.starts_with(&[0x52, 10]))
+}
+
+pub(super) const QUERY_BODY: usize = 59;
+pub(super) const REPORT_BODY: usize = 50;

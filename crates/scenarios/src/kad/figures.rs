@@ -25,6 +25,8 @@ figures! {
     "stored", Result, "nodes", "Copies after a successful write, mean";
     "put_p50_ms", Result, "ms", "Write latency, median";
     "put_p99_ms", Result, "ms", "Write latency, 99th percentile";
+    "records", Operations, "operations", "Completed reads and writes of signed records";
+    "records_ok", Result, "share", "Reads and writes of signed records that enough nodes answered";
     "values", Result, "values", "Values that must exist";
     "expired", Result, "values", "Values that must have expired";
     "lost", Result, "values", "Values that no honest node has";

@@ -15,6 +15,8 @@ mod options;
 mod persistence;
 mod phase;
 mod real;
+mod records;
+mod revival;
 mod tampers;
 mod truth;
 mod users;
@@ -51,6 +53,7 @@ pub struct KadLayer {
     disks: Disks,
     operations: Operations<RequestId>,
     copies: Copies,
+    records: records::Records,
     /// Datagrams before this phase.
     datagrams_before: u64,
     findings: Findings,
@@ -83,6 +86,9 @@ impl KadLayer {
             DhtEvent::Found { request, .. }
             | DhtEvent::Got { request, .. }
             | DhtEvent::Published { request: Some(request), .. } => *request,
+            DhtEvent::RecordSet { request, .. } | DhtEvent::RecordsFound { request, .. } => {
+                return self.records.on_event(world, node, *request, event);
+            }
             _ => return Ok(()),
         };
         let open = self.operations.log.end(world, node, request);
@@ -136,6 +142,9 @@ impl KadLayer {
         workload: &Workload,
         rng: &mut Xoshiro256PlusPlus,
     ) -> Option<()> {
+        if workload.records {
+            return self.records.act(world, workload, rng);
+        }
         let has = |node, id: &ValueId| world.machine(node).is_none_or(|it| it.dht().has(id));
         let (node, plan) = self.operations.plan(world, workload, rng, self.config.expire, has)?;
         let (request, what) = match plan {
@@ -196,6 +205,7 @@ impl Trial for KadLayer {
         "kad/drip",
         "kad/hoarding",
         "kad/expansion",
+        "kad/records",
     ];
 
     fn new(options: &Options, seed: u64, bug: Option<&str>) -> Self {
@@ -206,6 +216,7 @@ impl Trial for KadLayer {
             disks: Disks::default(),
             operations: Operations::default(),
             copies: Copies::default(),
+            records: records::Records::default(),
             datagrams_before: 0,
             findings: Findings::default(),
         }
@@ -229,7 +240,10 @@ impl Trial for KadLayer {
         }
         self.operations.members.started(node, id, lives + 1, is_copy);
         let seeds = known.into_iter().map(|node| node.address_v4().into()).collect();
-        Node::new(now, id, DhtConfig { seeds, ..self.config.clone() }, seed, saved)
+        let mut started =
+            Node::new(now, id, DhtConfig { seeds, ..self.config.clone() }, seed, saved);
+        started.dht_mut().set_identity(records::identity(node));
+        started
     }
 
     fn bug(&mut self, _: NodeIndex) -> Option<Boxed> {
@@ -246,6 +260,7 @@ impl Trial for KadLayer {
         self.operations.phase.watch(world, self.seed);
         self.datagrams_before = world.sim.counts().datagrams;
         self.findings.clear();
+        self.records.begin_phase();
     }
 
     fn pace(workload: &Workload) -> Option<Pace> {
@@ -296,6 +311,7 @@ impl Trial for KadLayer {
         let mut figures = phase.figures(now, members.len(), Some(datagrams));
         figures.extend(phase.of_tables(world, members));
         figures.extend(self.copies.figures());
+        figures.extend(self.records.figures());
         if self.copies.standing > 0 {
             let has = |node: &NodeIndex, id: &ValueId| {
                 let node = world.machine(*node).filter(|_| world.counts(*node))?;

@@ -89,6 +89,7 @@ pub(super) struct Saved {
     pub(super) id: Option<Key>,
     values: BTreeMap<ValueId, (Record, Bytes)>,
     pub(super) known: Vec<SocketAddr>,
+    signed: Vec<Vec<u8>>,
 }
 
 impl Saved {
@@ -105,12 +106,21 @@ impl Saved {
             id: disk.get(ID).and_then(|id| Key::try_from(id.as_ref()).ok()),
             values: values.collect(),
             known: known.collect(),
+            signed: disk
+                .iter()
+                .filter(|(name, _)| name.first() == Some(&SIGNED))
+                .map(|(_, entry)| entry.to_vec())
+                .collect(),
         }
     }
 
     /// The values, for the node.
     pub(super) fn into_values(self) -> Values {
-        Values(Arc::new(Mutex::new(State { values: self.values, ..State::default() })))
+        Values(Arc::new(Mutex::new(State {
+            values: self.values,
+            signed: self.signed,
+            ..State::default()
+        })))
     }
 }
 
@@ -121,6 +131,8 @@ pub(super) struct Values(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     values: BTreeMap<ValueId, (Record, Bytes)>,
+    /// The signed records that were on the disk at the start.
+    signed: Vec<Vec<u8>>,
     /// What is to be written.
     changes: Changes,
     /// Values that were added or removed since.
@@ -182,6 +194,16 @@ impl Contents for Values {
         })
     }
 
+    fn read_signed(&self) -> Result<Vec<Vec<u8>>, ContentsError> {
+        Ok(self.with(|state| state.signed.clone()))
+    }
+
+    fn write_signed(&mut self, name: &[u8], entry: Option<&[u8]>) -> Result<(), ContentsError> {
+        let name = [&[SIGNED], name].concat().into();
+        self.with(|state| state.changes.insert(name, entry.map(Bytes::copy_from_slice)));
+        Ok(())
+    }
+
     fn remove(&mut self, id: &ValueId) {
         self.with(|state| {
             if state.values.remove(id).is_some() {
@@ -200,5 +222,6 @@ fn name_of(kind: u8, id: &ValueId) -> Bytes {
 
 const RECORD: u8 = b'r';
 const VALUE: u8 = b'v';
+const SIGNED: u8 = b'n';
 const ID: &[u8] = b"id";
 const KNOWN: &[u8] = b"known";

@@ -17,6 +17,7 @@ pub(super) const BUGS: &[(&str, &str)] = &[
     ("hasty-lookup", "a lookup ends as soon as a nearer node has answered"),
     ("fresh-copies", "values of others are passed on as if they were published just now"),
     ("ousted-elders", "a newcomer takes the place of a bucket's oldest node, which is not asked"),
+    ("first-record", "a reader takes the signed records of the first node that answers"),
 ];
 
 pub(super) fn bug(name: &str) -> Option<Boxed> {
@@ -24,6 +25,7 @@ pub(super) fn bug(name: &str) -> Option<Boxed> {
         "hasty-lookup" => Box::<HastyLookup>::default(),
         "fresh-copies" => Box::new(FreshCopies),
         "ousted-elders" => Box::new(OustedElders),
+        "first-record" => Box::<super::revival::FirstRecord>::default(),
         _ => return None,
     })
 }
@@ -99,6 +101,12 @@ struct FreshCopies;
 impl Tamper<Node> for FreshCopies {
     fn output(&mut self, _: &Node, now: Time, output: Output<DhtEvent>) -> Fate<Node> {
         let Output::Datagram { to, data } = &output else { return Fate::Pass(output) };
+        // A pushed value begins with its timestamp.
+        if let Some([3, _, _, _, _, _, _, _, _, rest @ ..]) = datagram::query(data) {
+            let data =
+                [&data[..=datagram::QUERY_BODY], &now.as_secs().to_be_bytes(), rest].concat();
+            return Fate::Instead(Output::Datagram { to: *to, data: data.into() });
+        }
         let Some(mut object) = datagram::open(data) else { return Fate::Pass(output) };
         if datagram::asked(&object) != Some("store") {
             return Fate::Pass(output);

@@ -21,6 +21,9 @@ pub struct Workload {
     put: u32,
     #[serde(default)]
     get: u32,
+    /// Whether they write and read signed records instead. Only simulated nodes do.
+    #[serde(default)]
+    pub(super) records: bool,
     /// Bytes of a value.
     #[serde(default = "short")]
     size: Spread<u64>,

@@ -102,6 +102,7 @@ scenarios! {
     kad_chaos: "kad/chaos", 3 => 1..3, 8 => 1..2;
     kad_byzantine: "kad/byzantine", 12 => 1..3;
     kad_forgery: "kad/forgery", 12 => 1..3;
+    kad_records: "kad/records", 16 => 1..2;
     // Not all nodes are peers, so the mesh replaces links while files are on their way.
     files_crash: "files/crash", 8 => 1..3, 20 => 2..3;
     files_uneven: "files/uneven", 3 => 1..3;

@@ -75,6 +75,7 @@ const FOUND: &[(&str, &str, u32, u64)] = &[
     ("hasty-lookup", "kad/lookup", 100, 1),
     ("fresh-copies", "kad/days", 8, 1),
     ("ousted-elders", "kad/lookup", 60, 1),
+    ("first-record", "kad/records", 30, 1),
     ("torn-part", "files/resume", 3, 1),
     ("pushed-parts", "files/crash", 8, 1),
     ("lost-parts", "files/resume", 3, 1),
