@@ -7,7 +7,7 @@ use rmpv::Value;
 use crate::arguments::Arguments;
 use crate::error::Error;
 
-pub use self::files::{FetchMode, Sharing};
+pub use self::files::{FetchMode, Sharing, rate, rate_words};
 
 /// An address as it was typed. The node reads it with the parser of its layer.
 type Address = String;
@@ -55,7 +55,7 @@ pub enum FileOperation {
     Share { paths: Vec<String>, sharing: Sharing },
     Unshare(String),
     Shared,
-    Fetch { link: String, to: String, mode: FetchMode },
+    Fetch { link: String, to: String, mode: FetchMode, rate: Option<u64> },
 }
 
 pub enum RingOperation {
@@ -78,6 +78,16 @@ pub enum KadOperation {
     Find(Key),
     Values(Option<Key>),
     Table,
+    SetRecord {
+        name: String,
+        value: String,
+        lifetime: Option<std::time::Duration>,
+    },
+    RemoveRecord(String),
+    Records {
+        name: String,
+        author: Option<NodeId>,
+    },
 }
 
 impl Operation {
@@ -111,7 +121,8 @@ impl FileOperation {
     }
 
     pub fn parse_fetch(given: Arguments<'_>) -> Result<Self, Error> {
-        let (link, to, mode) = FetchMode::parse(&given.usage(), given.words)?;
-        Ok(Self::Fetch { link, to, mode })
+        let (words, rate) = files::take_rate(given.words)?;
+        let (link, to, mode) = FetchMode::parse(&given.usage(), &words)?;
+        Ok(Self::Fetch { link, to, mode, rate })
     }
 }

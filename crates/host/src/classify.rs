@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use rs2p_base::{Retry, Retryable};
-use rs2p_bytestag::{DhtError, FetchError, GetError, PutError};
+use rs2p_bytestag::{DhtError, FetchError, GetError, PutError, SignedError};
 use rs2p_chord::{ChordError, LockError, ReadError, Refusal, Unavailable};
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_files::ManifestError;
@@ -134,6 +134,9 @@ impl Classify for DhtError {
             Self::Get(GetError::Unavailable { .. }) => ErrorKind::Timeout,
             Self::Get(GetError::Busy(_)) | Self::Put(PutError::Busy(_)) => ErrorKind::Full,
             Self::Put(PutError::TooLong(_)) => ErrorKind::TooLarge,
+            Self::Signed(SignedError::TooLong(_)) => ErrorKind::TooLarge,
+            Self::Signed(SignedError::Lifetime) => ErrorKind::Usage,
+            Self::Signed(SignedError::Alone) => ErrorKind::NoPeers,
             Self::Unsaved(_) => ErrorKind::NotSaved,
             _ => ErrorKind::Failed,
         }
@@ -144,6 +147,7 @@ impl Classify for FetchError {
     fn kind(&self) -> ErrorKind {
         match self {
             Self::Missing { .. } | Self::Changed { .. } => ErrorKind::Incomplete,
+            Self::Ended => ErrorKind::NotFound,
             Self::TooLarge { .. } => ErrorKind::TooLarge,
             Self::Io { .. } => ErrorKind::Output,
             Self::Node(error) => error.kind(),

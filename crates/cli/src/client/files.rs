@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rs2p_control::error::{Error, ErrorKind};
-use rs2p_control::operation::{FetchMode, Sharing};
+use rs2p_control::operation::{FetchMode, Sharing, rate};
 use rs2p_control::output::Answer;
 use rs2p_control::places::Places;
 use rs2p_control::replies::files::OUTDATED;
@@ -46,6 +46,14 @@ pub(crate) struct ShareOptions {
     #[arg(long, conflicts_with = "once")]
     keep_going: bool,
 
+    /// On a node of `rs2p kad`: print a link that stays the same when the path is shared again
+    #[arg(long)]
+    stable: bool,
+
+    /// Send at most so many bytes per second to all receivers together, such as 500K or 2M
+    #[arg(long, value_name = "RATE", value_parser = rate)]
+    limit_rate: Option<u64>,
+
     #[command(flatten)]
     temporary_node: TemporaryOptions,
 }
@@ -67,14 +75,33 @@ pub(crate) struct FetchOptions {
     #[arg(long, requires = "update")]
     force: bool,
 
+    /// Receive at most so many bytes per second, such as 500K or 2M
+    #[arg(long, value_name = "RATE", value_parser = rate)]
+    limit_rate: Option<u64>,
+
     /// The relay of a sharer with --transport iroh whose link names none [default: the public ones of iroh's authors]
     #[arg(long, env = "RS2P_RELAY", value_name = "URL")]
     relay: Option<String>,
 }
 
 pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(), Error> {
-    let ShareOptions { paths, hidden, exclude, once, keep_going, temporary_node } = options;
-    let sharing = Sharing { exclude: exclude.clone(), once: *once, hidden: *hidden };
+    let ShareOptions {
+        paths,
+        hidden,
+        exclude,
+        once,
+        keep_going,
+        stable,
+        limit_rate,
+        temporary_node,
+    } = options;
+    let sharing = Sharing {
+        exclude: exclude.clone(),
+        once: *once,
+        hidden: *hidden,
+        stable: *stable,
+        rate: *limit_rate,
+    };
     let request = Request { paths, sharing, keep_going: *keep_going };
     if notices::is_attended() {
         refuse_nested(&Vec::from_iter(paths.iter().filter(|it| !is_dash(it)).cloned()))?;
@@ -140,7 +167,7 @@ async fn deliver(target: &Target, word: &str, options: &FetchOptions) -> Result<
             (true, false) => FetchMode::Update.careful_if(notices::is_attended()),
             (true, true) => FetchMode::Overwrite,
         };
-        let reply = receive(target, word, &options.path, relay, mode).await?;
+        let reply = receive(target, word, &options.path, relay, (mode, options.limit_rate)).await?;
         // The text of the reply has them.
         if target.json || target.quiet {
             notices::warnings_of(&reply);
@@ -152,7 +179,7 @@ async fn deliver(target: &Target, word: &str, options: &FetchOptions) -> Result<
     }
     let directory = pipes::private_directory()?;
     let copy = directory.path().join("copy");
-    let reply = receive(target, word, &copy, relay, FetchMode::File).await?;
+    let reply = receive(target, word, &copy, relay, (FetchMode::File, options.limit_rate)).await?;
     if reply.check()?.get(OUTDATED).is_some() {
         notices::warn("the file has changed at the sharer since the link was made");
     }
@@ -171,14 +198,15 @@ async fn receive(
     word: &str,
     to: &Path,
     relay: Option<&str>,
-    mode: FetchMode,
+    (mode, rate): (FetchMode, Option<u64>),
 ) -> Answer {
     let (link, lack) = match arguments::is_private(word)
         .then(|| arguments::link(word))
         .transpose()?
     {
         Some(link) if link.invitation().is_some() => {
-            return fetch_directly(&link, to, relay, mode, &temporary::progress(target)).await;
+            return fetch_directly(&link, to, relay, (mode, rate), &temporary::progress(target))
+                .await;
         }
         Some(link) => (
             link.to_string(),
@@ -198,7 +226,7 @@ async fn receive(
     if has_no_node(target) {
         return Err(Error::unreachable(format!("no node is running here, and {lack}")));
     }
-    running::fetch(target, &link, to, mode).await
+    running::fetch(target, &link, to, (mode, rate)).await
 }
 
 fn has_no_node(target: &Target) -> bool {

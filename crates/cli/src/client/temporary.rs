@@ -109,7 +109,8 @@ pub(super) async fn share(
     let paths = request.paths;
     let mut signals = Signals::new().map_err(Error::failed)?;
     start_for_temporary_node();
-    let builder = options.builder()?;
+    request.sharing.check(false)?;
+    let builder = options.builder()?.rate(request.sharing.rate);
     let iroh =
         options.is_iroh().then(|| network::iroh(options.relay.as_deref(), options.port_forwarding));
     let mut iroh = iroh.transpose()?;

@@ -2,6 +2,7 @@
 
 use crate::error::Error;
 use crate::names::{FORCE, HIDDEN};
+use crate::values::byte_size;
 
 /// How paths are shared.
 #[derive(Clone, Default)]
@@ -10,13 +11,19 @@ pub struct Sharing {
     pub once: bool,
     /// Only `kad` leaves hidden files out without it.
     pub hidden: bool,
+    /// Whether the link stays the same when the files change. Only `kad` has such links.
+    pub stable: bool,
+    /// In bytes per second.
+    pub rate: Option<u64>,
 }
 
 impl Sharing {
     /// Returns the paths, too; one at least.
     pub(super) fn parse(usage: &str, words: &[String]) -> Result<(Vec<String>, Self), Error> {
         let wrong = || Error::failed(format!("usage: {usage}"));
-        let (mut paths, mut sharing, mut words) = (Vec::new(), Self::default(), words.iter());
+        let (words, rate) = take_rate(words)?;
+        let (mut paths, mut sharing, mut words) =
+            (Vec::new(), Self { rate, ..Self::default() }, words.iter());
         while let Some(word) = words.next() {
             let patterns = match word.as_str() {
                 EXCLUDE => Some(words.next().ok_or_else(wrong)?.as_str()),
@@ -26,6 +33,7 @@ impl Sharing {
                 (_, Some(patterns)) => sharing.exclude.push(patterns.to_owned()),
                 (HIDDEN, _) => sharing.hidden = true,
                 (ONCE, _) => sharing.once = true,
+                (STABLE, _) => sharing.stable = true,
                 // A running node always does.
                 ("--keep-going", _) => {}
                 _ => paths.push(word.clone()),
@@ -35,12 +43,35 @@ impl Sharing {
     }
 
     pub fn to_words(&self) -> Vec<String> {
-        let flags = [self.hidden.then_some(HIDDEN), self.once.then_some(ONCE)];
+        let flags = [
+            self.hidden.then_some(HIDDEN),
+            self.once.then_some(ONCE),
+            self.stable.then_some(STABLE),
+        ];
         let patterns = self.exclude.iter().flat_map(|it| [EXCLUDE, it]);
-        flags.into_iter().flatten().chain(patterns).map(str::to_owned).collect()
+        flags
+            .into_iter()
+            .flatten()
+            .chain(patterns)
+            .map(str::to_owned)
+            .chain(rate_words(self.rate))
+            .collect()
     }
 
-    /// Whether it has only the options of `kad` nodes and of earlier releases.
+    /// Fails if an option does not apply to a public share, or to a private one.
+    pub fn check(&self, is_public: bool) -> Result<(), Error> {
+        match is_public {
+            true if self.rate.is_some() => Err(Error::usage(
+                "a `kad` node has one limit for all shares: start it with --limit-rate",
+            )),
+            false if self.stable => {
+                Err(Error::usage("only a node of `rs2p kad` has stable links: leave out --stable"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether it shares whole paths for good, as `kad` nodes and earlier releases do.
     pub fn is_basic(&self) -> bool {
         self.exclude.is_empty() && !self.once
     }
@@ -95,6 +126,39 @@ impl FetchMode {
     }
 }
 
+/// A limit in bytes per second.
+pub fn rate(text: &str) -> Result<u64, String> {
+    let rate = byte_size(text.strip_suffix("/s").unwrap_or(text))?;
+    if rate < 32 << 10 {
+        return Err(format!("`{text}`: a rate is at least 32K (bytes per second)"));
+    }
+    Ok(rate)
+}
+
+pub fn rate_words(rate: Option<u64>) -> Option<String> {
+    rate.map(|rate| format!("{LIMIT_RATE}={rate}"))
+}
+
+/// Separates the limit of the rate from the other words.
+pub(super) fn take_rate(words: &[String]) -> Result<(Vec<String>, Option<u64>), Error> {
+    let (mut others, mut limit, mut words) = (Vec::new(), None, words.iter());
+    while let Some(word) = words.next() {
+        let text = match word.strip_prefix(LIMIT_RATE) {
+            Some("") => Some(words.next().map_or("", String::as_str)),
+            rest => rest.and_then(|it| it.strip_prefix('=')),
+        };
+        match text {
+            Some(text) => {
+                limit = Some(rate(text).map_err(|it| Error::usage(format!("{LIMIT_RATE}: {it}")))?)
+            }
+            None => others.push(word.clone()),
+        }
+    }
+    Ok((others, limit))
+}
+
+const LIMIT_RATE: &str = "--limit-rate";
+const STABLE: &str = "--stable";
 const CAREFUL: &str = "--careful";
 const EXCLUDE: &str = "--exclude";
 const FILE: &str = "--file";

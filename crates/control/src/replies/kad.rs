@@ -141,4 +141,41 @@ pub struct UpcomingShare {
 pub struct Unpublished {
     /// Values that no other node has taken.
     pub unpublished: usize,
+    pub unpublished_files: usize,
+}
+
+/// Of `share`.
+#[derive(Deserialize, Serialize)]
+pub struct Confirmed {
+    /// Of the value that has fewest.
+    pub copies: usize,
+    /// In seconds since 1970.
+    pub copies_until: Option<u64>,
+}
+
+/// Of `set_record` and `remove_record`.
+#[derive(Deserialize, Serialize)]
+pub struct RecordSet {
+    pub author: String,
+    pub sequence: u64,
+    pub expires: u64,
+    pub copies: usize,
+    pub listed: usize,
+    pub too_few_nodes: bool,
+}
+
+/// Of `records`.
+#[derive(Deserialize, Serialize)]
+pub struct Records {
+    pub records: Vec<Record>,
+    pub too_few_nodes: bool,
+}
+
+#[derive(Deserialize, Serialize)]
+pub struct Record {
+    pub author: String,
+    pub sequence: u64,
+    pub expires: u64,
+    /// Text, or else the JSON form of binary data.
+    pub value: serde_json::Value,
 }

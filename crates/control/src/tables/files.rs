@@ -10,7 +10,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     CommandSpec::new(
         "share",
         &[PATH.repeated()],
-        "share privately, and print the link; takes --exclude PATTERN and --once",
+        "share privately; takes --exclude PATTERN, --once and --limit-rate RATE",
     )
     .parses(|it| FileOperation::parse_share(it).map(Into::into))
     .in_background(),
@@ -19,9 +19,9 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     CommandSpec::new(
         "fetch",
         &[word("LINK"), PATH.optional()],
-        "fetch into this directory, or to a path; takes --update and --force",
+        "fetch to here, or to a path; takes --update, --force and --limit-rate RATE",
     )
-    .with_arity(1, Some(4))
+    .with_arity(1, Some(6))
     .parses(|it| FileOperation::parse_fetch(it).map(Into::into))
     .in_background(),
     CommandSpec::plain(WAIT, "wait until share and fetch are done").no_subcommand(),

@@ -1,10 +1,12 @@
 //! The commands of a `kad` node.
 
+use crate::error::Error;
 use crate::names::{CANCEL, HIDDEN, WAIT};
 use crate::operation::{FileOperation, KadOperation, Operation};
 use crate::parameter::{ADDRESS, FILE, KEY, PATH, TEXT_OR_FILE, switch, word};
 use crate::spec::CommandSpec;
 use crate::tables::dictionary::on_key;
+use crate::values::expiry;
 
 pub(super) const COMMANDS: &[CommandSpec] = &[
     CommandSpec::new("ping", &[ADDRESS], "show the id and the response time of a node")
@@ -33,8 +35,37 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     on_key("withdraw", &[KEY, word("INDEX").optional()], "stop publishing a value")
         .parses(|it| Ok(KadOperation::Withdraw(it.text(0), it.words.get(1).cloned()).into())),
     CommandSpec::new(
+        "set_record",
+        &[
+            word("NAME"),
+            word("TEXT"),
+            word("LIFETIME")
+                .optional()
+                .meaning("How long it can outlast this node: from 1m to 1day, the default"),
+        ],
+        "publish a signed record that only this node can replace",
+    )
+    .parses(|it| {
+        let lifetime =
+            it.words.get(2).map(|word| expiry(word)).transpose().map_err(Error::usage)?;
+        Ok(KadOperation::SetRecord { name: it.text(0), value: it.text(1), lifetime }.into())
+    })
+    .needs_network(),
+    CommandSpec::new(
+        "records",
+        &[word("NAME"), word("AUTHOR").optional()],
+        "read the signed record of one author, or list those of all",
+    )
+    .parses(|it| {
+        Ok(KadOperation::Records { name: it.text(0), author: it.words.get(1).cloned() }.into())
+    })
+    .needs_network(),
+    CommandSpec::new("remove_record", &[word("NAME")], "remove this node's signed record")
+        .parses(|it| Ok(KadOperation::RemoveRecord(it.text(0)).into()))
+        .needs_network(),
+    CommandSpec::new(
         "share",
-        &[switch(HIDDEN), PATH],
+        &[switch(HIDDEN), switch("--stable"), PATH],
         "share a file, or the files of a directory, and print the link to it",
     )
     .parses(|it| FileOperation::parse_share(it).map(Into::into))
@@ -46,7 +77,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         &[word("MAGNET"), PATH.optional()],
         "fetch the file or directory of a link into this directory, or to a path",
     )
-    .with_arity(1, Some(4))
+    .with_arity(1, Some(6))
     .parses(|it| FileOperation::parse_fetch(it).map(Into::into))
     .needs_network()
     .in_background(),

@@ -425,6 +425,10 @@ pub struct KadOptions {
     )]
     pub(crate) capacity: Option<u64>,
 
+    /// Limit all uploads, and all fetches, to so many bytes per second, such as 500K or 2M
+    #[arg(long, env = "RS2P_LIMIT_RATE", value_name = "RATE", value_parser = rs2p_control::operation::rate, help_heading = "Kademlia")]
+    pub(crate) limit_rate: Option<u64>,
+
     /// Share this file or directory; repeat the option for several, or separate paths in the variable
     /// as in PATH
     #[arg(

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rs2p_control::connection::Connection;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::names::IDENTIFY;
-use rs2p_control::operation::{FetchMode, Sharing};
+use rs2p_control::operation::{FetchMode, Sharing, rate_words};
 use rs2p_control::output::{Answer, Output};
 use rs2p_control::replies::files::{FetchedCopy, Identity, PrivateShare, SharedPaths};
 use rs2p_host::node::files::{MEMBERS, PIPE_IT, identity};
@@ -31,6 +31,7 @@ pub(super) async fn share(target: &Target, request: &Request<'_>) -> Result<(), 
         _ => failure,
     })?;
     let input = paths.iter().position(|it| is_dash(it));
+    sharing.check(node.layer == "kad")?;
     if node.layer == "kad" {
         if paths.len() > 1 || input.is_some() || !sharing.is_basic() {
             let text = "a `kad` node publishes one whole path. For several, -, --exclude or --once, share \
@@ -111,7 +112,12 @@ async fn until_unshared(node: &mut Connection, file: &Path) -> Result<(), Error>
 }
 
 /// Succeeds only if this process can see the copy.
-pub(super) async fn fetch(target: &Target, link: &str, to: &Path, mode: FetchMode) -> Answer {
+pub(super) async fn fetch(
+    target: &Target,
+    link: &str,
+    to: &Path,
+    (mode, rate): (FetchMode, Option<u64>),
+) -> Answer {
     let (mut node, to) = (target.connect().await?, absolute(to)?);
     let remedy = match mode {
         FetchMode::File => {
@@ -123,7 +129,7 @@ pub(super) async fn fetch(target: &Target, link: &str, to: &Path, mode: FetchMod
     require_same(&mut node, existing, mode == FetchMode::New, remedy).await?;
     let path = path_word(&to)?;
     let words = [&["fetch"], mode.words(), &[link, &path]].concat();
-    let words = Vec::from_iter(words.into_iter().map(str::to_owned));
+    let words = Vec::from_iter(words.into_iter().map(str::to_owned).chain(rate_words(rate)));
     let (answer, printed) = answer_of(&mut node, target, &words).await?;
     if let Ok(FetchedCopy { path: copy, .. }) = &answer.read() {
         if let Err(error) = Path::new(copy).metadata() {

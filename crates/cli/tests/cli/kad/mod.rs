@@ -3,6 +3,7 @@
 mod files;
 mod options;
 mod public;
+mod records;
 mod text;
 mod values;
 mod visits;

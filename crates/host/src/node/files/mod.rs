@@ -46,7 +46,9 @@ impl FilesPart {
             FileOperation::Share { paths, sharing } => self.share(&paths, &sharing, progress).await,
             FileOperation::Unshare(path) => self.unshare(&path).await,
             FileOperation::Shared => self.shared(),
-            FileOperation::Fetch { link, to, mode } => self.fetch(&link, &to, mode, progress).await,
+            FileOperation::Fetch { link, to, mode, rate } => {
+                self.fetch(&link, &to, (mode, rate), progress).await
+            }
         }
     }
 
@@ -72,7 +74,11 @@ impl FilesPart {
     }
 
     async fn share(&self, words: &[String], sharing: &Sharing, progress: &Progress) -> Answer {
-        let (socket, paths) = (self.socket()?, Vec::from_iter(words.iter().map(|it| place(it))));
+        sharing.check(false)?;
+        let (socket, paths) = (
+            self.socket()?.with_rate(sharing.rate),
+            Vec::from_iter(words.iter().map(|it| place(it))),
+        );
         // Only the prompt at a terminal has columns.
         if progress.columns().is_some() {
             refuse_nested(&paths)?;
@@ -118,12 +124,18 @@ impl FilesPart {
         Ok(replies::listing(output, all.iter().map(|it| (&*it.path, it.size, it.link.to_string()))))
     }
 
-    async fn fetch(&self, link: &str, to: &str, mode: FetchMode, progress: &Progress) -> Answer {
+    async fn fetch(
+        &self,
+        link: &str,
+        to: &str,
+        (mode, rate): (FetchMode, Option<u64>),
+        progress: &Progress,
+    ) -> Answer {
         let (link, to) = (arguments::link(link)?, place(to));
         if link.invitation().is_some() {
-            return fetch_directly(&link, &to, self.relay.as_deref(), mode, progress).await;
+            return fetch_directly(&link, &to, self.relay.as_deref(), (mode, rate), progress).await;
         }
-        let (socket, warnings) = (self.socket()?, Warnings::default());
+        let (socket, warnings) = (self.socket()?.with_rate(rate), Warnings::default());
         let mode = mode.careful_if(progress.columns().is_some());
         match socket
             .fetch_into(&link, destination(&to, mode, &warnings), fetching(progress, &to))
@@ -145,10 +157,10 @@ pub async fn fetch_directly(
     link: &Link,
     to: &Path,
     relay: Option<&str>,
-    mode: FetchMode,
+    (mode, rate): (FetchMode, Option<u64>),
     progress: &Progress,
 ) -> Answer {
-    let (mut builder, mut close) = (TemporaryNode::builder(), None);
+    let (mut builder, mut close) = (TemporaryNode::builder().rate(rate), None);
     let addresses = link.invitation().map(|it| it.addresses()).unwrap_or_default();
     if addresses.iter().any(|address| address.key().is_some()) {
         let relay = link.invitation().and_then(|it| it.relay()).or(relay);

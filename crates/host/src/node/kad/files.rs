@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use rs2p_bytestag::{FetchError, Key, Magnet, ScanNote, ScanProgress, ScanRoot, Shared};
+use rs2p_bytestag::{
+    Availability, FetchError, Key, Magnet, ScanNote, ScanProgress, ScanRoot, Shared,
+};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::operation::{FetchMode, Sharing};
 use rs2p_control::output::{Answer, Output, Style};
@@ -12,7 +14,7 @@ use rs2p_control::replies::kad::Unpublished;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::nodes::explained;
-use super::{KadNode, notice};
+use super::{KadNode, copies, notice};
 use crate::classify::classify;
 use crate::node::files::arguments::{self, place};
 use crate::node::files::progress_bar::{Hashing, StageProgress, Step};
@@ -27,11 +29,12 @@ impl KadNode {
         sharing: &Sharing,
         progress: &Progress,
     ) -> Answer {
+        sharing.check(true)?;
         let (path, hidden) = match paths {
             [path] if sharing.is_basic() => (path.as_str(), sharing.hidden),
             _ => {
                 return Err(Error::failed(
-                    "usage: share [--hidden] PATH; quote a path with spaces",
+                    "usage: share [--hidden] [--stable] PATH; quote a path with spaces",
                 ));
             }
         };
@@ -46,6 +49,7 @@ impl KadNode {
             }
             progress.print(found).await;
         }
+        let root = preview.root.path.clone();
         let hashing = Hashing::new(progress);
         let mut report = hashing.reporter();
         let shared = self.node.share_previewed(preview, move |at: ScanProgress<'_>| {
@@ -59,7 +63,13 @@ impl KadNode {
         let shared = shared.await.map_err(classify)?;
         drop(hashing);
         let size: u64 = shared.files.iter().map(|(file, _)| file.size()).sum();
-        let magnet = shared.magnet.to_string();
+        let (magnet, record) = match sharing.stable || shared.stable.is_some() {
+            true => (
+                self.node.stable_link(&root).to_string(),
+                Some(self.node.publish_link(&root).await),
+            ),
+            false => (shared.magnet.to_string(), None),
+        };
         let fields = PublicShare {
             magnet: magnet.clone(),
             path: path.to_owned(),
@@ -73,17 +83,43 @@ impl KadNode {
         let event = Output::event("shared").with(&fields);
         progress.print(lines.into_iter().fold(event, Output::line)).await;
         let unpublished = self.publish(path, &shared, progress).await?;
-        let output = Output::reply("share").with(fields).with(Unpublished { unpublished });
-        let output = skipped(&shared.notes, shared.notes_left_out).conclude(output, &before);
-        let line = match unpublished {
-            0 => (Style::Good, "other nodes have a copy: this node can stop".to_owned()),
-            count => {
-                let text =
-                    format!("no other node has {count} of the values yet: keep this node running");
-                (Style::Bad, text)
+        let held = self.node.share_copies(&root).map_err(classify)?;
+        let (mut availability, mut warnings) = (held.availability, Vec::new());
+        if record.is_some() && self.store.is_none() {
+            warnings.push(
+                "this node has no store, so it cannot update this link after a restart".to_owned(),
+            );
+        }
+        match record {
+            Some(Ok(record)) => {
+                availability.copies = availability.copies.min(record.copies);
+                availability.until = availability.until.min(Some(record.expires));
             }
+            Some(Err(error)) => {
+                availability = Availability::default();
+                warnings.push(format!("only this node knows the stable link: {error}"));
+            }
+            None => {}
+        }
+        let unpublished = if availability.copies == 0 { unpublished.max(1) } else { unpublished };
+        let output = Output::reply("share")
+            .with(fields)
+            .with(Unpublished { unpublished, unpublished_files: held.unpublished_files })
+            .with(copies::confirmed(availability));
+        let output = skipped(&shared.notes, shared.notes_left_out).conclude(output, &before);
+        let line = match copies::lasting(availability) {
+            Some(text) if unpublished == 0 => {
+                (Style::Good, format!("copies are at {text}: this node can stop"))
+            }
+            Some(text) => {
+                (Style::Bad, format!("copies are at {text}, but other data has none: see `status`"))
+            }
+            None => (Style::Bad, copies::lacking(&held)),
         };
-        Ok(output.line([line]))
+        Ok(warnings
+            .into_iter()
+            .fold(output, |output, it| output.line([(Style::Bad, it)]))
+            .line([line]))
     }
 
     /// Waits until other nodes have what is shared, as long as that makes progress. Returns how many
@@ -103,7 +139,8 @@ impl KadNode {
             ticks.tick().await;
             let status = self.node.status().map_err(classify)?;
             let left = status.unpublished;
-            if left < least {
+            // Under a limit of the rate, one part can take longer than `PATIENCE`.
+            if left < least || self.rate.is_some() && status.uploads > 0 && status.operations > 0 {
                 (least, moved) = (left, Instant::now());
             }
             let done = first.saturating_sub(left) as u64;
@@ -151,14 +188,21 @@ impl KadNode {
         &self,
         word: &str,
         to: &str,
-        mode: FetchMode,
+        (mode, rate): (FetchMode, Option<u64>),
         progress: &Progress,
     ) -> Answer {
         let to = place(to);
         if arguments::is_private(word) {
             let link = arguments::link(word)?;
             if link.invitation().is_some() {
-                return crate::node::files::fetch_directly(&link, &to, None, mode, progress).await;
+                return crate::node::files::fetch_directly(
+                    &link,
+                    &to,
+                    None,
+                    (mode, rate.or(self.rate)),
+                    progress,
+                )
+                .await;
             }
             let text = "this link belongs to a private network: fetch it with a `sync`, `chord` or `mesh` node \
                         that has its key";
@@ -169,7 +213,8 @@ impl KadNode {
         }
         let magnet = link(word)?;
         let mut progress_bar = StageProgress::new(progress, "fetch", "fetching");
-        let fetched = self.node.fetch(&magnet, to, |at| {
+        let node = rate.map_or_else(|| self.node.clone(), |rate| self.node.with_fetch_rate(rate));
+        let fetched = node.fetch(&magnet, to, |at| {
             progress_bar.at(&Step {
                 path: at.path,
                 magnet: Some(&magnet),

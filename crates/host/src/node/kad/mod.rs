@@ -1,9 +1,11 @@
 //! `rs2p kad`: a node of a Kademlia DHT in a session.
 
+mod copies;
 mod files;
 mod monitor;
 mod nodes;
 mod notice;
+mod records;
 mod render;
 mod values;
 
@@ -63,6 +65,8 @@ pub(crate) struct KadNode {
     /// What to share from the start.
     share: Vec<String>,
     share_hidden: bool,
+    /// The limit of its transfers, in bytes per second.
+    rate: Option<u64>,
     /// Whether notices go to the log, since no events are printed.
     logs_notices: bool,
 }
@@ -96,7 +100,10 @@ impl KadNode {
         if *port_forwarding {
             builder = builder.port_mapping(PortMappingConfig::default());
         }
+        let rate = options.limit_rate;
+        builder = rate.into_iter().fold(builder, |it, rate| it.upload_rate(rate));
         let node = builder.start().await.map_err(failure)?;
+        let node = rate.into_iter().fold(node, |it, rate| it.with_fetch_rate(rate));
         port.save(node.address().port(), has_contact(node.clone()));
         // What is fetched lies in the reply, and need not be kept twice.
         let wanted = |event: &DhtEvent| match event {
@@ -131,6 +138,7 @@ impl KadNode {
             has_seeds: !join.is_empty(),
             share,
             share_hidden,
+            rate,
             logs_notices,
         })
     }
@@ -195,6 +203,13 @@ impl Layer for KadNode {
                     self.withdraw(operands::key(&key)?, operands::optional_key(&index)?)
                 }
                 KadOperation::Table => self.table(),
+                KadOperation::SetRecord { name, value, lifetime } => {
+                    self.set_record(&name, &value, lifetime).await
+                }
+                KadOperation::RemoveRecord(name) => self.remove_record(&name).await,
+                KadOperation::Records { name, author } => {
+                    self.records(&name, author.as_deref().map(operands::node).transpose()?).await
+                }
             },
             Operation::Files(operation) => match operation {
                 FileOperation::Share { paths, sharing } => {
@@ -202,13 +217,13 @@ impl Layer for KadNode {
                 }
                 FileOperation::Unshare(path) => self.unshare(&path).await,
                 FileOperation::Shared => self.shared(),
-                FileOperation::Fetch { link, to, mode } => {
-                    self.fetch(&link, &to, mode, progress).await
+                FileOperation::Fetch { link, to, mode, rate } => {
+                    self.fetch(&link, &to, (mode, rate), progress).await
                 }
             },
             Operation::Connect(nodes) => self.join(operands::addresses(&nodes)?).await,
             Operation::Backup(path) => self.backup(&path).await,
-            Operation::Status => self.status(),
+            Operation::Status => self.status().await,
             Operation::Id => {
                 let id = self.node.id().to_string();
                 Ok(Output::reply("id").with(OwnId { id: id.clone() }).line([(Style::Name, id)]))

@@ -33,6 +33,11 @@ impl Monitored for KadNode {
         } else if is_isolated {
             health.warn("no other node answers, and this node keeps trying");
         }
+        for warning in super::copies::missing(&self.node.shares())
+            .chain(self.without_copies(status.unpublished))
+        {
+            health.warn(warning);
+        }
         if let Some(address) = status.same_id {
             health.warn(format!("another node runs with this node's id at {address}"));
         }

@@ -1,6 +1,7 @@
 //! Other nodes: who is there, who is near a key, and how this one is doing.
 
 use std::io;
+use std::time::Duration;
 
 use rs2p_base::{Endpoint, Time};
 use rs2p_bytestag::{Contact, DhtError, Key, PROTOCOL_VERSION};
@@ -11,9 +12,10 @@ use rs2p_control::replies::kad::{Bucket, Joined, KnownNode, Nearest, Pong, Routi
 use rs2p_control::replies::status::{KadCounts, KadStatus, OtherVersion, Versions};
 use tokio::time::Instant;
 
-use super::KadNode;
+use super::{KadNode, copies};
 use crate::classify::classify;
 use crate::node::files::arguments::place;
+use crate::node::files::replies::files;
 use crate::node::render::bytes;
 
 impl KadNode {
@@ -67,12 +69,18 @@ impl KadNode {
         Ok(output.line([(Style::Good, text)]))
     }
 
-    pub(super) fn status(&self) -> Answer {
+    pub(super) async fn status(&self) -> Answer {
+        // A disk that hangs must not hold up the answer.
+        let shares =
+            tokio::time::timeout(Duration::from_millis(200), self.node.check_shares()).await;
+        let shares = shares.unwrap_or_else(|_| self.node.shares());
+        let availability = self.node.availability(None).map_err(classify)?;
         let status = self.node.status().map_err(classify)?;
         let now = self.node.machine().call(|_, now| now).map_err(classify)?;
         let limits = self.node.limits().map_err(classify)?;
         let mut problems: Vec<_> = limits.iter().map(ToString::to_string).collect();
         problems.extend(self.node.machine().problems().borrow().iter().map(ToString::to_string));
+        problems.extend(copies::missing(&shares));
         let (id, listen) = (self.node.id().to_string(), self.node.address().to_string());
         let counts = status.counts;
         let shared = self.node.shared().len();
@@ -98,6 +106,11 @@ impl KadNode {
             foreign_bytes: status.foreign_bytes,
             capacity: status.capacity,
             shared_files: shared,
+            missing_files: shares.iter().map(|it| it.missing).sum(),
+            copies: availability.copies,
+            copies_until: availability.until.map(Time::as_secs),
+            author: self.node.author().to_string(),
+            signed_records: status.signed_records,
             unpublished: status.unpublished,
             to_publish: status.to_publish,
             uploads: status.uploads,
@@ -118,10 +131,7 @@ impl KadNode {
                 silent: counts.silent,
             },
         });
-        let own = format!(
-            "{}, of which {} nobody else has yet; {shared} files are shared",
-            status.own_values, status.unpublished
-        );
+        let own = format!("{}; {} values in all", files(shared as u64), status.own_values);
         let foreign = format!(
             "{} of other nodes, {} of at most {}",
             status.foreign_values,
@@ -165,8 +175,13 @@ impl KadNode {
         for problem in isolated.into_iter().chain(duplicate).chain(problems) {
             output = output.line([(Style::Bad, "problem   ".into()), (Style::Plain, problem)]);
         }
+        output = output.line(row("publishes", own));
+        let lasting = copies::lasting(availability).map(|text| format!("at {text}"));
+        for text in lasting.into_iter().chain(self.without_copies(status.unpublished)) {
+            output = output.line(row("copies", text));
+        }
         Ok(output
-            .line(row("publishes", own))
+            .line(row("author", self.node.author().to_string()))
             .line(row("values", foreign))
             .line(row("moving", format!("{} out, {} in", status.uploads, status.downloads)))
             .line(row("traffic", traffic))

@@ -57,7 +57,7 @@ pub(super) fn event(event: &DhtEvent) -> Option<Output> {
         DhtEvent::Stored { id, size } => Some(of("stored", id).with(ValueSize { size: *size })),
         DhtEvent::Expired { id } => Some(of("expired", id)),
         DhtEvent::Failing { id, reason } => {
-            let text = format!("{id} cannot be read or written: {reason}");
+            let text = format!("cannot serve data: {reason}");
             Some(
                 of("failing", id)
                     .with(Reason { reason: reason.to_string() })

@@ -11,6 +11,7 @@ use rs2p_control::replies::data::WithValue;
 use rs2p_control::replies::kad::{FoundValue, FoundValues, StoredValues, ValueSize};
 
 use super::KadNode;
+use super::copies::lasting;
 use super::nodes::{explained, nodes};
 use super::render::of_value;
 use crate::classify::classify;
@@ -37,6 +38,7 @@ impl KadNode {
         };
         let count = copies.stored + copies.had;
         let reason = self.node.why_unpublished(id).map_err(classify)?.filter(|_| count == 0);
+        let availability = self.node.availability(Some(&[id])).map_err(classify)?;
         let output = Output::reply("put").with(Published {
             key: id.key.to_string(),
             index: id.index.to_string(),
@@ -45,8 +47,8 @@ impl KadNode {
             reason: reason.as_ref().map(ToString::to_string),
         });
         let key = (Style::Bold, id.key.to_string());
-        if count > 0 {
-            return Ok(output.line([key, (Style::Plain, format!("  is at {}", nodes(count)))]));
+        if let Some(text) = lasting(availability) {
+            return Ok(output.line([key, (Style::Plain, format!("  is at {text}"))]));
         }
         let why = reason.map_or_else(String::new, |reason| format!(": {reason}"));
         let text = format!("the value is kept here, and published as soon as a node takes it{why}");

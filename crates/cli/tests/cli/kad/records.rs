@@ -1,0 +1,62 @@
+//! Signed records, stable links, and what a node says of its copies.
+
+use std::fs;
+
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::network;
+
+#[test]
+fn a_record_is_replaced_listed_and_removed() {
+    let mut nodes = network(2);
+    nodes[1].ask("set_record home old");
+    let set = nodes[1].ask("set_record home new 10m");
+    assert_eq!(
+        (&set["copies"], &set["author"]),
+        (&json!(1), &nodes[1].ask("status")["author"]),
+        "{set}"
+    );
+    let named = format!("records home {}", set["author"].as_str().unwrap());
+    assert_eq!(nodes[0].ask(&named)["records"][0]["value"], "new");
+    nodes[0].ask("set_record home other");
+    assert_eq!(nodes[0].ask("records home")["records"].as_array().unwrap().len(), 2);
+    nodes[1].ask("remove_record home");
+    for (command, error) in [
+        (&*named, "no such record"),
+        ("set_record home new 2days", "between a minute and a day"),
+        ("records home no-one", "not the full id"),
+        ("fetch --limit-rate 1K link", "at least 32K"),
+        ("share --limit-rate 1M .", "start it with --limit-rate"),
+    ] {
+        let reply = nodes[0].ask(command).to_string();
+        assert!(reply.contains(error), "{command}: {reply}");
+    }
+}
+
+#[test]
+fn a_stable_link_stays_and_its_sharer_reports_lost_copies_and_missing_files() {
+    let (mut nodes, directory) = (network(2), TempDir::new().unwrap());
+    let [file, copy] = ["notes", "copy"].map(|name| directory.path().join(name));
+    let share = format!("share --stable {}", file.display());
+    let [first, second] = ["first", "second"].map(|text| {
+        fs::write(&file, text).unwrap();
+        nodes[1].ask(&share)
+    });
+    assert_eq!(first["magnet"], second["magnet"]);
+    assert!(second["copies"] == 1 && second["copies_until"].is_u64(), "{second}");
+    nodes[0].ask(&format!(
+        "fetch --limit-rate 1M {} {}",
+        first["magnet"].as_str().unwrap(),
+        copy.display()
+    ));
+    assert_eq!(fs::read_to_string(copy).unwrap(), "second");
+
+    nodes.remove(0).quit();
+    let alone = nodes[0].ask(&share);
+    assert!(alone["copies"] == 0 && alone["unpublished_files"] == 1, "{alone}");
+    fs::remove_file(file).unwrap();
+    assert_eq!(nodes[0].ask("status")["missing_files"], 1);
+    let health = nodes[0].ask("health").to_string();
+    assert!(health.contains("is missing 1") && health.contains("a copy of 1 file"), "{health}");
+}
