@@ -34,6 +34,11 @@ const TESTS: &[(&str, &str, &str)] = &[
     ("rs2p-mesh/mesh", "lists_of_missed_broadcasts_count", FLOOD),
     ("rs2p-mesh/mesh", "two_equal_broadcasts_within_a_second", NUMBER),
     ("rs2p-mesh/mesh", "the_size_of_a_broadcast_includes", NUMBER),
+    (
+        "rs2p-bytestag/bytestag",
+        "a_disk_that_never_answers",
+        "it expects values to be read for a peer that has no room for them",
+    ),
     ("rs2p-scenarios/scenarios", "byzantine::", SEEDS),
     ("rs2p-scenarios/scenarios", "chaos::", SEEDS),
     ("rs2p-scenarios/scenarios", "scenarios::", SEEDS),

@@ -43,16 +43,16 @@ const BYTESTAG: Layers = &[
 
 const BYTESTAG_CODEC: Layers = &[
     &["packet"],
-    &["frame", "version"],
-    &["datagram", "info", "tokens"],
+    &["compact", "frame", "version"],
+    &["datagram", "decline", "info", "signed", "tokens"],
     &["address", "canonical", "members", "value"],
 ];
 
 const BYTESTAG_DHT: Layers = &[
     &["machine"],
-    &["direct", "gets", "join"],
-    &["announcements", "lookups", "puts", "refresh", "server"],
-    &["contacts", "keep_alive", "own_address", "pings", "same_id"],
+    &["direct", "gets", "join", "upkeep"],
+    &["announcements", "lookups", "puts", "records", "refresh", "server"],
+    &["contacts", "keep_alive", "own_address", "pings", "same_id", "survey"],
     &["search"],
     &["context"],
     // The services in the context.
@@ -71,8 +71,8 @@ const BYTESTAG_FILES: Layers = &[
 const BYTESTAG_NET: Layers = &[
     &["builder", "deprecated"],
     &["fetch", "sharing"],
-    &["node"],
-    &["background", "disk", "pace", "reader", "shares", "sources"],
+    &["node", "watch"],
+    &["background", "disk", "pace", "reader", "shares", "sources", "throttle"],
 ];
 
 const BYTESTAG_FETCH: Layers =
@@ -81,7 +81,7 @@ const BYTESTAG_FETCH: Layers =
 const BYTESTAG_TRANSFER: Layers = &[
     &["streams"],
     &["downloads", "path", "uploads"],
-    &["congestion", "load", "places", "receiver"],
+    &["congestion", "load", "pacer", "places", "receiver"],
 ];
 
 const CLI: Layers = &[
@@ -151,6 +151,7 @@ const FILES: Layers = &[
     &["machine"],
     &["job"],
     &["disk", "fetch", "serve"],
+    &["rate"],
     &["context", "memory", "message"],
     &["config", "event", "layout"],
     &["link", "storage"],
