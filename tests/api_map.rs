@@ -172,6 +172,7 @@ right_column! {
         located.nodes; lookup.next(); lookup.add([contact]); lookup.is_done();
         lookup.answered(&contact.id, [contact]); lookup.failed(&contact.id); located.holders;
         located.common_entry(&id); contact.id; contact.address; bucket.number();
+        bucket.contains(&contact);
         bucket.nodes(); bucket.changed(); bucket.update(duration, contact, count);
         bucket.keep_old(duration, &contact.id, count); bucket.keep_new(duration, &contact.id);
         table.buckets(); table.len(); table.bucket(&contact.id);
