@@ -43,6 +43,11 @@ const TESTS: &[(&str, &str, &str)] = &[
     ("rs2p-sync/sync", "a_date_in_the_future_gets_no_delta", TERMS),
     ("rs2p-sync/sync", "an_author_whose_copy_has_expired", TERMS),
     ("rs2p-sync/sync", "a_deleted_value_does_not_replace_that", TERMS),
+    (
+        "rs2p-bytestag/bytestag",
+        "a_disk_that_never_answers",
+        "it expects values to be read for a peer that has no room for them",
+    ),
     ("rs2p-scenarios/scenarios", "byzantine::", SEEDS),
     ("rs2p-scenarios/scenarios", "chaos::", SEEDS),
     ("rs2p-scenarios/scenarios", "scenarios::", SEEDS),
