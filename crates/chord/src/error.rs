@@ -149,7 +149,7 @@ pub struct TooManyOperations {
 /// | `NoReply`, `NotReady` | Check that a majority of the replicas is running |
 /// | `StoresAway` | Start a missing member, or give them up with [`recover`](crate::Chord::recover) |
 /// | `Unsaved` | Make room on the disks of the members, or repair them |
-/// | `Forgotten` | Read the key: the write was executed, but the owner cannot repeat its result |
+/// | `Forgotten` | Read the key: the write may have been executed, but the owner no longer has its result |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Unavailable {

@@ -195,10 +195,15 @@ impl Replica {
 
     /// Lets the client try again, at the owner of the point if that is known.
     pub(crate) fn reject(&mut self, route: Route, point: NodeId) {
+        self.reject_with(route, point, Answer::NotReady);
+    }
+
+    /// As [`reject`](Self::reject), with the answer for the case that no owner is known.
+    pub(crate) fn reject_with(&mut self, route: Route, point: NodeId, not_ready: Answer) {
         let awaits_pre_votes = self.claimant.claim.as_ref().is_some_and(|it| it.awaits_pre_votes());
         let heir = if awaits_pre_votes { self.inherits_from } else { None };
         let owner = self.claimant.planner.owner_of(point).or(heir);
-        self.reply(route, owner.map_or(Answer::NotReady, |to| Answer::Moved { to }));
+        self.reply(route, owner.map_or(not_ready, |to| Answer::Moved { to }));
     }
 
     /// The new records of homes within the lease. They are collected while this is `Some`.

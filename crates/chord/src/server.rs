@@ -46,6 +46,10 @@ pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route
     }
     let (point, sender) = (op.point(), route.hops.first().copied());
     let is_unreported = matches!(&op, Op::Write { change, .. } if !change.is_reported());
+    let not_ready = match &op {
+        Op::Write { id, .. } if id.is_dated() => Answer::declining(*id, 0),
+        _ => Answer::NotReady,
+    };
     let written = replica.written().as_ref().map_or(0, Vec::len);
     // The last hop is this node.
     if !replica.is_merging(peers, route.hops.iter().nth_back(1).copied())
@@ -67,7 +71,7 @@ pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route
             hide_from_watches(replica, written);
         }
     } else {
-        replica.reject(route, point);
+        replica.reject_with(route, point, not_ready);
     }
 }
 
@@ -150,7 +154,7 @@ fn run(
             } else {
                 store.load_to_replace(slot, id)
             };
-            let mut record = held.ok()?.unwrap_or_default();
+            let mut record = held.ok()?.unwrap_or_else(|| store.blank(slot));
             if store.has_purged(id) && !matches!(record.writers.lookup(id), Lookup::Executed(_)) {
                 return Some(Outcome::Now(Answer::Forgotten));
             }

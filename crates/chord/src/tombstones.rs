@@ -130,7 +130,7 @@ fn has_many(cx: &Cx<'_>, store: &Store) -> bool {
 }
 
 const MARKS: u64 = 16;
-/// In heartbeats: longer than a client repeats a write.
+/// In heartbeats: longer than the default timeout. A write that is repeated after its purge has an unknown outcome.
 const LEAST_AGE: usize = 3;
 /// Bounds for the number of tombstones from which they are purged early.
 const FEW: usize = 1 << 16;

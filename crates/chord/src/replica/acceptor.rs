@@ -282,9 +282,7 @@ impl Acceptor {
         if purged.iter().any(|(slot, _)| slot.is_home()) {
             store.change_horizons(|it| it.on_purged(range, epoch.get()));
         }
-        for (slot, version) in purged {
-            store.purge(slot, version);
-        }
+        store.purge(purged);
         self.copies.on_rounds(range, epoch, batch.after..=round, (end, store.head()));
         Some(Ack::Stored { end: range.to, is_saved: true, is_full: store.is_full(cx) })
     }

@@ -116,15 +116,15 @@ impl Replica {
 
     /// Removes those old tombstones of other owners that a horizon replaces. A restart can undo their purge, and
     /// the owner, which no longer has them, does not repeat it.
-    pub(crate) fn repeat_purges(&mut self, peers: &Peers, tombstones: Vec<(Slot, Version)>) {
+    pub(crate) fn repeat_purges(&mut self, peers: &Peers, mut tombstones: Vec<(Slot, Version)>) {
         if self.intake.has_legacy_peers || !peers.members().all(|id| peers.knows_horizons(id)) {
             return;
         }
-        for (slot, version) in tombstones {
-            if slot.is_home() && self.store.horizons().cover(slot.point(), version.epoch) {
-                self.store.purge(slot, version);
-            }
-        }
+        let horizons = self.store.horizons();
+        tombstones.retain(|(slot, version)| {
+            slot.is_home() && horizons.cover(slot.point(), version.epoch)
+        });
+        self.store.purge(tombstones);
     }
 }
 

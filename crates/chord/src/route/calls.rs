@@ -18,18 +18,33 @@ use super::seen::Seen;
 use crate::context::{Cx, LARGE, Timer};
 use crate::error::{Refusal, Unavailable};
 use crate::ring::{Peers, Reach, Revision};
-use crate::space::{Signed, Version, Wire as _};
+use crate::space::{Signed, Version, Wire as _, WriteId};
 
 /// Requests in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     count: u64,
+    dates: Dates,
     calls: BTreeMap<u64, Call>,
     /// When each needs attention.
     retries: Deadlines<u64>,
     unsent: VecDeque<u64>,
     completed: VecDeque<Completed>,
     seen: Seen,
+}
+
+/// Numbers the dated writes of this node.
+#[derive(Debug, Default)]
+struct Dates {
+    last: u64,
+}
+
+impl Dates {
+    fn next_above(&mut self, cx: &Cx<'_>, floor: u64) -> u64 {
+        let now = WriteId::number_at(cx.mesh.network_time(cx.now));
+        self.last = now.max(self.last.max(floor.min(WriteId::DATED.end)) + 1);
+        self.last
+    }
 }
 
 /// The module that waits for a reply.
@@ -122,12 +137,12 @@ impl Calls {
         let (mut step, mut is_unchecked) = (Step::Operation, false);
         if let Op::Write { slot, key, id, change, .. } = &mut op {
             // Each writer has one write per slot in progress.
-            let writer = match caller {
-                Caller::Legacy => cx.incarnation ^ 1,
-                Caller::Replica => cx.incarnation ^ 3,
-                _ => cx.incarnation,
+            (id.writer, id.number) = match caller {
+                // Legacy peers also write mirrors, which have no horizons.
+                Caller::Legacy => (cx.incarnation ^ 1, self.count),
+                Caller::Replica => (cx.incarnation ^ 3, self.dates.next_above(cx, 0)),
+                _ => (cx.incarnation, self.dates.next_above(cx, 0)),
             };
-            (id.writer, id.number) = (writer, self.count);
             if caller == Caller::Client
                 && change.needs_value()
                 && !key.as_deref().is_some_and(Signed::is_key)
@@ -224,16 +239,15 @@ impl Calls {
             reply.answer = Answer::NotReady;
         }
         match (&reply.answer, &mut call.op) {
-            (Answer::Moved { to }, _) if call.moved_to.is_none() => call.moved_to = Some(*to),
-            (Answer::NotReady | Answer::Moved { .. }, op) => {
+            (Answer::Moved { to }, _) if call.moved_to.is_none() => {
+                call.moved_to = Some(*to);
+                // The reply can be that to an inquiry, while the attempt is still on its way.
+                call.is_uncertain |= call.timeouts > 0;
+            }
+            (Answer::NotReady | Answer::Moved { .. }, _) => {
                 // An owner that loses its lease also answers this to writes that it has executed.
                 call.is_uncertain = true;
-                let is_remote = reply.route.hops.len() > 1;
-                if call.step != Step::Check {
-                    let inquires = is_remote && op.weight() >= LARGE && op.has_payload();
-                    call.step = if inquires { Step::Inquiry } else { Step::Operation };
-                }
-                return self.on_rejected(cx, number, Unavailable::NotReady);
+                return self.on_not_ready(cx, &reply.route);
             }
             (Answer::Pending { is_moving }, _) => {
                 (call.is_moving, call.timeouts) = (*is_moving, call.timeouts.min(1));
@@ -263,6 +277,22 @@ impl Calls {
             {
                 (call.step, call.is_unchecked) = (Step::Check, false);
             }
+            (&Answer::Counter { rejected, counter: floor }, Op::Write { id, .. })
+                if id.is_dated() && rejected == Some(id.number) =>
+            {
+                let is_below = id.number <= floor;
+                if is_below && call.is_uncertain {
+                    return self.complete(number, Err(Unavailable::Forgotten));
+                }
+                if !call.is_uncertain {
+                    // Every attempt was declined, so the write begins anew.
+                    (id.number, id.after) = (self.dates.next_above(cx, floor), None);
+                }
+                if !is_below || cx.now >= call.deadline {
+                    return self.on_not_ready(cx, &reply.route);
+                }
+                call.step = Step::Operation;
+            }
             (Answer::Counter { rejected, counter }, Op::Write { id, .. }) => {
                 if *rejected != id.after {
                     return;
@@ -270,7 +300,10 @@ impl Calls {
                 if id.after.is_some() && call.is_uncertain || cx.now >= call.deadline {
                     return self.complete(number, Err(Unavailable::Contended));
                 }
-                (id.after, call.is_uncertain, call.step) = (Some(*counter), false, Step::Operation);
+                // Another owner can have executed a dated write without a counter, and so at any.
+                call.is_uncertain &= id.is_dated();
+                id.after = Some(if call.is_uncertain { 0 } else { *counter });
+                call.step = Step::Operation;
             }
             // Only a write that has had no other attempt is known to be without effect.
             (Answer::Unsupported, Op::Write { .. }) if call.attempts <= call.unrouted + 1 => {
@@ -304,6 +337,18 @@ impl Calls {
             call.unrouted += 1;
         }
         self.on_rejected(cx, number, failure);
+    }
+
+    /// A large request is repeated only when an inquiry has found its range in service.
+    fn on_not_ready(&mut self, cx: &mut Cx<'_>, route: &Route) {
+        if let Some(call) = self.calls.get_mut(&route.number)
+            && call.step != Step::Check
+        {
+            let is_remote = route.hops.len() > 1;
+            let inquires = is_remote && call.op.weight() >= LARGE && call.op.has_payload();
+            call.step = if inquires { Step::Inquiry } else { Step::Operation };
+        }
+        self.on_rejected(cx, route.number, Unavailable::NotReady);
     }
 
     /// An attempt has failed at once. The next one follows after a pause that doubles.

@@ -207,7 +207,8 @@ pub(crate) enum Answer {
         replicas: u64,
         value: Option<RawValue>,
     },
-    /// The write has to be sent with `counter` as its [`WriteId::after`], instead of `rejected`.
+    /// The write has to be sent with `counter` as its [`WriteId::after`], instead of `rejected`. See also
+    /// [`declining`](Self::declining).
     Counter {
         rejected: Option<u64>,
         counter: u64,
@@ -288,6 +289,12 @@ impl Op {
 }
 
 impl Answer {
+    /// This attempt of a dated write has had no effect: its number is not above the `floor`, or else the node has no
+    /// lease. The answer has the form of a counter, because relays of earlier releases drop answers that they do not know.
+    pub(crate) fn declining(id: WriteId, floor: u64) -> Self {
+        Self::Counter { rejected: Some(id.number), counter: floor }
+    }
+
     /// Turns a listing into the answer to a [`Scan`](Op::Scan).
     pub(crate) fn scanned(self, prefix: &[u8], counts: bool) -> Self {
         let Self::Listed { mut keys, next } = self else { return self };

@@ -45,6 +45,7 @@ pub(super) fn write(
         Lookup::Unknown => {
             return Answer::Counter { rejected: id.after, counter: record.version.counter };
         }
+        Lookup::Below(floor) => return Answer::declining(id, floor),
         Lookup::Outdated => return Answer::Forgotten,
         Lookup::Executed(first) => {
             let value =
@@ -97,6 +98,10 @@ pub(super) fn write(
             }
             let value = record.value.as_ref().filter(|_| change.returns_value(is_applied)).cloned();
             let execution = Execution::new(id, record.version, is_applied, value.is_some());
+            // With availability, the writers also order the records of two branches.
+            if cx.config.partition == Partition::Consistency {
+                record.writers.forget_idle(cx.mesh.network_time(cx.now));
+            }
             record.writers.insert(execution);
             (execution, value)
         }

@@ -16,6 +16,8 @@ pub(crate) struct Horizon {
     closed: Vec<(u64, u64)>,
     /// The last epoch in which tombstones were purged. They are older than its lease.
     purged: u64,
+    /// The [floor](super::Writers) of the purged tombstones.
+    floor: u64,
 }
 
 /// The horizons within a range, clockwise. Each lasts from its point to the next one.
@@ -42,12 +44,17 @@ impl Horizon {
     fn unite(&mut self, other: &Self) {
         other.closed.iter().take(MAX_SPANS).for_each(|span| self.close(*span));
         self.purged = self.purged.max(other.purged);
+        self.floor = self.floor.max(other.floor);
     }
 
-    /// Without the epochs that it does not cover.
+    /// Only the epochs that it covers.
     fn in_effect(&self) -> Self {
         let spans = self.closed.iter().map(|(from, to)| (*from, self.purged.min(*to)));
-        Self { closed: spans.filter(|(from, to)| from < to).collect(), purged: self.purged }
+        Self {
+            closed: spans.filter(|(from, to)| from < to).collect(),
+            purged: self.purged,
+            floor: 0,
+        }
     }
 }
 
@@ -87,6 +94,20 @@ impl Horizons {
     /// only a minority: a later owner can have adopted an incomplete write that those take for deleted.
     pub(crate) fn are_later(&self, others: &Self, point: NodeId) -> bool {
         self.0.at(point).purged > others.0.at(point).purged
+    }
+
+    /// The [floor](super::Writers) with which a new record begins.
+    pub(crate) fn floor(&self, point: NodeId) -> u64 {
+        self.0.at(point).floor
+    }
+
+    /// Follows [`on_purged`](Self::on_purged). All ranges with a purge share the floor, so it adds no segment.
+    pub(crate) fn raise_floor(&mut self, floor: u64) {
+        self.update(Range::WHOLE, |horizon| {
+            if horizon.purged > 0 {
+                horizon.floor = horizon.floor.max(floor);
+            }
+        });
     }
 
     pub(crate) fn has_purged(&self, range: Range) -> bool {
@@ -131,7 +152,7 @@ impl Horizons {
     }
 }
 
-wire_struct!(Horizon { closed, purged });
+wire_struct!(Horizon { closed, purged; floor });
 
 const MAX_SPANS: usize = 8;
 const MAX_SEGMENTS: usize = 128;

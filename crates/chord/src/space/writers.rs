@@ -4,9 +4,23 @@
 //! remember the last number of each client (D. Ongaro, "Consensus: bridging theory and practice",
 //! 2014, section 6.3). This memory is part of the record, so it moves to a new owner with the value.
 //!
-//! A record remembers its first writers for ever. Others can be displaced, so they first obtain the
-//! counter of the record: their request is valid as long as all writers since then are remembered.
+//! # One rule for all that is forgotten
+//!
+//! A record forgets a writer when others displace it, and all writers when its tombstone is purged. What remains is a
+//! *floor*: the highest number of any forgotten write. **The write of an unknown writer is new only if its number is
+//! above the floor.** A purge passes the floor to the [horizons](super::Horizons), and a new record takes it from there.
+//!
+//! The rule is safe with any numbers. Clients take them from the time, so that a new write is rarely below a floor.
+//!
+//! # Undated writes
+//!
+//! Releases up to 0.1.2 count their writes from 1, and drop the floors of the records that they store. A record
+//! keeps its first such writers for ever. The others first obtain the counter of the record: their request is valid as
+//! long as all writers since then are remembered.
 
+use std::ops::Range;
+
+use rs2p_base::Time;
 use rs2p_wire::{Element, MessageWriter};
 use smallvec::SmallVec;
 
@@ -23,9 +37,27 @@ pub(crate) struct WriteId {
     pub(crate) after: Option<u64>,
 }
 
-/// The first writers of a record, followed by the latest, from the least recent on.
+impl WriteId {
+    /// The numbers that follow the time. If a faulty node uses them up, later writes are undated.
+    pub(crate) const DATED: Range<u64> = 1 << 40..1 << 62;
+
+    /// The lowest number for a write that begins at this time.
+    pub(crate) fn number_at(time: Time) -> u64 {
+        time.as_millis().saturating_mul(PER_MILLISECOND).clamp(Self::DATED.start, Self::DATED.end)
+    }
+
+    pub(crate) fn is_dated(self) -> bool {
+        Self::DATED.contains(&self.number)
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Writers(SmallVec<[Execution; 1]>);
+pub(crate) struct Writers {
+    /// The first writers of a record, followed by the latest, from the least recent on.
+    last: SmallVec<[Execution; 1]>,
+    /// No forgotten write has a higher number. 0 if there is none, or an earlier release has dropped the floor.
+    floor: u64,
+}
 
 /// The last write of a writer, and its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +85,11 @@ impl Execution {
         Self { writer, number, counter, is_applied, epoch, returns_value, applied_before: 0 }
     }
 
+    /// Its number, if that follows the time.
+    fn date(&self) -> Option<u64> {
+        Some(self.number).filter(|number| WriteId::DATED.contains(number))
+    }
+
     fn last_applied(&self) -> u64 {
         if self.is_applied { self.number } else { self.applied_before }
     }
@@ -73,138 +110,212 @@ pub(crate) enum Lookup {
     Outdated,
     /// It needs a more recent [`WriteId::after`].
     Unknown,
+    /// The write may have been executed and forgotten, because its number is not above this floor.
+    Below(u64),
 }
 
 impl Writers {
     const PERMANENT: usize = 4;
     const MAX: usize = Self::PERMANENT + 16;
 
+    /// The writers of a new record.
+    pub(crate) fn above(floor: u64) -> Self {
+        Self { last: SmallVec::new(), floor }
+    }
+
     pub(crate) fn lookup(&self, id: WriteId) -> Lookup {
-        let index = self.index_of(id.writer);
-        let is_remembered_since =
-            |after| self.0.len() < Self::MAX || self.0[Self::PERMANENT].counter <= after;
-        match (self.0.get(index), id.after) {
-            (Some(last), _) if id.number == last.number => Lookup::Executed(*last),
-            (Some(last), _) if id.number < last.number => Lookup::Outdated,
-            _ if index < Self::PERMANENT => Lookup::New,
-            (Some(_), Some(_)) => Lookup::New,
-            (None, Some(after)) if is_remembered_since(after) => Lookup::New,
-            _ => Lookup::Unknown,
+        match self.last.get(self.index_of(id.writer)) {
+            Some(last) if id.number == last.number => Lookup::Executed(*last),
+            Some(last) if id.number < last.number => Lookup::Outdated,
+            _ if !id.is_dated() => self.lookup_by_counter(id),
+            Some(_) => Lookup::New,
+            None if id.number <= self.floor => Lookup::Below(self.floor),
+            None if id.after.is_some() || self.has_lost_floor() => self.lookup_by_counter(id),
+            None => Lookup::New,
+        }
+    }
+
+    pub(crate) fn floor(&self) -> u64 {
+        self.floor
+    }
+
+    /// The floor that remains if all writers are forgotten.
+    pub(crate) fn final_floor(&self) -> u64 {
+        self.last.iter().filter_map(Execution::date).fold(self.floor, u64::max)
+    }
+
+    /// Forgets the writers that have been idle for hours, such as ended runs. They would travel with each write.
+    pub(crate) fn forget_idle(&mut self, now: Time) {
+        let oldest = WriteId::number_at(now).saturating_sub(IDLE);
+        let is_idle = |last: &Execution| last.date().is_some_and(|number| number < oldest);
+        // To an undated write, only a full list shows that writers were displaced recently.
+        if self.has_lost_floor() || self.is_full() && !is_idle(&self.last[Self::PERMANENT]) {
+            return;
+        }
+        while let Some(index) = self.last.iter().position(is_idle) {
+            self.forget(index);
         }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.last.is_empty()
     }
 
-    /// The last write of each writer.
-    pub(crate) fn ids(&self) -> impl Iterator<Item = (u64, u64)> {
-        self.0.iter().map(|last| (last.writer, last.number))
+    /// The last write of each writer whose writes are undated.
+    pub(crate) fn undated(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.last.iter().filter(|last| last.date().is_none()).map(|last| (last.writer, last.number))
     }
 
     /// The write that gave the record this counter.
     pub(crate) fn latest(&self, counter: u64) -> Option<Execution> {
-        self.0.iter().find(|last| last.counter == counter).copied()
+        self.last.iter().find(|last| last.counter == counter).copied()
     }
 
     /// Whether these have each applied write of the others, or a later one of its writer, and the others lack one of
     /// these. Their record is then the later one, whatever the clocks of its owners have said.
     pub(crate) fn follow(&self, others: &Self) -> bool {
         let includes = |all: &Self, write: &Execution| {
-            let known = all.0.get(all.index_of(write.writer)).map_or(0, Execution::last_applied);
+            let known = all.last.get(all.index_of(write.writer)).map_or(0, Execution::last_applied);
             known >= write.last_applied()
         };
         // What an owner writes for a lock has no number.
-        others.0.iter().all(|it| it.number > 0 && includes(self, it))
-            && !self.0.iter().all(|it| includes(others, it))
+        others.last.iter().all(|it| it.number > 0 && includes(self, it))
+            && !self.last.iter().all(|it| includes(others, it))
     }
 
     pub(crate) fn insert(&mut self, mut last: Execution) {
         let index = self.index_of(last.writer);
-        if !last.is_applied {
-            last.applied_before = self.0.get(index).map_or(0, Execution::last_applied);
+        if self.has_lost_floor()
+            && let Some(number) = last.date()
+        {
+            // The displaced writes are earlier than these, unless clocks are wrong.
+            self.floor = self.final_floor().max(number);
         }
-        if index < self.0.len().min(Self::PERMANENT) {
-            self.0[index] = last;
+        if !last.is_applied {
+            last.applied_before = self.last.get(index).map_or(0, Execution::last_applied);
+        }
+        if index < self.last.len().min(Self::PERMANENT) {
+            self.last[index] = last;
             return;
         }
-        if index < self.0.len() {
-            self.0.remove(index);
+        if index < self.last.len() {
+            self.last.remove(index);
         } else if index == Self::MAX {
-            self.0.remove(Self::PERMANENT);
+            self.forget(Self::PERMANENT);
+        } else if index + 1 == Self::MAX {
+            self.floor = self.floor.max(1);
         }
-        self.0.reserve_exact(1);
-        self.0.push(last);
+        self.last.reserve_exact(1);
+        self.last.push(last);
     }
 
     /// Whether they can belong to a record with this counter. Otherwise no `after` would be enough.
     pub(crate) fn is_within(&self, counter: u64) -> bool {
-        self.0.iter().all(|last| last.counter <= counter)
+        self.last.iter().all(|last| last.counter <= counter)
     }
 
     /// Whether the tie of a record is that of one of its writers.
     pub(crate) fn has_set_tie(&self, tie: u64) -> bool {
-        self.0.iter().any(|last| last.writer >> 32 == tie)
+        self.last.iter().any(|last| last.writer >> 32 == tie)
     }
 
     /// Whether the write that gave the record this counter was applied.
     pub(crate) fn has_applied(&self, counter: u64) -> bool {
-        self.0.iter().any(|last| last.counter == counter && last.is_applied)
+        self.last.iter().any(|last| last.counter == counter && last.is_applied)
     }
 
     pub(crate) fn to_numbers(&self) -> impl Iterator<Item = [u64; 6]> {
-        self.0.iter().map(|it| {
+        self.last.iter().map(|it| {
             let flags = u64::from(it.is_applied) | u64::from(it.returns_value) << 1;
             [it.writer, it.number, it.counter, it.epoch, flags, it.applied_before]
         })
     }
 
-    pub(crate) fn from_numbers(numbers: impl Iterator<Item = [u64; 6]>) -> Self {
+    pub(crate) fn from_numbers(floor: u64, numbers: impl Iterator<Item = [u64; 6]>) -> Self {
         let execution = |[writer, number, counter, epoch, flags, applied_before]: [u64; 6]| {
             let (is_applied, returns_value) = (flags & 1 != 0, flags & 2 != 0);
             Execution { writer, number, counter, is_applied, epoch, returns_value, applied_before }
         };
-        Self(numbers.map(execution).collect())
+        Self { last: numbers.map(execution).collect(), floor }
+    }
+
+    fn lookup_by_counter(&self, id: WriteId) -> Lookup {
+        let index = self.index_of(id.writer);
+        match id.after {
+            _ if index < Self::PERMANENT => Lookup::New,
+            Some(_) if index < Self::MAX => Lookup::New,
+            Some(after) if self.last[Self::PERMANENT].counter <= after => Lookup::New,
+            _ => Lookup::Unknown,
+        }
+    }
+
+    fn forget(&mut self, index: usize) {
+        let has_lost_floor = self.has_lost_floor();
+        if let Some(number) = self.last.remove(index).date()
+            && !has_lost_floor
+        {
+            self.floor = self.floor.max(number);
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.last.len() >= Self::MAX
+    }
+
+    /// A list that this release has filled has a floor of at least 1.
+    fn has_lost_floor(&self) -> bool {
+        self.is_full() && self.floor == 0
     }
 
     fn index_of(&self, writer: u64) -> usize {
-        self.0.iter().position(|last| last.writer == writer).unwrap_or(self.0.len())
+        self.last.iter().position(|last| last.writer == writer).unwrap_or(self.last.len())
     }
 }
 
+/// The floor follows the fields of the first writer, where earlier releases ignore it.
 impl Wire for Writers {
     fn write(&self, writer: &mut MessageWriter) {
-        writer.array(self.0.len(), |writer| self.0.iter().for_each(|last| last.write(writer)));
+        writer.array(self.last.len(), |writer| {
+            for (index, last) in self.last.iter().enumerate() {
+                last.write(writer, if index == 0 { self.floor } else { 0 });
+            }
+        });
     }
 
     fn read(element: Element<'_>) -> Option<Self> {
         let items = element.as_array().filter(|items| items.len() <= Self::MAX)?;
-        let mut writers = SmallVec::with_capacity(items.len());
+        let mut writers = Self { last: SmallVec::with_capacity(items.len()), floor: 0 };
         for item in items {
-            writers.push(Execution::read(item)?);
+            let (last, floor) = Execution::read(item)?;
+            writers.last.push(last);
+            writers.floor = writers.floor.max(floor);
         }
-        Some(Self(writers))
+        Some(writers)
     }
 }
 
 wire_struct!(WriteId { writer, number, after });
 
-/// The last field is left out if it is 0. Earlier releases lack the two before it as well.
-impl Wire for Execution {
-    fn write(&self, writer: &mut MessageWriter) {
-        let applied_before = Some(self.applied_before).filter(|it| *it > 0);
-        writer.array(6 + applied_before.iter().len(), |writer| {
+/// The last two fields are left out as far as they are 0. The first release lacks the two before them as well.
+impl Execution {
+    fn write(&self, writer: &mut MessageWriter, floor: u64) {
+        let optional: &[u64] = match (self.applied_before, floor) {
+            (0, 0) => &[],
+            (_, 0) => &[self.applied_before],
+            _ => &[self.applied_before, floor],
+        };
+        writer.array(6 + optional.len(), |writer| {
             [self.writer, self.number, self.counter].iter().for_each(|it| it.write(writer));
             self.is_applied.write(writer);
             self.epoch.write(writer);
             self.returns_value.write(writer);
-            applied_before.iter().for_each(|it| it.write(writer));
+            optional.iter().for_each(|it| it.write(writer));
         });
     }
 
-    fn read(element: Element<'_>) -> Option<Self> {
+    fn read(element: Element<'_>) -> Option<(Self, u64)> {
         let mut fields = element.as_array()?;
-        Some(Self {
+        let last = Self {
             writer: Wire::read(fields.next()?)?,
             number: Wire::read(fields.next()?)?,
             counter: Wire::read(fields.next()?)?,
@@ -212,9 +323,14 @@ impl Wire for Execution {
             epoch: fields.next().map_or(Some(0), Wire::read)?,
             returns_value: fields.next().map_or(Some(false), Wire::read)?,
             applied_before: fields.next().map_or(Some(0), Wire::read)?,
-        })
+        };
+        Some((last, fields.next().map_or(Some(0), Wire::read)?))
     }
 }
+
+const PER_MILLISECOND: u64 = 1 << 10;
+/// Two hours: twice the longest timeout of the program.
+const IDLE: u64 = 2 * 3_600_000 * PER_MILLISECOND;
 
 #[cfg(test)]
 mod tests {
@@ -250,6 +366,32 @@ mod tests {
     }
 
     proptest! {
+        /// Each step is a writer, the minute that its clock shows, and what the record does afterwards.
+        #[test]
+        fn no_dated_write_is_new_twice_whatever_the_clocks_show(
+            steps in prop::collection::vec((0..40usize, 0..300u64, 0..50u8), 0..80),
+        ) {
+            let (mut writers, mut executed, mut last) = (Writers::default(), Vec::new(), [0; 40]);
+            for (writer, minute, event) in steps {
+                let now = Time::from_secs(1_800_000_000 + 60 * minute);
+                let number = WriteId::number_at(now).max(last[writer] + 1);
+                let mut id = WriteId { writer: writer as u64, number, after: None };
+                if let Lookup::Below(floor) = writers.lookup(id) {
+                    id.number = floor + 1;
+                }
+                prop_assert_eq!(writers.lookup(id), Lookup::New);
+                last[writer] = id.number;
+                writers.insert(Execution::new(id, Version::default(), true, false));
+                executed.push(id);
+                match event {
+                    0 => writers = Writers::above(writers.final_floor()),
+                    1 => writers.forget_idle(now),
+                    _ => {}
+                }
+                prop_assert!(executed.iter().all(|id| writers.lookup(*id) != Lookup::New));
+            }
+        }
+
         #[test]
         fn no_attempt_of_an_executed_write_is_ever_new_again(
             clients in prop::collection::vec(0..40u64, 0..120),
@@ -265,7 +407,7 @@ mod tests {
                 prop_assert_eq!(writers.lookup(id), Lookup::New);
                 let version = Version { epoch: 1, counter: counter + 1 };
                 writers.insert(Execution::new(id, version, true, false));
-                prop_assert!(writers.0.len() <= Writers::MAX);
+                prop_assert!(writers.last.len() <= Writers::MAX);
                 prop_assert!(attempts.iter().all(|id| writers.lookup(*id) != Lookup::New));
             }
         }

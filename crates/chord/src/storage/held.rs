@@ -69,6 +69,7 @@ pub(super) fn pack(
     }
     large.iter().for_each(|it| out.numbers([it.id, it.length as u64]));
     value.iter().for_each(|value| out.bytes(value.as_bytes()));
+    out.numbers([writers.floor()]);
     out.numbers(writers.to_numbers().flatten());
     out.0[..].into()
 }
@@ -116,8 +117,9 @@ impl<'a> Held<'a> {
     /// The record, with a [`placeholder`] for a large value.
     pub(crate) fn indexed(self) -> Record {
         let Rest { version, tie, expiry, replaced, stamp, mut writers, .. } = self.rest();
+        let floor = writers.number();
         let next = || (!writers.0.is_empty()).then(|| std::array::from_fn(|_| writers.number()));
-        let writers = Writers::from_numbers(iter::from_fn(next));
+        let writers = Writers::from_numbers(floor, iter::from_fn(next));
         let (key, value) = (self.key.map(Bytes::copy_from_slice), self.value());
         Record { version, key, value, tie, writers, expiry, replaced, stamp }
     }
@@ -283,7 +285,7 @@ mod tests {
                 key: key.map(Bytes::from),
                 value,
                 tie: writers.first().map_or(tie, |it| it[0] >> 32),
-                writers: Writers::from_numbers(writers.into_iter()),
+                writers: Writers::from_numbers(row, writers.into_iter()),
                 expiry: Expiry::from_number(expiry),
                 replaced,
             };

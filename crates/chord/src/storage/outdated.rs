@@ -6,13 +6,13 @@ use super::format::HORIZONS;
 use super::store::Store;
 use crate::config::Partition;
 use crate::context::Cx;
-use crate::space::{Expiry, Horizons, Range, Rank, Slot, Version, WriteId};
+use crate::space::{Expiry, Horizons, Range, Rank, Record, Slot, Version, WriteId, Writers};
 
 #[derive(Debug, Default)]
 pub(super) struct Outdated {
     pub(super) horizons: Horizons,
     pub(super) withheld: BTreeSet<Slot>,
-    /// The last write of each writer that a purged tombstone has remembered.
+    /// The last undated write of each writer that a purged tombstone has remembered.
     writes: BTreeMap<u64, u64>,
 }
 
@@ -37,23 +37,42 @@ impl Store {
             && self.get(slot).is_none_or(|held| held.version().epoch == 0)
     }
 
-    /// Whether a purged tombstone may have remembered a write.
-    pub(crate) fn has_purged(&self, id: WriteId) -> bool {
-        self.outdated.writes.get(&id.writer).is_some_and(|last| id.number <= *last)
+    /// What the first write of an empty slot builds on.
+    pub(crate) fn blank(&self, slot: Slot) -> Record {
+        Record { writers: Writers::above(self.horizons().floor(slot.point())), ..Record::default() }
     }
 
-    /// Removes the record in a slot if it is this tombstone.
-    pub(crate) fn purge(&mut self, slot: Slot, version: Version) {
-        let held = self.get(slot).filter(|it| it.is_tombstone() && it.version() == version);
-        let Some(writers) = held.map(|held| held.indexed().writers) else { return };
+    /// Whether a tombstone that this run has purged may have remembered an undated write.
+    pub(crate) fn has_purged(&self, id: WriteId) -> bool {
+        !id.is_dated()
+            && self.outdated.writes.get(&id.writer).is_some_and(|last| id.number <= *last)
+    }
+
+    /// Removes the records that still are these tombstones. The horizons have noted the purge already.
+    pub(crate) fn purge(&mut self, tombstones: impl IntoIterator<Item = (Slot, Version)>) {
+        let mut floor = 0;
+        for (slot, version) in tombstones {
+            let held = self.get(slot).filter(|it| it.is_tombstone() && it.version() == version);
+            let Some(writers) = held.map(|held| held.indexed().writers) else { continue };
+            if slot.is_home() {
+                floor = floor.max(writers.final_floor());
+            }
+            self.note_undated(&writers);
+            self.remove(slot);
+        }
+        if floor > 0 {
+            self.change_horizons(|horizons| horizons.raise_floor(floor));
+        }
+    }
+
+    fn note_undated(&mut self, writers: &Writers) {
         let writes = &mut self.outdated.writes;
-        for (writer, number) in writers.ids() {
+        for (writer, number) in writers.undated() {
             if writes.len() >= MAX_WRITERS && !writes.contains_key(&writer) {
                 writes.pop_first();
             }
             writes.entry(writer).and_modify(|it| *it = number.max(*it)).or_insert(number);
         }
-        self.remove(slot);
     }
 
     /// Retires the records that another node would have listed, according to its horizons. Returns how many.

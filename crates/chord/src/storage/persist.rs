@@ -255,6 +255,10 @@ impl Store {
         }
         self.unsaved = Some(unsaved);
         horizons.iter().for_each(|list| self.outdated.horizons = Horizons::of(Range::WHOLE, list));
+        // Claimants fetch nothing from a store whose head is 0.
+        if self.head() == 0 && self.horizons().has_purged(Range::WHOLE) {
+            self.touch();
+        }
         Ok(())
     }
 

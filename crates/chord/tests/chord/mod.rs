@@ -11,6 +11,7 @@ mod duplicate_id;
 mod durability;
 mod expiry;
 mod files;
+mod floors;
 mod fuzzed;
 mod hostile;
 mod increments;

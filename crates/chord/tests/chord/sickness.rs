@@ -392,7 +392,6 @@ fn repeat_a_forgotten_write_behind(reads: usize) {
     net.set(writer, "key", 1).unwrap();
     net.change(owner, |chord, cx| chord.del(cx, "key")).unwrap();
     time_until(&mut net, |net| net.chord(owner).records().next().is_none());
-    // Only the nodes that have purged the tombstone remember its writers.
     let next = net.join_as(&config, Some(Table::HOME.position(b"key").point()));
     time_until(&mut net, |net| net.chord(next).lease().is_some());
     net.sim.remove_rule(cut);

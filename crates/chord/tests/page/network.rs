@@ -12,7 +12,9 @@ use rs2p_wire::{Message, SubFlag, Value};
 
 pub(crate) fn messages() -> Vec<Message> {
     let sent = Sent::default();
-    for (seed, story) in (1..).zip([join, operations, lost_range, late_requests, recovery]) {
+    for (seed, story) in
+        (1..).zip([join, operations, lost_range, late_requests, no_majority, recovery])
+    {
         let sim = Sim::new(seed, Network::default());
         story(&mut Net { sim, sent: sent.clone(), config: ChordConfig::default() });
     }
@@ -80,11 +82,6 @@ fn operations(net: &mut Net) {
     net.call(ada, |ada, cx| ada.get(cx, "session")).unwrap();
     net.call(ada, |ada, cx| ada.count(cx, "co", None)).unwrap();
     net.call(ada, |ada, cx| ada.lock(cx, "job", 30 * SECOND, None)).unwrap();
-    // The fifth writer of a key needs its counter.
-    for number in 1..=5 {
-        let client = net.add(id(number), false);
-        net.call(client, |client, cx| client.set(cx, "door", &1.into())).unwrap();
-    }
     net.sim.pause(member);
     net.begin(ada, |ada, cx| ada.get(cx, "colour")).unwrap();
     net.call(bob, |bob, cx| bob.get(cx, "colour")).unwrap();
@@ -120,6 +117,16 @@ fn lost_range(net: &mut Net) {
     net.sim.run_for(45 * SECOND);
     net.sim.resume(second);
     net.sim.run_for(30 * SECOND);
+}
+
+/// A client writes to a range that lacks its majority.
+fn no_majority(net: &mut Net) {
+    net.config.partition = rs2p_chord::Partition::Consistency;
+    let [_, owner] = [0x20, 0x40].map(|first| net.add(id(first), true));
+    let ada = net.add("ada".parse().unwrap(), false);
+    net.sim.run_for(20 * SECOND);
+    net.sim.crash(owner, Crash::Process);
+    net.call(ada, |ada, cx| ada.set(cx, "colour", &1.into())).unwrap();
 }
 
 /// An operator gives up a member that has frozen.
