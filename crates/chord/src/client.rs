@@ -15,6 +15,7 @@ use rs2p_wire::RawValue;
 
 use self::copies::Copies;
 use self::ephemeral::Ephemeral;
+pub(crate) use self::ephemeral::Taking;
 use self::queue::Queue;
 use crate::context::Cx;
 use crate::error::{KeyTooLong, ReadError, Refusal, TooManyOperations, Unavailable, WriteError};

@@ -121,3 +121,21 @@ fn a_batch_expires_unless_its_keys_are_renewed() {
         assert!(matches!(one.get_many(["1", "2"]).await, Err(ChordError::Read(_))));
     });
 }
+
+#[test]
+fn a_holder_that_resumes_takes_its_own_or_an_absent_key_but_no_later_holders() {
+    sim::run(1, async |sim| {
+        let [member, one, two] = nodes(&sim).await;
+        one.resume_ephemeral("web", "old", MINUTE).await.unwrap().unwrap().abandon();
+        two.resume_ephemeral("web", "old", MINUTE).await.unwrap().unwrap().abandon();
+        let later = two.set_ephemeral("web", "new", MINUTE).await.unwrap();
+        assert!(one.resume_ephemeral("web", "old", MINUTE).await.unwrap().is_none());
+        assert_eq!(member.get("web").await.unwrap(), Some("new".into()));
+        later.release().await;
+        let (first, second) = tokio::join!(
+            one.resume_ephemeral("web", 1, MINUTE),
+            two.resume_ephemeral("web", 2, MINUTE)
+        );
+        assert_ne!(first.unwrap().is_some(), second.unwrap().is_some());
+    });
+}

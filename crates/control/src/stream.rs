@@ -54,6 +54,8 @@ pub struct Keep<V> {
     pub key: Vec<u8>,
     pub value: V,
     pub ttl: Duration,
+    /// Whether the client has held the key before, and so must not replace another value.
+    pub resumes: bool,
 }
 
 impl Stream {
@@ -64,11 +66,14 @@ impl Stream {
             (WATCH_MESSAGES, []) => Self::Watch(Subject::Messages),
             (WATCH_MESSAGES, _) => return Err(MESSAGES.wrong_usage()),
             (HOLD, _) => Self::Hold(Hold::parse(words)?),
-            (KEEP, [key, value, ttl]) => Self::Keep(Keep {
-                key: parse_key(key)?,
-                value: words::value(value)?,
-                ttl: expiry(ttl).map_err(Error::usage)?,
-            }),
+            (KEEP, [key, value, ttl, rest @ ..]) if rest.is_empty() || rest == [RESUME] => {
+                Self::Keep(Keep {
+                    key: parse_key(key)?,
+                    value: words::value(value)?,
+                    ttl: expiry(ttl).map_err(Error::usage)?,
+                    resumes: !rest.is_empty(),
+                })
+            }
             (KEEP, _) => return Err(KEEPING.wrong_usage()),
             _ => return Ok(None),
         }))
@@ -121,10 +126,15 @@ impl Claim {
 impl Keep<String> {
     pub fn to_words(&self) -> Vec<String> {
         let ttl = format!("{}s", self.ttl.as_secs());
-        vec![KEEP.to_owned(), key::to_text(&self.key), self.value.clone(), ttl]
+        let mut words = vec![KEEP.to_owned(), key::to_text(&self.key), self.value.clone(), ttl];
+        if self.resumes {
+            words.push(RESUME.to_owned());
+        }
+        words
     }
 }
 
+const RESUME: &str = "--resume";
 const TOKEN: &str = "--token=";
 
 const WATCHING: CommandSpec = CommandSpec::new(
@@ -145,9 +155,12 @@ const HOLDING: CommandSpec = CommandSpec::new(
 .writes()
 .repeatable();
 
-const KEEPING: CommandSpec =
-    CommandSpec::new(KEEP, &[KEY, VALUE, TIME], "set a key that expires, and keep renewing it")
-        .writes();
+const KEEPING: CommandSpec = CommandSpec::new(
+    KEEP,
+    &[KEY, VALUE, TIME, modifier(RESUME)],
+    "set a key that expires, and keep renewing it",
+)
+.writes();
 
 #[cfg(test)]
 mod tests {

@@ -37,6 +37,31 @@ struct Request {
     write: Option<(RequestId, Time)>,
     /// Sets whose acknowledgements have arrived too late to be of use.
     late_sets: u32,
+    taking: Taking,
+}
+
+/// How a request that does not hold its key yet tries to get it. Each is one atomic step at the owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Taking {
+    Always,
+    /// If the key has the holder's value. Otherwise it goes on with `IfAbsent`.
+    IfOwn,
+    IfAbsent,
+}
+
+impl Taking {
+    fn change(self, value: RawValue, ttl: Duration) -> Change {
+        let (millis, is_relative) = (ttl.as_millis() as u64, true);
+        match self {
+            Self::Always => Change::SetExpiring { value, millis, is_relative },
+            Self::IfOwn => {
+                Change::Expire { expected: Some(value), millis: Some(millis), is_relative }
+            }
+            Self::IfAbsent => {
+                Change::Replace { expected: None, value, millis: Some(millis), is_relative }
+            }
+        }
+    }
 }
 
 impl Client {
@@ -47,12 +72,13 @@ impl Client {
         key: &[u8],
         value: RawValue,
         ttl: Duration,
+        taking: Taking,
     ) -> Result<RequestId, WriteError> {
         if self.ephemeral.requests.len() >= MAX_REQUESTS {
             return Err(TooManyOperations { limit: MAX_REQUESTS }.into());
         }
         let ttl = ttl.clamp(SHORTEST_TTL, LONGEST_TTL);
-        let id = self.write(cx, calls, key, Some(set(value.clone(), ttl)))?;
+        let id = self.write(cx, calls, key, Some(taking.change(value.clone(), ttl)))?;
         let request = Request {
             id,
             key: Bytes::copy_from_slice(key),
@@ -61,6 +87,7 @@ impl Client {
             state: LockState::Waiting,
             write: Some((id, cx.now)),
             late_sets: 0,
+            taking,
         };
         self.ephemeral.requests.insert(id, request);
         self.ephemeral.writes.insert(id, id);
@@ -181,12 +208,10 @@ impl Request {
 
     /// The write that its state needs.
     fn change(&self) -> Option<Change> {
-        let (value, millis, is_relative) = (self.value.clone(), self.ttl.as_millis() as u64, true);
+        let value = self.value.clone();
         match self.state {
-            LockState::Waiting => Some(set(value, self.ttl)),
-            LockState::Held { .. } => {
-                Some(Change::Expire { expected: Some(value), millis: Some(millis), is_relative })
-            }
+            LockState::Waiting => Some(self.taking.change(value, self.ttl)),
+            LockState::Held { .. } => Some(Taking::IfOwn.change(value, self.ttl)),
             LockState::Releasing => Some(Change::Swap { expected: Some(value), value: None }),
             _ => None,
         }
@@ -199,12 +224,19 @@ impl Request {
             Ok(()) if cx.now.since(began) < self.ttl * 2 / 5 => return self.hold(cx, began),
             Ok(()) if self.late_sets < MAX_LATE_SETS => {
                 self.late_sets += 1;
+                if self.taking == Taking::IfAbsent {
+                    self.taking = Taking::IfOwn;
+                }
                 return cx.now;
             }
             Ok(()) => WriteError::NotAcknowledged {
                 after: self.ttl * 2 / 5,
                 reason: Unavailable::NoReply,
             },
+            Err(WriteError::Conflict) if self.taking == Taking::IfOwn => {
+                self.taking = Taking::IfAbsent;
+                return cx.now;
+            }
             Err(error) => error,
         };
         self.enter(cx, LockState::Failed(LockError::Write(error)));
@@ -235,10 +267,6 @@ impl Request {
             cx.events.push(ChordEvent::Lock { request: self.id, state });
         }
     }
-}
-
-fn set(value: RawValue, ttl: Duration) -> Change {
-    Change::SetExpiring { value, millis: ttl.as_millis() as u64, is_relative: true }
 }
 
 const SHORTEST_TTL: Duration = Duration::from_secs(1);

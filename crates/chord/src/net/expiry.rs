@@ -104,6 +104,27 @@ impl ChordSocket {
         // Such a request is never busy.
         Ok(KeyGuard(held.await?.ok_or(Stopped)?))
     }
+
+    /// As [`set_ephemeral`](Self::set_ephemeral), for a holder that returns after an outage, on any node. It takes the key
+    /// only if that is absent or still has this value, and so never replaces a later holder. Otherwise it returns `None`.
+    ///
+    /// # Errors
+    /// As [`set_ephemeral`](Self::set_ephemeral).
+    pub async fn resume_ephemeral(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Value>,
+        ttl: Duration,
+    ) -> Result<Option<KeyGuard>, ChordError> {
+        let (key, value) = (key.as_ref(), value.into());
+        let held = self
+            .chord
+            .acquire_lock(key, |chord, cx| Ok(chord.resume_ephemeral(cx, key, &value, ttl)?));
+        match held.await {
+            Err(ChordError::Write(WriteError::Conflict)) => Ok(None),
+            held => Ok(held?.map(KeyGuard)),
+        }
+    }
 }
 
 impl KeyGuard {

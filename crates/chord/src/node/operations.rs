@@ -8,6 +8,7 @@ use rs2p_wire::{RawValue, Value};
 
 use super::chord::Chord;
 use super::creation::Creates;
+use crate::client::Taking;
 use crate::context::Cx;
 use crate::error::{NotReachable, ReadError, Refusal, WriteError};
 use crate::options::{When, WriteOptions};
@@ -308,7 +309,26 @@ impl Chord {
         let key = unsigned(key.as_ref())?;
         self.enter(cx, |node, cx| {
             let value = encode(cx, value)?;
-            node.client.set_ephemeral(cx, &mut node.calls, key, value, ttl)
+            node.client.set_ephemeral(cx, &mut node.calls, key, value, ttl, Taking::Always)
+        })
+    }
+
+    /// As [`set_ephemeral`](Self::set_ephemeral), but the request fails with [`WriteError::Conflict`] if the key has
+    /// another value.
+    ///
+    /// # Errors
+    /// As [`set_ephemeral`](Self::set_ephemeral).
+    pub fn resume_ephemeral(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        value: &Value,
+        ttl: Duration,
+    ) -> Result<RequestId, WriteError> {
+        let key = unsigned(key.as_ref())?;
+        self.enter(cx, |node, cx| {
+            let value = encode(cx, value)?;
+            node.client.set_ephemeral(cx, &mut node.calls, key, value, ttl, Taking::IfOwn)
         })
     }
 

@@ -36,14 +36,15 @@ pub(super) async fn run(
     mut target: Target,
     Options { key, value, expire }: Options,
 ) -> Result<(), Error> {
-    let keep = Keep { key: parse_key(&key)?, value: value_word(value)?, ttl: expire };
+    let mut keep =
+        Keep { key: parse_key(&key)?, value: value_word(value)?, ttl: expire, resumes: false };
     // A member that hangs has to be replaced before the key expires.
     target.deadline.timeout = target.deadline.timeout.min((expire / 3).max(SHORTEST_SILENCE));
     let mut node = target.connect_to(&target.urls(), Protocol::Calls).await?;
     let mut signals = Signals::new()?;
     let signal = tokio::select! {
         signal = signals.next() => signal,
-        Err(error) = follow(&target, &mut node, &keep) => return Err(error),
+        Err(error) = follow(&target, &mut node, &mut keep) => return Err(error),
     };
     if timeout(DELETION, call::cancel(&mut node)).await != Ok(true) && !target.quiet {
         warn(&format!("`{key}` may stay until it expires"));
@@ -51,8 +52,12 @@ pub(super) async fn run(
     signal.into_result()
 }
 
-/// Sets the key, and again after each outage. It ends only with an error.
-async fn follow(target: &Target, node: &mut Connection, keep: &Keep<String>) -> Result<(), Error> {
+/// Sets the key, and again after each outage unless it has another value. It ends only with an error.
+async fn follow(
+    target: &Target,
+    node: &mut Connection,
+    keep: &mut Keep<String>,
+) -> Result<(), Error> {
     call::start(target, node, || keep.to_words(), None).await?;
     finish(target, &on(KEEP, &keep.key).line([remark("set until this process ends".to_owned())]))?;
     loop {
@@ -79,15 +84,29 @@ async fn follow(target: &Target, node: &mut Connection, keep: &Keep<String>) -> 
                     let same = Target { node: Some(name), ..target.clone() };
                     *node = same.connect_to(&same.urls_after(&node.node), Protocol::Calls).await?;
                 }
-                call::start(target, node, || keep.to_words(), None).await
+                resume(target, node, keep).await
             };
             match resumed.await {
-                Ok(_) => break,
+                Ok(()) => break,
                 Err(error) if error.outcome == Outcome::Refused => return Err(error),
                 Err(_) => {}
             }
         }
     }
+}
+
+async fn resume(
+    target: &Target,
+    node: &mut Connection,
+    keep: &mut Keep<String>,
+) -> Result<(), Error> {
+    keep.resumes = true;
+    match call::start(target, node, || keep.to_words(), None).await {
+        // Nodes up to 0.1.2 can only set the key.
+        Err(error) if error.kind == ErrorKind::Usage => keep.resumes = false,
+        answer => return answer.map(drop),
+    }
+    call::start(target, node, || keep.to_words(), None).await.map(drop)
 }
 
 const SHORTEST_SILENCE: Duration = Duration::from_secs(2);

@@ -6,12 +6,13 @@ use std::time::Duration;
 use rs2p_control::command::Write;
 use rs2p_control::condition::Condition;
 use rs2p_control::error::{Error, ErrorKind, Outcome};
+use rs2p_control::key;
 use rs2p_control::names::KEEP;
 use rs2p_control::stream::Keep;
 use rs2p_wire::Value;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::dictionary::Dictionary;
+use super::dictionary::{Conditional, Dictionary};
 use super::host::Host;
 use crate::node::render::on;
 
@@ -32,10 +33,21 @@ impl Host {
         self.require_network()?;
         let mut kept = Kept { node, keep, renewed: Instant::now() };
         // The holder may come from another node.
-        if !kept.extend().await? {
-            let Keep { key, value, ttl } = &kept.keep;
-            let options = Write { force: false, ..node.keeping(*ttl) };
+        if kept.extend().await? {
+            return Ok(kept);
+        }
+        let Keep { key, value, ttl, resumes } = &kept.keep;
+        let options = Write { force: false, ..node.keeping(*ttl) };
+        if !resumes {
             node.write(on(KEEP, key), key, Some(value.clone()), options).await?.finish().await?;
+            return Ok(kept);
+        }
+        let is_absent = Condition::equal_to(&Value::Nil);
+        if let Conditional::Rejected(_) =
+            node.set_if(key, &is_absent, value.clone(), options).await?
+        {
+            let text = format!("{} was replaced", key::to_word(key));
+            return Err(Error::new(ErrorKind::Conflict, text));
         }
         Ok(kept)
     }
@@ -68,13 +80,13 @@ impl Kept<'_> {
 
     /// Deletes the key, unless it has another value.
     pub(crate) async fn delete(self) -> Result<(), Error> {
-        let Keep { key, value, ttl } = &self.keep;
+        let Keep { key, value, ttl, .. } = &self.keep;
         let options = Write { expiry: None, ..self.node.keeping(*ttl) };
         self.node.set_if(key, &Condition::equal_to(value), Value::Nil, options).await.map(drop)
     }
 
     async fn extend(&mut self) -> Result<bool, Error> {
-        let (Keep { key, value, ttl }, sent) = (&self.keep, Instant::now());
+        let (Keep { key, value, ttl, .. }, sent) = (&self.keep, Instant::now());
         let is_own = self.node.expire(key, Some(value.clone()), self.node.keeping(*ttl)).await?;
         self.renewed = sent;
         Ok(is_own)

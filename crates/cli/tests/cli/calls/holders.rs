@@ -128,5 +128,9 @@ fn a_kept_key_outlives_its_time_and_ends_with_its_holder() {
         client.wait(|line| line["event"] == "key_lost");
         assert_eq!(client.wait(|line| line["event"] == "end")["call"], 2);
         assert_eq!(nodes[1].ask("ttl c")["ttl_ms"], json!(null));
+
+        assert_eq!(client.ask("keep c here 1h --resume")["kind"], "conflict");
+        assert_eq!(client.ask("keep c other 1h --resume")["reply"], "keep");
+        assert_eq!(client.ask("keep d here 1h --resume")["reply"], "keep");
     }
 }
