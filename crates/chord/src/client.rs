@@ -6,7 +6,6 @@ mod queue;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::mem;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -193,13 +192,13 @@ impl Client {
         Ok(request)
     }
 
-    /// The next writes of the key share a request if its owner `knows_earlier`: see [`Op::Write`].
+    /// The next writes of the key share a request as far as the `revision` of the members permits: see [`Op::Write`].
     pub(crate) fn on_completed(
         &mut self,
         cx: &mut Cx<'_>,
         calls: &mut Calls,
         call: Completed,
-        knows_earlier: bool,
+        revision: Revision,
     ) {
         self.late.remove(&call.number);
         let Some(mut operation) = self.running.remove(&call.number) else {
@@ -314,6 +313,16 @@ impl Client {
                 self.run(cx, calls, operation, op);
                 return;
             }
+            (
+                Kind::Write(key),
+                Ok(Answer::Unsupported | Answer::Written { is_applied: false, .. }),
+            ) if let Some(queue) = self.queues.get_mut(key)
+                && queue.has_increments() =>
+            {
+                let key = key.clone();
+                queue.separate(operation);
+                return self.run_next(cx, calls, &key, Unavailable::Queued, Revision::First);
+            }
             (Kind::Write(key) | Kind::Pop(key), answer) => {
                 let result = match answer {
                     Err(reason) if !call.was_sent => unsent(cx, &operation, call.op, reason),
@@ -335,11 +344,13 @@ impl Client {
                 ) => it,
                 _ => Unavailable::Queued,
             };
-            let shares = knows_earlier && !Signed::is_key(key);
-            if let Some(value) = outcome.filter(|_| shares) {
+            let revision = if Signed::is_key(key) { Revision::First } else { revision };
+            if let Some(value) = outcome
+                && revision >= Revision::Horizons
+            {
                 self.fail_waiting(cx, key, value.as_ref());
             }
-            self.run_next(cx, calls, key, reason, shares);
+            self.run_next(cx, calls, key, reason, revision);
         }
     }
 
@@ -350,11 +361,8 @@ impl Client {
         key: &Bytes,
         last: &Result<Acknowledgement, WriteError>,
     ) {
-        let earlier =
-            self.queues.get_mut(key).map(|it| mem::take(&mut it.earlier)).unwrap_or_default();
-        for (writes, operation) in (1..=earlier.len() as u64).rev().zip(earlier) {
-            let result =
-                last.clone().map(|it| Acknowledgement { version: it.version.before(writes), ..it });
+        let Some(queue) = self.queues.get_mut(key) else { return };
+        for (operation, result) in queue.take_earlier(last) {
             self.finish(cx, Some(ChordEvent::Written { request: operation.request, result }));
         }
     }
@@ -375,13 +383,13 @@ impl Client {
         calls: &mut Calls,
         key: &Bytes,
         reason: Unavailable,
-        shares: bool,
+        revision: Revision,
     ) {
         while let Some(queue) = self.queues.get_mut(key)
             && let Some((next, op)) = queue.waiting.pop_front()
         {
             if cx.now.since(next.began) < next.timeout {
-                let (next, op) = queue.begin(cx, (next, op), shares);
+                let (next, op) = queue.begin(cx, (next, op), revision);
                 self.run(cx, calls, next, op);
                 return;
             }

@@ -57,7 +57,7 @@ use crate::marks::Mark;
 use crate::mirrors::{LossMessage, Mirrors};
 use crate::parked::Parked;
 use crate::replica::{REPLICA, Replica, ReplicaMessage};
-use crate::ring::{Member, Neighbours, Peers, RING, Reach, RingMessage};
+use crate::ring::{Member, Neighbours, Peers, RING, Reach, Revision, RingMessage};
 use crate::route::{
     self, Answer, Caller, Calls, Completed, Fingers, Locator, LockAnswer, NextHop, Op, REPLY,
     REQUEST, Reply, Request, Route,
@@ -361,8 +361,13 @@ impl Node {
                 let owner = call.result.as_ref().ok().and_then(|it| it.route.hops.last());
                 let knows_earlier = !self.legacy.is_present()
                     && owner.is_some_and(|id| *id == cx.id || self.peers.knows_horizons(*id));
+                let revision = if knows_earlier {
+                    self.peers.common_revision().max(Revision::Horizons)
+                } else {
+                    Revision::First
+                };
                 if let Some(call) = self.legacy.on_result(cx, &mut self.calls, call) {
-                    self.client.on_completed(cx, &mut self.calls, call, knows_earlier);
+                    self.client.on_completed(cx, &mut self.calls, call, revision);
                 }
             }
             Caller::Legacy => self.legacy.on_completed(cx, &mut self.calls, &call),
@@ -401,7 +406,7 @@ impl Node {
                     Effect::Serve(route, op) => self.serve(cx, route, op),
                     Effect::Answer(route, answer) => self.answer(cx, route, answer),
                     Effect::Complete(call) => {
-                        self.client.on_completed(cx, &mut self.calls, *call, false)
+                        self.client.on_completed(cx, &mut self.calls, *call, Revision::First)
                     }
                 }
             } else if let Some((route, poll)) = self.publisher.poll_released(&mut self.replica) {

@@ -171,7 +171,7 @@ fn run(
             if is_written && let Err(reason) = write(cx, permit, slot, record) {
                 answer = Answer::Refused { reason };
             } else if let Some(values) = earlier {
-                permit.announce_earlier(slot, values);
+                permit.announce_earlier(slot, execute::earlier_values(cx, values, &answer));
             }
             (Some(slot), answer)
         }

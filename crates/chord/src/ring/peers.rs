@@ -6,6 +6,7 @@
 
 mod backlogs;
 mod lines;
+mod revision;
 mod rings;
 mod runs;
 mod sickness;
@@ -13,10 +14,11 @@ mod sickness;
 use std::mem;
 
 use rand::seq::SliceRandom as _;
-use rs2p_base::{Capability, Endpoint, Handshake, LinkId, NodeId, RequestId, Time, VecMap};
+use rs2p_base::{Endpoint, Handshake, LinkId, NodeId, RequestId, Time, VecMap};
 
 pub(crate) use self::lines::Ballast;
 use self::lines::Trials;
+pub(crate) use self::revision::{REVISIONS, Revision};
 use self::runs::Runs;
 use super::flow::Flow;
 use super::message::{Hello, RING, RingMessage};
@@ -26,20 +28,6 @@ use crate::space::Contact;
 use crate::timeouts::{
     GRACE, LATE, LONG_SILENCE, RECENT, REDIAL_AFTER, SUSPECT, TICK, UNREACHABLE, UNUSED_AFTER,
 };
-
-/// The additions to the protocol that a peer knows. Each includes those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Revision {
-    /// That of rs2p 0.1.0.
-    First,
-    /// Horizons, indirect probes and common times.
-    Horizons,
-    /// Branches, tokens with the time, trials of lines, and increments.
-    Branches,
-}
-
-/// What a node announces for the two later revisions.
-pub(crate) const REVISIONS: [Capability; 2] = [Capability::new(5), Capability::new(6)];
 
 /// The peers that run this protocol, and the nodes that are being dialled.
 #[derive(Debug, Default)]
@@ -345,11 +333,7 @@ impl Peers {
             flow: Flow::default(),
             needed,
             is_dialled,
-            revision: match REVISIONS.map(|it| handshake.can(it)) {
-                [false, _] => Revision::First,
-                [true, false] => Revision::Horizons,
-                [true, true] => Revision::Branches,
-            },
+            revision: Revision::of(handshake),
             is_failing: false,
             is_deaf: false,
         };

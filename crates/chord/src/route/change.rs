@@ -36,6 +36,11 @@ impl Change {
         new.map(|new| *held = new).is_some()
     }
 
+    /// The value of a counter before it rose by `rest` to this `sum`.
+    pub(crate) fn sum_before(sum: &RawValue, rest: &RawValue, limits: &Limits) -> Option<RawValue> {
+        add(Some(sum), i64::try_from(-integer(rest)?).ok()?, limits)
+    }
+
     /// The caller's error if it was not applied, and has `returned` this value. `None` if it always applies.
     pub(crate) fn failure(&self, returned: Option<&RawValue>) -> Option<WriteError> {
         match self {

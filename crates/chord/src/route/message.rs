@@ -60,6 +60,7 @@ pub(crate) enum Op {
         id: WriteId,
         change: Change,
         /// Values that the key is set to first, each in a version of its own. Only before a change that [sets](Change::sets) one.
+        /// Before [`Change::Add`], each is the part of the amount that is still to come.
         earlier: Option<Vec<RawValue>>,
     },
     /// Lists keys by their home slots, from a point on.

@@ -5,7 +5,7 @@
 
 use rs2p_base::NodeId;
 
-use super::message::Op;
+use super::message::{Change, Op};
 use crate::ring::Revision;
 use crate::space::{LOCK_PREFIX, Slot};
 
@@ -40,6 +40,7 @@ impl Op {
     /// The first revision of the protocol that has it. No node sends it to a peer of an earlier one.
     pub(crate) fn revision(&self) -> Revision {
         match self {
+            Self::Write { change: Change::Add { .. }, earlier: Some(_), .. } => Revision::Placement,
             Self::Write { change, .. } => change.revision(),
             Self::Find { .. }
             | Self::Get { .. }

@@ -151,6 +151,21 @@ fn has_full_history(cx: &Cx<'_>, epoch: u64, record: &Record) -> bool {
         || epoch.saturating_sub(record.version.epoch) < FORCED_EPOCHS
 }
 
+/// The values that the earlier writes of a request have given its key.
+pub(super) fn earlier_values(
+    cx: &Cx<'_>,
+    earlier: Vec<RawValue>,
+    answer: &Answer,
+) -> Vec<RawValue> {
+    match answer {
+        Answer::Written { is_applied: true, value: None, .. } => earlier,
+        Answer::Written { is_applied: true, value: Some(sum), .. } => {
+            earlier.iter().filter_map(|rest| Change::sum_before(sum, rest, &cx.limits())).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
 /// Whether one request may set these values before its change.
 pub(super) fn may_precede(
     slot: Slot,
@@ -160,7 +175,7 @@ pub(super) fn may_precede(
 ) -> bool {
     slot.is_home()
         && key.is_some_and(|key| !Signed::is_key(key))
-        && change.sets().is_some()
+        && (change.sets().is_some() || matches!(change, Change::Add { .. }))
         && earlier.len() <= Op::MAX_EARLIER
         && earlier.iter().all(|value| value.len() <= Op::SMALL)
 }

@@ -2,7 +2,7 @@
 
 use rs2p_base::{Capability, RequestId, Retry, Retryable as _};
 use rs2p_chord::{
-    ChordConfig, MemoryStorage, Refusal, Signed, Storage as _, Unavailable, WriteError,
+    ChordConfig, MemoryStorage, Refusal, Signed, Storage as _, Unavailable, WatchEvent, WriteError,
     WriteOptions,
 };
 use rs2p_simnet::{Crash, NodeIndex};
@@ -191,4 +191,44 @@ fn a_write_that_every_release_knows_is_repeated_after_a_refusal() {
     bench.run_for(SECOND / 10);
     assert!(bench.write_of(write).is_none());
     assert_eq!(bench.requests(member, 2).len(), 1);
+}
+
+#[test]
+fn waiting_increments_share_a_request_and_each_has_its_own_sum_version_and_change() {
+    for config in both_modes() {
+        let mut net = Net::settled(3, 1, &config);
+        let [owner, node, _] = net.ring_from("key")[..] else { panic!("three members") };
+        let watch = net.call(owner, |chord, cx| chord.watch(cx, "key")).unwrap().unwrap();
+        net.run_for(SECOND);
+        let lookups = net.chord(node).status().counts.lookups;
+        let mut add = |amount| {
+            net.call(node, |chord, cx| chord.increment(cx, "key", amount, WriteOptions::new()))
+        };
+        let requests = Vec::from_iter((1..=100).map(|amount| add(amount).unwrap().unwrap()));
+        let sum = |count: u64| Value::from(count * (count + 1) / 2);
+        for (count, request) in (1..).zip(requests) {
+            let ack = net.acknowledged(node, request).unwrap();
+            assert_eq!((ack.value, ack.version.counter), (Some(sum(count)), count));
+        }
+        assert_eq!(net.chord(node).status().counts.lookups - lookups, 3);
+        net.run_for(SECOND);
+        let events = net.call(owner, |chord, cx| chord.take_watched(cx, watch)).unwrap();
+        let values = events.into_iter().filter_map(|event| match event {
+            WatchEvent::Changed(change, _) => change.value,
+            _ => None,
+        });
+        assert_eq!(Vec::from_iter(values), Vec::from_iter((1..=100).map(sum)));
+    }
+}
+
+#[test]
+fn increments_that_overflow_together_count_as_far_as_they_fit() {
+    let mut net = Net::settled(3, 1, &ChordConfig::default());
+    let node = net.ring_from("key")[1];
+    net.set(node, "key", i64::MAX - 3).unwrap();
+    let requests = [(); 20].map(|()| add_one(&mut net, node));
+    assert_eq!(sorted_sums(&mut net, &requests[..3]), [i64::MAX - 2, i64::MAX - 1, i64::MAX]);
+    for (node, request) in &requests[3..] {
+        assert_eq!(net.written(*node, *request), Err(WriteError::Overflow));
+    }
 }

@@ -30,6 +30,12 @@ impl Peers {
         self.peers.get(&id).map_or(Revision::First, |peer| peer.revision)
     }
 
+    /// The latest revision that all members among the peers know.
+    pub(crate) fn common_revision(&self) -> Revision {
+        let members = self.peers.values().filter(|peer| peer.is_member() && peer.is_admitted());
+        members.map(|peer| peer.revision).min().unwrap_or(Revision::Placement)
+    }
+
     /// Whether a peer knows the messages and rules that rs2p 0.1.0 lacks.
     pub(crate) fn knows_horizons(&self, id: NodeId) -> bool {
         self.revision(id) >= Revision::Horizons
