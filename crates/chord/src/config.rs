@@ -126,6 +126,10 @@ pub struct ChordOptions {
     /// Declares that the node's store is an old copy. The node then counts towards no majority until
     /// it has caught up. A file that `backup` has written declares this itself. Default `false`.
     pub restored: bool,
+    /// With [consistency](Partition::Consistency) and a store: for how long a member can be absent before its records are
+    /// copied to another one. That one votes and stores new writes at once, and gets the records early if a second replica
+    /// fails. Default five minutes.
+    pub replace_after: Duration,
     /// The memory from which records count as too many, unless the user has chosen `max_records`.
     pub(crate) record_memory: Option<usize>,
     /// Bounds `max_bytes` of a node without a store, unless the user has chosen that.
@@ -140,6 +144,7 @@ impl Default for ChordOptions {
             cache_bytes: 32 << 20,
             extra_seeds: Vec::new(),
             restored: false,
+            replace_after: Duration::from_secs(300),
             record_memory: None,
             value_memory: None,
         }

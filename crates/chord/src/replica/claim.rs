@@ -63,6 +63,8 @@ pub(super) struct Claim {
 pub(super) struct Terms {
     /// The replicas that were chosen because they are members.
     pub(super) members: Vec<NodeId>,
+    /// The replicas that receive no records yet, if the others are a majority.
+    pub(super) stand_ins: Vec<NodeId>,
     /// The owners for whose leases it has to wait. If one returns, a new claim with its promise is quicker.
     pub(super) silent_owners: Vec<NodeId>,
     /// Whether a part of the range has no owner meanwhile.
@@ -405,7 +407,12 @@ impl Claim {
         match self.step() {
             Step::PreVote if self.add_replicas() => return None,
             Step::PreVote => return Some(Outcome::Reported),
-            Step::Prefetch => self.proposer.catch_up(store.head_of(range)),
+            Step::Prefetch => {
+                self.proposer.catch_up(store.head_of(range));
+                if self.proposer.head() > 0 && !self.terms.stand_ins.is_empty() {
+                    self.proposer.leave_behind(&self.terms.stand_ins);
+                }
+            }
             // What has changed during a long pass would move while the range is out of service.
             Step::CatchUp
                 if self.pass_age >= SUSPECT
@@ -500,6 +507,7 @@ impl Claim {
         let (end, head) = (self.range().to, Some(store.head_of(self.range())));
         let has_caught_up = |id: &NodeId| match self.step() {
             Step::CatchUp => self.proposer.is_done(*id),
+            _ if self.terms.stand_ins.contains(id) => false,
             _ => self.passes > 0 && self.proposer.voters().any(|voter| voter == *id),
         };
         for id in self.proposer.group().ids().filter(has_caught_up) {

@@ -25,6 +25,7 @@ use super::owner::Owner;
 use super::promises::Promises;
 use super::proposer::Quorum;
 use super::quorum::{Part, Reports, Trust};
+use super::stand_ins::StandIns;
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::marks::Mark;
@@ -63,6 +64,7 @@ pub(super) struct Planner {
     /// If one of these replicas returns, the forced claim is abandoned.
     missing: Vec<NodeId>,
     pub(super) footing: Footing,
+    pub(super) stand_ins: StandIns,
     /// A part of this node's range that belongs to a member which only this peer can reach.
     detour: Option<(Range, NodeId)>,
     /// The owners that the last pre-vote has found.
@@ -151,7 +153,9 @@ impl Planner {
     }
 
     pub(super) fn on_withdrawn(&mut self) {
-        *self = Self { footing: self.footing.after_withdrawal(), ..Self::default() };
+        self.stand_ins.end();
+        let stand_ins = mem::take(&mut self.stand_ins);
+        *self = Self { footing: self.footing.after_withdrawal(), stand_ins, ..Self::default() };
     }
 
     /// A claim has failed without these voters, and the range is out of service. The part that does not depend on them
@@ -184,6 +188,7 @@ impl Planner {
         is_recovering: bool,
     ) -> Option<Claim> {
         self.avoided.retain(|_, until| cx.now < *until);
+        self.stand_ins.review(peers);
         // If most disks are slow, there are no better ones.
         let sound = || peers.members().filter(|id| peers.is_sound(*id)).count();
         let failing = Vec::from_iter(peers.failing());
@@ -204,11 +209,14 @@ impl Planner {
             fill(cx, &mut replicas, current().map(|it| it.id).filter(stays));
         }
         if !is_recovering
-            && owner.is_some_and(|it| self.is_sufficient(it, range, &replicas, is_live))
+            && let Some(owner) = owner
+            && self.is_sufficient(owner, range, &replicas, is_live)
         {
             self.footing.set_merging(false);
             let (avoided, footing) = (mem::take(&mut self.avoided), mem::take(&mut self.footing));
-            *self = Self { avoided, footing, rest: self.rest, ..Self::default() };
+            self.stand_ins.on_settled(cx, peers, &owner.group);
+            let stand_ins = mem::take(&mut self.stand_ins);
+            *self = Self { avoided, footing, stand_ins, rest: self.rest, ..Self::default() };
             return None;
         }
         let was_alone = owner.is_some_and(|it| it.group.replicas.len() == 1);
@@ -334,6 +342,9 @@ impl Planner {
         } else {
             replicas = keep(cx, &all, &parts, &members);
         }
+        let is_sound = |id: &NodeId| peers.is_sound(*id) && !self.avoided.contains_key(id);
+        let are_sound = !is_recovering && replicas.iter().skip(1).all(is_sound);
+        self.stand_ins.plan(cx, peers, (&all, &parts), &replicas, are_sound);
         let has_reported = |id| all.contains(id);
         let ends_recovery = is_recovering && range == wanted;
         if !ends_recovery
@@ -393,7 +404,8 @@ impl Planner {
             owners.filter(|id| is_available && !all.contains(*id) && !peers.answers(*id)).collect();
         claim.proposer.plan(range, replicas, &voters, quorum);
         members.retain(|id| !is_gone(*id));
-        claim.proceed(Terms { members, silent_owners, is_urgent, ends_recovery });
+        let stand_ins = self.stand_ins.ids().to_vec();
+        claim.proceed(Terms { members, stand_ins, silent_owners, is_urgent, ends_recovery });
         true
     }
 
@@ -487,11 +499,12 @@ impl Planner {
         replicas: &[NodeId],
         answers: impl Fn(NodeId) -> bool,
     ) -> bool {
+        let can_wait = |id| self.avoided.contains_key(&id) || self.stand_ins.ids().contains(&id);
         !owner.is_outdated
             && !range.exceeds(owner.lease.range)
             && owner.group.replicas.len() == replicas.len()
             && replicas.iter().all(|id| owner.group.contains(*id))
-            && !owner.behind().any(|id| answers(id) && !self.avoided.contains_key(&id))
+            && !owner.behind().any(|id| answers(id) && !can_wait(id))
     }
 }
 

@@ -25,6 +25,7 @@ impl Replica {
 
     pub(crate) fn use_disk(&mut self) {
         self.acceptor.disk.enable(self.store.head());
+        self.claimant.planner.stand_ins.has_store = true;
     }
 
     pub(crate) fn awaits_disk(&self) -> bool {

@@ -28,6 +28,7 @@ mod outages;
 mod outdated;
 mod paged;
 mod partitions;
+mod placement;
 mod releases;
 mod renewals;
 mod repeats;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, Partition, Table};
+use rs2p_chord::{ChordConfig, ChordOptions, Partition, Table};
 use rs2p_simnet::{Crash, NodeIndex};
 
 use crate::chord::disks::ring;
@@ -17,6 +17,9 @@ fn after_absence(nodes: usize, config: &ChordConfig) -> (Net, NodeIndex) {
     net.write_all(others[0], 30, 0);
     net.run_for(SECOND);
     net.sim.crash(absent, Crash::Host);
+    if config.partition == Partition::Consistency && nodes > config.replicas {
+        net.run_for(ChordOptions::default().replace_after);
+    }
     net.run_for(15 * SECOND);
     for number in 0..30 {
         net.change(others[0], |chord, cx| chord.del(cx, format!("key {number}"))).unwrap();

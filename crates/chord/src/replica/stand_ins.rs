@@ -1,0 +1,110 @@
+//! Delays the copy for a replica that replaces an absent one, in a consistent ring with stores.
+//!
+//! The group changes at once, so that it keeps its votes. But the new replica is only a *stand-in*: the claim leaves it
+//! behind, so it stores new writes and no old records. If the absent member returns in time, nothing was copied.
+//!
+//! Safety does not depend on this file. The proposer leaves replicas behind only if a majority has the records.
+
+use std::time::Duration;
+
+use rs2p_base::NodeId;
+
+use super::promises::Group;
+use super::quorum::{Part, Reports};
+use crate::config::Partition;
+use crate::context::Cx;
+use crate::ring::Peers;
+
+#[derive(Debug, Default)]
+pub(super) struct StandIns {
+    /// Whether this node has a store. It assumes that the others have one too, and so return with their records.
+    pub(super) has_store: bool,
+    /// The members when the group was last whole. One that has joined since is meant to replace the absent one.
+    known: Vec<NodeId>,
+    wait: Option<Wait>,
+}
+
+#[derive(Debug)]
+struct Wait {
+    absent: Vec<NodeId>,
+    stand_ins: Vec<NodeId>,
+    /// Heartbeats count it down, so a clock that jumps does not change it.
+    left: Duration,
+}
+
+impl StandIns {
+    pub(super) fn ids(&self) -> &[NodeId] {
+        self.wait.as_ref().map_or(&[], |wait| &wait.stand_ins)
+    }
+
+    /// The lease needs no claim.
+    pub(super) fn on_settled(&mut self, cx: &Cx<'_>, peers: &Peers, group: &Group) {
+        let may_delay = self.has_store
+            && cx.config.partition == Partition::Consistency
+            && !cx.options.replace_after.is_zero();
+        if may_delay
+            && self.wait.is_none()
+            && group.ids().skip(1).all(|id| peers.is_live_member(id))
+        {
+            self.known = peers.members_before(cx.id).take(MAX_KNOWN).collect();
+        }
+    }
+
+    /// A claim of these parts has chosen its replicas. Unless they `are_sound`, each needs the records.
+    pub(super) fn plan(
+        &mut self,
+        cx: &Cx<'_>,
+        peers: &Peers,
+        (reports, parts): (&Reports<'_>, &[Part<'_>]),
+        replicas: &[NodeId],
+        are_sound: bool,
+    ) {
+        let groups = || parts.iter().flat_map(|part| &part.groups);
+        let is_dropped = |id: &NodeId| !replicas.contains(id) && !peers.is_sound(*id);
+        let dropped = Vec::from_iter(groups().flat_map(|group| group.ids()).filter(is_dropped));
+        let may_return = |id: &NodeId| {
+            !peers.is_failing(*id) && reports.get(*id).is_none_or(|report| !report.has_left)
+        };
+        let is_second_failure = self
+            .wait
+            .as_ref()
+            .is_some_and(|wait| dropped.iter().any(|id| !wait.absent.contains(id)));
+        if !are_sound || is_second_failure || !dropped.iter().all(may_return) {
+            return self.end();
+        }
+        if dropped.is_empty() || self.known.is_empty() {
+            return;
+        }
+        let left = cx.options.replace_after;
+        let wait = self.wait.get_or_insert(Wait { absent: dropped, stand_ins: Vec::new(), left });
+        for id in replicas {
+            let is_new = groups().any(|group| !group.contains(*id));
+            if is_new && self.known.contains(id) && !wait.stand_ins.contains(id) {
+                wait.stand_ins.push(*id);
+            }
+        }
+    }
+
+    /// Ends the wait if its time is up, or the absent members have returned.
+    pub(super) fn review(&mut self, peers: &Peers) {
+        if let Some(wait) = &self.wait
+            && (wait.left.is_zero() || wait.absent.iter().all(|id| peers.is_live_member(*id)))
+        {
+            self.end();
+        }
+    }
+
+    pub(super) fn on_heartbeat(&mut self, cx: &Cx<'_>) {
+        if let Some(wait) = &mut self.wait {
+            wait.left = wait.left.saturating_sub(cx.config.stabilise());
+        }
+    }
+
+    /// No further wait begins until the group is whole again.
+    pub(super) fn end(&mut self) {
+        self.wait = None;
+        self.known.clear();
+    }
+}
+
+const MAX_KNOWN: usize = 32;

@@ -1,0 +1,131 @@
+//! Which members replicate a range, and when they receive its records.
+
+use rs2p_base::NodeId;
+use rs2p_chord::{ChordConfig, ChordOptions, Table};
+use rs2p_simnet::{Crash, NodeIndex};
+
+use crate::chord::majorities::consistency;
+use crate::chord::network::{Net, SECOND};
+
+/// Evenly spaced members with disks, which hold [`KEYS`] keys.
+fn ring_with(config: &ChordConfig, options: Vec<ChordOptions>) -> (Net, Vec<NodeIndex>) {
+    let (mut net, step) = (Net::new(1), 255 / options.len() as u8);
+    for (index, options) in (1..).zip(options) {
+        net.paged = Some(options);
+        net.join_as(config, Some(NodeId::from_bytes([index * step; NodeId::BYTES])));
+        net.run_for(SECOND / 10);
+    }
+    net.wait_for_ring();
+    net.run_for(20 * SECOND);
+    let members = net.ring();
+    net.write_all(members[0], KEYS, 0);
+    net.run_for(SECOND);
+    (net, members)
+}
+
+fn ring(members: usize, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
+    ring_with(config, vec![ChordOptions::default(); members])
+}
+
+/// The fewest and the most running members that have a key.
+fn copies(net: &Net) -> [usize; 2] {
+    let counts = (0..KEYS).map(|number| net.holders(Table::HOME, &format!("key {number}")).len());
+    [counts.clone().min().unwrap(), counts.max().unwrap()]
+}
+
+fn restart(net: &mut Net, node: NodeIndex, config: &ChordConfig) {
+    net.restart(node, config, &net.disks[&node].saved.clone());
+    net.run_for(20 * SECOND);
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn an_absence_of_ten_seconds_costs_a_fiftieth_of_the_members_data() {
+    let (mut net, members) = ring(6, &consistency());
+    for number in 0..3_000 {
+        net.set(members[0], &format!("large {number}"), "x".repeat(10_000)).unwrap();
+    }
+    for (node, crash) in [(members[2], Crash::Process), (members[5], Crash::Host)] {
+        net.run_for(10 * SECOND);
+        let (held, before) = (net.chord(node).status().bytes as u64, net.sim.counts().bytes);
+        net.sim.crash(node, crash);
+        net.run_for(10 * SECOND);
+        restart(&mut net, node, &consistency());
+        let sent = net.sim.counts().bytes - before;
+        println!("{sent} bytes for a member with {held}");
+        assert!(sent < held / 50);
+        assert!(net.sim.all(|chord| chord.spare_replicas() == Some(1)));
+    }
+}
+
+#[test]
+fn a_member_that_stays_away_is_replaced_after_the_delay() {
+    let mut options = ChordOptions::default();
+    options.replace_after = 40 * SECOND;
+    let (mut net, members) = ring_with(&consistency(), vec![options; 4]);
+    net.sim.crash(members[1], Crash::Process);
+    net.run_for(25 * SECOND);
+    assert_eq!(copies(&net), [2, 3]);
+    assert_eq!(net.chord(members[0]).spare_replicas(), Some(0));
+    net.run_for(30 * SECOND);
+    assert_eq!(copies(&net), [3, 3]);
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_second_failure_during_the_delay_stops_no_range() {
+    for second in 1..5 {
+        let (mut net, members) = ring(5, &consistency());
+        for node in [members[0], members[second]] {
+            net.sim.crash(node, Crash::Host);
+            net.run_for(20 * SECOND);
+        }
+        assert!(copies(&net)[0] >= 2);
+        net.read_all(&net.ring(), KEYS, 0);
+    }
+}
+
+#[test]
+fn neither_a_new_member_nor_the_heir_of_one_that_leaves_waits_for_its_records() {
+    let (mut net, members) = ring(4, &consistency());
+    assert_eq!(net.unjoin(members[3]), 0);
+    net.run_for(5 * SECOND);
+    assert_eq!(copies(&net), [3, 3]);
+    net.sim.crash(members[2], Crash::Process);
+    net.run_for(10 * SECOND);
+    net.join(&consistency());
+    net.run_for(20 * SECOND);
+    assert_eq!(copies(&net), [3, 3]);
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_ring_grows_from_three_to_nine_members_and_back_without_a_failed_write() {
+    let config = ChordConfig { tombstone_age: 15 * SECOND, ..consistency() };
+    let (mut net, members) = ring(3, &config);
+    let mut base = 0;
+    let mut write = |net: &mut Net| {
+        for writer in members.repeat(5) {
+            base += 1;
+            net.write_all(writer, KEYS, base);
+            let session = format!("session {base}");
+            net.set(writer, &session, 1).unwrap();
+            net.change(writer, |chord, cx| chord.del(cx, &session)).unwrap();
+        }
+    };
+    let mut added = Vec::new();
+    for _ in 0..6 {
+        added.push(net.join(&config));
+        write(&mut net);
+    }
+    assert_eq!(net.ring().len(), 9);
+    for node in added {
+        net.call(node, rs2p_chord::Chord::unjoin);
+        write(&mut net);
+        assert_eq!(net.unjoin(node), 0);
+        net.sim.crash(node, Crash::Process);
+    }
+    net.read_all(&members, KEYS, base);
+}
+
+const KEYS: u64 = 40;
