@@ -130,6 +130,9 @@ pub struct ChordOptions {
     /// copied to another one. That one votes and stores new writes at once, and gets the records early if a second replica
     /// fails. Default five minutes.
     pub replace_after: Duration,
+    /// Names the members that can fail together, such as a rack. The replicas of a range spread over zones, so that each zone
+    /// is a minority if there are enough. Default: the host of the node's advertised address.
+    pub zone: Option<String>,
     /// The memory from which records count as too many, unless the user has chosen `max_records`.
     pub(crate) record_memory: Option<usize>,
     /// Bounds `max_bytes` of a node without a store, unless the user has chosen that.
@@ -144,6 +147,7 @@ impl Default for ChordOptions {
             cache_bytes: 32 << 20,
             extra_seeds: Vec::new(),
             restored: false,
+            zone: None,
             replace_after: Duration::from_secs(300),
             record_memory: None,
             value_memory: None,

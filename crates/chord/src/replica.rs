@@ -4,7 +4,7 @@
 //!
 //! | role | responsibility | parts |
 //! | --- | --- | --- |
-//! | `claimant` | obtains a lease | `planner`, `stand_ins`, `footing`, `claim`, `proposer`, `quorum`, `renewals`, `doubts`, `history`, `recovery` |
+//! | `claimant` | obtains a lease | `planner`, `spread`, `stand_ins`, `footing`, `claim`, `proposer`, `quorum`, `renewals`, `doubts`, `history`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
 //! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `survey`, `orphans`, `departure` |
 //!
@@ -37,6 +37,7 @@ mod recovery;
 mod removal;
 mod renewals;
 mod saving;
+mod spread;
 mod stand_ins;
 mod survey;
 mod transfer;

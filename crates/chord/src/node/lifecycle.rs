@@ -167,7 +167,10 @@ impl Lifecycle {
         from: NodeId,
         message: RingMessage,
     ) {
-        if let RingMessage::Hello { hello, asks } = message {
+        if let RingMessage::Hello { hello, asks, zone } = message {
+            if let Some(zone) = zone {
+                peers.on_zone(from, zone);
+            }
             peers.on_hello(from, hello);
             self.admission.review(cx, peers);
             if asks {

@@ -25,6 +25,7 @@ use super::owner::Owner;
 use super::promises::Promises;
 use super::proposer::Quorum;
 use super::quorum::{Part, Reports, Trust};
+use super::spread::spread;
 use super::stand_ins::StandIns;
 use crate::config::Partition;
 use crate::context::Cx;
@@ -200,8 +201,12 @@ impl Planner {
         // A replica whose link was reset stays while it is dialled again.
         let dialled: Vec<_> =
             current().filter(|it| peers.want(cx, it) == Reach::Pending).map(|it| it.id).collect();
-        let nearest = peers.members_before(cx.id).take(cx.config.replicas() + self.avoided.len());
-        let mut replicas = self.choose(cx, nearest.chain(dialled));
+        let mut width = cx.config.replicas() + self.avoided.len();
+        if peers.is_crowded(peers.members_before(cx.id).take(width)) {
+            width += ZONE_CANDIDATES;
+        }
+        let mut replicas =
+            self.choose(cx, peers, peers.members_before(cx.id).take(width).chain(dialled));
         let is_live = |id| peers.reach(id) == Reach::Live;
         if cx.config.partition == Partition::Consistency {
             // Only its report shows whether a replica that is no member has left, or has restarted.
@@ -335,7 +340,7 @@ impl Planner {
         };
         let reported = || all.0.iter().map(|(id, _)| *id).filter(|id| *id != cx.id);
         let is_candidate = |id: &NodeId| !is_gone(*id) || !may_force && has_made_way(id);
-        let mut members = self.choose(cx, reported().filter(is_candidate));
+        let mut members = self.choose(cx, peers, reported().filter(is_candidate));
         let mut replicas = members.clone();
         if may_force {
             fill(cx, &mut replicas, reported().filter(|id| is_gone(*id)).filter(has_made_way));
@@ -481,14 +486,19 @@ impl Planner {
         }
     }
 
-    /// This node, and the nearest candidates before it: they inherit the range if it fails.
-    fn choose(&self, cx: &Cx<'_>, candidates: impl Iterator<Item = NodeId>) -> Vec<NodeId> {
+    /// This node, and the nearest candidates before it that the zones permit: they inherit the range if it fails.
+    fn choose(
+        &self,
+        cx: &Cx<'_>,
+        peers: &Peers,
+        candidates: impl Iterator<Item = NodeId>,
+    ) -> Vec<NodeId> {
         let mut replicas: Vec<NodeId> = candidates.chain([cx.id]).collect();
         replicas.sort_by_cached_key(|id| (self.avoided.contains_key(id), distance(*id, cx.id)));
         let preferred = replicas.iter().filter(|id| !self.avoided.contains_key(id)).count();
         // A slow second replica is better than none.
-        replicas.truncate(cx.config.replicas().min(preferred.max(2)));
-        replicas
+        replicas.truncate(preferred.max(2));
+        spread(&replicas, cx.config.replicas(), |id| peers.zone(cx.id, id))
     }
 
     /// `answers`: whether a replica that is behind can be filled.
@@ -542,3 +552,5 @@ fn has_majority(reports: &Reports<'_>, replicas: &[NodeId]) -> bool {
 const YIELDING_CLAIMS: u32 = 3;
 /// Peers that are asked when the nearest ones yield no quorum.
 const WIDE_PROBE: usize = 8;
+/// Further peers among which a group looks for other zones.
+const ZONE_CANDIDATES: usize = 64;

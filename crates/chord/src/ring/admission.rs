@@ -9,7 +9,7 @@ use rand::Rng as _;
 use rs2p_base::NodeId;
 
 use super::message::{Ballot, Hello, RING, RingMessage, Role};
-use super::peers::Peers;
+use super::peers::{Peers, Zone};
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::space::{OtherRing, RingId, RingSettings};
@@ -87,7 +87,11 @@ impl Admission {
 
     /// Sends this node's hello. `asks`: the peer shall answer with its own.
     pub(crate) fn introduce(&self, cx: &mut Cx<'_>, to: NodeId, asks: bool) {
-        cx.send(to, RING, &RingMessage::Hello { hello: self.own, asks });
+        cx.send(
+            to,
+            RING,
+            &RingMessage::Hello { hello: self.own, asks, zone: Zone::configured(cx) },
+        );
     }
 
     /// Follows the ring of the peers if this node has none, and sorts out those of other rings.

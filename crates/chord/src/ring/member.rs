@@ -192,6 +192,10 @@ impl Member {
         let has_lost = ring.successor() != before;
         // After a failure, the next ones may have failed, too.
         let mut missing = cx.config.replicas().max(LINKED) * if has_lost { 3 } else { 1 };
+        // Further successors may need this node as their replica in another zone.
+        if peers.is_crowded(ring.successors().iter().copied().take(missing)) {
+            missing = ring.successors().len();
+        }
         for contact in ring.successors().iter().filter_map(|id| self.contacts.get(id)) {
             if missing > 0 && peers.want(cx, contact) != Reach::Dead {
                 missing -= 1;

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use rs2p_base::{Endpoint, NodeId};
 
+use super::peers::Zone;
 pub(crate) use crate::context::RING;
 use crate::space::{Contact, Range, RingSettings, wire_enum, wire_struct};
 
@@ -33,6 +34,8 @@ pub(crate) enum RingMessage {
         hello: Hello,
         /// Whether the receiver shall answer with its own.
         asks: bool,
+        /// `None`: the host of its address.
+        zone: Option<Zone>,
     },
     /// Asks where a new member should be.
     GetPlace,
@@ -125,7 +128,7 @@ wire_enum!(RingMessage {
     3 => View { neighbours },
     4 => Notify {},
     5 => Changed {},
-    6 => Hello { hello, asks },
+    6 => Hello { hello, asks; zone },
     10 => GetPlace {},
     11 => Place { range, other },
     13 => Large {},

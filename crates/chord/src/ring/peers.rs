@@ -10,6 +10,7 @@ mod revision;
 mod rings;
 mod runs;
 mod sickness;
+mod zones;
 
 use std::mem;
 
@@ -20,6 +21,7 @@ pub(crate) use self::lines::Ballast;
 use self::lines::Trials;
 pub(crate) use self::revision::{REVISIONS, Revision};
 use self::runs::Runs;
+pub(crate) use self::zones::Zone;
 use super::flow::Flow;
 use super::message::{Hello, RING, RingMessage};
 use crate::context::{Cx, Timer};
@@ -41,6 +43,8 @@ pub(crate) struct Peers {
     has_changed: bool,
     trials: Trials,
     runs: Runs,
+    /// The zone of this node.
+    zone: Option<Zone>,
     /// The number of peers at which the mesh rejects further ones.
     pub(crate) capacity: usize,
 }
@@ -48,6 +52,7 @@ pub(crate) struct Peers {
 #[derive(Debug)]
 struct Peer {
     address: Option<Endpoint>,
+    zone: Option<Zone>,
     greeting: Greeting,
     hello: Option<Hello>,
     /// Whether its hello names a ring that is not this node's.
@@ -319,6 +324,7 @@ impl Peers {
         let (heard, needed) = (cx.now, is_dialled.then_some(cx.now));
         let peer = Peer {
             address: handshake.address.clone(),
+            zone: handshake.address.as_ref().map(Zone::of_host),
             greeting: Greeting::Awaited,
             clogged: None,
             hello: None,
@@ -337,6 +343,7 @@ impl Peers {
             is_failing: false,
             is_deaf: false,
         };
+        self.zone = Zone::own(cx);
         self.peers.insert(id, peer);
         self.unreachable.remove(&id);
         if let Some(instance) = handshake.instance {

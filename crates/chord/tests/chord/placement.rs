@@ -5,7 +5,7 @@ use rs2p_chord::{ChordConfig, ChordOptions, Table};
 use rs2p_simnet::{Crash, NodeIndex};
 
 use crate::chord::majorities::consistency;
-use crate::chord::network::{Net, SECOND};
+use crate::chord::network::{Net, SECOND, both_modes};
 
 /// Evenly spaced members with disks, which hold [`KEYS`] keys.
 fn ring_with(config: &ChordConfig, options: Vec<ChordOptions>) -> (Net, Vec<NodeIndex>) {
@@ -126,6 +126,32 @@ fn a_ring_grows_from_three_to_nine_members_and_back_without_a_failed_write() {
         net.sim.crash(node, Crash::Process);
     }
     net.read_all(&members, KEYS, base);
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn each_zone_has_one_copy_and_any_zone_or_member_can_fail() {
+    let zones = ["a", "a", "a", "a", "b", "b", "c"];
+    let options = zones.map(|zone| {
+        let mut options = ChordOptions::default();
+        options.zone = Some(zone.to_owned());
+        options
+    });
+    for config in both_modes() {
+        for failing in [0..4, 4..6, 6..7, 2..3] {
+            let (mut net, members) = ring_with(&config, options.to_vec());
+            for number in 0..KEYS {
+                let holders = net.holders(Table::HOME, &format!("key {number}"));
+                assert_eq!(
+                    Vec::from_iter(holders.iter().map(|(node, _)| zones[node.0 as usize])),
+                    ["a", "b", "c"]
+                );
+            }
+            members[failing].iter().for_each(|node| net.sim.crash(*node, Crash::Host));
+            net.read_all(&net.ring(), KEYS, 0);
+            assert!(net.ring().iter().all(|node| net.chord(*node).status().counts.forced == 0));
+        }
+    }
 }
 
 const KEYS: u64 = 40;
