@@ -73,7 +73,7 @@ pub struct ChordConfig {
     /// are crossing a slow connection does not count, up to 30 times as much.
     pub timeout: Duration,
     /// Nodes that store each range: its owner and the members before it. From 1 to 8. Default 3.
-    /// A member needs the number of its ring and its store.
+    /// A member needs the number of its ring and its store, unless that was [changed](crate::Chord::set_replicas).
     pub replicas: usize,
     /// Length of the successor list. The ring survives if fewer neighbours fail at once; with n
     /// nodes, 2 log₂ n is safe. From 2 to 64. Default 16.

@@ -262,3 +262,20 @@ pub enum RecoverError {
     )]
     DisksFail,
 }
+
+/// Why the number of replicas was not changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum ReplicasError {
+    /// The number is not from 1 to 8.
+    #[error("a ring has from 1 to 8 replicas")]
+    OutOfRange,
+    /// The node is a client, or does not serve its range.
+    #[error("this node does not serve a range: use a member that is ready")]
+    NotServing,
+    /// A peer runs a release that would take the changed ring for another one.
+    #[error(
+        "a node of this ring runs rs2p 0.1.2 or earlier: upgrade all members and clients first"
+    )]
+    EarlierRelease,
+}

@@ -34,6 +34,7 @@ mod locks;
 mod operations;
 mod records;
 mod recovery;
+mod replicas;
 mod standing;
 mod view;
 mod watches;

@@ -86,6 +86,7 @@ impl Retryable for ChordError {
             Self::Join(_)
             | Self::OtherVersion(_)
             | Self::Recover(_)
+            | Self::Replicas(_)
             | Self::NotJoining
             | Self::NoStore
             | Self::Stopped(_) => Retry::Never,

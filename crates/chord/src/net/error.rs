@@ -45,6 +45,9 @@ pub enum ChordError {
     /// The node cannot begin a recovery.
     #[error(transparent)]
     Recover(#[from] crate::error::RecoverError),
+    /// The number of replicas was not changed.
+    #[error(transparent)]
+    Replicas(crate::error::ReplicasError),
     /// The node does not try to join.
     #[error("this node is a client: let it listen, and call join")]
     NotJoining,

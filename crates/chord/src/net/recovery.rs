@@ -1,4 +1,4 @@
-//! The operator's command for a ring that has lost members for good.
+//! The operator's commands for a whole ring.
 
 use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
@@ -12,6 +12,14 @@ impl ChordSocket {
     #[must_use]
     pub fn known(&self) -> Self {
         Self { chord: self.chord.clone(), skips_unknown: true }
+    }
+
+    /// Changes the number of replicas of the whole ring, and does not wait for the copies: see [`Chord::set_replicas`].
+    ///
+    /// # Errors
+    /// [`ChordError::Replicas`]; or the node has stopped.
+    pub fn set_replicas(&self, replicas: usize) -> Result<(), ChordError> {
+        self.chord.with(|chord, cx| chord.set_replicas(cx, replicas))?.map_err(ChordError::Replicas)
     }
 
     /// Gives up all members that are unreachable, and waits until each remaining one serves its

@@ -82,17 +82,22 @@ impl Lifecycle {
 
     pub(super) fn check(&self, saved: &Saved) -> Result<(), OtherSettings> {
         let (stored, configured) = (saved.settings, self.admission.settings());
-        if stored.is_like(&configured) { Ok(()) } else { Err(OtherSettings { stored, configured }) }
+        if stored.is_like(&configured) || stored.supersedes(&configured) {
+            Ok(())
+        } else {
+            Err(OtherSettings { stored, configured })
+        }
     }
 
     /// Continues in the ring of a store. `None`: it has replica groups, but so far no settings.
     pub(super) fn resume(&mut self, saved: Option<Saved>) {
         if let Some(saved) = saved {
-            self.admission.resume(saved.settings.id);
+            self.admission.resume(saved.settings);
             self.redials.set_neighbours(saved.neighbours.iter().cloned());
             (self.saved, self.is_migrating) = (saved, false);
         } else if self.admission.settings().id.is_none() {
-            self.admission.resume(Some(RingId::MIGRATED));
+            self.admission
+                .resume(RingSettings { id: Some(RingId::MIGRATED), ..self.admission.settings() });
             self.is_migrating = true;
         }
     }

@@ -28,6 +28,11 @@ impl Replica {
         self.claimant.planner.stand_ins.has_store = true;
     }
 
+    /// Something has changed that is saved with the records.
+    pub(crate) fn request_save(&mut self, cx: &mut Cx<'_>) {
+        self.acceptor.disk.request_save(cx, &mut self.store);
+    }
+
     pub(crate) fn awaits_disk(&self) -> bool {
         self.acceptor.disk.is_awaited()
     }

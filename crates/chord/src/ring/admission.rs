@@ -16,7 +16,7 @@ use crate::space::{OtherRing, RingId, RingSettings};
 
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
-    /// The settings of the options. Only a client deviates from them.
+    /// The settings of the options. A member deviates from them only after a change of the replicas.
     configured: RingSettings,
     own: Hello,
     /// What the peers have received.
@@ -36,8 +36,8 @@ impl Admission {
     }
 
     /// Continues in the ring of a store.
-    pub(crate) fn resume(&mut self, id: Option<RingId>) {
-        (self.own.ring.id, self.own.role) = (id, Role::Holder);
+    pub(crate) fn resume(&mut self, ring: RingSettings) {
+        (self.own.ring, self.own.role) = (ring, Role::Holder);
         self.announced = self.own;
     }
 
@@ -61,13 +61,20 @@ impl Admission {
         id
     }
 
+    /// The peers follow, and pass it on. Each group counts its own majority, so members need not agree at any moment.
+    pub(crate) fn set_replicas(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, replicas: usize) {
+        self.own.ring.replicas = replicas;
+        self.own.ring.changes = self.own.ring.changes.saturating_add(1);
+        self.review(cx, peers);
+    }
+
     /// A holder stays one: its store belongs to the ring.
     pub(crate) fn set_role(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, role: Role) {
         if self.own.role == Role::Holder || self.own.role == role {
             return;
         }
         self.own.role = role;
-        if !self.own.ring.is_like(&self.configured) {
+        if !self.own.ring.is_like(&self.configured) && !self.own.ring.supersedes(&self.configured) {
             self.own.ring = self.configured;
         }
         self.review(cx, peers);
@@ -118,7 +125,11 @@ impl Admission {
     fn follow(&mut self, theirs: RingSettings, has_members: bool) {
         let ours = &mut self.own.ring;
         let is_available = ours.partition == Partition::Availability;
-        let follows = if ours.is_like(&theirs) {
+        let follows = if theirs.supersedes(ours) {
+            true
+        } else if ours.supersedes(&theirs) {
+            false
+        } else if ours.is_like(&theirs) {
             ours.id.is_none() || is_available && theirs.id < ours.id
         } else if ours.partition == theirs.partition {
             self.own.role == Role::Client && (ours.id.is_none() || is_available && !has_members)
@@ -127,7 +138,13 @@ impl Admission {
             self.own.role == Role::Client && is_available
         };
         if follows {
-            *ours = theirs;
+            // A merge must not undo the count, or members with the configured number could no longer start.
+            let changes = if ours.is_like(&theirs) {
+                ours.changes.max(theirs.changes)
+            } else {
+                theirs.changes
+            };
+            *ours = RingSettings { changes, ..theirs };
         }
     }
 

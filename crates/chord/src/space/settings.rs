@@ -23,6 +23,8 @@ pub struct RingSettings {
     pub partition: Partition,
     /// Nodes that store each range.
     pub replicas: usize,
+    /// How often an operator has set that number. The highest count wins.
+    pub(crate) changes: u64,
 }
 
 /// A peer belongs to another ring, or wants to join with other settings. The two nodes exchange no data.
@@ -45,7 +47,8 @@ pub struct OtherRing {
 #[error(
     "the store belongs to {stored}, but the node is started with {configured}: start it with \
      --partition {} --replicas {}. To \
-     change these settings, export the data and import it into a new ring with empty stores",
+     change the mode, export the data and import it into a new ring with empty stores. \
+     `rs2p replicas` changes the number in a running ring",
     .stored.mode(), .stored.replicas
 )]
 #[non_exhaustive]
@@ -63,7 +66,7 @@ impl RingId {
 
 impl RingSettings {
     pub(crate) fn of(config: &ChordConfig) -> Self {
-        Self { id: None, partition: config.partition, replicas: config.replicas() }
+        Self { id: None, partition: config.partition, replicas: config.replicas(), changes: 0 }
     }
 
     /// Whether mode and number of replicas are the same.
@@ -71,8 +74,19 @@ impl RingSettings {
         (self.partition, self.replicas) == (other.partition, other.replicas)
     }
 
+    /// Whether these are the settings of the other node's ring, with a later number of replicas.
+    pub(crate) fn supersedes(&self, other: &Self) -> bool {
+        self.changes > 0
+            && self.partition == other.partition
+            && (other.id.is_none() || self.id == other.id)
+            && (self.changes, self.replicas) > (other.changes, other.replicas)
+    }
+
     /// Whether nodes with these settings may be in one ring.
     pub(crate) fn admits(&self, other: &Self) -> bool {
+        if self.supersedes(other) || other.supersedes(self) {
+            return true;
+        }
         self.is_like(other)
             && (self.partition == Partition::Availability
                 || self.id.zip(other.id).is_none_or(|(ours, theirs)| ours == theirs))
@@ -130,24 +144,32 @@ struct Encoded {
     id: Option<u64>,
     is_consistent: bool,
     replicas: u64,
+    changes: u64,
 }
 
-wire_struct!(Encoded { id, is_consistent, replicas });
+wire_struct!(Encoded { id, is_consistent, replicas; changes });
 
 impl Wire for RingSettings {
     fn write(&self, writer: &mut MessageWriter) {
         let is_consistent = self.partition == Partition::Consistency;
-        Encoded { id: self.id.map(|id| id.0), is_consistent, replicas: self.replicas as u64 }
-            .write(writer);
+        writer.array(if self.changes > 0 { 4 } else { 3 }, |writer| {
+            self.id.map(|id| id.0).write(writer);
+            is_consistent.write(writer);
+            (self.replicas as u64).write(writer);
+            if self.changes > 0 {
+                self.changes.write(writer);
+            }
+        });
     }
 
     fn read(element: Element<'_>) -> Option<Self> {
-        let Encoded { id, is_consistent, replicas } = Encoded::read(element)?;
+        let Encoded { id, is_consistent, replicas, changes } = Encoded::read(element)?;
         let replicas = usize::try_from(replicas).ok()?;
         (1..=ChordConfig::MAX_REPLICAS).contains(&replicas).then_some(Self {
             id: id.map(RingId),
             partition: if is_consistent { Partition::Consistency } else { Partition::Availability },
             replicas,
+            changes,
         })
     }
 }

@@ -1,9 +1,10 @@
 //! Which members replicate a range, and when they receive its records.
 
 use rs2p_base::NodeId;
-use rs2p_chord::{ChordConfig, ChordOptions, Table};
+use rs2p_chord::{ChordConfig, ChordOptions, ReplicasError, Table};
 use rs2p_simnet::{Crash, NodeIndex};
 
+use crate::chord::bench::Bench;
 use crate::chord::majorities::consistency;
 use crate::chord::network::{Net, SECOND, both_modes};
 
@@ -151,6 +152,53 @@ fn each_zone_has_one_copy_and_any_zone_or_member_can_fail() {
             net.read_all(&net.ring(), KEYS, 0);
             assert!(net.ring().iter().all(|node| net.chord(*node).status().counts.forced == 0));
         }
+    }
+}
+
+fn set_replicas(net: &mut Net, node: NodeIndex, replicas: usize) {
+    net.call(node, |chord, cx| chord.set_replicas(cx, replicas)).unwrap().unwrap();
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_new_number_of_replicas_reaches_absent_and_new_members_and_outlasts_a_power_cut() {
+    for config in both_modes() {
+        let (mut net, members) = ring(4, &config);
+        net.sim.crash(members[3], Crash::Process);
+        net.run_for(10 * SECOND);
+        set_replicas(&mut net, members[0], 5);
+        net.write_all(members[1], KEYS, 100);
+        net.join(&config);
+        restart(&mut net, members[3], &config);
+        assert_eq!(copies(&net), [5, 5]);
+
+        let members = net.ring();
+        members.iter().for_each(|node| net.sim.crash(*node, Crash::Host));
+        members[..3].iter().for_each(|node| restart(&mut net, *node, &config));
+        net.read_all(&members[..3], KEYS, 100);
+        members[3..].iter().for_each(|node| restart(&mut net, *node, &config));
+        assert_eq!(copies(&net), [5, 5]);
+
+        set_replicas(&mut net, members[0], 2);
+        set_replicas(&mut net, members[4], 3);
+        net.write_all(members[1], KEYS, 200);
+        net.run_for(30 * SECOND);
+        assert_eq!(copies(&net), [3, 3]);
+        net.read_all(&members, KEYS, 200);
+    }
+}
+
+#[test]
+fn the_number_of_replicas_changes_only_through_a_member_without_peers_of_earlier_releases() {
+    let client = Bench::new(ChordConfig { joins: false, ..consistency() });
+    for (mut bench, replicas, error) in [
+        (Bench::new(consistency()), 0, ReplicasError::OutOfRange),
+        (Bench::new(consistency()), 9, ReplicasError::OutOfRange),
+        (client, 5, ReplicasError::NotServing),
+        (Bench::with_client(consistency()).0, 5, ReplicasError::EarlierRelease),
+    ] {
+        assert_eq!(bench.call(|chord, cx| chord.set_replicas(cx, replicas)), Err(error));
+        assert_eq!(bench.chord().ring_settings().replicas, 3);
     }
 }
 

@@ -4,7 +4,7 @@ use std::mem;
 
 use rs2p_base::NodeId;
 
-use super::{Greeting, Peer, Peers, Reach};
+use super::{Greeting, Peer, Peers, Reach, Revision};
 use crate::ring::message::{Hello, Role};
 use crate::space::RingSettings;
 
@@ -63,7 +63,9 @@ impl Peers {
     /// Compares the rings of all peers with that of this node.
     pub(crate) fn admit(&mut self, ours: &RingSettings) {
         for peer in self.peers.values_mut() {
-            let is_foreign = peer.hello.is_some_and(|it| !ours.admits(&it.ring));
+            let follows = peer.revision >= Revision::Placement;
+            let fits = |theirs| ours.admits(&theirs) && (follows || ours.is_like(&theirs));
+            let is_foreign = peer.hello.is_some_and(|hello| !fits(hello.ring));
             self.has_changed |= mem::replace(&mut peer.is_foreign, is_foreign) != is_foreign;
         }
     }
