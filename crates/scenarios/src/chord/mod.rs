@@ -34,9 +34,7 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{NodeId, OutFrame, RequestId, Time};
-use rs2p_chord::{
-    Chord, ChordConfig, ChordEvent, ChordNode, ChordOptions, Marks, Partition, Table, distance,
-};
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordNode, Marks, Partition, Table, distance};
 use rs2p_mesh::{MeshInit, MeshNode};
 use rs2p_simnet::{
     Broken, Content, Disk, Distribution, Evidence, FigureInfo, NodeIndex, NodeInit, Pace, Span,
@@ -71,6 +69,7 @@ type Verdict = Result<(), (&'static str, Broken)>;
 /// The DHT under test.
 #[derive(Debug)]
 pub struct ChordLayer {
+    options: Options,
     config: ChordConfig,
     /// How long users wait for what they read.
     patience: Duration,
@@ -248,6 +247,7 @@ impl Trial for ChordLayer {
     fn new(options: &Options, seed: u64, bug: Option<&str>) -> Self {
         Self {
             config: options.config(seed),
+            options: options.clone(),
             patience: options.patience(seed),
             settle: options.settle(seed),
             read_delay: options.read_delay(seed),
@@ -317,7 +317,7 @@ impl Trial for ChordLayer {
         if self.is_old(node) {
             return Node::old(MeshNode::new(mesh_init, Old::default()));
         }
-        let mut options = ChordOptions::default();
+        let (config, mut options) = self.options.of_node(self.seed, node);
         options.cache_bytes = CACHE_BYTES;
         let is_restored = self.disks.is_restored(node, lives, &saved);
         options.restored = self.declares_restores && is_restored;
@@ -331,8 +331,7 @@ impl Trial for ChordLayer {
         let is_chaos = !self.checks_order && self.config.partition == Partition::Availability;
         let is_erased = is_chaos && self.circle.len() == 0 && saved.records.is_empty();
         let creates = Some(node.0 == 0 && lives == 0 || is_erased);
-        let mut chord =
-            Chord::with_options(ChordConfig { creates, ..self.config.clone() }, options);
+        let mut chord = Chord::with_options(ChordConfig { creates, ..config }, options);
         let rng = stream(seed, "reads", 0);
         let reads = self.read_delay.map(|it| Reads::new(&mut chord, &saved.records, it, rng));
         if let Err(error) = chord.restore(saved.records) {
@@ -397,6 +396,9 @@ impl Trial for ChordLayer {
                 rng.random_ratio(1, 60)
             };
             self.unjoin(world, workload.unjoins && includes("unjoins"), is_due, rng);
+        }
+        if workload.resizes && includes("resizes") {
+            self.operator.resize(world, rng);
         }
         if workload.recovers {
             self.operator.recover(world, rng);

@@ -17,6 +17,7 @@ pub(super) struct Operator {
     paused: Option<(NodeIndex, Duration)>,
     next_pause: Duration,
     next_recovery: Duration,
+    next_resize: Duration,
 }
 
 impl Operator {
@@ -45,6 +46,20 @@ impl Operator {
         self.paused = Some((node, until));
         self.next_pause = until + Duration::from_secs(5);
         Some(node)
+    }
+
+    /// Now and then, asks a member for another number of replicas.
+    pub(super) fn resize(&mut self, world: &mut World<Node>, rng: &mut Xoshiro256PlusPlus) {
+        let now = world.sim.elapsed();
+        if now < self.next_resize {
+            return;
+        }
+        self.next_resize = now + Duration::from_millis(rng.random_range(1_000..30_000));
+        let Some(&node) = Vec::from_iter(world.counting()).choose(rng) else { return };
+        let replicas = rng.random_range(3..=5);
+        world.call(node, |node, now| {
+            node.chord_mut(now)?.with(now, |chord, cx| chord.set_replicas(cx, replicas)).ok()
+        });
     }
 
     /// Now and then, gives up the members for which another one waits.

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, Partition, Table};
-use rs2p_simnet::{Span, Spread};
+use rs2p_chord::{ChordConfig, ChordOptions, Partition, Table};
+use rs2p_simnet::{NodeIndex, Span, Spread};
 use serde::Deserialize;
 
 /// Options of the nodes; what is left out is as in [`ChordConfig::default`].
@@ -28,6 +28,11 @@ pub struct Options {
     successors: Option<usize>,
     shortcuts: Option<usize>,
     timeout: Option<Spread<Span>>,
+    /// The timeout of node 1, whose writes then outlast purges and restarts.
+    long_timeout: Option<Spread<Span>>,
+    /// The nodes take turns among so many zones. By default, each has its own.
+    zones: Option<Spread<u64>>,
+    replace_after: Option<Spread<Span>>,
     stabilise: Option<Spread<Span>>,
     tombstone_age: Option<Spread<Span>>,
     /// Nodes keep values of 256 bytes or more on disk, cache few of them, and need up to this long to read one.
@@ -76,6 +81,22 @@ impl Options {
             tombstone_age: draw("tombstone_age", self.tombstone_age, usual.tombstone_age),
             ..usual
         }
+    }
+
+    /// The settings of one node.
+    pub(super) fn of_node(&self, seed: u64, node: NodeIndex) -> (ChordConfig, ChordOptions) {
+        let (mut config, mut options) = (self.config(seed), ChordOptions::default());
+        if let (Some(timeout), NodeIndex(1)) = (self.long_timeout, node) {
+            config.timeout = timeout.draw(seed, "options.long_timeout").into();
+        }
+        if let Some(zones) = self.zones {
+            let zones = zones.draw(seed, "options.zones").max(1);
+            options.zone = Some((u64::from(node.0) % zones).to_string());
+        }
+        if let Some(delay) = self.replace_after {
+            options.replace_after = delay.draw(seed, "options.replace_after").into();
+        }
+        (config, options)
     }
 
     pub(super) fn patience(&self, seed: u64) -> Duration {

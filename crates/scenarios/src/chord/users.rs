@@ -70,6 +70,9 @@ pub struct Workload {
     /// Whether an operator runs `recover` if a member waits for others.
     #[serde(default)]
     pub(super) recovers: bool,
+    /// Whether an operator changes the number of replicas, between three and five.
+    #[serde(default)]
+    pub(super) resizes: bool,
     /// The share of the runs in which users do anything in this phase. One draw decides for all phases.
     #[serde(default)]
     pub(super) odds: Option<f64>,
