@@ -460,3 +460,6 @@ impl Replica {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

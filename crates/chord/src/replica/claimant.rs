@@ -2,46 +2,61 @@
 //!
 //! # Why this is safe
 //!
+//! Each argument ends with its test. Those in `tests.rs` also take the rule out, and demand a failure.
+//!
 //! - **A claimant finds every acknowledged write.** A majority of the group has stored it, in a
 //!   round or with `Accept`, and a quorum contains one of these replicas. That replica stored the write
 //!   before its promise, because it rejects the old epoch afterwards. The claimant fetches from
 //!   the whole quorum, so replicas that are behind do no harm.
+//!   (`a_claimant_finds_each_acknowledged_write`)
 //! - **A previous owner completes no new round.** Every majority of its group contains a replica
 //!   that rejects its epoch. It therefore acknowledges no further write, and cannot renew its
 //!   lease. If it loses only the end of its range, it drops the waiting answers for those points,
 //!   and all that show a range: listings, counts and changes.
+//!   (`a_previous_owner_answers_nothing`)
 //! - **A previous owner outranks no later write.** Its incomplete writes have its own epoch. It can
 //!   be handed a record of a later one, but writes nothing on top of that until it has a new lease.
+//!   (`a_previous_owner_outranks_no_later_write`)
 //! - **A previous owner returns no outdated value.** It has sent a promise or resigned, or its lease has
 //!   expired before the claimant serves: a replica of the quorum has stored the round that last
 //!   renewed the lease. Claimant and replicas count ticks of their timers, so this relies on the
 //!   rates of the clocks. A clock that jumps can take one tick off the wait, which is its margin
 //!   for drift: see [`leases`](super::leases). The clock of a suspended machine can stand still, so
 //!   `consistency` confirms each read instead.
+//!   (`a_previous_owner_answers_nothing`, `a_lease_lasts_as_long_as_a_majority_may_have_renewed_it`)
 //! - **No group is overlooked.** A group serves only after quorums of the groups before it have
 //!   saved its proposal. A claimant that asks an outdated group therefore learns of the next one.
 //!   Only its claimant retracts a proposal, when it gives up without a lease.
 //!   `Prepare` and `Accept` are the two phases of Paxos; the change of groups follows Gilbert, Lynch and
 //!   Shvartsman, "RAMBO", 2010.
+//!   (`a_later_proposal_needs_its_own_quorum_and_an_earlier_one_does_not`,
+//!   `a_retraction_hides_no_group_that_has_served`)
 //! - **A reported write is final.** Successive owners can each leave an incomplete write on a
 //!   minority, and the later one can appear after the earlier one was reported (figure 8 of the
 //!   Raft paper). An owner therefore moves a record into its own epoch before it acknowledges a
 //!   repeated write, unless no epoch lies in between.
+//!   (`an_incomplete_write_does_not_replace_an_earlier_one_that_was_reported`)
 //! - **So is a value that was read**, with `consistency`. A group lists its *doubts*: the replicas
 //!   of earlier groups that no claim has heard since, each with its epochs. A read moves a record
 //!   only if such a replica may have hidden it, and one that is still missing may hide a later
 //!   write. Once all have reported, reads write nothing. A node sends records in a transfer only
 //!   after it has saved them, so no other node hides more. After a forced claim, or a group without
 //!   doubts from an earlier release, all older records are in doubt, and each is moved once.
+//!   (`a_value_that_was_read_is_final`)
 //! - **A restart breaks no promise.** A node saves promises, proposals and writes before it
 //!   confirms them, and has no lease after a restart. A store that is declared old counts towards
 //!   no majority; if all replicas report, one that still has the write is enough. The same protects
 //!   against an old store that is not declared, as long as the other replicas are reachable.
 //!   With `availability`, a node whose disk reports an error votes without saving. If it then
 //!   restarts, it is like one with an old store.
+//!   (`an_acknowledged_write_outlasts_a_restart`, `a_handover_waits_until_its_promise_is_saved`)
+//! - **A write takes effect at most once.** A record has its writers or their [floor](crate::space::Writers),
+//!   and a node that lacks a purged record has the floor in its horizons.
+//!   (`a_purged_write_is_not_repeated_after_a_restart`, `a_purged_write_is_not_repeated_after_a_takeover`)
 //! - **A record leaves a node only if a group has it, or has deleted it.** See
 //!   [`departure`](super::departure) and [`handoff`](crate::handoff) for the first, and
 //!   [`transfer`](super::transfer) for the second.
+//!   (`a_sender_that_hands_its_range_off_deletes_no_key_of_the_receiver`)
 //!
 //! Apart from that last case, the failure detector and the ring appear in none of these arguments.
 //! Their mistakes cost time, but no data.

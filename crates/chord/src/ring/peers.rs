@@ -111,6 +111,30 @@ pub(crate) enum Reach {
 }
 
 impl Peer {
+    fn new(now: Time, revision: Revision) -> Self {
+        Self {
+            address: None,
+            zone: None,
+            greeting: Greeting::Awaited,
+            clogged: None,
+            hello: None,
+            is_foreign: false,
+            is_stranger: true,
+            owes: None,
+            since: now,
+            heard: now,
+            link: None,
+            lag: None,
+            revived: None,
+            flow: Flow::default(),
+            needed: None,
+            is_dialled: false,
+            revision,
+            is_failing: false,
+            is_deaf: false,
+        }
+    }
+
     fn is_member(&self) -> bool {
         self.greeting == Greeting::Member
     }
@@ -321,27 +345,12 @@ impl Peers {
 
     pub(crate) fn on_connected(&mut self, cx: &mut Cx<'_>, id: NodeId, handshake: &Handshake) {
         let is_dialled = self.dials.remove(&id).is_some();
-        let (heard, needed) = (cx.now, is_dialled.then_some(cx.now));
         let peer = Peer {
             address: handshake.address.clone(),
             zone: handshake.address.as_ref().map(Zone::of_host),
-            greeting: Greeting::Awaited,
-            clogged: None,
-            hello: None,
-            is_foreign: false,
-            is_stranger: true,
-            owes: None,
-            since: cx.now,
-            heard,
-            link: None,
-            lag: None,
-            revived: None,
-            flow: Flow::default(),
-            needed,
+            needed: is_dialled.then_some(cx.now),
             is_dialled,
-            revision: Revision::of(handshake),
-            is_failing: false,
-            is_deaf: false,
+            ..Peer::new(cx.now, Revision::of(handshake))
         };
         self.zone = Zone::own(cx);
         self.peers.insert(id, peer);

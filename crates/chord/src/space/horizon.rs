@@ -110,6 +110,11 @@ impl Horizons {
         });
     }
 
+    #[cfg(test)]
+    pub(crate) fn drop_floor(&mut self) {
+        self.update(Range::WHOLE, |horizon| horizon.floor = 0);
+    }
+
     pub(crate) fn has_purged(&self, range: Range) -> bool {
         self.0.overlapping(range).any(|(_, it)| it.purged > 0)
     }

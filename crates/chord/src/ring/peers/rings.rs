@@ -9,6 +9,19 @@ use crate::ring::message::{Hello, Role};
 use crate::space::RingSettings;
 
 impl Peers {
+    /// Members of one ring, without links.
+    #[cfg(test)]
+    pub(crate) fn of_members(ids: impl Iterator<Item = NodeId>) -> Self {
+        let (mut peers, mut hello) = (Self::default(), Hello::default());
+        hello.ring.id = Some(crate::space::RingId(1));
+        for id in ids {
+            let new = Peer::new(rs2p_base::Time::default(), Revision::Placement);
+            peers.peers.insert(id, Peer { greeting: Greeting::Member, hello: Some(hello), ..new });
+        }
+        peers.clear_strangers();
+        peers
+    }
+
     pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
         self.peers.keys().copied()
     }
