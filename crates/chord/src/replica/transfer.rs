@@ -26,7 +26,7 @@ use crate::context::Cx;
 use crate::ring::Revision;
 use crate::space::{HorizonList, Horizons, Range, Rank, Record, Slot};
 use crate::storage::Store;
-use crate::timeouts::{IDLE_TRANSFER, LATE};
+use crate::timeouts::{CLOGGED, IDLE_TRANSFER, LATE};
 
 /// By the sender, and the node that claims the range: the sender or this one.
 #[derive(Debug, Default)]
@@ -49,6 +49,9 @@ struct Transfer {
     checkpoints: Vec<Checkpoint>,
     /// The number of the unanswered request, and its age in ticks.
     request: Option<(u64, u32)>,
+    /// The most slots in a request for records, and the ticks that the last request has taken.
+    page: usize,
+    took: u32,
     /// Ticks since it was last needed.
     idle: u32,
     has_progressed: bool,
@@ -104,6 +107,8 @@ impl Transfers {
             missing: Vec::new(),
             checkpoints: Vec::new(),
             request: None,
+            page: MAX_LISTED,
+            took: 0,
             idle: 0,
             has_progressed: false,
             horizons: None,
@@ -119,6 +124,13 @@ impl Transfers {
         if !is_done && transfer.request.is_none() {
             self.count += 1;
             let number = (cx.incarnation >> 16) + self.count;
+            // On a thin line, pings wait behind a page, and its sender would become suspect.
+            if transfer.took >= CLOGGED {
+                transfer.page = SMALL_PAGE;
+            } else if transfer.took == 0 {
+                transfer.page = MAX_LISTED;
+            }
+            transfer.took = 0;
             transfer.request = Some((number, 0));
             transfer.checkpoints =
                 if transfer.listing.is_some() { Vec::new() } else { copies.checkpoints(range) };
@@ -276,6 +288,9 @@ impl Transfers {
                     out.push_back((*from, transfer.request(number)));
                 }
             }
+            if transfer.request.is_some() {
+                transfer.took = transfer.took.saturating_add(1);
+            }
             transfer.idle += 1;
             transfer.idle < IDLE_TRANSFER || Some(transfer.range.from) == claimant
         });
@@ -337,7 +352,7 @@ impl Transfer {
             let survey = self.survey.as_ref().and_then(Survey::query);
             ReplicaMessage::ListChanges { number, range, since: self.cursor, checkpoints, survey }
         } else {
-            let slots = self.missing.iter().map(|(slot, _)| *slot).collect();
+            let slots = self.missing.iter().take(self.page).map(|(slot, _)| *slot).collect();
             ReplicaMessage::FetchRecords { number, slots }
         }
     }
@@ -398,6 +413,7 @@ pub(super) fn fetch_records(store: &Store, number: u64, slots: &[Slot]) -> Repli
 
 const FEW: usize = 16;
 pub(super) const MAX_LISTED: usize = 512;
+const SMALL_PAGE: usize = MAX_LISTED / 4;
 const MAX_SCANNED: usize = 8_192;
 /// Bytes of keys and values in a message, unless a single record is larger. One page is in flight,
 /// so it is nearly as large as the soft limit of a send queue.
