@@ -25,6 +25,7 @@
 
 mod members;
 mod net;
+mod placement;
 mod ring;
 mod survey;
 

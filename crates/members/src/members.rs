@@ -98,6 +98,12 @@ pub struct MemberInfo {
     /// Whether its range has keys whose stores are all away.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_unknown_keys: bool,
+    /// Names the members of a ring that can fail together with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// The used share of its limits. From 1 on, it is full.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fill: Option<f64>,
 }
 
 impl MemberInfo {
