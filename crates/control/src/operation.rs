@@ -63,6 +63,7 @@ pub enum RingOperation {
     GetSigned { author: NodeId, name: Vec<u8> },
     Join,
     Unjoin,
+    Replicas(usize),
     Recover { accepts_loss: bool },
     Explain(Vec<u8>),
     Position,

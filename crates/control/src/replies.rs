@@ -167,6 +167,9 @@ pub struct Tolerance {
     pub whole_ring: bool,
     /// The lowest number of a range's replicas that are on a disk.
     pub durable_replicas: Option<usize>,
+    /// Zones that can fail at once, if there are several and members share one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zones: Option<usize>,
 }
 
 /// Of `help`.

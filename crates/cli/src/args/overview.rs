@@ -104,7 +104,10 @@ const GROUPS: &[(&str, &str)] = &[
         "Peers and routing",
         "peers connect disconnect bootstrap request_peers join unjoin ring explain ping find table",
     ),
-    ("Manage a running node", "health members id attach export import backup recover withheld"),
+    (
+        "Manage a running node",
+        "health members id attach export import backup replicas recover withheld",
+    ),
     ("Tools", "salvage inspect completions"),
 ];
 

@@ -22,6 +22,12 @@ pub struct Unjoined {
     pub lost: usize,
 }
 
+/// Of `replicas`.
+#[derive(Deserialize, Serialize)]
+pub struct ReplicaCount {
+    pub replicas: usize,
+}
+
 /// Of `explain`.
 #[derive(Deserialize, Serialize)]
 pub struct Routes {

@@ -76,6 +76,16 @@ Exit status: 0 set, 3 no node runs, 7 the key has another value.",
     CommandSpec::plain("unjoin", "stop storing, and hand the data to other nodes")
         .parses(|_| Ok(RingOperation::Unjoin.into())),
     CommandSpec::new(
+        "replicas",
+        &[word("COUNT")],
+        "change the number of replicas of the whole ring",
+    )
+    .parses(|it| {
+        let count = it.word(0).parse().ok().filter(|count| (1..=8).contains(count));
+        Ok(RingOperation::Replicas(count.ok_or_else(|| it.expected(0, "a number from 1 to 8"))?)
+            .into())
+    }),
+    CommandSpec::new(
         "recover",
         &[switch(ACCEPT_LOSS)],
         "give up all unreachable members for good; writes can be lost",

@@ -1,8 +1,10 @@
-//! How much a member of a ring stores.
+//! How much a member of a ring stores, and for whom.
+
+use std::time::Duration;
 
 use clap::Args;
 use rs2p_chord::ChordBuilder;
-use rs2p_control::values::byte_size;
+use rs2p_control::values::{byte_size, node_name};
 
 /// The limits of a member. Those that are not given have the library's defaults.
 #[derive(Args, Clone, Debug, Default)]
@@ -20,6 +22,14 @@ pub(crate) struct ChordCapacity {
     /// Memory for recently used values; others are read from the store [default: 32M, or less on a small machine]
     #[arg(long, env = "RS2P_CACHE", value_name = "SIZE", value_parser = byte_size, help_heading = "Ring")]
     cache: Option<u64>,
+
+    /// Names the members that can fail together; replicas spread over zones [default: the advertised host]
+    #[arg(long, env = "RS2P_ZONE", value_name = "NAME", value_parser = node_name, help_heading = "Ring")]
+    pub(crate) zone: Option<String>,
+
+    /// With consistency: how long a member can be absent before its records are copied to another [default: 5m]
+    #[arg(long, env = "RS2P_REPLACE_AFTER", value_name = "DURATION", value_parser = humantime::parse_duration, help_heading = "Ring")]
+    pub(crate) replace_after: Option<Duration>,
 }
 
 impl ChordCapacity {

@@ -120,3 +120,31 @@ fn unknown_keys_show_in_doctor_and_in_a_forced_export_and_a_watch_waits_for_them
     watch.object(|it| it["key"] == key);
     watch.object(|it| it["event"] == "caught_up");
 }
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn health_counts_zones_and_follows_the_number_of_replicas() {
+    let mut first = Node::start_chord(&["--partition=consistency", "--create", "--zone=a"]);
+    let address = first.address.clone();
+    let join = |zone| {
+        Node::start_chord(&["--partition=consistency", "--connect", &address, "--zone", zone])
+    };
+    let _second_zone = ["a", "b", "b"].map(join);
+    says(&first, &["health"], &["1 failure now, but not", "add members in another zone"]);
+    let _third_zone = join("c");
+    says(&first, &["health"], &["1 failure now, or the loss of 1 zone"]);
+    assert_eq!(first.ask("replicas 9")["kind"], "usage");
+    first.ask_until("replicas 5", |it| it["replicas"] == 5);
+    says(&first, &["health"], &["2 failures now, or the loss of 1 zone"]);
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_member_stays_if_the_others_lack_room_for_its_records() {
+    let mut ring = Node::chord_ring_with(2, &["--replicas=1", "--no-mirrors", "--max-records=5"]);
+    for number in 0..60 {
+        ring[0].ask(&format!("set key{number} 1"));
+    }
+    assert_eq!(ring[1].ask("unjoin")["kind"], "full");
+    assert_eq!(ring[1].ask("ring")["membership"], "joined");
+}

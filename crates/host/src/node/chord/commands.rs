@@ -16,8 +16,8 @@ use rs2p_control::condition::Condition;
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::names::INCR;
 use rs2p_control::operation::Decision;
-use rs2p_control::output::{Answer, Output, Style};
-use rs2p_control::replies::ring::{Counter, Sequence, Unjoined};
+use rs2p_control::output::{Answer, Output, Style, name};
+use rs2p_control::replies::ring::{Counter, ReplicaCount, Sequence, Unjoined};
 use rs2p_control::tables::RING_SET;
 use rs2p_wire::Value;
 use tokio::time::{Instant, timeout};
@@ -28,6 +28,7 @@ use crate::budget::Share;
 use crate::classify::classify;
 use crate::cost;
 use crate::node::dictionary::{Conditional, Dictionary, Item, Reply, SharedLocks};
+use crate::node::monitor::Monitored as _;
 use crate::node::render::{Replicas, absent, duration, on, read, written};
 use crate::node::withheld;
 
@@ -76,7 +77,26 @@ impl ChordNode {
         Ok(Output::reply("join").line([done("this node stores for the network")]))
     }
 
+    pub(super) fn set_replicas(&self, replicas: usize) -> Answer {
+        self.socket
+            .set_replicas(replicas)
+            .map_err(|error| classify(error).with_outcome(Outcome::Refused))?;
+        let output = Output::reply("replicas").with(ReplicaCount { replicas });
+        Ok(output.line([done("the members adapt their copies: `health` shows when they are done")]))
+    }
+
     pub(super) async fn unjoin(&self) -> Answer {
+        if self.is_in_small_ring()
+            && let Ok(Ok(listing)) = timeout(ASKING_FOR_ROOM, self.members(self.describe())).await
+            && let Some(heir) = listing.heir_without_room()
+        {
+            let text = format!(
+                "this node stays a member, because {} lacks room for its records: add a member, delete \
+                 keys, or raise --max-bytes and --max-records",
+                name(&heir.id).1
+            );
+            return Err(Error::new(ErrorKind::Full, text));
+        }
         let lost = self.socket.unjoin().await.map_err(classify)?;
         let output = Output::reply("unjoin").with(Unjoined { lost });
         if lost == 0 {
@@ -384,3 +404,6 @@ fn done(text: &str) -> (Style, String) {
 
 /// How long `join` waits.
 const JOINING: Duration = Duration::from_secs(30);
+
+/// How long `unjoin` waits for the other members to report their room.
+const ASKING_FOR_ROOM: Duration = Duration::from_secs(10);

@@ -47,6 +47,7 @@ pub(crate) struct ChordNode {
     mesh: MeshPart,
     is_seed: bool,
     ring_flags: String,
+    zone: Option<String>,
     /// Whether it stores from the start.
     joins: bool,
     /// Whether it is meant to store now, even if it has withdrawn or still joins.
@@ -79,6 +80,10 @@ impl ChordNode {
             ChordConfig { creates, replicas: options.replicas.into(), ..ChordConfig::default() };
         let mut chord_options = rs2p_chord::ChordOptions::default();
         chord_options.extra_seeds.clone_from(&mesh.connect);
+        chord_options.zone.clone_from(&options.capacity.zone);
+        if let Some(delay) = options.capacity.replace_after {
+            chord_options.replace_after = delay;
+        }
         let listening = Listening::choose(mesh, store.as_deref(), *no_join).await;
         // It joins after its first attempts to connect, so that --create prefers an existing ring.
         let builder = ChordSocket::builder()
@@ -115,6 +120,7 @@ impl ChordNode {
             mesh,
             is_seed: command == "seed",
             ring_flags: ring_flags(*partition, options.replicas, options.no_mirrors),
+            zone: options.capacity.zone.clone(),
             joins: !no_join,
             is_member: AtomicBool::new(!no_join),
             has_unjoin_failed: AtomicBool::new(false),
@@ -227,6 +233,7 @@ impl Layer for ChordNode {
                 }
                 RingOperation::Join => self.join().await,
                 RingOperation::Unjoin => self.unjoin().await,
+                RingOperation::Replicas(count) => self.set_replicas(count),
                 RingOperation::Recover { accepts_loss } => self.recover(accepts_loss).await,
                 RingOperation::Explain(key) => self.explain(&key).await,
                 RingOperation::Position => self.ring(),

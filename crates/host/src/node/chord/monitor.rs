@@ -49,8 +49,12 @@ impl Monitored for ChordNode {
         }
         if self.is_member.load(Ordering::Relaxed) {
             let failures = self.spare_replicas().unwrap_or(0);
-            health.tolerance =
-                Some(Tolerance { failures, whole_ring: false, durable_replicas: None });
+            health.tolerance = Some(Tolerance {
+                failures,
+                whole_ring: false,
+                durable_replicas: None,
+                zones: None,
+            });
             if is_hidden(self.socket.mesh()) {
                 health.warn(HIDDEN);
             }
@@ -104,6 +108,11 @@ impl Monitored for ChordNode {
             // Such rings merge, whatever their ids are.
             Partition::Availability => format!("availability/{}", status.ring.replicas),
         });
+        info.zone = self
+            .zone
+            .clone()
+            .or_else(|| Some(info.addr.as_ref()?.parse::<rs2p_base::Endpoint>().ok()?.host()));
+        info.fill = Some(status.fill);
         info.spare_replicas = self.spare_replicas();
         info.has_unknown_keys = status.has_unknown_keys;
         info.share = Some(share(&status));

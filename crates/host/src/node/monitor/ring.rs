@@ -38,7 +38,12 @@ pub(super) fn tolerance(listing: &Members) -> Option<Tolerance> {
         owner.replicas.iter().flatten().map(|id| stores.get(id)?.map(usize::from)).sum()
     });
     let durable_replicas = on_disk.collect::<Option<Vec<_>>>().and_then(|it| it.into_iter().min());
-    Some(Tolerance { failures, whole_ring: true, durable_replicas })
+    Some(Tolerance {
+        failures,
+        whole_ring: true,
+        durable_replicas,
+        zones: listing.tolerated_zones(),
+    })
 }
 
 /// Adds its line for people.
@@ -46,7 +51,7 @@ pub(super) fn with_tolerance(output: Output, tolerance: Tolerance) -> Output {
     output.line([(Style::Faint, sentence(tolerance))])
 }
 
-pub fn sentence(Tolerance { failures, whole_ring, durable_replicas }: Tolerance) -> String {
+pub fn sentence(Tolerance { failures, whole_ring, durable_replicas, zones }: Tolerance) -> String {
     let subject = if whole_ring { "the ring" } else { "this node's range" };
     let plural = if failures == 1 { "" } else { "s" };
     let disks = match durable_replicas {
@@ -55,7 +60,13 @@ pub fn sentence(Tolerance { failures, whole_ring, durable_replicas }: Tolerance)
         Some(1) => "; some keys are on only 1 disk".to_owned(),
         Some(count) => format!("; each key is on at least {count} disks"),
     };
-    format!("{subject} can bear {failures} failure{plural} now{disks}")
+    let zones = match zones {
+        None => String::new(),
+        Some(0) => ", but not the loss of a whole machine or zone".to_owned(),
+        Some(1) => ", or the loss of 1 zone".to_owned(),
+        Some(count) => format!(", or the loss of {count} zones"),
+    };
+    format!("{subject} can bear {failures} failure{plural} now{zones}{disks}")
 }
 
 /// Names the members that are down, cut off from another one, without a disk, in another ring, or at a wrong address.
@@ -70,6 +81,8 @@ pub(super) fn warnings(listing: &Members) -> Vec<String> {
     let unknown = those(|it| it.has_unknown_keys);
     let groups = [
         rings(listing),
+(listing.tolerated_zones() == Some(0) && listing.tolerated_failures() > Some(0)).then(|| {
+"one machine or zone has too many replicas of a range: add members in another zone".to_owned() }),
         names(down).map(|it| format!("down or unreachable: {it}")),
         names(unheard(listing)).map(|it| {
             format!(
@@ -220,8 +233,12 @@ mod tests {
     fn the_lower_of_the_survey_and_the_own_figure_counts() {
         for (failures, expected) in [(0, 0), (2, 1)] {
             let mut health = Health::default();
-            health.tolerance =
-                Some(Tolerance { failures, whole_ring: false, durable_replicas: None });
+            health.tolerance = Some(Tolerance {
+                failures,
+                whole_ring: false,
+                durable_replicas: None,
+                zones: None,
+            });
             assess(&mut health, &pair());
             assert_eq!(
                 health.tolerance.map(|it| (it.failures, it.whole_ring)),
