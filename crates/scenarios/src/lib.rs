@@ -148,6 +148,8 @@
 //! | `focus = true` | nodes 0, 1 and 2 are neighbours, own three keys in four, and begin at least half of the operations. Faults with `only = [1, 2]` then matter in a ring of any size |
 //! | `false_suspicions = true` | faults make running members look dead. The invariant of the ring assumes that they do not, so it is not checked |
 //! | `read_delay` | nodes keep values of 256 bytes or more on disk and cache 1 KiB of them. A read from the disk takes up to this long. By default, all values are in memory |
+//! | `zones`, `replace_after` | the nodes take turns among so many zones; the delay before an absent member's records are copied |
+//! | `long_timeout` | the `timeout` of node 1 |
 //! | `undeclared_restores = true` | a node that starts from an older or a copied disk does not declare it. By default, it does |
 //! | `settle` | for how long after a partition the ring can be out of order and, with availability, reads can be stale. By default, partitions excuse nothing |
 
