@@ -73,7 +73,7 @@ pub struct ChordConfig {
     /// are crossing a slow connection does not count, up to 30 times as much.
     pub timeout: Duration,
     /// Nodes that store each range: its owner and the members before it. From 1 to 8. Default 3.
-    /// A member needs the number of its ring and its store.
+    /// A member needs the number of its ring and its store, unless that was [changed](crate::Chord::set_replicas).
     pub replicas: usize,
     /// Length of the successor list. The ring survives if fewer neighbours fail at once; with n
     /// nodes, 2 log₂ n is safe. From 2 to 64. Default 16.
@@ -126,6 +126,13 @@ pub struct ChordOptions {
     /// Declares that the node's store is an old copy. The node then counts towards no majority until
     /// it has caught up. A file that `backup` has written declares this itself. Default `false`.
     pub restored: bool,
+    /// With [consistency](Partition::Consistency) and a store: for how long a member can be absent before its records are
+    /// copied to another one. That one votes and stores new writes at once, and gets the records early if a second replica
+    /// fails. Default five minutes.
+    pub replace_after: Duration,
+    /// Names the members that can fail together, such as a rack. The replicas of a range spread over zones, so that each zone
+    /// is a minority if there are enough. Default: the host of the node's advertised address.
+    pub zone: Option<String>,
     /// The memory from which records count as too many, unless the user has chosen `max_records`.
     pub(crate) record_memory: Option<usize>,
     /// Bounds `max_bytes` of a node without a store, unless the user has chosen that.
@@ -140,6 +147,8 @@ impl Default for ChordOptions {
             cache_bytes: 32 << 20,
             extra_seeds: Vec::new(),
             restored: false,
+            zone: None,
+            replace_after: Duration::from_secs(300),
             record_memory: None,
             value_memory: None,
         }

@@ -149,7 +149,7 @@ pub struct TooManyOperations {
 /// | `NoReply`, `NotReady` | Check that a majority of the replicas is running |
 /// | `StoresAway` | Start a missing member, or give them up with [`recover`](crate::Chord::recover) |
 /// | `Unsaved` | Make room on the disks of the members, or repair them |
-/// | `Forgotten` | Read the key: the write was executed, but the owner cannot repeat its result |
+/// | `Forgotten` | Read the key: the write may have been executed, but the owner no longer has its result |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Unavailable {
@@ -261,4 +261,21 @@ pub enum RecoverError {
          such a member up with its writes, stop it first"
     )]
     DisksFail,
+}
+
+/// Why the number of replicas was not changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum ReplicasError {
+    /// The number is not from 1 to 8.
+    #[error("a ring has from 1 to 8 replicas")]
+    OutOfRange,
+    /// The node is a client, or does not serve its range.
+    #[error("this node does not serve a range: use a member that is ready")]
+    NotServing,
+    /// A peer runs a release that would take the changed ring for another one.
+    #[error(
+        "a node of this ring runs rs2p 0.1.2 or earlier: upgrade all members and clients first"
+    )]
+    EarlierRelease,
 }

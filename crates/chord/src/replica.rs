@@ -4,7 +4,7 @@
 //!
 //! | role | responsibility | parts |
 //! | --- | --- | --- |
-//! | `claimant` | obtains a lease | `planner`, `footing`, `claim`, `proposer`, `quorum`, `renewals`, `doubts`, `history`, `recovery` |
+//! | `claimant` | obtains a lease | `planner`, `spread`, `stand_ins`, `footing`, `claim`, `proposer`, `quorum`, `renewals`, `doubts`, `history`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
 //! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `survey`, `orphans`, `departure` |
 //!
@@ -37,6 +37,8 @@ mod recovery;
 mod removal;
 mod renewals;
 mod saving;
+mod spread;
+mod stand_ins;
 mod survey;
 mod transfer;
 
@@ -195,10 +197,15 @@ impl Replica {
 
     /// Lets the client try again, at the owner of the point if that is known.
     pub(crate) fn reject(&mut self, route: Route, point: NodeId) {
+        self.reject_with(route, point, Answer::NotReady);
+    }
+
+    /// As [`reject`](Self::reject), with the answer for the case that no owner is known.
+    pub(crate) fn reject_with(&mut self, route: Route, point: NodeId, not_ready: Answer) {
         let awaits_pre_votes = self.claimant.claim.as_ref().is_some_and(|it| it.awaits_pre_votes());
         let heir = if awaits_pre_votes { self.inherits_from } else { None };
         let owner = self.claimant.planner.owner_of(point).or(heir);
-        self.reply(route, owner.map_or(Answer::NotReady, |to| Answer::Moved { to }));
+        self.reply(route, owner.map_or(not_ready, |to| Answer::Moved { to }));
     }
 
     /// The new records of homes within the lease. They are collected while this is `Some`.
@@ -260,6 +267,7 @@ impl Replica {
             self.orphans(cx.id).report(cx, peers, calls);
         }
         self.store.on_heartbeat();
+        self.claimant.planner.stand_ins.on_heartbeat(cx);
         if self.claimant.claim.is_none() {
             self.claimant.recovery.expire(cx.now);
         }
@@ -452,3 +460,6 @@ impl Replica {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

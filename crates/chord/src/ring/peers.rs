@@ -6,18 +6,22 @@
 
 mod backlogs;
 mod lines;
+mod revision;
 mod rings;
 mod runs;
 mod sickness;
+mod zones;
 
 use std::mem;
 
 use rand::seq::SliceRandom as _;
-use rs2p_base::{Capability, Endpoint, Handshake, LinkId, NodeId, RequestId, Time, VecMap};
+use rs2p_base::{Endpoint, Handshake, LinkId, NodeId, RequestId, Time, VecMap};
 
 pub(crate) use self::lines::Ballast;
 use self::lines::Trials;
+pub(crate) use self::revision::{REVISIONS, Revision};
 use self::runs::Runs;
+pub(crate) use self::zones::Zone;
 use super::flow::Flow;
 use super::message::{Hello, RING, RingMessage};
 use crate::context::{Cx, Timer};
@@ -26,20 +30,6 @@ use crate::space::Contact;
 use crate::timeouts::{
     GRACE, LATE, LONG_SILENCE, RECENT, REDIAL_AFTER, SUSPECT, TICK, UNREACHABLE, UNUSED_AFTER,
 };
-
-/// The additions to the protocol that a peer knows. Each includes those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Revision {
-    /// That of rs2p 0.1.0.
-    First,
-    /// Horizons, indirect probes and common times.
-    Horizons,
-    /// Branches, tokens with the time, trials of lines, and increments.
-    Branches,
-}
-
-/// What a node announces for the two later revisions.
-pub(crate) const REVISIONS: [Capability; 2] = [Capability::new(5), Capability::new(6)];
 
 /// The peers that run this protocol, and the nodes that are being dialled.
 #[derive(Debug, Default)]
@@ -53,6 +43,8 @@ pub(crate) struct Peers {
     has_changed: bool,
     trials: Trials,
     runs: Runs,
+    /// The zone of this node.
+    zone: Option<Zone>,
     /// The number of peers at which the mesh rejects further ones.
     pub(crate) capacity: usize,
 }
@@ -60,6 +52,7 @@ pub(crate) struct Peers {
 #[derive(Debug)]
 struct Peer {
     address: Option<Endpoint>,
+    zone: Option<Zone>,
     greeting: Greeting,
     hello: Option<Hello>,
     /// Whether its hello names a ring that is not this node's.
@@ -118,6 +111,30 @@ pub(crate) enum Reach {
 }
 
 impl Peer {
+    fn new(now: Time, revision: Revision) -> Self {
+        Self {
+            address: None,
+            zone: None,
+            greeting: Greeting::Awaited,
+            clogged: None,
+            hello: None,
+            is_foreign: false,
+            is_stranger: true,
+            owes: None,
+            since: now,
+            heard: now,
+            link: None,
+            lag: None,
+            revived: None,
+            flow: Flow::default(),
+            needed: None,
+            is_dialled: false,
+            revision,
+            is_failing: false,
+            is_deaf: false,
+        }
+    }
+
     fn is_member(&self) -> bool {
         self.greeting == Greeting::Member
     }
@@ -328,31 +345,14 @@ impl Peers {
 
     pub(crate) fn on_connected(&mut self, cx: &mut Cx<'_>, id: NodeId, handshake: &Handshake) {
         let is_dialled = self.dials.remove(&id).is_some();
-        let (heard, needed) = (cx.now, is_dialled.then_some(cx.now));
         let peer = Peer {
             address: handshake.address.clone(),
-            greeting: Greeting::Awaited,
-            clogged: None,
-            hello: None,
-            is_foreign: false,
-            is_stranger: true,
-            owes: None,
-            since: cx.now,
-            heard,
-            link: None,
-            lag: None,
-            revived: None,
-            flow: Flow::default(),
-            needed,
+            zone: handshake.address.as_ref().map(Zone::of_host),
+            needed: is_dialled.then_some(cx.now),
             is_dialled,
-            revision: match REVISIONS.map(|it| handshake.can(it)) {
-                [false, _] => Revision::First,
-                [true, false] => Revision::Horizons,
-                [true, true] => Revision::Branches,
-            },
-            is_failing: false,
-            is_deaf: false,
+            ..Peer::new(cx.now, Revision::of(handshake))
         };
+        self.zone = Zone::own(cx);
         self.peers.insert(id, peer);
         self.unreachable.remove(&id);
         if let Some(instance) = handshake.instance {

@@ -4,11 +4,24 @@ use std::mem;
 
 use rs2p_base::NodeId;
 
-use super::{Greeting, Peer, Peers, Reach};
+use super::{Greeting, Peer, Peers, Reach, Revision};
 use crate::ring::message::{Hello, Role};
 use crate::space::RingSettings;
 
 impl Peers {
+    /// Members of one ring, without links.
+    #[cfg(test)]
+    pub(crate) fn of_members(ids: impl Iterator<Item = NodeId>) -> Self {
+        let (mut peers, mut hello) = (Self::default(), Hello::default());
+        hello.ring.id = Some(crate::space::RingId(1));
+        for id in ids {
+            let new = Peer::new(rs2p_base::Time::default(), Revision::Placement);
+            peers.peers.insert(id, Peer { greeting: Greeting::Member, hello: Some(hello), ..new });
+        }
+        peers.clear_strangers();
+        peers
+    }
+
     pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
         self.peers.keys().copied()
     }
@@ -63,7 +76,9 @@ impl Peers {
     /// Compares the rings of all peers with that of this node.
     pub(crate) fn admit(&mut self, ours: &RingSettings) {
         for peer in self.peers.values_mut() {
-            let is_foreign = peer.hello.is_some_and(|it| !ours.admits(&it.ring));
+            let follows = peer.revision >= Revision::Placement;
+            let fits = |theirs| ours.admits(&theirs) && (follows || ours.is_like(&theirs));
+            let is_foreign = peer.hello.is_some_and(|hello| !fits(hello.ring));
             self.has_changed |= mem::replace(&mut peer.is_foreign, is_foreign) != is_foreign;
         }
     }
