@@ -1,9 +1,9 @@
 //! The source of a watcher: a watch of the library, or a feed that it shares with others.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, PoisonError, Weak};
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, stream};
+use futures_util::{FutureExt as _, StreamExt as _, stream};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_mesh::WatchEvent;
 use tokio::time::Instant;
@@ -15,21 +15,61 @@ use crate::node::watchers::barrier::Barrier;
 use crate::node::watchers::feed::{Feed, Reader};
 
 impl Host {
-    /// The first watcher of a prefix reads a watch of the library at its own pace. Each such watch holds all its keys, so
-    /// further watchers share one.
+    /// The changes of the keys with a prefix.
     pub(super) async fn changes(
         self: &Arc<Self>,
         prefix: &[u8],
         lists: bool,
     ) -> Result<Changes, Error> {
-        let (source, is_first) = {
-            let mut sources = self.watchers.sources.lock().unwrap_or_else(PoisonError::into_inner);
-            sources.retain(|_, source| source.strong_count() > 0);
-            let known = sources.entry((prefix.to_vec(), lists)).or_default();
-            let source = known.upgrade().unwrap_or_default();
-            *known = Arc::downgrade(&source);
-            (source, known.strong_count() == 1)
+        let (source, is_first, followed) = self.source(prefix, lists);
+        let (changes, prefix) =
+            (self.follow(source, is_first, followed, lists).await?, prefix.to_vec());
+        let is_wanted = move |event: &WatchEvent| match event {
+            WatchEvent::Current(change, _) | WatchEvent::Changed(change, _) => {
+                change.key.starts_with(&prefix)
+            }
+            _ => true,
         };
+        let pass = move |event| {
+            let event = Some(event).filter(&is_wanted);
+            tokio::task::consume_budget().map(|()| event)
+        };
+        Ok(changes.filter_map(pass).boxed())
+    }
+
+    /// The source for a prefix, whether it is new, and its own prefix. A member of a ring has only 256 watches. When
+    /// they run short, watchers share that of a folder, such as `jobs/` for `jobs/17`, and at last that of all keys.
+    fn source<'a>(&self, prefix: &'a [u8], lists: bool) -> (Arc<Source>, bool, &'a [u8]) {
+        let mut sources = self.watchers.sources.lock().unwrap_or_else(PoisonError::into_inner);
+        sources.retain(|_, source| source.strong_count() > 0);
+        let watches: usize = sources.values().map(|source| source.strong_count().min(2)).sum();
+        let has_room = |prefix: &[u8], limit| {
+            let is_shared = |source: &Weak<Source>| source.strong_count() > 1;
+            watches < limit || sources.get(&(prefix.to_vec(), lists)).is_some_and(is_shared)
+        };
+        let folder = prefix.split_inclusive(|byte| b"/:".contains(byte)).next().unwrap_or_default();
+        let followed = if self.layer.name() == "sync" || has_room(prefix, EXACT_WATCHES) {
+            prefix
+        } else if has_room(folder, FOLDER_WATCHES) {
+            folder
+        } else {
+            &[]
+        };
+        let known = sources.entry((followed.to_vec(), lists)).or_default();
+        let source = known.upgrade().unwrap_or_default();
+        *known = Arc::downgrade(&source);
+        (source, known.strong_count() == 1, followed)
+    }
+
+    /// The first watcher of a prefix reads a watch of the library at its own pace. Each such watch holds all its keys, so
+    /// further watchers share one.
+    async fn follow(
+        self: &Arc<Self>,
+        source: Arc<Source>,
+        is_first: bool,
+        prefix: &[u8],
+        lists: bool,
+    ) -> Result<Changes, Error> {
         let changes = if is_first {
             self.layer.watch(prefix, lists).await?
         } else {
@@ -116,6 +156,10 @@ impl Shared {
         }
     }
 }
+
+/// Watches of a ring from which on new watchers share that of their folder, and that of all keys.
+const EXACT_WATCHES: usize = 224;
+const FOLDER_WATCHES: usize = 240;
 
 /// How long a watcher waits for others that try to start the same watch.
 const OPENING: Duration = Duration::from_secs(10);
