@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use rs2p_base::net::WebOrigin;
 use rs2p_control::connection::Dialer;
 use rs2p_control::error::Error;
 use rs2p_host::config::home::Home;
@@ -31,7 +32,7 @@ impl Listener {
         match *self {}
     }
 
-    pub(crate) fn serve(self, _: Arc<Host>) -> Server {
+    pub(crate) fn serve(self, _: Arc<Host>, _: &[WebOrigin]) -> Server {
         match self {}
     }
 }

@@ -56,7 +56,7 @@ pub(crate) fn run(Plan { settings, start }: Plan<'_>) -> Result<(), Error> {
             .then(|| layer.subscribe());
         let access = listener.as_ref().map(http::Listener::access);
         let host = rs2p_host::start::host(settings, layer, &home, access);
-        let http = listener.map(|listener| listener.serve(host.clone()));
+        let http = listener.map(|listener| listener.serve(host.clone(), settings.origins));
         rs2p_host::start::reports(settings, &host);
         // A node without one runs all the same.
         let control = home.presence.take().map(|presence| serve(presence, host.clone()));

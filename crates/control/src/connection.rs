@@ -28,8 +28,8 @@ use crate::values::is_url;
 
 /// Commands go out, output comes in.
 pub struct Connection {
-    reader: Box<dyn AsyncRead + Send + Unpin>,
-    writer: Box<dyn AsyncWrite + Send + Unpin>,
+    reader: Reader,
+    writer: Writer,
     /// What was read and not returned yet.
     received: BytesMut,
     /// So many of those bytes contain no line ending.
@@ -52,11 +52,16 @@ pub struct Connection {
     pub affiliation: Affiliation,
     /// The most that the node's clock can be ahead of this one, in milliseconds. Known after `hello`.
     pub clock_lead: i64,
+    /// The node's id; empty if it has named none.
+    pub id: String,
 }
 
 /// Opens a stream to the node at a URL, with the caller's token and certificate authorities.
 pub type Dialer =
     Arc<dyn Fn(String) -> BoxFuture<'static, Result<Box<dyn Duplex>, Error>> + Send + Sync>;
+
+pub type Reader = Box<dyn AsyncRead + Send + Unpin>;
+pub type Writer = Box<dyn AsyncWrite + Send + Unpin>;
 
 /// A stream of bytes in both directions.
 pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -140,6 +145,7 @@ impl Connection {
             is_ready: true,
             affiliation: Affiliation::default(),
             clock_lead: 0,
+            id: String::new(),
         };
         let interval = (limit / HEARTBEATS).as_millis().to_string();
         match protocol {
@@ -158,6 +164,7 @@ impl Connection {
             reply = self.ask(&[RECORDS], |_| {}).await?.read()?;
         }
         self.layer = reply.layer.unwrap_or_default();
+        self.id = reply.id.unwrap_or_default();
         self.is_ready = reply.ready != Some(false);
         Ok(())
     }
@@ -169,8 +176,8 @@ impl Connection {
             let is_full = reply.get("kind") == Some(&serde_json::json!(ErrorKind::Full));
             return Err(if is_full { Error::new(ErrorKind::Full, error) } else { self.outdated() });
         }
-        let Hello { layer, now_ms, .. } = reply.read()?;
-        (self.layer, self.has_heartbeat) = (layer, true);
+        let Hello { id, layer, now_ms, .. } = reply.read()?;
+        (self.id, self.layer, self.has_heartbeat) = (id, layer, true);
         self.clock_lead = now_ms.cast_signed().saturating_sub(sent);
         self.note_health(&reply)
     }
@@ -179,6 +186,11 @@ impl Connection {
         self.is_ready = report.read::<Readiness>()?.ready;
         self.affiliation = report.read()?;
         Ok(())
+    }
+
+    /// Both directions, and the bytes that have been read from the first.
+    pub fn into_parts(self) -> (Reader, Writer, BytesMut) {
+        (self.reader, self.writer, self.received)
     }
 
     /// Sends a command, word by word.
@@ -204,25 +216,31 @@ impl Connection {
     /// Sends whole lines.
     pub async fn write(&mut self, line: &str) -> Result<(), Error> {
         let mut rest = line.as_bytes();
-        while !rest.is_empty() {
+        loop {
             let deadline = self.silent_since + self.limit;
             self.make_room()?;
+            let write = async {
+                if rest.is_empty() {
+                    return self.writer.flush().await.map(|()| None);
+                }
+                self.writer.write(rest).await.map(|count| Some((count, count)))
+            };
             // A node that is busy with earlier commands reads nothing, and still sends heartbeats.
             let step = async {
                 tokio::select! {
                     biased;
-                    written = self.writer.write(rest) => written.map(|count| (count, count)),
-                    read = self.reader.read_buf(&mut self.received) => read.map(|count| (count, 0)),
+                    written = write => written,
+                    read = self.reader.read_buf(&mut self.received) => read.map(|count| Some((count, 0))),
                 }
             };
             match until(deadline, step).await.ok_or_else(|| self.silent())? {
-                Ok((0, _)) => return Err(self.ended()),
-                Ok((_, written)) => rest = &rest[written..],
+                Ok(None) => return Ok(()),
+                Ok(Some((0, _))) => return Err(self.ended()),
+                Ok(Some((_, written))) => rest = &rest[written..],
                 Err(error) => return Err(self.lost(&error)),
             }
             self.silent_since = Instant::now();
         }
-        Ok(())
     }
 
     /// The next output; nothing once the node has ended. Cancel safe.
@@ -392,7 +410,7 @@ async fn until<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<
 }
 
 /// Heartbeats within the time limit.
-const HEARTBEATS: u32 = 10;
+pub const HEARTBEATS: u32 = 10;
 
 /// Bytes that are read at a time.
 const CHUNK: usize = 64 << 10;

@@ -143,7 +143,8 @@ impl Fields for Exact {
     }
 }
 
-fn encode(value: &Value) -> Json {
+/// The form of a value that keeps all its types.
+pub fn encode(value: &Value) -> Json {
     match value {
         Value::F32(number) if number.is_finite() => json!({ F32: f64::from(*number) }),
         Value::Array(values) => values.iter().map(encode).collect(),

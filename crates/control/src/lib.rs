@@ -36,4 +36,5 @@ pub mod replies;
 pub mod spec;
 pub mod stream;
 pub mod values;
+pub mod websocket;
 pub mod words;

@@ -65,6 +65,7 @@ pub struct Renewal {
 pub struct Records {
     pub layer: Option<String>,
     pub ready: Option<bool>,
+    pub id: Option<String>,
 }
 
 /// Of `records`, `hello` and the event `health`: whose data the node has. Earlier releases lack it.

@@ -75,6 +75,13 @@ fn split_with(line: &str, escapes: fn(Option<char>) -> bool) -> Result<Vec<Strin
 #[derive(Serialize)]
 pub struct Words(pub Vec<String>);
 
+impl Words {
+    /// Whether parsing has failed because of their number.
+    pub fn are_too_many(error: &serde_json::Error) -> bool {
+        error.to_string().starts_with(&WordError::TooMany.to_string())
+    }
+}
+
 impl<'de> Deserialize<'de> for Words {
     fn deserialize<D: Deserializer<'de>>(parser: D) -> Result<Self, D::Error> {
         parser.deserialize_seq(Self(Vec::new()))
@@ -164,7 +171,7 @@ fn beginning(word: &str) -> String {
 pub const JSON: &str = "json:";
 
 /// Words of a line. Each costs memory, however short it is.
-pub(crate) const MAX_WORDS: usize = 500_000;
+pub const MAX_WORDS: usize = 500_000;
 
 /// Why a line makes no sense.
 #[derive(Debug, thiserror::Error)]

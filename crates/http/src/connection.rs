@@ -24,7 +24,7 @@ use tokio::time::{Instant, timeout};
 use crate::api::Api;
 use crate::caller::{Caller, Socket};
 use crate::events::Watching;
-use crate::guard::{Guard, bearer};
+use crate::guard::{Guard, token_of};
 use crate::limit::Limit;
 use crate::places::Place;
 use crate::reply::{self, Problem};
@@ -177,7 +177,7 @@ impl Service {
         let admitted = self.guard.check(&request).and_then(|access| match access {
             Access::Public => Ok(None),
             _ => {
-                let token = bearer(request.headers()).unwrap_or_default().to_vec();
+                let token = token_of(&request).unwrap_or_default();
                 request.extensions_mut().insert(Caller {
                     socket,
                     tokens: self.guard.token.clone(),

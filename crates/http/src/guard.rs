@@ -5,18 +5,22 @@ use std::sync::Arc;
 
 use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, Request};
+use axum::http::{HeaderValue, Request};
+use rs2p_base::net::WebOrigin;
 
 use crate::limit::Limit;
 use crate::reply::Problem;
 use crate::tls::Certificate;
 use crate::token::{Access, Token};
+use crate::upgrade::{self, Upgrade};
 
 pub(crate) struct Guard {
     pub(crate) token: Arc<Token>,
     /// Accepted names besides `localhost`, in lower case. A leading `*` stands for any text.
     pub(crate) hosts: Vec<String>,
-    /// Its names are accepted, too.
+    /// The pages that may make calls, besides those of the node itself.
+    pub(crate) origins: Vec<WebOrigin>,
+    /// The names of this certificate are accepted, too.
     pub(crate) certificate: Option<Arc<Certificate>>,
     /// Whether only this machine can connect.
     pub(crate) is_loopback: bool,
@@ -42,10 +46,11 @@ impl Guard {
         if let Some(origin) = headers.get(ORIGIN)
             && !path.starts_with("/dashboard/")
             && !is_same_origin(origin.to_str().unwrap_or_default(), host)
+            && !(self.allows(origin) && Upgrade::of(request).is_some())
         {
             return Err(Problem::refusal(
                 Limit::ORIGIN,
-                "pages of other origins cannot use this node",
+                "pages of other origins cannot use this node, except over WebSocket with --allow-origin",
             ));
         }
         if !is_data {
@@ -58,7 +63,7 @@ impl Guard {
                  and --http-key, or with --http-insecure",
             ));
         }
-        match bearer(headers).map(|token| self.token.access(token)) {
+        match token_of(request).map(|token| self.token.access(&token)) {
             Some(Some(Access::Read)) if !request.method().is_safe() => {
                 Err(Problem::refusal(Limit::READ_ONLY, READ_ONLY))
             }
@@ -73,6 +78,12 @@ impl Guard {
                  of the token",
             )),
         }
+    }
+
+    /// Unlike [`WebOrigin::check`], it makes no exception for pages of this machine.
+    fn allows(&self, origin: &HeaderValue) -> bool {
+        let names = [origin.to_str().unwrap_or_default(), "*"];
+        names.iter().any(|name| name.parse().is_ok_and(|it| self.origins.contains(&it)))
     }
 
     fn is_certified(&self, host: &str) -> bool {
@@ -102,8 +113,13 @@ fn is_same_origin(origin: &str, host: Option<&str>) -> bool {
     authority.zip(host).is_some_and(|(authority, host)| authority.eq_ignore_ascii_case(host))
 }
 
-pub(crate) fn bearer(headers: &HeaderMap) -> Option<&[u8]> {
-    let (scheme, token) = headers.get(AUTHORIZATION)?.as_bytes().split_at_checked(7)?;
+pub(crate) fn token_of<B>(request: &Request<B>) -> Option<Vec<u8>> {
+    let header = request.headers().get(AUTHORIZATION).and_then(bearer);
+    header.map(<[u8]>::to_vec).or_else(|| upgrade::token(request))
+}
+
+fn bearer(header: &HeaderValue) -> Option<&[u8]> {
+    let (scheme, token) = header.as_bytes().split_at_checked(7)?;
     scheme.eq_ignore_ascii_case(b"bearer ").then(|| token.trim_ascii())
 }
 

@@ -32,9 +32,9 @@ mod reply;
 mod routes;
 mod tls;
 mod token;
-mod trust;
 mod ttl;
 mod tunnel;
+mod upgrade;
 mod x509;
 
 pub use client::dialer;

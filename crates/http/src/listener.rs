@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rs2p_base::Endpoint;
+use rs2p_base::net::WebOrigin;
 use rs2p_control::error::Error;
 use rs2p_host::config::descriptors;
 use rs2p_host::config::home::Home;
@@ -63,7 +64,14 @@ impl Listener {
         Ok(Some(Self {
             socket,
             url: format!("{}://{address}", if tls.is_some() { "https" } else { "http" }),
-            guard: Guard { token, hosts, certificate: tls.clone(), is_loopback, serves_data },
+            guard: Guard {
+                token,
+                hosts,
+                origins: Vec::new(),
+                certificate: tls.clone(),
+                is_loopback,
+                serves_data,
+            },
             tls,
             max_connections: options.http_max_connections.get(),
             timeout: options.http_timeout,
@@ -74,7 +82,8 @@ impl Listener {
         HttpAccess { url: self.url.clone(), token_file: self.guard.token.file.clone() }
     }
 
-    pub fn serve(self, host: Arc<Host>) -> Server {
+    pub fn serve(mut self, host: Arc<Host>, origins: &[WebOrigin]) -> Server {
+        self.guard.origins = origins.to_vec();
         Limit::register();
         let reload = super::reload::run(host.clone(), self.guard.token.clone(), self.tls.clone());
         let api = Api::new(host, self.timeout);

@@ -1,4 +1,4 @@
-//! `/v1/control`: the protocol of the control socket on an upgraded connection.
+//! `/v1/control`: the protocol of the control socket over WebSocket, or on a plain upgraded connection.
 //!
 //! The [client](super::client) thus prints, fails and times out by URL as it does on the node's machine.
 //! A connection takes `records`, and then one command. After `hello`, it takes any number of calls.
@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use axum::extract::{Extension, Request, State};
 use axum::http::StatusCode;
-use axum::http::header::{CONNECTION, UPGRADE};
+use axum::http::header::{CONNECTION, SEC_WEBSOCKET_VERSION, UPGRADE};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
-use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
+use rs2p_control::connection::Duplex;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::line::words_of;
 use rs2p_control::names::{
@@ -21,6 +21,7 @@ use rs2p_control::names::{
 };
 use rs2p_control::spec::Right;
 use rs2p_control::tables::by_url;
+use rs2p_control::websocket::{PATH, Side, WebSocket};
 use rs2p_host::config::descriptors;
 use rs2p_host::config::url::LOCAL_ONLY;
 use rs2p_host::serve::calls::{self, Remote};
@@ -31,17 +32,14 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 
 use crate::api::{Api, Routes};
+use crate::body::Reservation;
 use crate::caller::Caller;
 use crate::guard::READ_ONLY;
 use crate::limit::Limit;
 use crate::reply::Problem;
 use crate::token::Access;
+use crate::upgrade::Upgrade;
 use metered::{Meter, Metered};
-
-pub(crate) const PATH: &str = "/v1/control";
-
-/// The value of the header `Upgrade`.
-pub(crate) const PROTOCOL: &str = "rs2p-control";
 
 pub(crate) fn routes() -> Routes {
     let places = Arc::new(Semaphore::new(MAX_TUNNELS));
@@ -52,12 +50,17 @@ pub(crate) fn routes() -> Routes {
 }
 
 fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> Response {
-    let upgrade = [(CONNECTION, "upgrade"), (UPGRADE, PROTOCOL)];
-    if request.headers().get(UPGRADE).is_none_or(|it| it != PROTOCOL) {
-        let text = format!("this path needs `Upgrade: {PROTOCOL}`, which a proxy has to pass on");
+    let Some(upgrade) = Upgrade::of(&request) else {
+        let offer = [
+            (CONNECTION, "upgrade"),
+            (UPGRADE, "websocket, rs2p-control"),
+            (SEC_WEBSOCKET_VERSION, "13"),
+        ];
+        let text =
+            "this path needs `Upgrade: websocket` over HTTP/1.1, which a proxy has to pass on";
         let problem = Problem::new(StatusCode::UPGRADE_REQUIRED, ErrorKind::Usage, text);
-        return (upgrade, problem).into_response();
-    }
+        return (offer, problem).into_response();
+    };
     let descriptor = match descriptors::admit_client() {
         Ok(descriptor) => descriptor,
         Err(error) => return Problem::refusal(Limit::CONNECTIONS, error.text).into_response(),
@@ -66,9 +69,13 @@ fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> R
         let text = format!("the node has {MAX_TUNNELS} clients by URL: try again later");
         return Problem::refusal(Limit::CONNECTIONS, text).into_response();
     };
-    let revoked = caller.revoked();
+    let (revoked, response) = (caller.revoked(), upgrade.response());
     tokio::spawn(async move {
         let Ok(stream) = hyper::upgrade::on(request).await else { return };
+        let stream: Box<dyn Duplex> = match upgrade {
+            Upgrade::WebSocket { .. } => Box::new(WebSocket::new(TokioIo::new(stream), Side::Node)),
+            Upgrade::Plain => Box::new(TokioIo::new(stream)),
+        };
         let _held = (place, descriptor);
         tokio::select! {
             biased;
@@ -76,17 +83,17 @@ fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> R
             () = converse(api, caller, stream) => {}
         }
     });
-    (StatusCode::SWITCHING_PROTOCOLS, upgrade).into_response()
+    response
 }
 
-async fn converse(api: Api, caller: Caller, stream: Upgraded) {
+async fn converse(api: Api, caller: Caller, stream: Box<dyn Duplex>) {
     let meter = Meter::new(api.clone());
-    let (reader, writer) = tokio::io::split(Metered::new(TokioIo::new(stream), meter.clone()));
+    let (reader, writer) = tokio::io::split(Metered::new(stream, meter.clone()));
     let (mut lines, host) = (Lines::new(reader), api.host.clone());
     let first = lines.next(Some(ARRIVAL)).await;
     if let Some(greeting) = calls::greeting(&first) {
-        meter.restart();
-        let client = Box::new(Client { caller, meter });
+        meter.stop();
+        let client = Box::new(Client { caller, api });
         return calls::serve(host, Some(client), greeting, lines, Box::new(writer)).await;
     }
     let (mut lines, (queue, admitted)) = (lines.into_inputs(first, None), mpsc::channel(1));
@@ -115,7 +122,7 @@ async fn converse(api: Api, caller: Caller, stream: Upgraded) {
 /// A client that makes calls.
 struct Client {
     caller: Caller,
-    meter: Meter,
+    api: Api,
 }
 
 impl Remote for Client {
@@ -123,8 +130,9 @@ impl Remote for Client {
         authorize(&self.caller, command).map_err(Error::usage)
     }
 
-    fn received(&self) {
-        self.meter.restart();
+    fn reserve(&self, held: &mut Reservation, bytes: usize) -> Result<(), Error> {
+        let reserved = self.api.bodies().reserve(held, bytes);
+        reserved.map_err(|problem| Error::new(ErrorKind::Full, problem.text()))
     }
 }
 

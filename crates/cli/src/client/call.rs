@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::target::Target;
 
-/// Makes a call that is safe to repeat, and returns its reply. With several URLs, `node` is replaced
+/// Makes a call that is safe to repeat, and returns its reply. By URL, `node` is replaced
 /// if it fails or is not ready. A refusal after `until` is final.
 pub(super) async fn start(
     target: &Target,
@@ -41,7 +41,7 @@ pub(super) async fn start(
                     return answer.check().cloned();
                 }
             }
-            Err(error) if count > 1 && error.is_outage() => sleep(PAUSE).await,
+            Err(error) if count > 0 && error.is_outage() => sleep(PAUSE).await,
             Err(error) => return Err(error),
         }
         *node = target.connect_to(&target.urls_after(&node.node), Protocol::Calls).await?;

@@ -4,14 +4,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
-use rs2p_control::connection::{Connection, Protocol};
+use rs2p_client::reach::{self, First, LOOK_EVERY};
+use rs2p_control::connection::{Connection, Dialer, Protocol};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::output::Output;
-use rs2p_control::replies::Affiliation;
 use rs2p_control::values::{is_url, timeout};
-use rs2p_host::config::url::{self, Access, LOCAL_ONLY, name_or_url};
+use rs2p_host::config::url::{Access, LOCAL_ONLY, name_or_url};
 use tokio::time::sleep;
 
 /// Which node is meant, and how its answer is printed.
@@ -47,35 +45,20 @@ pub(crate) struct Target {
     pub(crate) raw: bool,
 
     #[arg(skip)]
-    pub(super) first: Arc<First>,
+    pub(super) history: Arc<History>,
 }
 
-/// The network and the ring with which a command with several URLs has begun. Any other would report its keys as absent.
-#[derive(Debug, Default)]
-pub(super) struct First {
-    network: OnceLock<String>,
-    ring: OnceLock<String>,
+/// What the connections of one command share.
+#[derive(Default)]
+pub(super) struct History {
+    first: First,
+    /// It knows which address of a name was used last.
+    dialer: OnceLock<Dialer>,
 }
 
-impl First {
-    fn admit(&self, node: Connection) -> Result<Connection, Error> {
-        let Affiliation { network: Some(network), ring } = &node.affiliation else {
-            return Ok(node);
-        };
-        let other = match (self.ring.get(), ring) {
-            _ if self.network.get().is_some_and(|first| first != network) => "network",
-            (Some(first), Some(ring)) if first != ring => "ring",
-            (Some(_), None) => {
-                let text = format!("the node `{}` has not joined the ring yet", node.node);
-                return Err(Error::unreachable(text));
-            }
-            _ => return Ok(node),
-        };
-        let text = format!(
-            "the node `{}` belongs to another {other} than the first one: check the URLs",
-            node.node
-        );
-        Err(Error::new(ErrorKind::OtherNetwork, text))
+impl std::fmt::Debug for History {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.first.fmt(f)
     }
 }
 
@@ -90,15 +73,12 @@ impl Target {
 
     /// None for a node of this machine.
     pub(super) fn urls(&self) -> Vec<String> {
-        self.node.as_deref().filter(|node| is_url(node)).map(url::split).unwrap_or_default()
+        self.node.as_deref().filter(|node| is_url(node)).map(reach::split).unwrap_or_default()
     }
 
     /// All URLs, beginning after one, which is the last.
     pub(super) fn urls_after(&self, last: &str) -> Vec<String> {
-        let mut urls = self.urls();
-        let count = urls.iter().position(|url| url == last).map_or(0, |index| index + 1);
-        urls.rotate_left(count);
-        urls
+        reach::after(self.urls(), last)
     }
 
     pub(super) async fn connect(&self) -> Result<Connection, Error> {
@@ -116,39 +96,17 @@ impl Target {
         if urls.is_empty() {
             return Connection::open_with(self.node.as_deref(), limit, protocol).await;
         }
-        let dialer = crate::http::dialer(self.access.clone());
-        let (mut untried, mut attempts) = (urls.iter(), FuturesUnordered::new());
-        let (mut unready, mut failures) = (None, Vec::new());
-        loop {
-            let next = untried.next();
-            attempts.extend(next.map(|url| Connection::open_url(url, &dialer, limit, protocol)));
-            tokio::select! {
-                biased;
-                attempt = attempts.next() => match attempt.map(|it| self.first.admit(it?)) {
-                    Some(Ok(node)) if node.is_ready => {
-                        self.stay_with(&node);
-                        return Ok(node);
-                    }
-                    Some(Ok(node)) => unready = unready.or(Some(node)),
-                    Some(Err(error)) => failures.push(error),
-                    None => break,
-                },
-                () = sleep(HEAD_START), if untried.len() > 0 => {}
-                () = sleep(LOOK_EVERY), if untried.len() == 0 && unready.is_some() => break,
-            }
-        }
-        unready.inspect(|node| self.stay_with(node)).ok_or_else(|| summary(failures))
+        let History { first, dialer } = &*self.history;
+        let dialer = dialer.get_or_init(|| crate::http::dialer(self.access.clone()));
+        let node = reach::connect(urls, dialer, first, limit, protocol).await?;
+        self.stay_with(&node);
+        Ok(node)
     }
 
-    /// From now on, only members with the data of this one are used.
+    /// With one URL, a command also follows a node that restarts without its data.
     fn stay_with(&self, node: &Connection) {
-        let (Affiliation { network, ring }, first) = (&node.affiliation, &self.first);
-        for (known, named) in [(&first.network, network), (&first.ring, ring)] {
-            if let (None, Some(named)) = (known.get(), named)
-                && self.urls().len() > 1
-            {
-                known.get_or_init(|| named.clone());
-            }
+        if self.urls().len() > 1 {
+            self.history.first.stay_with(&node.affiliation);
         }
     }
 
@@ -160,38 +118,36 @@ impl Target {
     ) -> Result<Option<Output>, Error> {
         // It may have joined its ring since its greeting.
         self.stay_with(node);
-        if !node.is_ready {
-            let (mut others, protocol) = (self.urls_after(&node.node), node.protocol);
-            others.pop();
+        if !node.is_ready && is_url(&node.node) {
+            let other = self.await_other(node);
             tokio::select! {
                 biased;
                 output = node.next() => return output?.ok_or_else(|| node.ended()).map(Some),
-                other = self.await_ready(&others, protocol), if !others.is_empty() => *node = other,
+                other = other => *node = other,
             }
             return Ok(None);
         }
         node.next().await?.ok_or_else(|| node.ended()).map(Some)
     }
 
-    async fn await_ready(&self, urls: &[String], protocol: Protocol) -> Connection {
-        loop {
-            sleep(LOOK_EVERY).await;
-            if let Ok(node) = self.connect_to(urls, protocol).await
-                && node.is_ready
-            {
-                return node;
+    /// Finds a ready member with the data of a node, also behind the same URL.
+    fn await_other<'a>(&'a self, node: &Connection) -> impl Future<Output = Connection> + use<'a> {
+        let (urls, id, protocol) = (self.urls_after(&node.node), node.id.clone(), node.protocol);
+        let same = First::default();
+        same.stay_with(&node.affiliation);
+        async move {
+            loop {
+                sleep(LOOK_EVERY).await;
+                if let Ok(other) =
+                    self.connect_to(&urls, protocol).await.and_then(|it| same.admit(it))
+                    && other.is_ready
+                    && (other.id != id || urls.last() != Some(&other.node))
+                {
+                    return other;
+                }
             }
         }
     }
-}
-
-/// All failures as one. Its kind is that of a mistake, if there is one: waiting would not help.
-fn summary(mut failures: Vec<Error>) -> Error {
-    failures.sort_by_key(Error::is_outage);
-    failures.dedup_by(|one, other| one.text == other.text);
-    let all =
-        failures.into_iter().reduce(|all, one| all.map_text(|it| format!("{it}\n{}", one.text)));
-    all.unwrap_or_else(|| Error::unreachable("no member is left to try"))
 }
 
 // No doc comment: clap would show it as the description of each command.
@@ -207,9 +163,3 @@ pub(crate) struct Deadline {
     )]
     pub(crate) timeout: Duration,
 }
-
-/// How long a member may take to answer before the next one is tried as well.
-const HEAD_START: Duration = Duration::from_millis(300);
-
-/// How often a client looks for a member that is ready.
-const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -103,6 +103,8 @@ async fn follow(
     loop {
         let event = match early.next() {
             Some(event) => event,
+            // Only a watch that knows its keys can continue on another member.
+            None if view.known.is_none() => node.next().await?.ok_or_else(|| node.ended())?,
             None => match target.next_or_move(node).await? {
                 Some(event) => event,
                 None => return Ok(Ended::Moved),

@@ -171,7 +171,8 @@ pub struct MeshOptions {
     pub(crate) websocket: Option<Endpoint>,
 
     /// Let web pages of this origin, such as `https://app.example.org`, connect to --websocket or
-    /// --transport ws; several as with --connect; `*` for all [default: only pages from loopback hosts]
+    /// --transport ws, and make calls at --http with a token; several as with --connect; `*` for all
+    /// [default: only pages from loopback hosts, and none at --http]
     #[arg(long, env = "RS2P_ALLOW_ORIGIN", value_name = "ORIGIN", value_delimiter = ',')]
     pub(crate) allow_origin: Vec<WebOrigin>,
 

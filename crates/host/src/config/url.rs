@@ -42,18 +42,6 @@ pub fn name_or_url(text: &str) -> Result<String, String> {
     node_name(text).map_err(|rule| format!("{rule}; a URL begins with http:// or https://"))
 }
 
-/// The URLs of a list. A comma separates them only before a scheme, because a path can contain one.
-pub fn split(list: &str) -> Vec<String> {
-    let mut urls: Vec<String> = Vec::new();
-    for part in list.split(',') {
-        match urls.last_mut() {
-            Some(last) if !part.contains("://") => *last += &format!(",{part}"),
-            _ => urls.push(part.trim_start().to_owned()),
-        }
-    }
-    urls
-}
-
 /// Why a command is refused by URL.
 pub const LOCAL_ONLY: &str = "this command does not work by URL: run it on the node's machine, with \
     -n NAME. By URL, a node takes the commands on keys and locks, and those that show its state";

@@ -1,9 +1,10 @@
 //! A connection that begins with `hello`, and then runs many commands at once.
 //!
-//! This module reads the requests. Each [`call`] that has to wait is a task, which ends by itself when its client
+//! The [`intake`] reads the requests. Each [`call`] that has to wait is a task, which ends by itself when its client
 //! cancels it or leaves. Those with a reply go on as one of the [`streams`], and all write to one [`outbox`].
 
 mod call;
+mod intake;
 mod outbox;
 mod streams;
 
@@ -21,16 +22,16 @@ use rs2p_control::output::Output;
 use rs2p_control::replies::{Affiliation, Readiness};
 use rs2p_control::words::Words;
 use tokio::io::AsyncWrite;
-use tokio::sync::{OnceCell, Semaphore, oneshot, watch};
+use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::task::{JoinSet, unconstrained};
 use tokio::time::{Instant, timeout};
 
 use super::lines::Lines;
 use super::{LAST_WORDS, heartbeat};
-use crate::budget::Turn;
 use crate::node::host::Host;
 use crate::streams::input::{Input, Typed};
 use call::{Call, Order};
+use intake::Arrival;
 use outbox::{Frame, Outbox};
 
 /// A client that has reached the node by its URL.
@@ -38,8 +39,8 @@ pub trait Remote: Send + Sync {
     /// Fails unless its token permits a command now.
     fn admit(&self, command: &str) -> Result<(), Error>;
 
-    /// Called when a request has arrived as a whole.
-    fn received(&self);
+    /// Adds to the memory of a request that is arriving, or fails at once.
+    fn reserve(&self, held: &mut Option<OwnedSemaphorePermit>, bytes: usize) -> Result<(), Error>;
 }
 
 /// What a client has asked for with `hello`.
@@ -128,14 +129,13 @@ impl Reader {
     async fn read(&self, lines: &mut Lines) {
         let outbox = &self.0.outbox;
         let error = loop {
-            let Typed { input, turn, .. } = lines.next(None).await;
-            let line = match input {
-                Input::Line(line) => line,
-                Input::Wrong(reason) => break Error::usage(reason),
-                Input::Interrupt | Input::End => return,
+            let arrival = match intake::next(lines, self.0.remote.as_deref()).await {
+                Ok(Arrival::End) => return,
+                Ok(arrival) => arrival,
+                Err(error) => break error,
             };
             *self.0.heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
-            if let Err(error) = self.take(line, turn, lines).await {
+            if let Err(error) = self.take(arrival).await {
                 break error;
             }
             // A client that does not read starts no more calls. This also gives other tasks their turns.
@@ -144,22 +144,20 @@ impl Reader {
         outbox.send(Frame::plain(&error.to_output("").with(Failure::from(error.outcome)))).await;
     }
 
-    async fn take(
-        &self,
-        line: String,
-        mut turn: Option<Turn>,
-        lines: &mut Lines,
-    ) -> Result<(), Error> {
-        let received = || self.0.remote.iter().for_each(|remote| remote.received());
-        if line.trim().is_empty() {
-            received();
-            return Ok(());
-        }
-        let (request, length) = (serde_json::from_str(&line), line.len());
-        drop(line);
-        let invalid =
-            |reason: String| Error::usage(format!("the line is no request: {reason:.256}"));
-        match request.map_err(|error| invalid(error.to_string()))? {
+    async fn take(&self, arrival: Arrival) -> Result<(), Error> {
+        let (request, value, size, turn) = match arrival {
+            Arrival::Request { request, value, size, turn } => (request, value, size, turn),
+            Arrival::Refused { call, .. } if self.0.running().contains_key(&call) => {
+                return Err(still_running(call));
+            }
+            Arrival::Refused { call, error } => {
+                let refusal = error.to_output("").with(Failure::from(error.outcome));
+                self.0.outbox.send(Frame::of(call, refusal)).await;
+                return Ok(());
+            }
+            Arrival::Blank | Arrival::End => return Ok(()),
+        };
+        match request {
             Request {
                 cancel: Some(id),
                 call: None,
@@ -167,7 +165,6 @@ impl Reader {
                 timeout_ms: None,
                 bytes: None,
             } => {
-                received();
                 // The call may be over.
                 let _ = self.0.running().get_mut(&id).and_then(Option::take).map(|it| it.send(()));
                 Ok(())
@@ -176,33 +173,26 @@ impl Reader {
                 call: Some(id),
                 words: Some(Words(words)),
                 timeout_ms,
-                bytes,
+                bytes: _,
                 cancel: None,
             } => {
                 let limit = timeout_ms.map(Duration::from_millis);
                 let deadline = limit.and_then(|limit| Instant::now().checked_add(limit));
-                let value = OptionFuture::from(bytes.map(|count| lines.bytes(count, &mut turn)));
-                let value = value.await.transpose().map_err(|error| {
-                    Error::usage(format!("the value of the call {id} cannot be read: {error}"))
-                })?;
-                received();
-                let units = ((length + bytes.unwrap_or(0)) / UNIT) as u32;
+                let units = (size / UNIT) as u32;
                 let large = (units > 0)
                     .then(|| self.0.large.clone().acquire_many_owned(units.min(LARGE_UNITS)));
                 // The semaphore is never closed.
                 let _large = OptionFuture::from(large).await.and_then(Result::ok);
                 self.start(id, Order { words, value, deadline, units, _large, _turn: turn })
             }
-            _ => Err(invalid("it needs `call` and `words`, or only `cancel`".to_owned())),
+            _ => Err(intake::invalid("it needs `call` and `words`, or only `cancel`")),
         }
     }
 
     fn start(&self, id: u64, order: Order) -> Result<(), Error> {
         let (cancel, cancelled) = oneshot::channel();
         if self.0.running().insert(id, Some(cancel)).is_some() {
-            return Err(Error::usage(format!(
-                "the call {id} is still running: use another number"
-            )));
+            return Err(still_running(id));
         }
         let is_read = order.words.first().is_some_and(|name| name == "get");
         let mut call = Box::pin(Call { id, connection: self.0.clone(), cancelled }.run(order));
@@ -230,6 +220,10 @@ impl Connection {
         let heard = *self.heard.lock().unwrap_or_else(PoisonError::into_inner);
         self.remote.is_some() && heard.elapsed() > limit
     }
+}
+
+fn still_running(id: u64) -> Error {
+    Error::usage(format!("the call {id} is still running: use another number"))
 }
 
 fn hello(host: &Host) -> Output {

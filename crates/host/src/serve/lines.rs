@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use rs2p_base::net::fit_memory;
-use rs2p_control::json::MAX_VALUE;
 use rs2p_control::line::MAX_LINE;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 use tokio::sync::mpsc;
@@ -14,7 +13,7 @@ use tokio::time::timeout;
 use crate::budget::{LONG_LINES, Turn};
 use crate::streams::input::{Input, Inputs, Typed};
 
-pub struct Lines(BufReader<Box<dyn AsyncRead + Send + Unpin>>);
+pub struct Lines(pub(super) BufReader<Box<dyn AsyncRead + Send + Unpin>>);
 
 impl Lines {
     pub fn new(reader: impl AsyncRead + Send + Unpin + 'static) -> Self {
@@ -32,26 +31,6 @@ impl Lines {
         line.unwrap_or_else(|error| {
             Input::Wrong(format!("the line cannot be read: {error}")).into()
         })
-    }
-
-    /// Reads the bytes that follow a line. If they are many, they take the line's `turn`.
-    pub(super) async fn bytes(
-        &mut self,
-        count: usize,
-        turn: &mut Option<Turn>,
-    ) -> io::Result<Vec<u8>> {
-        let largest = MAX_VALUE.min(longest());
-        if count > largest {
-            return Err(io::Error::other(format!("it is over the limit of {largest} bytes")));
-        }
-        if count > short() && turn.is_none() {
-            *turn = Some(take_turn().await?);
-        }
-        let (mut bytes, mut rest) = (Vec::with_capacity(count), (&mut self.0).take(count as u64));
-        if timeout(ARRIVAL, rest.read_to_end(&mut bytes)).await?? < count {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        Ok(bytes)
     }
 
     /// A line that has been read, and all others as they come.
@@ -107,11 +86,11 @@ async fn take_turn() -> io::Result<Turn> {
 }
 
 /// Bytes that need no turn.
-fn short() -> usize {
+pub(super) fn short() -> usize {
     fit_memory(1 << 20, 4_096)
 }
 
-fn longest() -> usize {
+pub(super) fn longest() -> usize {
     fit_memory(MAX_LINE, 16)
 }
 

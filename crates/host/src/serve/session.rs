@@ -19,7 +19,7 @@ use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::parameter::Completes;
 use rs2p_control::replies::data::OfKey;
 use rs2p_control::replies::files::Identity;
-use rs2p_control::replies::{Cancelled, Candidates, Grant, Records};
+use rs2p_control::replies::{Cancelled, Candidates, Grant, OwnId, Records};
 use rs2p_control::stream::Subject;
 use rs2p_control::{key, slips, words};
 use tokio::sync::OwnedRwLockWriteGuard;
@@ -281,7 +281,8 @@ impl Client {
                 let layer = Some(self.host.layer.name().to_owned());
                 let (readiness, affiliation) = self.host.standing();
                 let ready = Some(readiness.ready);
-                Ok(Output::reply(RECORDS).with(Records { layer, ready }).with(affiliation))
+                let id = self.host.layer.ready().read().ok().map(|it: OwnId| it.id);
+                Ok(Output::reply(RECORDS).with(Records { layer, ready, id }).with(affiliation))
             }
             (CANDIDATES, [of, begun]) if matches!(self.kind, Kind::Process) => {
                 let (host, of, begun) = (self.host.clone(), Completes::of_name(of), begun.clone());

@@ -50,6 +50,7 @@ pub fn kad(options: &KadOptions) -> Result<Plan<'_>, Error> {
         node: &options.node,
         connect: &options.join,
         bootstrap: &[],
+        origins: &[],
         network: "kad",
         key: None,
         key_file: None,

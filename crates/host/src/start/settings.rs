@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use rs2p_base::net::WebOrigin;
 use rs2p_base::{Endpoint, NetworkKey};
 use rs2p_control::error::Error;
 
@@ -18,6 +19,8 @@ pub struct Settings<'a> {
     pub connect: &'a [Endpoint],
     /// Seeds of the bootstrap network.
     pub(crate) bootstrap: &'a [Endpoint],
+    /// The web pages that may connect.
+    pub origins: &'a [WebOrigin],
     /// The network's name.
     pub network: &'a str,
     /// The network's key.
@@ -45,6 +48,7 @@ impl<'a> Settings<'a> {
             node,
             connect,
             bootstrap,
+            origins: &options.allow_origin,
             network: subnet,
             key,
             key_file: options.key.as_deref(),

@@ -93,7 +93,8 @@ impl Printer {
                     Line::Mark(done) => writer.flush().await.map(|()| _ = done.send(())),
                     _ => Ok(()),
                 };
-                if written.is_err() {
+                // TLS and WebSocket can hold bytes back.
+                if written.is_err() || (lines.is_empty() && writer.flush().await.is_err()) {
                     break;
                 }
             }

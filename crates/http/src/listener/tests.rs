@@ -37,7 +37,7 @@ async fn a_client_by_url_has_the_rights_of_its_token_until_the_server_stops() {
     let listener = Listener::bind(&options.mesh.node.http, &home).await.unwrap().unwrap();
     let (plan, url) = (layers::sync(&options).unwrap(), listener.access().url);
     let layer = (plan.start)(None).await.unwrap();
-    let server = listener.serve(start::host(&plan.settings, layer, &home, None));
+    let server = listener.serve(start::host(&plan.settings, layer, &home, None), &[]);
 
     let ask = async |token: &str, words: &[&str]| {
         let dialer = crate::dialer(Access {

@@ -1,4 +1,4 @@
-//! The connection of a tunnel, whose requests count as bodies while they arrive.
+//! The connection of a tunnel, whose command counts as a body while it arrives.
 
 use std::io;
 use std::pin::Pin;
@@ -20,32 +20,23 @@ pub(super) struct Metered<T> {
 #[derive(Clone)]
 pub(super) struct Meter {
     api: Api,
-    request: Arc<Mutex<Arriving>>,
-}
-
-#[derive(Default)]
-struct Arriving {
-    /// Bytes that need no reservation.
-    free: usize,
-    reservation: Reservation,
+    /// Nothing once the meter has stopped.
+    command: Arc<Mutex<Option<Reservation>>>,
 }
 
 impl Meter {
     pub(super) fn new(api: Api) -> Self {
-        Self { api, request: Arc::default() }
+        Self { api, command: Arc::new(Mutex::new(Some(None))) }
     }
 
-    /// Begins to count the next call. A small one is free, so the bodies of others end no connection for it.
-    pub(super) fn restart(&self) {
-        let next = Arriving { free: SMALL, reservation: None };
-        *self.request.lock().unwrap_or_else(PoisonError::into_inner) = next;
+    /// For a connection with calls, each of which reserves its own memory.
+    pub(super) fn stop(&self) {
+        *self.command.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
     fn count(&self, bytes: usize) -> Result<(), Problem> {
-        let mut request = self.request.lock().unwrap_or_else(PoisonError::into_inner);
-        let free = request.free.min(bytes);
-        request.free -= free;
-        self.api.bodies().reserve(&mut request.reservation, bytes - free)
+        let mut command = self.command.lock().unwrap_or_else(PoisonError::into_inner);
+        command.as_mut().map_or(Ok(()), |held| self.api.bodies().reserve(held, bytes))
     }
 }
 
@@ -88,5 +79,3 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Metered<T> {
         Pin::new(&mut self.get_mut().stream).poll_shutdown(cx)
     }
 }
-
-const SMALL: usize = 32 << 10;

@@ -79,3 +79,60 @@ fn a_connection_beyond_the_limit_is_refused_at_once() {
     clients.pop();
     until("room", || Client::local(&node).hello["reply"] == "hello");
 }
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_request_over_any_limit_fails_alone() {
+    let node = Node::start_sync(&SERVING);
+    let mut client = Client::by_url(&Http::of(&node));
+    assert_eq!(client.ask("watch a")["reply"], "watch");
+    let (long, many) = ("x".repeat(35 << 20), r#","a""#.repeat(500_000));
+    for request in [
+        format!("{{\"call\":9,\"words\":[\"set_if\",\"a\",\"{long}\",\"\"],\"bytes\":3}}\nraw"),
+        format!("{{\"call\":9,\"words\":[\"set\",\"a\",\"\"],\"bytes\":{}}}\n{long}", long.len()),
+        format!("{{\"words\": [\"get_many\"{many}], \"call\": 9}}"),
+    ] {
+        client.send(request);
+        assert_eq!(failure(&client.next(9)), json!(["too_large", "none", false]));
+    }
+    assert_eq!(client.ask("set a small")["reply"], "set");
+    assert_eq!(client.next(1)["value"], "small");
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_call_for_which_others_leave_no_memory_fails_alone() {
+    let node = Node::start_sync(&SERVING);
+    let start = format!("{{\"call\":9,\"words\":[{}", " ".repeat(24 << 20));
+    let mut clients = [(); 4].map(|()| Client::by_url(&Http::of(&node)));
+    for client in &mut clients {
+        client.stream.get_mut().write_all(start.as_bytes()).unwrap();
+    }
+    let answers = clients.map(|mut client| {
+        client.send(r#""id"]}"#);
+        assert_eq!(client.ask("id")["reply"], "id");
+        failure(&client.next(9))
+    });
+    assert!(answers.contains(&json!(["full", "none", true])), "{answers:?}");
+}
+
+#[tokio::test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+async fn a_member_of_a_ring_watches_more_prefixes_than_it_has_watches() {
+    let node = Node::start_chord(&SERVING);
+    let builder = rs2p_client::Client::builder().node(node.ready["http"].as_str().unwrap());
+    let ring = builder.token(Http::of(&node).token).connect().await.unwrap();
+    let (jobs, flat) =
+        ((100..400).map(|it| format!("jobs/{it}")), (10..50).map(|it| it.to_string()));
+    let check = async {
+        let mut watches = Vec::new();
+        for key in jobs.chain(flat) {
+            watches.push((ring.watch_changes(&key).await.unwrap(), key));
+        }
+        ring.update(watches.iter().map(|(_, key)| (key, 1))).await.unwrap();
+        for (watch, key) in &mut watches {
+            assert_eq!(watch.recv().await.unwrap().key, *key);
+        }
+    };
+    tokio::time::timeout(4 * rs2p_testkit::DEADLINE, check).await.unwrap();
+}

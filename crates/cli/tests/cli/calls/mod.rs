@@ -3,6 +3,7 @@
 mod commands;
 mod holders;
 mod limits;
+mod upgrades;
 
 use std::io::{BufRead as _, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;

@@ -1,0 +1,207 @@
+//! A line of a node, with the fields that this client reads.
+
+use std::io::BufRead as _;
+
+use bytes::{Buf as _, Bytes, BytesMut};
+use rmpv::Value;
+use rs2p_control::calls::Effect;
+use rs2p_control::error::Outcome;
+use rs2p_control::json::{Dialect, MAX_DEPTH, Reader};
+use rs2p_control::key;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer};
+use serde_json::Value as Json;
+
+use crate::error::{Error, ErrorKind};
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Answer {
+    pub(crate) call: Option<u64>,
+    pub(crate) event: Option<Event>,
+    pub(crate) error: Option<String>,
+    pub(crate) reason: Option<String>,
+    pub(crate) warning: Option<String>,
+    incomplete: Option<String>,
+    kind: Option<ErrorKind>,
+    outcome: Option<Effect>,
+    retry: bool,
+    #[serde(rename = "etag", deserialize_with = "is_present")]
+    has_etag: bool,
+
+    pub(crate) key: Json,
+    value: Json,
+    exact: Vec<Json>,
+    bytes: Option<usize>,
+    #[serde(skip)]
+    raw: Option<Vec<u8>>,
+    pub(crate) current: bool,
+    pub(crate) keys: Json,
+    items: Vec<(Json, Json)>,
+    pub(crate) next: Option<String>,
+    #[serde(alias = "deleted")]
+    pub(crate) len: Json,
+    pub(crate) ttl_ms: Option<u64>,
+
+    pub(crate) token: Option<String>,
+    pub(crate) left_ms: u32,
+    pub(crate) until_ms: i64,
+    pub(crate) now_ms: Option<i64>,
+    pub(crate) ready: bool,
+    pub(crate) ring: Option<String>,
+    /// The bytes that have been received for it.
+    #[serde(skip)]
+    pub(crate) size: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Event {
+    Health,
+    End,
+    Update,
+    Delete,
+    CaughtUp,
+    Stale,
+    Resumed,
+    Missed,
+    #[serde(rename = "lock_renewed", alias = "key_renewed")]
+    Renewed,
+    #[serde(rename = "lock_lost", alias = "key_lost")]
+    Lost,
+    #[serde(other)]
+    Other,
+}
+
+impl Answer {
+    /// Fails for an error, and for a reply that may lack a part of its data.
+    pub(crate) fn check(self: Box<Self>, writes: bool) -> Result<Box<Self>, Error> {
+        let Some(text) = self.error.as_ref().or(self.incomplete.as_ref()) else { return Ok(self) };
+        let mut error = Error::new(self.kind.unwrap_or(ErrorKind::Failed), text);
+        error.is_mismatch = self.has_etag;
+        error.outcome = match self.outcome {
+            Some(Effect::None) if self.retry => Outcome::NotNow,
+            Some(Effect::None) => Outcome::Refused,
+            _ if writes => Outcome::Unknown,
+            _ => error.outcome,
+        };
+        Err(error)
+    }
+
+    /// Nothing for an absent key.
+    pub(crate) fn take_value(&mut self) -> Result<Option<Value>, Error> {
+        let value = match self.raw.take() {
+            Some(bytes) => Value::Binary(bytes),
+            None => decode(self.value.take(), self.exact.pop())?,
+        };
+        Ok(Some(value).filter(|value| !value.is_nil()))
+    }
+
+    pub(crate) fn take_items(&mut self) -> Vec<Result<(Bytes, Value), Error>> {
+        let mut exact = self.exact.drain(..);
+        let item = |(key, value)| Ok((key_of(&key)?, decode(value, exact.next())?));
+        self.items.drain(..).map(item).collect()
+    }
+
+    pub(crate) fn count(&self) -> Result<usize, Error> {
+        usize::deserialize(&self.len).map_err(Error::unreadable)
+    }
+
+    fn parse(line: &[u8]) -> Result<Box<Self>, Error> {
+        let line = str::from_utf8(line).map_err(Error::unreadable)?;
+        if let Some(answer) = Self::parse_read(line) {
+            return Ok(answer);
+        }
+        let parsed = serde_json::from_str(line).or_else(|error| {
+            // The exact form of a map takes three levels, which can exceed the parser's own limit.
+            if depth(line) > 4 * usize::from(MAX_DEPTH) {
+                return Err(error);
+            }
+            let mut parser = serde_json::Deserializer::from_str(line);
+            parser.disable_recursion_limit();
+            Deserialize::deserialize(&mut parser)
+        });
+        parsed.map_err(Error::unreadable)
+    }
+
+    /// Most lines are replies to `get` without escapes. This path saves much of their CPU time.
+    fn parse_read(line: &str) -> Option<Box<Self>> {
+        let (call, rest) = line.strip_prefix("{\"call\":")?.strip_suffix("}\n")?.split_once(',')?;
+        let rest = rest.strip_prefix(r#""reply":"get","key":""#).filter(|it| !it.contains('\\'))?;
+        let (_, rest) = rest.split_once('"')?;
+        let mut answer = Box::<Self>::default();
+        answer.call = Some(call.parse().ok()?);
+        match rest.strip_prefix(r#","value":""#) {
+            Some(text) => {
+                answer.value = text.strip_suffix('"').filter(|it| !it.contains('"'))?.into()
+            }
+            None => answer.bytes = Some(rest.strip_prefix(r#","bytes":"#)?.parse().ok()?),
+        }
+        Some(answer)
+    }
+}
+
+/// Splits received bytes into answers.
+#[derive(Default)]
+pub(crate) struct Decoder {
+    /// So many bytes contain no line ending.
+    searched: usize,
+    /// An answer whose binary value is arriving.
+    head: Option<Box<Answer>>,
+}
+
+impl Decoder {
+    pub(crate) fn next(&mut self, received: &mut BytesMut) -> Result<Option<Box<Answer>>, Error> {
+        if self.head.is_none() {
+            // Reading a slice cannot fail.
+            self.searched += (&received[self.searched..]).skip_until(b'\n').unwrap_or_default();
+            if !received[..self.searched].ends_with(b"\n") {
+                return Ok(None);
+            }
+            let size = std::mem::take(&mut self.searched);
+            self.head.insert(Answer::parse(&received[..size])?).size = size;
+            received.advance(size);
+        }
+        let mut whole = self.head.take_if(|head| head.bytes.unwrap_or(0) <= received.len());
+        if let Some(answer) = &mut whole
+            && let Some(count) = answer.bytes
+        {
+            answer.raw = Some(received[..count].to_vec());
+            answer.size += count;
+            received.advance(count);
+        }
+        Ok(whole)
+    }
+}
+
+pub(crate) fn key_of(field: &Json) -> Result<Bytes, Error> {
+    key::from_json(field).map(Bytes::from).ok_or_else(|| Error::unreadable("a key is malformed"))
+}
+
+fn decode(shown: Json, exact: Option<Json>) -> Result<Value, Error> {
+    let (dialect, json) = match (shown, exact) {
+        (Json::String(text), _) => return Ok(text.into()),
+        (_, Some(exact)) => (Dialect::Export, exact),
+        (shown, None) => (Dialect::Command, shown),
+    };
+    Reader::new(dialect).parse(&json.to_string()).map_err(Error::unreadable)
+}
+
+fn depth(json: &str) -> usize {
+    let (mut bytes, mut is_text, mut level, mut deepest) = (json.bytes(), false, 0_usize, 0);
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_text = !is_text,
+            b'[' | b'{' if !is_text => level += 1,
+            b']' | b'}' if !is_text => level = level.saturating_sub(1),
+            _ => {}
+        }
+        deepest = deepest.max(level);
+    }
+    deepest
+}
+
+fn is_present<'de, D: Deserializer<'de>>(field: D) -> Result<bool, D::Error> {
+    IgnoredAny::deserialize(field).map(|_| true)
+}

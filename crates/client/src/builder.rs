@@ -1,0 +1,165 @@
+//! The settings of a client, and their defaults from the environment.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use std::{env, fmt, fs};
+
+use rs2p_control::error::Error as Failure;
+use rs2p_control::values::{is_url, node_name};
+
+use crate::client::Client;
+use crate::error::{Error, ErrorKind};
+use crate::reach::{self, Access, Url};
+use crate::route::{Route, Target};
+
+/// The settings of a [`Client`]. Their defaults are the environment variables of the program.
+#[derive(Clone)]
+#[must_use]
+pub struct Builder {
+    node: Option<String>,
+    token: Token,
+    ca: Option<PathBuf>,
+    allow_http: bool,
+    timeout: Duration,
+}
+
+#[derive(Clone)]
+enum Token {
+    Text(String),
+    File(PathBuf),
+}
+
+impl Client {
+    /// Begins with the settings of the environment.
+    pub fn builder() -> Builder {
+        let text = |name| env::var(name).unwrap_or_default().trim().to_owned();
+        let path = |name| env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from);
+        Builder {
+            node: Some(text("RS2P_NODE")).filter(|it| !it.is_empty()),
+            token: path("RS2P_TOKEN_FILE").map_or(Token::Text(text("RS2P_TOKEN")), Token::File),
+            ca: path("RS2P_CA"),
+            allow_http: matches!(
+                &*text("RS2P_ALLOW_HTTP").to_lowercase(),
+                "1" | "true" | "yes" | "on"
+            ),
+            timeout: Duration::from_secs(15),
+        }
+    }
+}
+
+impl Builder {
+    /// The name of a node on this machine, or URLs with commas between them. By default `RS2P_NODE`, or else
+    /// the only node that runs.
+    pub fn node(self, name_or_urls: impl Into<String>) -> Self {
+        Self { node: Some(name_or_urls.into()), ..self }
+    }
+
+    /// The token for URLs. By default that of `RS2P_TOKEN_FILE`, or else `RS2P_TOKEN`.
+    pub fn token(self, token: impl Into<String>) -> Self {
+        Self { token: Token::Text(token.into()), ..self }
+    }
+
+    /// Uses the first token of a file, which each connection reads again.
+    pub fn token_file(self, path: impl Into<PathBuf>) -> Self {
+        Self { token: Token::File(path.into()), ..self }
+    }
+
+    /// Trusts only the authorities in this PEM file. By default `RS2P_CA`, or else those of the system.
+    pub fn ca(self, path: impl Into<PathBuf>) -> Self {
+        Self { ca: Some(path.into()), ..self }
+    }
+
+    /// Permits `http://` to another machine, which sends the token unencrypted. By default `RS2P_ALLOW_HTTP`.
+    pub fn allow_http(self, allow_http: bool) -> Self {
+        Self { allow_http, ..self }
+    }
+
+    /// How long a node may show no sign of life, and how long a call by URL looks for a member: from 100 ms to
+    /// one hour, and 15 s by default. It does not limit a slow call of a working node.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Creates a client, and tries each of its members once.
+    ///
+    /// # Errors
+    /// A setting is wrong, or no member has accepted the client.
+    pub async fn connect(self) -> Result<Client, Error> {
+        let client = self.connect_lazy()?;
+        client.0.calls.link().await?;
+        Ok(client)
+    }
+
+    /// Creates a client that connects with its first call, so that a service can start during an outage.
+    ///
+    /// # Errors
+    /// A setting is wrong.
+    pub fn connect_lazy(self) -> Result<Client, Error> {
+        if !(Duration::from_millis(100)..=Duration::from_secs(3_600)).contains(&self.timeout) {
+            return Err(Error::new(ErrorKind::Usage, "the timeout is from 100 ms to one hour"));
+        }
+        let target = Arc::new(self.target().map_err(Error::of_dial)?);
+        let calls = Route::new(target.clone(), reach::dialer(self.access()), None);
+        let holds = Route::new(target, reach::dialer(self.access()), Some(calls.clone()));
+        Ok(Client::new(calls, holds))
+    }
+
+    fn target(&self) -> Result<Target, Failure> {
+        let (urls, name) = match &self.node {
+            Some(urls) if is_url(urls) => (reach::split(urls), OnceLock::new()),
+            Some(name) => (Vec::new(), node_name(name).map_err(Failure::usage)?.into()),
+            None => (Vec::new(), OnceLock::new()),
+        };
+        for url in &urls {
+            Url::parse(url)?.check_encryption(self.allow_http)?;
+            self.token.read()?;
+        }
+        Ok(Target { urls, name, timeout: self.timeout, first: Arc::default() })
+    }
+
+    fn access(&self) -> Access {
+        let Self { token, ca, allow_http, .. } = self.clone();
+        let read_pem = |path: &Path| read_text(path).map(String::into_bytes);
+        Access { token: Box::new(move || token.read()), ca, read_pem, allow_http }
+    }
+}
+
+impl fmt::Debug for Builder {
+    /// Leaves out the token, and the unchecked URLs, which could contain one.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Builder").field("timeout", &self.timeout).finish_non_exhaustive()
+    }
+}
+
+impl Token {
+    fn read(&self) -> Result<String, Failure> {
+        let text = match self {
+            Self::Text(text) => text.clone(),
+            Self::File(path) => read_text(path).map_err(|reason| {
+                Failure::usage(format!("cannot use the token file {}: {reason}", path.display()))
+            })?,
+        };
+        // Its rights can follow a token, and a generated password on the only line can begin with `#`.
+        let words =
+            Vec::from_iter(text.split(['\r', '\n']).filter_map(|it| it.split_whitespace().next()));
+        match words.iter().find(|word| words.len() == 1 || !word.starts_with('#')) {
+            Some(token) if token.len() >= 16 => Ok((*token).to_owned()),
+            _ => Err(Failure::usage(
+                "a node at a URL needs its token, of at least 16 characters: use `Builder::token_file`, \
+                 or set RS2P_TOKEN_FILE. `rs2p status` on its machine shows the file",
+            )),
+        }
+    }
+}
+
+/// Reads ASCII, also after a byte order mark, and in the UTF-16 that Windows PowerShell writes.
+fn read_text(path: &Path) -> Result<String, String> {
+    let text = match &*fs::read(path).map_err(|error| error.to_string())? {
+        [0xff, 0xfe, wide @ ..] | [0xfe, 0xff, wide @ ..] => {
+            String::from_utf8_lossy(wide).replace('\0', "")
+        }
+        [0xef, 0xbb, 0xbf, bytes @ ..] | bytes => String::from_utf8_lossy(bytes).into_owned(),
+    };
+    Ok(text)
+}

@@ -1,0 +1,253 @@
+//! The handle of an application, and its calls on keys.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rmpv::Value;
+use rs2p_control::names::{EXPIRE, GET_MANY, SET_IF, TTL};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::answer::Answer;
+use crate::error::{Error, ErrorKind, allow};
+use crate::request::{Request, seconds};
+use crate::route::Route;
+
+/// The keys of a ring or a dictionary. Clones share their connections, and their calls run concurrently.
+///
+/// By URL, a call looks for a member until the [timeout](crate::Builder::timeout). A read is repeated on another
+/// member, and a write only if it has certainly changed nothing: see [`Error::is_outcome_unknown`]. Dropping
+/// the future of a write does not take it back.
+#[derive(Clone)]
+pub struct Client(pub(crate) Arc<Shared>);
+
+pub(crate) struct Shared {
+    pub(crate) calls: Arc<Route>,
+    /// Locks and kept keys have a connection of their own, so that no renewal waits behind bulk data.
+    pub(crate) holds: Arc<Route>,
+    /// Each lock and kept key has a receiver until it is released.
+    pub(crate) closing: watch::Sender<bool>,
+}
+
+/// How long a written value stays.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[must_use]
+pub struct WriteOptions {
+    ttl: Option<Duration>,
+}
+
+impl WriteOptions {
+    /// A value that stays.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// The network deletes the value after this time, which is rounded up to whole seconds.
+    pub fn expire_after(self, ttl: Duration) -> Self {
+        Self { ttl: Some(ttl) }
+    }
+
+    fn word(self) -> Option<String> {
+        self.ttl.map(|ttl| format!("--expire={}", seconds(ttl)))
+    }
+}
+
+impl Client {
+    /// The value, or `None` if the key is absent. A node that may lack the key fails instead.
+    pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, Error> {
+        self.ask(Request::read("get").key(key.as_ref())).await?.take_value()
+    }
+
+    /// Whether the key exists.
+    pub async fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, Error> {
+        Ok(allow(ErrorKind::NotFound, self.ttl(key).await)?.is_some())
+    }
+
+    /// The values of several keys, in their order. This is no snapshot.
+    pub async fn get_many(
+        &self,
+        keys: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) -> Result<Vec<Option<Value>>, Error> {
+        let keys = Vec::from_iter(keys);
+        if keys.is_empty() {
+            return Ok(Vec::new());
+        }
+        let request = keys.iter().fold(Request::read(GET_MANY), |all, key| all.key(key.as_ref()));
+        let found: BTreeMap<_, _> = Result::from_iter(self.ask(request).await?.take_items())?;
+        Ok(keys.iter().map(|key| found.get(key.as_ref()).cloned()).collect())
+    }
+
+    /// Sets a key. Nil cannot be stored.
+    pub async fn set(&self, key: impl AsRef<[u8]>, value: impl Into<Value>) -> Result<(), Error> {
+        self.set_with(key, value, WriteOptions::new()).await
+    }
+
+    /// Sets a key that can expire.
+    pub async fn set_with(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Value>,
+        options: WriteOptions,
+    ) -> Result<(), Error> {
+        let request = Request::write("set").key(key.as_ref()).payload(stored(value.into())?);
+        self.ask(request.optional(options.word())).await.map(drop)
+    }
+
+    /// Writes only if the key has the expected value, and returns whether it had. `None` stands for an absent key in
+    /// both places. A node of a dictionary compares with its own replica only.
+    pub async fn compare_and_set(
+        &self,
+        key: impl AsRef<[u8]>,
+        expected: Option<Value>,
+        value: Option<Value>,
+    ) -> Result<bool, Error> {
+        self.compare_and_set_with(key, expected, value, WriteOptions::new()).await
+    }
+
+    /// As [`compare_and_set`](Self::compare_and_set), for a value that can expire.
+    pub async fn compare_and_set_with(
+        &self,
+        key: impl AsRef<[u8]>,
+        expected: Option<Value>,
+        value: Option<Value>,
+        options: WriteOptions,
+    ) -> Result<bool, Error> {
+        let request =
+            Request::write(SET_IF).key(key.as_ref()).value(&expected.unwrap_or(Value::Nil));
+        let request = request.payload(value.map_or(Ok(Value::Nil), stored)?);
+        match self.ask(request.optional(options.word())).await {
+            Err(error) if error.is_mismatch => Ok(false),
+            result => result.map(|_| true),
+        }
+    }
+
+    /// Sets several keys. In a ring, an error can leave some of them set.
+    pub async fn update<K: AsRef<[u8]>, V: Into<Value>>(
+        &self,
+        items: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<(), Error> {
+        let mut request = None;
+        for (key, value) in items {
+            let begun = request.unwrap_or_else(|| Request::write("update"));
+            request = Some(begun.key(key.as_ref()).value(&stored(value.into())?));
+        }
+        let Some(request) = request else { return Ok(()) };
+        self.ask(request).await.map(drop)
+    }
+
+    /// Merges the entries of a map into the map that is the key's value, and returns the result.
+    pub async fn apply_delta(
+        &self,
+        key: impl AsRef<[u8]>,
+        delta: impl Into<Value>,
+    ) -> Result<Value, Error> {
+        let request = Request::write("delta").key(key.as_ref()).value(&delta.into());
+        Ok(self.ask(request).await?.take_value()?.unwrap_or(Value::Nil))
+    }
+
+    /// Adds to an integer in a ring atomically, and returns the sum. An absent key counts as 0.
+    pub async fn increment(&self, key: impl AsRef<[u8]>, amount: i64) -> Result<i64, Error> {
+        self.increment_with(key, amount, WriteOptions::new()).await
+    }
+
+    /// As [`increment`](Self::increment). The expiry applies only to a key without one.
+    pub async fn increment_with(
+        &self,
+        key: impl AsRef<[u8]>,
+        amount: i64,
+        options: WriteOptions,
+    ) -> Result<i64, Error> {
+        let request = Request::write("incr").key(key.as_ref()).word(&amount.to_string());
+        let sum = self.ask(request.optional(options.word())).await?.take_value()?;
+        sum.and_then(|sum| sum.as_i64()).ok_or_else(|| Error::unreadable("it has no sum"))
+    }
+
+    /// The time until a key expires, or `None` if it never does. An absent key is [`ErrorKind::NotFound`].
+    pub async fn ttl(&self, key: impl AsRef<[u8]>) -> Result<Option<Duration>, Error> {
+        Ok(self.ask(Request::read(TTL).key(key.as_ref())).await?.ttl_ms.map(Duration::from_millis))
+    }
+
+    /// Gives a key a new time to live, and keeps its value. Returns whether the key exists.
+    pub async fn expire(
+        &self,
+        key: impl AsRef<[u8]>,
+        options: WriteOptions,
+    ) -> Result<bool, Error> {
+        let time = options.ttl.map_or_else(|| "never".to_owned(), seconds);
+        let answer = self.ask(Request::write(EXPIRE).key(key.as_ref()).word(&time)).await;
+        Ok(allow(ErrorKind::NotFound, answer)?.is_some())
+    }
+
+    /// Deletes a key, and returns whether it existed.
+    pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<bool, Error> {
+        let answer = self.ask(Request::write("del").key(key.as_ref())).await;
+        Ok(allow(ErrorKind::NotFound, answer)?.is_some())
+    }
+
+    /// Deletes a key, and returns its value.
+    pub async fn pop(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, Error> {
+        let answer = self.ask(Request::write("pop").key(key.as_ref())).await;
+        allow(ErrorKind::NotFound, answer)?.map_or(Ok(None), |mut answer| answer.take_value())
+    }
+
+    /// Deletes the keys with a prefix, which must not be empty, and returns their number.
+    pub async fn clear_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, Error> {
+        self.ask(Request::write("clear").key(prefix.as_ref())).await?.count()
+    }
+
+    /// The number of keys.
+    pub async fn len(&self) -> Result<usize, Error> {
+        self.ask(Request::read("len")).await?.count()
+    }
+
+    /// Whether there is no key.
+    pub async fn is_empty(&self) -> Result<bool, Error> {
+        Ok(self.len().await? == 0)
+    }
+
+    /// Releases the locks and kept keys of all clones, and disconnects. Running and later calls fail.
+    pub async fn close(&self) {
+        self.0.closing.send_replace(true);
+        // Each release that fails logs a warning.
+        let _ = timeout(self.0.calls.target.timeout, self.0.closing.closed()).await;
+        self.0.disconnect();
+    }
+
+    pub(crate) fn new(calls: Arc<Route>, holds: Arc<Route>) -> Self {
+        Self(Arc::new(Shared { calls, holds, closing: watch::Sender::new(false) }))
+    }
+
+    pub(crate) fn ask(&self, request: Request) -> impl Future<Output = Result<Box<Answer>, Error>> {
+        self.0.calls.ask(request)
+    }
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let target = &self.0.calls.target;
+        f.debug_tuple("Client").field(target.name.get().unwrap_or(&target.urls.join(","))).finish()
+    }
+}
+
+impl Shared {
+    fn disconnect(&self) {
+        self.calls.close();
+        self.holds.close();
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        self.disconnect();
+    }
+}
+
+/// Refuses nil, with which a node of a dictionary would delete the key.
+fn stored(value: Value) -> Result<Value, Error> {
+    if value.is_nil() {
+        return Err(Error::new(ErrorKind::Usage, "nil cannot be stored: delete the key instead"));
+    }
+    Ok(value)
+}

@@ -1,0 +1,178 @@
+//! What the holder of a lock or of a kept key has.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use bytes::Bytes;
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
+
+use crate::error::{Error, ErrorKind};
+
+/// A lock, which is renewed until it is released or dropped. In a ring that is used by URL, it outlives its member.
+#[derive(Debug)]
+#[must_use = "the lock is released when this is dropped"]
+pub struct LockGuard {
+    pub(crate) guard: Guard,
+    pub(crate) token: u64,
+}
+
+/// A key that is deleted when this is released or dropped, and expires if the process dies. It is written again if
+/// it has expired during an outage.
+#[derive(Debug)]
+#[must_use = "the key is deleted when this is dropped"]
+pub struct KeyGuard(pub(crate) Guard);
+
+impl LockGuard {
+    /// The key of the lock.
+    #[must_use]
+    pub fn key(&self) -> &Bytes {
+        &self.guard.key
+    }
+
+    /// The fencing token. Pass it to the resource, which rejects lower tokens than it has seen.
+    #[must_use]
+    pub fn token(&self) -> u64 {
+        self.token
+    }
+
+    /// Whether the lock is certain to be held now. Once it is `false`, it stays so.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.deadline().is_some()
+    }
+
+    /// Until when the lock lasts without a further renewal; `None` once it is lost.
+    #[must_use]
+    pub fn deadline(&self) -> Option<std::time::Instant> {
+        let now = Instant::now();
+        self.guard.status.left().ok().flatten().map(|left| (now + left).into_std())
+    }
+
+    /// Completes when the work has to stop. Cancel safe.
+    pub async fn lost(&self) {
+        self.guard.status.lost().await;
+    }
+
+    /// Frees the lock, and waits for a member to confirm that.
+    ///
+    /// # Errors
+    /// [`ErrorKind::LockLost`] if the lock has not lasted until now. After another error, it ends with its lease.
+    pub async fn release(self) -> Result<(), Error> {
+        self.guard.release().await
+    }
+}
+
+impl KeyGuard {
+    /// The key.
+    #[must_use]
+    pub fn key(&self) -> &Bytes {
+        &self.0.key
+    }
+
+    /// Whether the client still renews the key.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.0.status.left().is_ok()
+    }
+
+    /// Completes when the key is no longer renewed, as when it was replaced or deleted. Cancel safe.
+    pub async fn lost(&self) {
+        self.0.status.lost().await;
+    }
+
+    /// Deletes the key, unless it has another value.
+    ///
+    /// # Errors
+    /// The key was lost before, or no member has confirmed its deletion, so that it expires.
+    pub async fn release(self) -> Result<(), Error> {
+        self.0.release().await
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Guard {
+    pub(crate) key: Bytes,
+    pub(crate) status: Status,
+    /// Its task begins the release when this is dropped.
+    pub(crate) wanted: oneshot::Sender<()>,
+    pub(crate) task: tokio::task::JoinHandle<Result<(), Error>>,
+}
+
+impl Guard {
+    async fn release(self) -> Result<(), Error> {
+        self.status.left()?;
+        drop(self.wanted);
+        self.task.await.map_err(|_| Error::closed())?
+    }
+}
+
+/// What a guard and its task share: the deadline, which a kept key lacks, or why the hold has ended.
+#[derive(Clone, Debug)]
+pub(crate) struct Status(watch::Sender<Result<Option<Deadline>, Error>>);
+
+impl Status {
+    pub(crate) fn new(deadline: Option<Deadline>) -> Self {
+        Self(watch::Sender::new(Ok(deadline)))
+    }
+
+    /// A loss is final.
+    pub(crate) fn set(&self, new: Result<Option<Deadline>, Error>) {
+        self.0.send_modify(|status| {
+            if status.is_ok() {
+                *status = new;
+            }
+        });
+    }
+
+    pub(crate) fn left(&self) -> Result<Option<Duration>, Error> {
+        let left = self.0.borrow().clone()?.map(Deadline::left);
+        if left != Some(Duration::ZERO) {
+            return Ok(left);
+        }
+        let error = lock_lost("it was not renewed in time");
+        self.set(Err(error.clone()));
+        Err(error)
+    }
+
+    pub(crate) async fn lost(&self) -> Error {
+        let mut changes = self.0.subscribe();
+        loop {
+            match self.left() {
+                // Timers ignore a suspended machine, so none is long.
+                Ok(Some(left)) => {
+                    _ = tokio::time::timeout(left.min(GLANCE), changes.changed()).await
+                }
+                Ok(None) => _ = changes.changed().await,
+                Err(error) => return error,
+            }
+        }
+    }
+}
+
+/// A moment by two clocks, of which the earlier one counts. The monotonic clock stops while the machine is
+/// suspended, and the wall clock can be set back.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Deadline {
+    monotonic: Instant,
+    since_1970: Duration,
+}
+
+impl Deadline {
+    pub(crate) fn at(monotonic: Instant) -> Self {
+        Self { monotonic, since_1970: wall_clock() + (monotonic - Instant::now()) }
+    }
+
+    pub(crate) fn left(self) -> Duration {
+        (self.monotonic - Instant::now()).min(self.since_1970.saturating_sub(wall_clock()))
+    }
+}
+
+pub(crate) fn lock_lost(reason: impl std::fmt::Display) -> Error {
+    Error::new(ErrorKind::LockLost, format!("the lock is lost: {reason}"))
+}
+
+fn wall_clock() -> Duration {
+    UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+const GLANCE: Duration = Duration::from_secs(1);

@@ -1,0 +1,49 @@
+//! Uses a running ring or dictionary of the program `rs2p`, without being a member of it.
+//!
+//! A [`Client`] needs the name of a node on this machine, or URLs and a token. It needs no network key.
+//! One URL can be that of a load balancer: the client dials again when its member is unready or silent.
+//!
+//! ```no_run
+//! # async fn example() -> Result<(), rs2p_client::Error> {
+//! use std::time::Duration;
+//!
+//! let ring = rs2p_client::Client::builder()
+//!     .node("https://ring.example.org")
+//!     .token_file("token")
+//!     .connect()
+//!     .await?;
+//! ring.set("colour", "green").await?;
+//! let guard = ring.lock("report", Duration::from_secs(10)).await?;
+//! println!("report {} has the token {}", ring.increment("reports", 1).await?, guard.token());
+//! guard.release().await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The methods have the names of those of `rs2p::ChordSocket`. The client runs on tokio, and logs through `tracing`.
+
+mod answer;
+mod builder;
+mod client;
+mod error;
+mod guard;
+mod hold;
+mod link;
+mod listing;
+mod mutex;
+#[doc(hidden)]
+pub mod reach;
+mod request;
+mod route;
+mod typed;
+mod watch;
+
+pub use builder::Builder;
+pub use bytes::Bytes;
+pub use client::{Client, WriteOptions};
+pub use error::{Error, ErrorKind};
+pub use guard::{KeyGuard, LockGuard};
+pub use listing::Listing;
+pub use rmpv::Value;
+pub use typed::{Typed, from_value, to_value};
+pub use watch::{Change, Watch, WatchEvent};

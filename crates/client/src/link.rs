@@ -1,0 +1,390 @@
+//! The calls on one connection to one node.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::io::{self, Write as _};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, UNIX_EPOCH};
+
+use bytes::BytesMut;
+use rs2p_control::connection::{Connection, HEARTBEATS, Reader, Writer};
+use rs2p_control::error::Outcome;
+use rs2p_control::replies::Affiliation;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::answer::{Answer, Decoder, Event};
+use crate::error::{Error, ErrorKind};
+use crate::mutex::locked;
+use crate::reach::First;
+use crate::request::Request;
+
+pub(crate) struct Link {
+    /// The node's name or URL.
+    pub(crate) name: String,
+    pub(crate) id: String,
+    pub(crate) is_ring: bool,
+    pub(crate) health: watch::Sender<Health>,
+    first: Arc<First>,
+    state: Mutex<State>,
+    has_output: Notify,
+}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(crate) struct Health {
+    pub(crate) is_unready: bool,
+    pub(crate) is_silent: bool,
+    /// A call has failed, or a renewal is late, so another member may serve better.
+    pub(crate) is_doubted: bool,
+    /// The link takes no more calls.
+    pub(crate) is_over: bool,
+}
+
+/// What a stream does when the client leaves its member.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Departure {
+    Cancel,
+    /// It ends without a word to the node, which would release what it holds.
+    Abandon,
+    Stay,
+}
+
+type Line = Result<Box<Answer>, Error>;
+
+struct State {
+    last: u64,
+    calls: BTreeMap<u64, Caller>,
+    output: Vec<u8>,
+    /// Why the link takes no more calls.
+    end: Option<Error>,
+    is_heard: bool,
+    /// A time of the node's clock, and a moment at which that had not passed, apart from the shortest delay.
+    clock: (i64, Instant),
+}
+
+enum Caller {
+    Once {
+        reply: oneshot::Sender<Line>,
+        writes: bool,
+        _place: OwnedSemaphorePermit,
+    },
+    Stream {
+        lines: mpsc::UnboundedSender<(Line, Option<OwnedSemaphorePermit>)>,
+        room: Arc<Semaphore>,
+        /// Now, and after the reply.
+        departure: [Departure; 2],
+    },
+}
+
+/// A call that goes on after its reply. Dropping it cancels the call.
+pub(crate) struct Stream {
+    pub(crate) link: Arc<Link>,
+    call: u64,
+    lines: mpsc::UnboundedReceiver<(Line, Option<OwnedSemaphorePermit>)>,
+}
+
+impl Link {
+    pub(crate) fn start(node: Connection, first: Arc<First>, limit: Duration) -> Arc<Self> {
+        let wall = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
+        let link = Arc::new(Self {
+            name: node.node.clone(),
+            id: node.id.clone(),
+            is_ring: matches!(&*node.layer, "chord" | "seed"),
+            health: watch::Sender::new(Health { is_unready: !node.is_ready, ..Health::default() }),
+            first,
+            state: Mutex::new(State {
+                last: 0,
+                calls: BTreeMap::new(),
+                output: Vec::new(),
+                end: None,
+                is_heard: true,
+                clock: (wall.saturating_add(node.clock_lead), Instant::now()),
+            }),
+            has_output: Notify::new(),
+        });
+        tokio::spawn(Running(link.clone()).run(node, limit));
+        link
+    }
+
+    /// Sends a call, and waits for its answer. `place` is held as long as the node works on it.
+    pub(crate) async fn ask(&self, request: &Request, place: OwnedSemaphorePermit) -> Line {
+        let ((reply, answer), writes) = (oneshot::channel(), request.writes);
+        self.send(request, Caller::Once { reply, writes, _place: place })?;
+        answer.await.map_err(|_| Error::closed())??.check(writes)
+    }
+
+    /// `departure` applies before and after the reply.
+    pub(crate) fn open(
+        self: Arc<Self>,
+        request: &Request,
+        departure: [Departure; 2],
+    ) -> Result<Stream, Error> {
+        let ((sender, lines), room) = (mpsc::unbounded_channel(), Semaphore::new(BACKLOG).into());
+        let call = self.send(request, Caller::Stream { lines: sender, room, departure })?;
+        Ok(Stream { link: self, call, lines })
+    }
+
+    pub(crate) fn doubt(&self) {
+        self.note(|health| health.is_doubted = true);
+    }
+
+    pub(crate) fn note(&self, change: impl FnOnce(&mut Health)) {
+        self.health.send_if_modified(|health| {
+            let before = *health;
+            change(health);
+            *health != before
+        });
+    }
+
+    /// Hands back the calls that another member can take. The link ends with the last of the others.
+    pub(crate) fn retire(&self, error: &Error) {
+        self.note(|health| health.is_over = true);
+        let mut state = locked(&self.state);
+        let State { calls, output, end, .. } = &mut *state;
+        end.get_or_insert_with(|| error.clone());
+        for (call, caller) in calls.extract_if(.., |_, it| it.departure() != Departure::Stay) {
+            if caller.departure() == Departure::Cancel {
+                cancel(call, output);
+            }
+            caller.fail(error.clone());
+        }
+        self.has_output.notify_one();
+    }
+
+    /// Fails all calls.
+    pub(crate) fn close(&self, error: &Error) {
+        self.retire(error);
+        let calls = std::mem::take(&mut locked(&self.state).calls);
+        calls.into_values().for_each(|caller| caller.fail(error.clone()));
+        self.has_output.notify_one();
+    }
+
+    /// When the node has sent a line with this time of its clock. The line with the shortest way shows how the
+    /// clocks differ. A later one may have waited in a buffer, so the time of its arrival would extend a lock.
+    pub(crate) fn local_time(&self, sent_ms: i64) -> Option<Instant> {
+        let clock = &mut locked(&self.state).clock;
+        let apart = Duration::from_millis(sent_ms.abs_diff(clock.0));
+        if sent_ms < clock.0 {
+            return clock.1.checked_sub(apart);
+        }
+        *clock = (sent_ms, clock.1.checked_add(apart + apart / DRIFT)?.min(Instant::now()));
+        Some(clock.1)
+    }
+
+    fn send(&self, request: &Request, caller: Caller) -> Result<u64, Error> {
+        request.check()?;
+        let mut state = locked(&self.state);
+        if let Some(error) = &state.end {
+            return Err(error.clone());
+        }
+        state.last += 1;
+        let call = state.last;
+        if state.output.is_empty() {
+            self.has_output.notify_one();
+        }
+        request.encode(call, &mut state.output);
+        state.calls.insert(call, caller);
+        Ok(call)
+    }
+
+    async fn read(&self, mut reader: Reader, mut received: BytesMut) -> Result<Infallible, Error> {
+        let mut decoder = Decoder::default();
+        loop {
+            while let Some(answer) = decoder.next(&mut received)? {
+                match answer.call {
+                    Some(call) => self.deliver(call, answer),
+                    None => self.on_report(*answer.check(false)?),
+                }
+            }
+            if received.len() > MAX_ANSWER {
+                return Err(Error::unreadable("it has more than 1 GiB"));
+            }
+            if received.is_empty() && received.try_reclaim(KEPT) {
+                received = BytesMut::new();
+            }
+            received.reserve(CHUNK);
+            if reader.read_buf(&mut received).await.map_err(|error| self.ended(error))? == 0 {
+                return Err(self.ended("the other side has closed it"));
+            }
+            locked(&self.state).is_heard = true;
+        }
+    }
+
+    fn on_report(&self, report: Answer) {
+        if let Some(now_ms) = report.now_ms {
+            self.local_time(now_ms);
+        }
+        if report.event == Some(Event::Health) {
+            if let Some(reason) = report.reason.filter(|_| !report.ready) {
+                tracing::warn!("the node {} is not ready: {reason}", self.name);
+            }
+            self.first.stay_with(&Affiliation { network: None, ring: report.ring });
+            self.note(|health| health.is_unready = !report.ready);
+        }
+    }
+
+    fn deliver(&self, call: u64, answer: Box<Answer>) {
+        let mut state = locked(&self.state);
+        let State { calls, output, end, .. } = &mut *state;
+        match calls.remove(&call) {
+            Some(Caller::Once { reply, .. }) if answer.event.is_none() => {
+                _ = reply.send(Ok(answer))
+            }
+            Some(Caller::Stream { lines, room, departure: [_, departure] }) => {
+                if answer.event == Some(Event::Renewed) {
+                    // The node renews only for a client that shows signs of life.
+                    output.push(b'\n');
+                }
+                let is_last = answer.event == Some(Event::End) || answer.error.is_some();
+                let size = (size_of::<Answer>() + answer.size).min(BACKLOG) as u32;
+                if let Ok(place) = room.clone().try_acquire_many_owned(size) {
+                    // A reader that has left has cancelled the call.
+                    let _ = lines.send((Ok(answer), Some(place)));
+                    let caller = Caller::Stream { lines, room, departure: [departure; 2] };
+                    calls.extend((!is_last).then_some((call, caller)));
+                } else {
+                    cancel(call, output);
+                    let error = Error::new(ErrorKind::Incomplete, "the reader is too slow");
+                    let _ = lines.send((Err(error), None));
+                }
+            }
+            other => calls.extend(other.map(|caller| (call, caller))),
+        }
+        if !output.is_empty() || end.is_some() {
+            self.has_output.notify_one();
+        }
+    }
+
+    /// Sends the calls that are ready together with one write. Ends when a retired link has no call left.
+    async fn write(&self, writer: &mut Writer) -> io::Result<()> {
+        let mut batch = Vec::new();
+        loop {
+            self.has_output.notified().await;
+            let is_done = {
+                let mut state = locked(&self.state);
+                std::mem::swap(&mut batch, &mut state.output);
+                state.end.is_some() && state.calls.is_empty()
+            };
+            writer.write_all(&batch).await?;
+            writer.flush().await?;
+            if is_done {
+                return Ok(());
+            }
+            batch.clear();
+            batch.shrink_to(KEPT);
+        }
+    }
+
+    /// Counts ticks instead of time, so that a pause of this process is not blamed on the node.
+    async fn await_silence(&self, limit: Duration) -> Error {
+        let mut ticks = 0;
+        // A write on a link that another has replaced does not wait as long.
+        while ticks < if self.health.borrow().is_over { SUSPECT_TICKS + 1 } else { HEARTBEATS } {
+            sleep(limit / HEARTBEATS).await;
+            ticks = if std::mem::take(&mut locked(&self.state).is_heard) { 0 } else { ticks + 1 };
+            self.note(|health| health.is_silent = ticks >= SUSPECT_TICKS);
+        }
+        let time = limit / HEARTBEATS * ticks;
+        let text = format!("the node {} has shown no sign of life for {time:?}", self.name);
+        Error::new(ErrorKind::Unresponsive, text)
+    }
+
+    fn ended(&self, cause: impl std::fmt::Display) -> Error {
+        let text = format!("the connection to the node {} has ended: {cause}", self.name);
+        Error::new(ErrorKind::Unreachable, text)
+    }
+}
+
+/// The task of a link. The link ends with it, also when its runtime does.
+struct Running(Arc<Link>);
+
+impl Running {
+    async fn run(self, node: Connection, limit: Duration) {
+        let (link, (reader, mut writer, received)) = (&self.0, node.into_parts());
+        let error = tokio::select! {
+            biased;
+            Err(error) = link.read(reader, received) => error,
+            written = link.write(&mut writer) => written.map_or_else(|it| link.ended(it), |()| Error::closed()),
+            error = link.await_silence(limit) => error,
+        };
+        link.close(&error);
+        // Proxies log a WebSocket that ends without its last frame.
+        let _ = timeout(Duration::ZERO, writer.shutdown()).await;
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.close(&self.0.ended("its runtime has stopped"));
+    }
+}
+
+impl Caller {
+    fn departure(&self) -> Departure {
+        match self {
+            Self::Once { writes: true, .. } => Departure::Stay,
+            Self::Once { .. } => Departure::Cancel,
+            Self::Stream { departure, .. } => departure[0],
+        }
+    }
+
+    fn fail(self, error: Error) {
+        match self {
+            Self::Once { reply, writes: true, .. } => {
+                let error =
+                    Error::new(error.kind(), format!("{error}; the write may still take effect"));
+                _ = reply.send(Err(error.with_outcome(Outcome::Unknown)));
+            }
+            Self::Once { reply, .. } => _ = reply.send(Err(error)),
+            Self::Stream { lines, .. } => _ = lines.send((Err(error), None)),
+        }
+    }
+}
+
+impl Stream {
+    /// The reply, and then each event. An `end` that the client has not asked for is an error. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Line {
+        let line = self.lines.recv().await.ok_or_else(|| self.link.ended("the call is over"))?.0?;
+        match (line.event, &line.reason) {
+            (None, _) => line.check(false),
+            (Some(Event::End), Some(reason)) => Err(Error::new(ErrorKind::Unreachable, reason)),
+            _ => Ok(line),
+        }
+    }
+
+    /// Asks the node to end the call, and to release what it holds.
+    pub(crate) fn cancel(&self) {
+        let mut state = locked(&self.link.state);
+        if state.calls.contains_key(&self.call) {
+            cancel(self.call, &mut state.output);
+            self.link.has_output.notify_one();
+        }
+    }
+}
+
+impl Drop for Stream {
+    fn drop(&mut self) {
+        self.cancel();
+    }
+}
+
+fn cancel(call: u64, output: &mut Vec<u8>) {
+    // A vector takes all bytes.
+    let _ = writeln!(output, "{{\"cancel\":{call}}}");
+}
+
+/// After so many intervals without a heartbeat, the client looks for another member.
+const SUSPECT_TICKS: u32 = 2;
+
+/// The speeds of two clocks differ by at most one part in so many.
+const DRIFT: u32 = 1_000;
+
+/// Bytes of the events that wait for the reader of one stream.
+const BACKLOG: usize = 128 << 20;
+
+const MAX_ANSWER: usize = 1 << 30;
+
+/// Bytes that are read at a time, and that an idle buffer keeps.
+const CHUNK: usize = 32 << 10;
+const KEPT: usize = 1 << 20;

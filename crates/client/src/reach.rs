@@ -1,0 +1,11 @@
+//! The way to a ready member, which the commands of the program take too. This is not a public API.
+
+mod dial;
+mod members;
+mod trust;
+mod url;
+
+pub use dial::{Access, dialer};
+pub use members::{First, LOOK_EVERY, after, connect};
+pub(crate) use url::Url;
+pub use url::split;

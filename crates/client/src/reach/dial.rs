@@ -1,0 +1,231 @@
+//! Opens a stream to a URL: its addresses side by side, TLS, and the upgrade.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use http::StatusCode;
+use rs2p_control::connection::{Dialer, Duplex};
+use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::output::printable;
+use rs2p_control::websocket::{self, PROTOCOL, Side, WebSocket};
+use serde_json::Value as Json;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::{TlsConnector, rustls};
+
+use super::trust::connector;
+use super::url::Url;
+use crate::mutex::locked;
+
+/// What a client proves and trusts. Each connection reads the files again.
+pub struct Access {
+    pub token: Box<dyn Fn() -> Result<String, Error> + Send + Sync>,
+    pub ca: Option<PathBuf>,
+    pub read_pem: fn(&Path) -> Result<Vec<u8>, String>,
+    pub allow_http: bool,
+}
+
+/// Connects to the node at a URL, and proves the token. The caller limits the time.
+pub fn dialer(access: Access) -> Dialer {
+    let shared = Arc::new((access, Mutex::new(BTreeMap::new())));
+    Arc::new(move |text| {
+        let shared = shared.clone();
+        Box::pin(async move {
+            let (access, latest) = &*shared;
+            let dial = Dial::new(Url::parse(&text)?, access)?;
+            let mut machines = dial.url.resolve().await.map_err(|it| dial.not_connected(&it))?;
+            // A client that dials again looks for another member.
+            let last = machines.iter().position(|it| locked(latest).get(&text) == Some(it));
+            machines.rotate_left(last.map_or(0, |index| index + 1));
+            let (machine, stream) = dial.race(machines).await?;
+            locked(latest).insert(text, machine);
+            Ok(stream)
+        })
+    })
+}
+
+type Stream = Box<dyn Duplex>;
+
+struct Dial {
+    url: Url,
+    token: String,
+    tls: Option<TlsConnector>,
+}
+
+impl Dial {
+    fn new(url: Url, access: &Access) -> Result<Self, Error> {
+        url.check_encryption(access.allow_http)?;
+        let token = (access.token)()?;
+        if token.contains(char::is_control) {
+            return Err(Error::usage("the token is not one line of visible characters"));
+        }
+        let tls = url.is_https.then(|| connector(access.ca.as_deref(), access.read_pem));
+        Ok(Self { url, token, tls: tls.transpose()? })
+    }
+
+    async fn race(
+        &self,
+        machines: Vec<Vec<SocketAddr>>,
+    ) -> Result<(Vec<SocketAddr>, Stream), Error> {
+        let (mut untried, mut attempts) = (machines.into_iter(), FuturesUnordered::new());
+        let mut failure = self.url.unreachable("its name has no address");
+        loop {
+            if let Some(machine) = untried.next() {
+                attempts.push(async move { self.open(&machine).await.map(|it| (machine, it)) });
+            }
+            tokio::select! {
+                attempt = attempts.next() => match attempt {
+                    Some(Ok(opened)) => return Ok(opened),
+                    Some(Err(error)) if failure.is_outage() => failure = error,
+                    Some(Err(_)) => {}
+                    None => return Err(failure),
+                },
+                () = sleep(HEAD_START), if untried.len() > 0 => {}
+                // A refusal tells more than the silence of another address.
+                () = sleep(4 * HEAD_START), if !failure.is_outage() => return Err(failure),
+            }
+        }
+    }
+
+    async fn open(&self, machine: &[SocketAddr]) -> Result<Stream, Error> {
+        let key = websocket::new_key()?;
+        let upgrade = format!(
+            "websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {key}\r\n\
+             Sec-WebSocket-Protocol: {PROTOCOL}"
+        );
+        let mut response = self.request(machine, &upgrade).await?;
+        if response.status == StatusCode::UPGRADE_REQUIRED {
+            // Nodes up to 0.1.2 have no WebSocket.
+            response = self.request(machine, PROTOCOL).await?;
+        }
+        if response.status != StatusCode::SWITCHING_PROTOCOLS {
+            return Err(self.refusal(response).await);
+        }
+        if response.header("upgrade") == Some(PROTOCOL) {
+            return Ok(Box::new(response.stream));
+        }
+        if response.header("sec-websocket-accept") != Some(&websocket::accept(key.as_bytes())) {
+            return Err(self.refusal(response).await);
+        }
+        Ok(Box::new(WebSocket::new(response.stream, Side::Client)))
+    }
+
+    async fn request(&self, machine: &[SocketAddr], upgrade: &str) -> Result<Response, Error> {
+        let Self { url: Url { path, authority, is_https, .. }, token, .. } = self;
+        let request = format!(
+            "GET {path} HTTP/1.1\r\nHost: {authority}\r\nAuthorization: Bearer {token}\r\n\
+             Connection: upgrade\r\nUpgrade: {upgrade}\r\n\r\n"
+        );
+        let hint = if *is_https { "" } else { ". If it has --http-cert, use https://" };
+        let response = Response::to(&request, self.connect(machine).await?).await;
+        response.map_err(|error| self.url.unreachable(format!("{error}{hint}")))
+    }
+
+    async fn connect(&self, machine: &[SocketAddr]) -> Result<Stream, Error> {
+        let stream = TcpStream::connect(machine).await.map_err(|it| self.not_connected(&it))?;
+        stream.set_nodelay(true).map_err(|it| self.not_connected(&it))?;
+        let Some(tls) = &self.tls else { return Ok(Box::new(stream)) };
+        let name = ServerName::try_from(self.url.host.clone()).map_err(Error::failed)?;
+        Ok(Box::new(tls.connect(name, stream).await.map_err(|error| self.tls_failure(&error))?))
+    }
+
+    /// Redirections are refusals, too: the token is only for the URL that the user gave.
+    async fn refusal(&self, response: Response) -> Error {
+        let (url, status) = (&self.url.text, response.status);
+        let reason = response.reason().await;
+        let text = match (status, reason) {
+            (StatusCode::UNAUTHORIZED, _) => format!(
+                "{url} does not accept the token: use the file that `rs2p status` shows on its machine"
+            ),
+            (_, Some(reason)) => format!("{url} answers {status}: {reason}"),
+            (_, None) => format!("{url} answers {status}, and not as a node of rs2p does"),
+        };
+        let kind = match status.as_u16() {
+            401 | 403 => ErrorKind::Usage,
+            // Also the answers of a proxy whose node is down.
+            502..=504 => ErrorKind::Unreachable,
+            _ => ErrorKind::Failed,
+        };
+        Error::new(kind, text)
+    }
+
+    fn tls_failure(&self, error: &io::Error) -> Error {
+        let why = match error.get_ref().and_then(|it| it.downcast_ref()) {
+            // rustls has only a debug form of this error.
+            Some(rustls::Error::InvalidCertificate(rustls::CertificateError::Other(other))) => {
+                format!(
+                    "its certificate cannot be verified ({other}). If it is self-signed, give it \
+                     with --ca FILE"
+                )
+            }
+            Some(rustls::Error::InvalidCertificate(_)) => format!(
+                "{error}. Use a name of its certificate, and give its authority with --ca FILE"
+            ),
+            Some(_) => format!("{error}. If it has no --http-cert, use http://"),
+            None => return self.url.unreachable(error),
+        };
+        Error::failed(format!("no secure connection to {}: {why}", self.url.text))
+    }
+
+    fn not_connected(&self, error: &io::Error) -> Error {
+        self.url.unreachable(format!("{error}. Does it run with --http?"))
+    }
+}
+
+/// The head of an answer, and the stream after it.
+struct Response {
+    status: StatusCode,
+    head: String,
+    stream: BufReader<Stream>,
+}
+
+impl Response {
+    async fn to(request: &str, stream: Stream) -> io::Result<Self> {
+        let (mut stream, mut head) = (BufReader::new(stream), Vec::new());
+        stream.write_all(request.as_bytes()).await?;
+        stream.flush().await?;
+        let invalid = || io::Error::other("it has sent no HTTP response");
+        let mut limited = (&mut stream).take(MAX_RESPONSE);
+        while !(head.ends_with(b"\n\r\n") || head.ends_with(b"\n\n")) {
+            if limited.read_until(b'\n', &mut head).await? == 0 || !head.starts_with(b"HTTP/1.") {
+                return Err(invalid());
+            }
+        }
+        let status = head.get(9..12).and_then(|it| StatusCode::from_bytes(it).ok());
+        let head = String::from_utf8_lossy(&head).into_owned();
+        Ok(Self { status: status.ok_or_else(invalid)?, head, stream })
+    }
+
+    fn header(&self, name: &str) -> Option<&str> {
+        let mut headers = self.head.lines().filter_map(|line| line.split_once(':'));
+        headers.find(|header| header.0.eq_ignore_ascii_case(name)).map(|header| header.1.trim())
+    }
+
+    /// The error in a node's body, which a proxy may have turned into a chunk.
+    async fn reason(self) -> Option<String> {
+        let length = self.header("content-length").and_then(|it| it.parse().ok());
+        let mut rest = self.stream.take(length.unwrap_or(u64::MAX).min(MAX_RESPONSE));
+        let mut body = Vec::new();
+        // The part that has arrived may have the reason.
+        let _ = timeout(BODY_WAIT, rest.read_to_end(&mut body)).await;
+        let object = &body[body.iter().position(|byte| *byte == b'{')?..];
+        let object: Json = serde_json::Deserializer::from_slice(object).into_iter().next()?.ok()?;
+        object.get("error")?.as_str().map(printable)
+    }
+}
+
+/// How long an address may take to answer before the next one is tried as well.
+const HEAD_START: Duration = Duration::from_millis(250);
+
+/// Bytes of the head of a response, and of its body.
+const MAX_RESPONSE: u64 = 64 << 10;
+
+const BODY_WAIT: Duration = Duration::from_secs(2);

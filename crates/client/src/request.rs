@@ -1,0 +1,90 @@
+//! The line of a call, without its number.
+
+use std::io::Write as _;
+use std::time::Duration;
+
+use rmpv::Value;
+use rs2p_control::json::MAX_VALUE;
+use rs2p_control::line::MAX_LINE;
+use rs2p_control::words::{JSON, MAX_WORDS};
+use rs2p_control::{export, key};
+
+use crate::error::{Error, ErrorKind};
+
+#[derive(Clone)]
+pub(crate) struct Request {
+    /// The elements of a JSON array.
+    words: Vec<u8>,
+    count: usize,
+    raw: Option<Vec<u8>>,
+    /// Whether it must not run twice.
+    pub(crate) writes: bool,
+}
+
+impl Request {
+    /// A call that is safe to repeat.
+    pub(crate) fn read(command: &str) -> Self {
+        Self { words: Vec::with_capacity(64), count: 0, raw: None, writes: false }.word(command)
+    }
+
+    pub(crate) fn write(command: &str) -> Self {
+        Self { writes: true, ..Self::read(command) }
+    }
+
+    pub(crate) fn word(mut self, word: &str) -> Self {
+        self.words.extend((self.count > 0).then_some(b','));
+        self.count += 1;
+        // A vector takes all bytes.
+        let _ = serde_json::to_writer(&mut self.words, word);
+        self
+    }
+
+    pub(crate) fn optional(self, word: Option<String>) -> Self {
+        word.iter().fold(self, |request, word| request.word(word))
+    }
+
+    pub(crate) fn key(self, key: &[u8]) -> Self {
+        match str::from_utf8(key) {
+            Ok(text) if !(text.starts_with('-') || text.starts_with("hex:")) => self.word(text),
+            _ => self.word(&key::to_hex(key)),
+        }
+    }
+
+    pub(crate) fn value(self, value: &Value) -> Self {
+        self.word(&format!("{JSON}exact:{}", export::encode(value)))
+    }
+
+    /// The VALUE of `set`, `set_if` or `keep`, which needs no encoding if it is binary or plain text.
+    pub(crate) fn payload(self, value: Value) -> Self {
+        let is_word = |it: &&str| !(it.starts_with('-') || it.starts_with(JSON));
+        match value {
+            Value::Binary(bytes) => Self { raw: Some(bytes), ..self.word("") },
+            _ if let Some(text) = value.as_str().filter(is_word) => self.word(text),
+            _ => self.value(&value),
+        }
+    }
+
+    /// Refuses what no node takes. Nodes up to 0.1.2 would end the connection.
+    pub(crate) fn check(&self) -> Result<(), Error> {
+        let raw = self.raw.as_ref().map_or(0, Vec::len);
+        if self.words.len() > MAX_LINE - 100 || raw > MAX_VALUE || self.count > MAX_WORDS {
+            let text = "a value has at most 16 MiB, and a call 34 MiB and 500,000 words: split it";
+            return Err(Error::new(ErrorKind::TooLarge, text));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn encode(&self, call: u64, out: &mut Vec<u8>) {
+        // A vector takes all bytes.
+        let _ = write!(out, "{{\"call\":{call},\"words\":[");
+        out.extend_from_slice(&self.words);
+        let Some(raw) = &self.raw else { return out.extend_from_slice(b"]}\n") };
+        let _ = writeln!(out, "],\"bytes\":{}}}", raw.len());
+        out.extend_from_slice(raw);
+    }
+}
+
+/// Leases and times to live are whole seconds, so this rounds up.
+pub(crate) fn seconds(time: Duration) -> String {
+    format!("{}s", time.as_nanos().div_ceil(1_000_000_000))
+}

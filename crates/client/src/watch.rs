@@ -1,0 +1,238 @@
+//! Follows the keys with a prefix from member to member.
+//!
+//! Nodes keep no history. After a gap, the watch lists all its keys again, and passes on the differences.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream, StreamExt as _};
+use rmpv::Value;
+use rs2p_control::names::{CURRENT, WATCH};
+use sha2::{Digest as _, Sha256};
+use tokio::time::sleep;
+
+use crate::answer::{Answer, Event, key_of};
+use crate::client::Client;
+use crate::error::{Error, ErrorKind};
+use crate::link::{Departure, Stream};
+use crate::request::Request;
+use crate::route::PAUSE;
+
+/// The changes of some keys. It waits for a member as long as it takes, and keeps a digest of each value for that.
+/// A slow reader can miss values, but gets the last one of each key.
+#[must_use = "a watch ends when it is dropped"]
+pub struct Watch(BoxStream<'static, Result<WatchEvent, Error>>);
+
+/// A key with its new value.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Change {
+    /// The key, with its prefix.
+    pub key: Bytes,
+    /// `None` if the key was deleted or has expired.
+    pub value: Option<Value>,
+}
+
+/// A step of a watch, for readers that need more than the [`Change`]s.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum WatchEvent {
+    /// A key has had this value since before the watch began.
+    Current(Change),
+    /// A key has changed since the watch began.
+    Changed(Change),
+    /// All current values have been reported.
+    CaughtUp,
+    /// Changes may be missing until `Resumed`.
+    Stale {
+        /// The cause, for people.
+        reason: String,
+    },
+    /// The events since `Stale` have brought the reader up to date.
+    Resumed,
+}
+
+impl Client {
+    /// The current values of the keys with a prefix, and then their changes. It begins when it is first read.
+    pub fn watch(&self, prefix: impl AsRef<[u8]>) -> Watch {
+        let request = Request::read(WATCH).key(prefix.as_ref()).word(CURRENT);
+        let source = Source { client: self.clone(), request, stream: None, view: View::default() };
+        let events = stream::try_unfold(source, |mut source| async {
+            Ok(Some((source.next().await?, source)))
+        });
+        Watch(events.fuse().boxed())
+    }
+
+    /// Only the changes that follow this call. Unlike [`watch`](Self::watch), it fails if no member serves.
+    pub async fn watch_changes(&self, prefix: impl AsRef<[u8]>) -> Result<Watch, Error> {
+        let (mut watch, limit) = (self.watch(prefix), self.0.calls.target.timeout);
+        let mut event = watch.recv_event().await?;
+        while event != WatchEvent::CaughtUp {
+            event = match event {
+                WatchEvent::Stale { reason } => tokio::time::timeout(limit, watch.recv_event())
+                    .await
+                    .map_err(|_| Error::new(ErrorKind::Unreachable, reason))??,
+                _ => watch.recv_event().await?,
+            };
+        }
+        Ok(watch)
+    }
+}
+
+impl Watch {
+    /// The next current value or change. Cancel safe.
+    ///
+    /// # Errors
+    /// The watch cannot continue, as when the client is closed, or its token is removed.
+    pub async fn recv(&mut self) -> Result<Change, Error> {
+        loop {
+            if let WatchEvent::Current(change) | WatchEvent::Changed(change) =
+                self.recv_event().await?
+            {
+                return Ok(change);
+            }
+        }
+    }
+
+    /// As [`recv`](Self::recv), with the events that tell whether the reader is up to date.
+    pub async fn recv_event(&mut self) -> Result<WatchEvent, Error> {
+        self.0.next().await.ok_or_else(|| Error::new(ErrorKind::Failed, "the watch has ended"))?
+    }
+}
+
+impl stream::Stream for Watch {
+    type Item = Result<WatchEvent, Error>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.poll_next_unpin(cx)
+    }
+}
+
+impl fmt::Debug for Watch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watch").finish_non_exhaustive()
+    }
+}
+
+struct Source {
+    client: Client,
+    request: Request,
+    stream: Option<Stream>,
+    view: View,
+}
+
+impl Source {
+    async fn next(&mut self) -> Result<WatchEvent, Error> {
+        loop {
+            if let Some(event) = self.view.events.pop_front() {
+                return Ok(event);
+            }
+            match self.step().await {
+                Err(error) if error.is_transient() => {
+                    self.stream = None;
+                    self.view.interrupt(error.to_string());
+                }
+                result => result?,
+            }
+        }
+    }
+
+    async fn step(&mut self) -> Result<(), Error> {
+        if let Some(stream) = &mut self.stream {
+            return self.view.apply(*stream.next().await?);
+        }
+        if self.view.is_stale {
+            sleep(2 * PAUSE).await;
+        }
+        let link = self.client.0.calls.link().await?;
+        self.stream = Some(link.open(&self.request, [Departure::Cancel; 2])?);
+        Ok(())
+    }
+}
+
+/// What the reader knows.
+#[derive(Default)]
+struct View {
+    known: BTreeMap<Bytes, [u8; 32]>,
+    /// After a gap: the known keys that the node has not listed yet.
+    unconfirmed: Option<BTreeSet<Bytes>>,
+    has_caught_up: bool,
+    is_stale: bool,
+    /// Whether the node has reported `stale`, and so will report `resumed`.
+    is_node_stale: bool,
+    events: VecDeque<WatchEvent>,
+}
+
+impl View {
+    fn interrupt(&mut self, reason: String) {
+        self.unconfirmed = Some(self.known.keys().cloned().collect());
+        self.is_node_stale = false;
+        self.report_stale(reason);
+    }
+
+    fn apply(&mut self, line: Answer) -> Result<(), Error> {
+        match line.event {
+            Some(Event::Update | Event::Delete) => self.on_change(line)?,
+            Some(Event::CaughtUp) => self.on_caught_up(),
+            Some(Event::Stale) => {
+                self.is_node_stale = true;
+                self.report_stale(line.reason.unwrap_or_default());
+            }
+            Some(Event::Resumed) => self.is_node_stale = false,
+            Some(Event::Missed) => {
+                return Err(Error::new(ErrorKind::Incomplete, "changes were missed"));
+            }
+            _ => {}
+        }
+        if self.is_stale && !self.is_node_stale && self.unconfirmed.is_none() {
+            self.is_stale = false;
+            self.events.push_back(WatchEvent::Resumed);
+        }
+        Ok(())
+    }
+
+    fn on_change(&mut self, mut line: Answer) -> Result<(), Error> {
+        let change = Change { key: key_of(&line.key)?, value: line.take_value()? };
+        if let Some(keys) = &mut self.unconfirmed {
+            keys.remove(&change.key);
+        }
+        let digest = change.value.as_ref().map(digest);
+        let before = match digest {
+            Some(digest) => self.known.insert(change.key.clone(), digest),
+            None => self.known.remove(&change.key),
+        };
+        match line.current {
+            true if before == digest => {}
+            true if !self.has_caught_up => self.events.push_back(WatchEvent::Current(change)),
+            _ => self.events.push_back(WatchEvent::Changed(change)),
+        }
+        Ok(())
+    }
+
+    /// Only a complete listing shows that a key is gone.
+    fn on_caught_up(&mut self) {
+        for key in self.unconfirmed.take().unwrap_or_default() {
+            self.known.remove(&key);
+            self.events.push_back(WatchEvent::Changed(Change { key, value: None }));
+        }
+        if !std::mem::replace(&mut self.has_caught_up, true) {
+            self.events.push_back(WatchEvent::CaughtUp);
+        }
+    }
+
+    fn report_stale(&mut self, reason: String) {
+        if !std::mem::replace(&mut self.is_stale, true) {
+            self.events.push_back(WatchEvent::Stale { reason });
+        }
+    }
+}
+
+fn digest(value: &Value) -> [u8; 32] {
+    let mut bytes = Vec::new();
+    // A vector takes all bytes.
+    let _ = rmpv::encode::write_value(&mut bytes, value);
+    Sha256::digest(bytes).into()
+}
