@@ -21,10 +21,9 @@ const stop = new AbortController();
 /** This instance's copy of the settings. @type {Map<string, unknown>} */
 const settings = new Map();
 
-/** @param {rs2p.Dictionary} ring @param {() => void} onCaughtUp */
-async function followSettings(ring, onCaughtUp) {
+/** @param {rs2p.Dictionary} ring */
+async function followSettings(ring) {
   for await (const change of await ring.watch("settings/", { current: true, reconnect: true })) {
-    if (change.event === "caught_up") onCaughtUp();
     if (!("key" in change)) continue;
     const name = change.key.toString().slice("settings/".length);
     if (change.event === "update") settings.set(name, change.value);
@@ -41,11 +40,11 @@ async function lead(lock) {
   }
 }
 
-/** @param {rs2p.Dictionary} ring */
-async function campaign(ring) {
+/** @param {string} what @param {() => Promise<unknown>} work */
+async function persist(what, work) {
   for (; !stop.signal.aborted; await sleep(100)) {
-    await ring.withLock("leader", lead, { lease: LEASE }).catch((error) => {
-      if (!stop.signal.aborted) console.error(`not the leader: ${error.message}`);
+    await work().catch((error) => {
+      if (!stop.signal.aborted) console.error(`${ID} cannot ${what}: ${error.message}`);
     });
   }
 }
@@ -67,8 +66,9 @@ async function answer(ring, route) {
 }
 
 async function main() {
-  const ring = await rs2p.attach(); // by RS2P_NODE, RS2P_TOKEN_FILE and RS2P_CA
-  await new Promise((resolve) => followSettings(ring, () => resolve(undefined)));
+  // By RS2P_NODE, RS2P_TOKEN_FILE and RS2P_CA. The service starts even while no member answers.
+  const ring = await rs2p.attach(undefined, { lazy: true });
+  persist("follow the settings", () => followSettings(ring));
 
   const server = http.createServer(async (request, response) => {
     const [status, body] = await answer(ring, `${request.method} ${request.url}`);
@@ -77,8 +77,11 @@ async function main() {
   });
   await once(server.listen(Number(process.env.PORT ?? 8080), "127.0.0.1"), "listening");
   const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
-  await ring.register(`services/${ID}`, { port }, { expire: LEASE });
-  campaign(ring);
+  persist("register", async () => {
+    const { signal } = await ring.register(`services/${ID}`, { port }, { expire: LEASE });
+    await once(signal, "abort");
+  });
+  persist("lead", () => ring.withLock("leader", lead, { lease: LEASE }));
 
   await Promise.race([once(process, "SIGTERM"), once(process, "SIGINT")]);
   stop.abort();

@@ -1,6 +1,8 @@
 // The events that wait for a reader. The connection is shared, so a slow reader cannot stop it.
 "use strict";
 
+const { Bytes } = require("./platform.js");
+
 /** @import { Answer } from "./codec.js" */
 
 /** @typedef {{ event: Answer, size: number, key?: string, before?: Entry, after?: Entry }} Entry */
@@ -95,7 +97,7 @@ const keyId = ({ key }) => (typeof key === "string" ? `t${key}` : `b${key.bin}`)
 
 /** About its bytes in memory. @param {unknown} json @returns {number} */
 function sizeOf(json) {
-  if (typeof json === "string" || json instanceof Buffer) return json.length;
+  if (typeof json === "string" || json instanceof Bytes) return json.length;
   if (typeof json !== "object" || json === null) return 8;
   return Object.entries(json).reduce((sum, [name, it]) => sum + name.length + sizeOf(it), 16);
 }

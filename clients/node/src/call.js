@@ -19,6 +19,8 @@ const { onAbort } = require("./options.js");
  * @property {boolean} [commutes] Its order among others of this kind does not matter.
  * @property {boolean} [isNew] A node without call ids lacks the command.
  * @property {boolean} [releases] It can run while the client closes.
+ * @property {boolean} [renews] It must not wait behind bulk data.
+ * @property {(page: Answer) => boolean} [onPage] Returns whether the call is to be sent again.
  * @property {"shared" | "own"} [plain] It needs a connection without call ids.
  * @property {number} [patience] A lower limit than `timeout` for finding a member by URL.
  * @property {Stream} [stream]
@@ -156,6 +158,7 @@ class Call {
     }
     if (answer.event !== undefined) return stream?.onLine(answer);
     if (answer.error !== undefined || answer.incomplete !== undefined) return this.#onError(answer);
+    if (this.request.onPage?.(answer)) return this.#nextPage();
     this.hasReplied = true;
     this.#resolve(answer);
     if (!stream) return this.#end();
@@ -202,6 +205,15 @@ class Call {
     if (retry !== true || !this.#mayRepeat()) return this.#fail(error);
     this.limit = undefined;
     this.#members.reroute(this, link, error);
+  }
+
+  /** The call keeps its place in the order of calls. */
+  #nextPage() {
+    this.link = undefined;
+    this.attempts = 0;
+    if (this.#timeout === undefined) this.#since = performance.now();
+    this.#stopSearchTimer();
+    this.#members.route(this);
   }
 
   #leave() {

@@ -1,9 +1,9 @@
 // Keys and values in the forms of the JSON interface.
 "use strict";
 
-const { randomUUID } = require("node:crypto");
 const { Rs2pError } = require("./error.js");
 const { checkDuration } = require("./options.js");
+const { Bytes, fromHex: bytes, randomText, toHex: hex } = require("./platform.js");
 
 /** @typedef {string | Uint8Array} Key Text and its UTF-8 bytes are the same key. */
 /** @typedef {Record<string, any>} Answer One line of the node. */
@@ -66,14 +66,14 @@ function encode(value, depth) {
 function encodeNumber(value) {
   if (Number.isSafeInteger(value) && !Object.is(value, -0)) return `${value}`;
   if (Number.isFinite(value)) return value === 0 ? "-0.0" : value.toExponential();
-  const bits = Buffer.alloc(8);
-  bits.writeDoubleBE(value);
+  const bits = new Uint8Array(8);
+  viewOf(bits).setFloat64(0, value);
   return `{"$f64":"${hex(bits)}"}`;
 }
 
 /** A key, or a value in its exact form. @param {any} json @returns {any} */
 function decode(json) {
-  if (json === null || typeof json !== "object" || json instanceof Buffer) return json;
+  if (json === null || typeof json !== "object" || json instanceof Bytes) return json;
   if (Array.isArray(json)) return json.map(decode);
   switch (tag(json)) {
     case "bin":
@@ -81,9 +81,9 @@ function decode(json) {
     case "ext":
       return new Ext(json.ext.type, bytes(json.ext.data));
     case "$f32":
-      return typeof json.$f32 === "string" ? bytes(json.$f32).readFloatBE() : json.$f32;
+      return typeof json.$f32 === "string" ? viewOf(bytes(json.$f32)).getFloat32(0) : json.$f32;
     case "$f64":
-      return bytes(json.$f64).readDoubleBE();
+      return viewOf(bytes(json.$f64)).getFloat64(0);
   }
   /** @type {[unknown, unknown][]} */
   const pairs = decode(tag(json) ? json.$map : Object.entries(json));
@@ -102,7 +102,7 @@ const itemsIn = ({ items, exact }) =>
 function plainForm(answer) {
   const plain = { ...answer };
   delete plain.call;
-  if (plain.value instanceof Buffer) {
+  if (plain.value instanceof Bytes) {
     delete plain.bytes;
     plain.value = { bin: hex(plain.value) };
   }
@@ -122,7 +122,7 @@ function parse(line) {
     return { call, reply: "get", key, bytes: Number(read[4]) };
   }
   if (!/[:,[]-?\d{16}/.test(line)) return JSON.parse(line);
-  const mark = randomUUID();
+  const mark = randomText();
   let inString = false;
   const marked = line.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
     if (token === '"') inString = !inString;
@@ -142,8 +142,7 @@ function tag(object) {
 const isPlain = (value) =>
   typeof value === "object" && !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value);
 
-const hex = (/** @type {Key} */ data) => Buffer.from(data).toString("hex");
-const bytes = (/** @type {string} */ text) => Buffer.from(text, "hex");
+const viewOf = (/** @type {Uint8Array} */ it) => new DataView(it.buffer, it.byteOffset, it.length);
 
 const ASCII = Array.from({ length: 128 }, (_, code) => hex(String.fromCharCode(code)));
 const SHORT_KEY = 64;

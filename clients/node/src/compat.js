@@ -319,11 +319,16 @@ class SyncSocket extends BaseSocket {
     await super.subscribe(node);
     this.follow(await node.watch("", { current: true }), async (change) => {
       if (!("key" in change)) return this.emit(change.event, this, change);
-      await this.#refresh(node, change.key);
+      await this.observe(node, change);
       if (change.event === "delete") return this.emit("delete", this, change.key);
       const { key, value, owner, timestamp } = change;
       return this.emit("update", this, key, value, new metatuple(owner, timestamp));
     });
+  }
+
+  /** @protected @param {Dictionary} node @param {{ key: Key, owner?: string }} change */
+  async observe(node, { key }) {
+    await this.#refresh(node, key);
   }
 
   /** @param {Key} key @param {unknown} value @param {(node: Dictionary) => Promise<any>} write */
@@ -402,13 +407,20 @@ class ChordSocket extends BaseSocket {
 
   /** @param {Record<string, unknown>} entries */
   update(entries) {
-    return this.run((node) => node.update(entries));
+    return this.run(async (node) => {
+      const pairs = Object.entries(entries);
+      if (pairs.every(([, value]) => value !== undefined && value !== null))
+        return node.update(entries);
+      await Promise.all(
+        pairs.map(([key, it]) => ((it ?? null) === null ? node.delete(key) : node.set(key, it))),
+      );
+    });
   }
 
   /** The keys that were announced so far. `copy` asks the ring instead. */
   *keys() {
     if (this.failure) throw this.failure;
-    if (!this.#isListed)
+    if (!this.knowsKeys())
       throw new Rs2pError("incomplete", "the keys are unknown until `caught_up`");
     yield* this.#keys.values();
   }
@@ -439,6 +451,11 @@ class ChordSocket extends BaseSocket {
 
   async copy() {
     return Object.fromEntries(await this.run((node) => node.entries()));
+  }
+
+  /** @protected */
+  knowsKeys() {
+    return this.#isListed;
   }
 
   /** @protected @param {string} id */

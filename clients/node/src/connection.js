@@ -1,16 +1,15 @@
 "use strict";
 
-const { MAX_STRING_LENGTH } = require("node:buffer").constants;
 const { parse } = require("./codec.js");
 const { Rs2pError, closed } = require("./error.js");
+const { MAX_STRING_LENGTH, concat, copy, soon, toBytes, toText } = require("./platform.js");
 
-/** @import { Socket } from "node:net" */
 /** @import { Answer } from "./codec.js" */
-/** @import { Endpoint } from "./endpoint.js" */
+/** @import { Endpoint, Output } from "./endpoint.js" */
 
 /** The lines of one connection to a node, with the raw bytes that follow some of them. */
 class Connection {
-  /** @type {Socket | undefined} */
+  /** @type {Output | undefined} */
   #socket;
   #hangUp = () => {};
   /** What waits for the socket, or for the end of this tick. @type {(string | Buffer)[]} */
@@ -28,6 +27,8 @@ class Connection {
   error;
   /** Rises with everything that arrives. */
   activity = 0;
+  /** Set when an answer is late, and cleared by anything that arrives. */
+  isLate = false;
 
   /**
    * @param {Endpoint} endpoint
@@ -56,7 +57,7 @@ class Connection {
     const before = this.#output[last];
     if (typeof data === "string" && typeof before === "string" && before.length < MAX_JOINED)
       this.#output[last] = before + data;
-    else if (this.#output.push(data) === 1) process.nextTick(() => this.flush());
+    else if (this.#output.push(data) === 1) soon(() => this.flush());
   }
 
   /** Sends at once, unless earlier data waits. @param {string} line */
@@ -68,33 +69,28 @@ class Connection {
   flush() {
     const socket = this.#socket;
     if (!socket || this.error || this.#output.length === 0) return;
-    socket.cork();
+    socket.cork?.();
     for (const data of this.#output.splice(0)) socket.write(data);
-    socket.uncork();
+    socket.uncork?.();
   }
 
   end(error = closed()) {
     if (this.error) return;
     this.error = error;
     this.#hangUp();
-    this.#socket?.destroy();
     this.#onEnd(error);
   }
 
-  /** @param {Socket} socket */
+  /** @param {Output} socket */
   #use(socket) {
-    const node = this.#node;
     this.#socket = socket;
-    socket.on("error", (it) => this.end(unreachable(`${node} cannot be reached: ${it.message}`)));
-    socket.on("close", () => this.end(unreachable(`${node} has ended`)));
-    socket.on("data", (chunk) => this.#read(chunk, chunk.length));
-    if (this.error) socket.destroy();
     this.flush();
   }
 
   /** @param {Buffer} chunk Only valid during this call. @param {number} length */
   #read(chunk, length) {
     this.activity++;
+    this.isLate = false;
     try {
       this.#receive(chunk, length);
     } catch (error) {
@@ -118,9 +114,7 @@ class Connection {
         continue;
       }
       const answer = parse(
-        this.#size === 0
-          ? chunk.toString("utf8", start, end)
-          : this.#take(chunk, start, end).toString(),
+        this.#size === 0 ? toText(chunk, start, end) : toText(this.#take(chunk, start, end)),
       );
       start = end + 1;
       if (hasRawValue(answer)) this.#header = answer;
@@ -139,19 +133,12 @@ class Connection {
   #take(chunk, start, end) {
     if (this.#size === 0) return copy(chunk, start, end);
     this.#size = 0;
-    return Buffer.concat([...this.#parts.splice(0), chunk.subarray(start, end)]);
+    return concat([...this.#parts.splice(0), chunk.subarray(start, end)]);
   }
 }
 
-/** @param {Buffer} chunk @param {number} start @param {number} end */
-function copy(chunk, start, end) {
-  const bytes = Buffer.allocUnsafe(end - start);
-  chunk.copy(bytes, 0, start, end);
-  return bytes;
-}
-
 /**
- * Refuses what would make the node close a connection that other commands share.
+ * Refuses what would make a node up to 0.1.2 close a connection that other commands share.
  * @param {string[]} words
  */
 function encodeWords(words) {
@@ -163,7 +150,7 @@ function encodeWords(words) {
   const text = JSON.stringify(words);
   if (text.includes("\\ud") && !words.every((word) => word.isWellFormed()))
     throw new Rs2pError("usage", "an argument is not a well-formed string");
-  if (text.length > MAX_LINE / 3 && Buffer.byteLength(text) > MAX_LINE)
+  if (text.length > MAX_LINE / 3 && toBytes(text).length > MAX_LINE)
     throw new Rs2pError("too_large", `the command is over the limit of ${MAX_LINE} bytes`);
   if (words.length > MAX_WORDS)
     throw new Rs2pError("too_large", `the command has over ${MAX_WORDS} words: split it`);

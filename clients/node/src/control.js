@@ -52,7 +52,13 @@ class Control {
     if (options.signal && !options.signal.throwIfAborted)
       throw new Rs2pError("usage", "`signal` is not an AbortSignal");
     options.signal?.throwIfAborted();
-    const call = new Call(this.members, request, options, this.#onOver);
+    const isUrgent = request.renews || request.releases || request.stream?.holds;
+    const call = new Call(
+      isUrgent ? this.members.forHolds() : this.members,
+      request,
+      options,
+      this.#onOver,
+    );
     this.#calls.set(call, true);
     if (request.keys === "earlier") this.#afterAll(call);
     else if (request.keys) this.#order.add(call, this.#strictness());
@@ -65,13 +71,20 @@ class Control {
     return this.start(request, options).reply;
   }
 
+  /** The milliseconds that a node makes of a lease. @param {number} lease */
+  lease(lease) {
+    if (!(lease > DAY && lease <= 30 * DAY)) return lease;
+    this.members.warn(`a lease lasts at most one day, so that of ${lease} ms is shortened`);
+    return DAY;
+  }
+
   /** Rejects unanswered calls, releases locks and keys, and disconnects. */
   close() {
     return (this.#closing ??= this.#close());
   }
 
   async #close() {
-    this.isClosed = this.members.isClosing = true;
+    this.isClosed = this.members.isClosing = this.members.forHolds().isClosing = true;
     // From the last one on, so that the end of a call does not start the next.
     for (const [call] of this.#calls.entries().reverse()) {
       const { releases, stream } = call.request;
@@ -110,5 +123,7 @@ class Control {
       this.hasReportedLoss = true;
   };
 }
+
+const DAY = 86_400_000;
 
 exports.Control = Control;

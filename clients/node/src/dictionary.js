@@ -8,9 +8,10 @@ const { CALL, keyOptions, only } = require("./options.js");
 const { Registration } = require("./registration.js");
 const { View } = require("./view.js");
 const { Watch } = require("./watch.js");
+const { toBytes } = require("./platform.js");
 
 /** @import { Request } from "./call.js" */
-/** @import { Key } from "./codec.js" */
+/** @import { Answer, Key } from "./codec.js" */
 /** @import { LockOptions } from "./lock.js" */
 /** @import { CallOptions } from "./options.js" */
 
@@ -79,7 +80,7 @@ class Dictionary extends Mesh {
 
   /** @param {Key} key @param {unknown} value @param {WriteOptions} [options] */
   async set(key, value, options) {
-    const rest = only(options, WRITE);
+    const rest = this.#writeOptions(options);
     await this.control.ask(withValue(write("set", key), stored(value), rest), rest);
   }
 
@@ -90,7 +91,7 @@ class Dictionary extends Mesh {
    * @param {WriteOptions} [options]
    */
   async setIf(key, expected, value, options) {
-    const rest = only(options, WRITE);
+    const rest = this.#writeOptions(options);
     const request = withValue(
       write("set_if", key, valueWord(expected ?? null)),
       value ?? null,
@@ -212,17 +213,35 @@ class Dictionary extends Mesh {
    */
   async size(prefix = "", options) {
     if (prefix !== "") return (await this.keys(prefix, options)).length;
-    return (await this.#list(["len"], options)).len;
+    return (await this.control.ask({ words: ["len"], keys: "all" }, only(options, CALL))).len;
   }
 
   /** @param {Key} prefix @param {CallOptions} [options] @returns {Promise<(string | Buffer)[]>} */
   async keys(prefix = "", options) {
-    return decode((await this.#list(["ls", keyWord(prefix)], options)).keys);
+    const keys = (await this.#list("ls", prefix, options)).flatMap((page) => decode(page.keys));
+    // The pages of a ring are not in byte order.
+    const byWord = new Map(keys.map((key) => [keyWord(key), key]));
+    return [...byWord.keys()].sort().map((word) => byWord.get(word));
   }
 
   /** @param {Key} prefix @param {CallOptions} [options] */
   async entries(prefix = "", options) {
-    return itemsIn(await this.#list(["items", keyWord(prefix)], options));
+    return (await this.#list("items", prefix, options)).flatMap(itemsIn);
+  }
+
+  /**
+   * Yields the keys with a prefix in order, with their values, and holds only one page. `timeout`
+   * applies to each page.
+   * @param {Key} prefix @param {CallOptions} [options] @returns {AsyncGenerator<[string | Buffer, any], void>}
+   */
+  async *scan(prefix = "", options) {
+    /** @type {Answer | undefined} */
+    let page;
+    do {
+      const words = pageWords("items", keyWord(prefix), page);
+      page = await this.control.ask({ words, keys: "all", isNew: true }, only(options, CALL));
+      yield* itemsIn(page);
+    } while (page.next);
   }
 
   /**
@@ -264,11 +283,37 @@ class Dictionary extends Mesh {
     }
   }
 
-  /** @param {string[]} words @param {CallOptions} [options] */
-  #list(words, options) {
-    return this.control.ask({ words, keys: "all" }, only(options, CALL));
+  /** All pages. @param {"ls" | "items"} listing @param {Key} prefix @param {CallOptions} [options] */
+  async #list(listing, prefix, options) {
+    const [word, rest] = [keyWord(prefix), only(options, CALL)];
+    // One answer of a `sync` node shows each write wholly or not at all.
+    if (this.control.members.latest?.isRing === false) {
+      const whole = await this.control
+        .ask({ words: [listing, word], keys: "all" }, rest)
+        .catch(allow("full"));
+      if (whole) return [whole];
+    }
+    /** @type {Answer[]} */
+    const pages = [];
+    const words = () => pageWords(listing, word, pages.at(-1));
+    const onPage = (/** @type {Answer} */ page) => {
+      pages.push(page);
+      return Boolean(page.next);
+    };
+    await this.control.ask({ words, keys: "all", onPage }, rest);
+    return pages;
+  }
+
+  /** @param {WriteOptions} [options] */
+  #writeOptions(options) {
+    const given = only(options, WRITE);
+    return given.lease ? { ...given, lease: this.control.lease(given.lease) } : given;
   }
 }
+
+/** @param {string} listing @param {string} prefix @param {Answer} [previous] */
+const pageWords = (listing, prefix, previous) =>
+  [`${listing}_page`, prefix, PAGE].concat(previous?.next ?? []);
 
 /** @param {string} command @param {Key} key @param {string[]} rest */
 function write(command, key, ...rest) {
@@ -285,7 +330,7 @@ function withValue(request, value, options) {
     if (value.length > MAX_VALUE)
       throw new Rs2pError("too_large", `the value is over the limit of ${MAX_VALUE} bytes`);
     // A copy, because the caller can change its bytes before they are sent.
-    request.raw = { at: request.words.length, bytes: Buffer.from(value) };
+    request.raw = { at: request.words.length, bytes: toBytes(value) };
   }
   request.words.push(request.raw ? "" : valueWord(value), ...optionWords(options));
   return request;
@@ -304,6 +349,8 @@ function optionWords({ expire, lease, force }) {
   return force ? [...words, "--force"] : words;
 }
 
+/** Keys in a page. The node also ends one at a few megabytes. */
+const PAGE = "10000";
 const EXPIRE = [...CALL, "expire"];
 const WRITE = [...EXPIRE, "lease", "force"];
 const MAX_VALUE = 16 << 20;

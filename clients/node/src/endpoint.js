@@ -2,21 +2,29 @@
 "use strict";
 
 const { X509Certificate } = require("node:crypto");
+const dns = require("node:dns");
 const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
 const { Rs2pError } = require("./error.js");
+const { Frames } = require("./frames.js");
+const { onAbort } = require("./options.js");
+const { PROTOCOL, controlUrl, tokenIn } = require("./url.js");
 
 /** @import { IncomingMessage } from "node:http" */
 /** @import { PeerCertificate } from "node:tls" */
+
+/** @typedef {{ write(data: string | Buffer): unknown, cork?(): void, uncork?(): void }} Output */
+/** @typedef {{ socket: net.Socket, hasFrames: boolean }} Upgraded */
 
 /**
  * @typedef {object} Endpoint
  * @property {string} name
  * @property {boolean} isRemote
- * @property {(use: (socket: net.Socket) => void, fail: (error: Rs2pError) => void,
+ * @property {(use: (output: Output) => void, fail: (error: Rs2pError) => void,
  *   read: (buffer: Buffer, length: number) => void) => () => void} dial Returns a function that ends
- *   the attempt. Data arrives as events of the socket, or in a buffer that `read` only borrows.
+ *   the connection. Data arrives in a buffer that `read` only borrows.
+ * @property {() => Endpoint} [fork] The same endpoint for a second series of connections.
  */
 
 /**
@@ -38,7 +46,7 @@ class LocalEndpoint {
   }
 
   /** @type {Endpoint["dial"]} */
-  dial(use, _, read) {
+  dial(use, fail, read) {
     // This saves the stream of the socket, and an allocation for each reply.
     const onread = {
       buffer: BUFFER,
@@ -47,9 +55,17 @@ class LocalEndpoint {
     const connect = (/** @type {string} */ path) => net.connect({ path, onread });
     const isLong = process.platform !== "win32" && Buffer.byteLength(this.name) > MAX_PATH;
     const socket = isLong ? connectByLink(this.name, connect) : connect(this.name);
+    reportEnd(socket, "the node", fail);
     use(socket);
     return () => socket.destroy();
   }
+}
+
+/** @param {net.Socket} socket @param {string} node @param {(error: Rs2pError) => void} fail */
+function reportEnd(socket, node, fail) {
+  const end = (/** @type {string} */ how) => fail(new Rs2pError("unreachable", `${node} ${how}`));
+  socket.on("error", (error) => end(`cannot be reached: ${error.message}`));
+  socket.on("close", () => end("has ended"));
 }
 
 /**
@@ -74,49 +90,120 @@ class RemoteEndpoint {
   isRemote = true;
   #url;
   #access;
+  /** A client that dials again looks for another member, and so begins after this address. */
+  #latest = "";
 
-  /** Errors do not repeat a wrong URL, which may contain a token. @param {string} url @param {Access} access */
+  /** @param {string} url @param {Access} access */
   constructor(url, access) {
-    if (/[#?@]/.test(url))
-      throw usage("the URL of a node has no part with `#`, `?` or `@`: use the option `token`");
-    if (!/^https?:\/\//i.test(url) || !URL.canParse(url))
-      throw usage("the URL of a node has the form http://HOST:PORT or https://HOST:PORT");
+    const allowsHttp = access.allowHttp ?? /^(true|1|yes|on)$/i.test(env("ALLOW_HTTP") ?? "");
+    this.#url = controlUrl(url, allowsHttp);
     if (access.token !== undefined && access.tokenFile !== undefined)
       throw usage("give either `token` or `tokenFile`");
     this.name = url;
-    this.#url = new URL(url);
-    this.#url.pathname = `${this.#url.pathname.replace(/\/+$/, "")}/v1/control`;
     this.#access = access;
-    const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(this.#url.hostname);
-    const allowsHttp = access.allowHttp ?? /^(true|1|yes|on)$/i.test(env("ALLOW_HTTP") ?? "");
-    if (this.#url.protocol === "http:" && !isLoopback && !allowsHttp) {
-      throw usage(
-        `${url} would receive the token without encryption: use https://, or \`allowHttp\` if ` +
-          "you trust the network",
-      );
-    }
+  }
+
+  /** @returns {Endpoint} */
+  fork() {
+    return new RemoteEndpoint(this.name, this.#access);
   }
 
   /** @type {Endpoint["dial"]} */
-  dial(use, fail) {
+  dial(use, fail, read) {
+    const [attempts, end] = [new AbortController(), new AbortController()];
+    const onUpgrade = (/** @type {Upgraded} */ { socket, hasFrames }) => {
+      if (attempts.signal.aborted) return void socket.destroy();
+      attempts.abort();
+      onAbort(end.signal, () => socket.destroy());
+      this.#latest = socket.remoteAddress ?? "";
+      reportEnd(socket, `the node at ${this.name}`, fail);
+      const frames = hasFrames ? new Frames(socket) : undefined;
+      socket.on("data", (it) => (frames ? frames.receive(it, read) : read(it, it.length)));
+      use(frames ?? socket);
+    };
+    this.#race(onUpgrade, attempts.signal).catch((error) =>
+      fail(error instanceof Rs2pError ? error : this.#failure(error, null)),
+    );
+    return () => [attempts, end].forEach((it) => it.abort());
+  }
+
+  /**
+   * Tries the addresses of the name side by side. Rejects if all have failed.
+   * @param {(upgraded: Upgraded) => void} onUpgrade @param {AbortSignal} signal
+   */
+  async #race(onUpgrade, signal) {
+    const token = readToken(this.#access);
+    const attempts = [];
+    for (const machine of await this.#resolve()) {
+      if (signal.aborted) return;
+      const attempt = this.#upgrade(machine, token, signal).then(onUpgrade);
+      attempts.push(attempt);
+      await new Promise((resolve) => {
+        setTimeout(resolve, HEAD_START).unref();
+        attempt.then(resolve, resolve);
+      });
+    }
+    await Promise.any(attempts).catch((/** @type {AggregateError} */ { errors }) => {
+      throw errors.find((error) => error.kind !== "unreachable") ?? errors[0];
+    });
+  }
+
+  /** An address of each machine. Node.js itself finds the only one. */
+  async #resolve() {
+    const { hostname } = this.#url;
+    if (hostname === "localhost" || hostname.startsWith("[") || net.isIP(hostname))
+      return [undefined];
+    const all = await dns.promises.lookup(hostname, { all: true });
+    const first = all.findIndex(({ address }) => address === this.#latest) + 1;
+    return [...all.slice(first), ...all.slice(0, first)];
+  }
+
+  /**
+   * @param {dns.LookupAddress | undefined} machine @param {string} token @param {AbortSignal} signal
+   * @returns {Promise<Upgraded>}
+   */
+  async #upgrade(machine, token, signal, isPlain = false) {
     const isSecure = this.#url.protocol === "https:";
     // Loaded late, because a client of a local node needs neither.
     const { request } = isSecure ? require("node:https") : require("node:http");
-    const headers = {
-      authorization: `Bearer ${readToken(this.#access)}`,
-      connection: "upgrade",
-      upgrade: "rs2p-control",
+    const { key, accept } = Frames.challenge();
+    const websocket = {
+      "sec-websocket-version": "13",
+      "sec-websocket-key": key,
+      "sec-websocket-protocol": PROTOCOL,
     };
+    const upgrade = isPlain ? { upgrade: PROTOCOL } : { upgrade: "websocket", ...websocket };
+    const headers = { authorization: `Bearer ${token}`, connection: "upgrade", ...upgrade };
     const trust = isSecure ? readTrust(this.#access.ca ?? env("CA")) : {};
-    const attempt = request(this.#url, { agent: false, headers, ...trust });
-    attempt.on("upgrade", (_, socket, head) => {
-      socket.setNoDelay(true).unshift(head);
-      use(socket);
+    const attempt = request(this.#url, {
+      agent: false,
+      headers,
+      lookup: machine && fixed(machine),
+      ...trust,
     });
-    attempt.on("response", (response) => this.#refusal(response).then(fail));
-    attempt.on("error", (error) => fail(this.#failure(error, attempt.socket)));
-    attempt.end();
-    return () => attempt.destroy();
+    const keep = onAbort(signal, () => attempt.destroy());
+    return new Promise((resolve, reject) => {
+      attempt.on("upgrade", ({ headers }, socket, head) => {
+        const hasFrames = headers["sec-websocket-accept"] === accept;
+        if (!hasFrames && headers.upgrade !== PROTOCOL) {
+          socket.destroy();
+          return reject(
+            new Rs2pError("failed", `${this.name} answers 101: it is not a node of rs2p`),
+          );
+        }
+        keep();
+        socket.setNoDelay(true).unshift(head);
+        resolve({ socket, hasFrames });
+      });
+      attempt.on("response", (response) => {
+        // Nodes up to 0.1.2 have no WebSocket.
+        if (response.statusCode === 426 && !isPlain)
+          resolve(this.#upgrade(machine, token, signal, true));
+        else this.#refusal(response).then(reject);
+      });
+      attempt.on("error", (error) => reject(this.#failure(error, attempt.socket)));
+      attempt.end();
+    });
   }
 
   /** A redirection is a refusal too: the token is only for this URL. @param {IncomingMessage} response */
@@ -150,6 +237,12 @@ class RemoteEndpoint {
   }
 }
 
+/** A resolver with one answer. @param {dns.LookupAddress} only @returns {net.LookupFunction} */
+const fixed =
+  (only) =>
+  (_, { all }, done) =>
+    setImmediate(() => done(null, all ? [only] : only.address, only.family));
+
 /** @param {Access} access */
 function readToken({ token, tokenFile = env("TOKEN_FILE") }) {
   if (token === undefined && tokenFile !== undefined) {
@@ -159,16 +252,14 @@ function readToken({ token, tokenFile = env("TOKEN_FILE") }) {
     const line = lines.length === 1 ? lines[0] : lines.find((it) => !it.startsWith("#"));
     token = line ?? "";
   }
-  // Its rights can follow it.
-  token = (token ?? env("TOKEN"))?.trim().split(/[ \t]/)[0];
+  token ??= env("TOKEN");
   if (token === undefined) {
     throw usage(
       "a node at a URL needs its token: give `token` or `tokenFile`, or set RS2P_TOKEN_FILE. " +
         "`rs2p status` on its machine shows the file",
     );
   }
-  if (!/^[!-~]{16,}$/.test(token)) throw usage("a token is at least 16 visible ASCII characters");
-  return token;
+  return tokenIn(token);
 }
 
 /** Windows PowerShell writes UTF-16. @param {Buffer} bytes */
@@ -211,7 +302,10 @@ const usage = (/** @type {string} */ text) => new Rs2pError("usage", text);
 const MAX_PATH = 103;
 /** Takes what any control socket receives, for one call of its reader. */
 const BUFFER = Buffer.allocUnsafeSlow(1 << 16);
+/** Milliseconds after which the next address of a name is tried as well. */
+const HEAD_START = 250;
 const MAX_REFUSAL = 16 << 10;
 
+exports.readToken = readToken;
 exports.LocalEndpoint = LocalEndpoint;
 exports.RemoteEndpoint = RemoteEndpoint;

@@ -5,15 +5,17 @@ const fs = require("node:fs");
 const { Ext, timeWord } = require("./codec.js");
 const { Control } = require("./control.js");
 const { Dictionary } = require("./dictionary.js");
-const { RemoteEndpoint } = require("./endpoint.js");
+const { RemoteEndpoint, readToken } = require("./endpoint.js");
 const { Rs2pError } = require("./error.js");
 const { Lock } = require("./lock.js");
 const { Mesh } = require("./mesh.js");
-const { checkTimeout, only } = require("./options.js");
+const { only } = require("./options.js");
 const { Program } = require("./program.js");
 const { Registration } = require("./registration.js");
+const { connected, settings } = require("./settings.js");
 const { socketPaths } = require("./sockets.js");
 const { Supervisor } = require("./supervisor.js");
+const { splitUrls } = require("./url.js");
 const { Watch } = require("./watch.js");
 
 /** @import { Answer } from "./codec.js" */
@@ -59,29 +61,32 @@ const mesh = (options) => start(Mesh, "mesh", options);
  * @param {string | string[]} [target] A name, which is needed if several nodes run; or URLs, also
  *   in one string with commas. By default `RS2P_NODE`. One URL as a string, without the options of
  *   `Access`, leads to the control socket if this user runs the node on this machine.
- * @param {ClientOptions & Access} [options]
+ * @param {ClientOptions & Access & { lazy?: boolean }} [options] With `lazy`, the first call connects,
+ *   so a service can start while no member answers. That needs URLs.
  */
 async function attach(target, options) {
   const given = target ?? process.env.RS2P_NODE ?? "";
   if (!Array.isArray(given) && !/:\/\/|[#?@]/.test(given))
     return attachByProgram(/** @type {string | undefined} */ (target), only(options, CLIENT));
-  const all = only(options, [...CLIENT, ...ACCESS]);
-  const listed = () => String(given).split(",");
-  const urls = Array.isArray(given) ? given.map(String) : listed().filter((it) => it.trim());
-  const endpoints = urls.map((url) => new RemoteEndpoint(url.trim(), all));
-  const [first] = endpoints;
-  if (!first) throw new Rs2pError("usage", "the list of URLs is empty");
+  const all = only(options, [...CLIENT, ...ACCESS, "lazy"]);
+  const urls = splitUrls(given);
+  const endpoints = urls.map((url) => new RemoteEndpoint(url, all));
+  const [first = ""] = urls;
   const { timeout, ...rest } = settings(all);
   const isAlone = endpoints.length === 1 && ACCESS.every((name) => all[name] === undefined);
-  let node;
+  const node = new Dictionary(new Control(endpoints, timeout, rest), {});
+  if (all.lazy) {
+    readToken(all);
+    return node;
+  }
   try {
-    node = await connected(new Dictionary(new Control(endpoints, timeout, rest), {}));
+    await connected(node);
   } catch (error) {
     // A node of an earlier release names its control socket, which works on this machine.
     if (/** @type {Rs2pError} */ (error).kind !== "unsupported" || !isAlone) throw error;
-    return attachByProgram(first.name, all).catch(() => Promise.reject(error));
+    return attachByProgram(first, all).catch(() => Promise.reject(error));
   }
-  return isAlone && !Array.isArray(given) ? preferSocket(node, first.name, all) : node;
+  return isAlone && !Array.isArray(given) ? preferSocket(node, first, all) : node;
 }
 
 /**
@@ -184,29 +189,6 @@ async function start(Node, layer, options = {}) {
   return connected(new Node(control, ready, supervisor));
 }
 
-/** Tries each endpoint once. @template {Mesh} T @param {T} node */
-async function connected(node) {
-  try {
-    await node["control"].ask({ words: ["id"], patience: 0 });
-    return node;
-  } catch (error) {
-    await node.close();
-    throw error;
-  }
-}
-
-/** @param {ClientOptions} options */
-function settings({ timeout = TIMEOUT, ordered, onWarning = emitWarning }) {
-  checkTimeout(timeout);
-  if (typeof onWarning !== "function") throw new Rs2pError("usage", "`onWarning` is a function");
-  // An exception of the application must not end the connection whose line is being read.
-  const warn = (/** @type {string} */ text) => queueMicrotask(() => onWarning(text));
-  return { timeout, ordered, onWarning: warn };
-}
-
-const emitWarning = (/** @type {string} */ text) => process.emitWarning(text, "Rs2pWarning");
-
-const TIMEOUT = 15_000;
 /** The names of `ClientOptions`. */
 const CLIENT = ["program", "timeout", "ordered", "onWarning"];
 /** The names of `Access`. */

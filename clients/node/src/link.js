@@ -4,6 +4,7 @@ const { Connection, encodeWords } = require("./connection.js");
 const { Rs2pError, closed } = require("./error.js");
 const { PlainCalls } = require("./plain.js");
 const { Table } = require("./table.js");
+const { unref } = require("./platform.js");
 
 /** @import { Call } from "./call.js" */
 /** @import { Answer } from "./codec.js" */
@@ -60,7 +61,7 @@ class Link {
       (error) => this.#onEnd(error),
     );
     // Counts ticks instead of time, so that a blocked event loop is not blamed on the node.
-    this.#timer = setInterval(() => this.#tick(), timeout / TICKS).unref();
+    this.#timer = unref(setInterval(() => this.#tick(), timeout / TICKS));
   }
 
   /** Why it has ended. */
@@ -72,8 +73,18 @@ class Link {
     return this.#isReady && this.#silentTicks <= SUSPECT_TICKS;
   }
 
+  get isSilent() {
+    const { isLate, activity } = this.#connection;
+    return isLate || (this.#silentTicks > SUSPECT_TICKS && activity === 0);
+  }
+
   get isRing() {
     return this.node.layer === "chord";
+  }
+
+  /** Counts as silent until anything arrives. */
+  markLate() {
+    this.#connection.isLate = true;
   }
 
   /** Completes the handshake. */

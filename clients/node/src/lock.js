@@ -3,6 +3,7 @@
 const { keyWord, timeWord } = require("./codec.js");
 const { Rs2pError } = require("./error.js");
 const { checkDuration, only } = require("./options.js");
+const { afterInput, unref } = require("./platform.js");
 
 /** @import { Call, Request } from "./call.js" */
 /** @import { Answer, Key } from "./codec.js" */
@@ -52,7 +53,7 @@ class Lock {
   constructor(control, key, lease) {
     this.#control = control;
     this.#key = key;
-    this.#lease = lease;
+    this.#lease = control.lease(lease);
   }
 
   /** @param {Control} control @param {Key} key @param {LockOptions} [options] */
@@ -207,7 +208,7 @@ class Lock {
   /** Renews the lock through any member. @param {AbortSignal} [signal] */
   async #confirm(signal) {
     const words = ["lock_renew", this.#key, `${this.token}`];
-    const call = this.#control.start({ words }, { signal });
+    const call = this.#control.start({ words, renews: true }, { signal });
     const { members } = this.#control;
     const slow = setTimeout(() => members.doubt(call.link), Math.min(this.#lease / 6, MAX_DELAY));
     try {
@@ -244,10 +245,10 @@ class Lock {
     if (this.#release) return;
     const spare = this.remaining - this.#lease / 4;
     if (spare <= 0) return this.#lose(`the node has not renewed it in time${this.#problem}`);
-    // Timers ignore a suspended machine, so none is long. `setImmediate` runs after the renewals
+    // Timers ignore a suspended machine, so none is long. The check runs after the renewals
     // that have arrived while the event loop was blocked.
-    const check = () => setImmediate(() => this.#check());
-    this.#timer = setTimeout(check, Math.max(1, Math.min(1000, spare))).unref();
+    const check = () => afterInput(() => this.#check());
+    this.#timer = unref(setTimeout(check, Math.max(1, Math.min(1000, spare))));
   }
 
   /** @param {string} reason */

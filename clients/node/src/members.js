@@ -14,13 +14,13 @@ const { Link } = require("./link.js");
  * @property {(error: Rs2pError) => Rs2pError} [explain] Adds why the node does not run.
  */
 
-/** Chooses the node that takes the calls: the local one, or a ready member among several URLs. */
+/** Chooses the node that takes the calls: the local one, or a ready member behind one of its URLs. */
 class Members {
   /** All open links, also those that only finish their calls. @type {Set<Link>} */
   #links = new Set();
   /** A member that is not ready, in case there is no other. @type {Link | undefined} */
   #fallback;
-  /** @type {Map<Endpoint, Promise<void>>} */
+  /** By their place in a round. @type {Map<number, Promise<void>>} */
   #dials = new Map();
   /** Why endpoints have failed in this search. @type {Map<Endpoint, Rs2pError>} */
   #errors = new Map();
@@ -34,6 +34,12 @@ class Members {
   #warned = new Set();
   /** By URL: the first consistent ring that a member has named. @type {string | undefined} */
   #ring;
+  /** The network of the latest node. @type {string | undefined} */
+  #network;
+  /** The members for ordinary calls. @type {Members} */
+  #main = this;
+  /** @type {Members | undefined} */
+  #holds;
   #isSearching = false;
   /** Calls wait while the client tries each other member once. */
   #isMoving = false;
@@ -60,9 +66,19 @@ class Members {
     this.isRemote = endpoints.some((it) => it.isRemote);
   }
 
+  /** By URL, locks and kept keys have a connection of their own, so that no renewal waits behind bulk data. @returns {Members} */
+  forHolds() {
+    if (this.isRemote && !this.#holds) {
+      const endpoints = this.#endpoints.map((it) => it.fork?.() ?? it);
+      this.#holds = new Members(endpoints, this.timeout, { onWarning: (text) => this.warn(text) });
+      this.#holds.#main = this;
+    }
+    return this.#holds ?? this;
+  }
+
   /** Sends a call, or lets it wait for a member. @param {Call} call */
   route(call) {
-    if (this.#current && !this.#isMoving) return call.send(this.#current);
+    if (this.#current && !this.#isMoving) return this.#send(call, this.#current);
     if (this.#isClosed) return call.giveUp(closed());
     this.#waiting.add(call);
     call.wait();
@@ -75,7 +91,7 @@ class Members {
    */
   async reroute(call, link, error) {
     this.problem = error;
-    if (error.kind === "full" || error.kind === "unreachable") this.doubt(link);
+    if (error.kind === "full" || error.kind === "unreachable") this.#leave(link);
     call.wait();
     await this.pause(backOff(call.attempts - 1));
     if (!call.isOver) this.route(call);
@@ -84,11 +100,19 @@ class Members {
   /** @param {Call} call */
   forget(call) {
     if (this.#waiting.size > 0) this.#waiting.delete(call);
+    if (this.#main !== this) this.#main.forget(call);
+  }
+
+  /** A renewal on this link is late. @param {Link | undefined} link */
+  doubt(link) {
+    link?.markLate();
+    this.#leave(link);
+    this.forHolds().#leave(link);
   }
 
   /** Prefers another member to this one, if one is ready. @param {Link | undefined} link */
-  doubt(link) {
-    if (!link || link !== this.#current || this.#endpoints.length === 1) return;
+  #leave(link) {
+    if (!link || link !== this.#current || !this.isRemote) return;
     this.#isDoubted = true;
     this.#search();
   }
@@ -120,19 +144,41 @@ class Members {
 
   /** Resolves when the nodes have released everything that was cancelled. */
   released() {
-    return Promise.all(Array.from(this.#links, (link) => link.released()));
+    return Promise.all([...this.#links, ...this.forHolds().#links].map((link) => link.released()));
   }
 
   close() {
+    this.#holds?.close();
     this.isClosing = this.#isClosed = true;
     for (const link of this.#links) link.end();
     for (const call of this.#waiting) call.giveUp(closed());
     for (const wake of this.#sleepers) wake();
   }
 
+  /** @param {Call} call @param {Link} link */
+  #send(call, link) {
+    const main = this.#main;
+    // In a `sync` network, only the node with the lease of a key can write it.
+    if (main === this || link.isRing || link.node.id === main.latest?.node.id)
+      return call.send(link);
+    main.route(call);
+  }
+
   /** @param {Link} link */
   #isGood(link) {
-    return this.#endpoints.length === 1 || link.isHealthy;
+    return !this.isRemote || link.isHealthy;
+  }
+
+  /** The way to a silent member may have failed, and not the member itself. @param {Link} link */
+  #improves(link) {
+    const current = this.#current;
+    return (
+      !current ||
+      (this.#needsMember() &&
+        (current.isSilent ||
+          current.endpoint !== link.endpoint ||
+          current.node.id !== link.node.id))
+    );
   }
 
   #needsMember() {
@@ -146,7 +192,7 @@ class Members {
     this.#isMoving = this.#current !== undefined;
     this.#errors.clear();
     for (let round = 0; this.#needsMember(); round++) {
-      await this.#tryEach();
+      await this.#tryEach(round);
       if (this.#fallback && !this.#current) this.#adopt(this.#fallback);
       this.#isMoving = this.#isDoubted = false;
       if (this.#current) this.#sendWaiting(this.#current);
@@ -156,15 +202,22 @@ class Members {
     this.#isSearching = false;
   }
 
-  /** Dials the endpoints that follow the latest one. A slow one does not hold up the next. */
-  async #tryEach() {
-    const first = this.latest ? this.#endpoints.indexOf(this.latest.endpoint) + 1 : 0;
-    for (const endpoint of [...this.#endpoints.slice(first), ...this.#endpoints.slice(0, first)]) {
+  /** Dials the endpoints that follow the latest one. A slow one does not hold up the next. @param {number} round */
+  async #tryEach(round) {
+    const [main, count] = [this.#main, this.#endpoints.length];
+    const usual = main.latest ? main.#endpoints.indexOf(main.latest.endpoint) : 0;
+    const first = this.latest ? this.#endpoints.indexOf(this.latest.endpoint) + 1 : usual;
+    // A further dial of a balancer's URL can lead to a better member.
+    const places = this.isRemote && count === 1 ? DIALS : count;
+    for (let step = 0; step < places; step++) {
+      const place = (first + step) % places;
+      const endpoint = /** @type {Endpoint} */ (this.#endpoints[place % count]);
       if (!this.#needsMember()) return;
-      if (endpoint === this.#current?.endpoint || this.#dials.has(endpoint)) continue;
-      const dial = this.#dial(endpoint).finally(() => this.#dials.delete(endpoint));
-      this.#dials.set(endpoint, dial);
-      await this.pause(STAGGER, dial);
+      if (this.#dials.has(place)) continue;
+      const dial = this.#dial(endpoint).finally(() => this.#dials.delete(place));
+      this.#dials.set(place, dial);
+      await this.pause(places > count ? 4 * STAGGER : STAGGER, dial);
+      if (places > count && (round > 0 || this.#errors.size > 0)) return;
     }
     if (this.#needsMember()) await this.pause(4 * STAGGER, Promise.all(this.#dials.values()));
   }
@@ -189,7 +242,7 @@ class Members {
       if (!isPassing(error) && this.#endpoints.length > 1) this.warn(error.message);
       return;
     }
-    if (this.#isGood(link) && (!this.#current || this.#needsMember())) this.#adopt(link);
+    if (this.#isGood(link) && this.#improves(link)) this.#adopt(link);
     else if (!this.#current && !this.#fallback && this.#isSearching) this.#fallback = link;
     else link.end();
   }
@@ -197,19 +250,19 @@ class Members {
   /** Throws unless the node has the data that the client has used so far. @param {Link} link */
   async #checkIdentity(link) {
     const { id, network } = link.node;
-    if (this.#ring !== undefined && link.ring !== this.#ring) {
+    const [ring, known] = [this.#main.#ring, this.#main.#network];
+    if (ring !== undefined && link.ring !== ring) {
       const { name } = link.endpoint;
       if (link.ring) throw new Rs2pError("other_network", `${name} belongs to another ring`);
       throw new Rs2pError("unreachable", `${name} has not joined the ring yet`);
     }
-    if (!this.latest || this.#ids.has(id)) return;
-    const known = this.latest.node.network;
+    if (this.#ids.has(id)) return;
     const replaced = "the node has ended, and another one has its name";
     if (network !== undefined && known !== undefined && network !== known) {
       const node = this.isRemote ? link.endpoint.name : `${replaced}; that one`;
       throw new Rs2pError("other_network", `${node} belongs to another network`);
     }
-    if (this.isRemote || this.#options.acceptsEmpty) return;
+    if (!this.latest || this.isRemote || this.#options.acceptsEmpty) return;
     if (network === undefined || known === undefined) throw new Rs2pError("unreachable", replaced);
     const call = new Call(this, { words: ["peers"] }, {}, () => {});
     call.send(link);
@@ -227,6 +280,7 @@ class Members {
     this.#errors.clear();
     this.#noteRing();
     if (this.#ids.size >= MAX_IDS) this.#ids.clear();
+    this.#main.#network = link.node.network;
     this.#ids.add(link.node.id);
     this.onNode(link.node);
     if (fallback !== link) fallback?.end();
@@ -238,12 +292,12 @@ class Members {
   #sendWaiting(link) {
     for (const call of this.#waiting) {
       this.#waiting.delete(call);
-      call.send(link);
+      this.#send(call, link);
     }
   }
 
   #noteRing() {
-    if (this.isRemote) this.#ring ??= this.#current?.ring;
+    if (this.isRemote) this.#main.#ring ??= this.#current?.ring;
   }
 
   #refuseWaiting() {
@@ -276,6 +330,8 @@ const backOff = (count) => Math.min(1000, 50 * 2 ** count) * (0.5 + Math.random(
 
 /** Milliseconds after which the next endpoint is dialled too. */
 const STAGGER = 250;
+/** Dials of a single URL whose members are unready or silent. */
+const DIALS = 3;
 const MAX_WARNED = 256;
 const MAX_IDS = 1024;
 

@@ -2,6 +2,7 @@
 "use strict";
 
 const { Rs2pError } = require("./error.js");
+const { emitWarning } = require("./platform.js");
 
 /**
  * @typedef {object} CallOptions
@@ -36,7 +37,7 @@ const keyOptions = (options, all) =>
 
 /** Refuses what is no duration. `true` passes for 1 ms, with a warning. @param {unknown} time */
 function checkDuration(time) {
-  if (time === true) process.emitWarning("`true` as a duration means 1 ms: give milliseconds");
+  if (time === true) emitWarning("`true` as a duration means 1 ms: give milliseconds");
   if (!(time instanceof Date) && !Number.isNaN(Number(time))) return;
   throw new Rs2pError("usage", `a duration is a number of milliseconds, not ${time}`);
 }

@@ -3,6 +3,7 @@
 const { keyWord, timeWord, valueIn, valueWord } = require("./codec.js");
 const { Rs2pError, allow, isPassing } = require("./error.js");
 const { backOff } = require("./members.js");
+const { unref } = require("./platform.js");
 
 /** @import { Call, Request } from "./call.js" */
 /** @import { Answer, Key } from "./codec.js" */
@@ -85,7 +86,7 @@ class Registration {
       this.#lose(new Rs2pError("conflict", "it was replaced or deleted"));
     clearTimeout(this.#timer);
     const doubt = () => this.#control.members.doubt(this.#keep?.link);
-    this.#timer = setTimeout(doubt, Math.min(this.#expire / 2, 2 ** 30)).unref();
+    this.#timer = unref(setTimeout(doubt, Math.min(this.#expire / 2, 2 ** 30)));
   }
 
   /** @param {Rs2pError} [error] */
@@ -116,7 +117,7 @@ class Registration {
   }
 
   async #read() {
-    return valueIn(await this.#control.ask({ words: ["get", this.#key] }));
+    return valueIn(await this.#control.ask({ words: ["get", this.#key], renews: true }));
   }
 
   /** @param {Rs2pError} error */

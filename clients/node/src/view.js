@@ -1,7 +1,7 @@
 "use strict";
 
-const { createHash } = require("node:crypto");
 const { keyId } = require("./backlog.js");
+const { Bytes, digest } = require("./platform.js");
 
 /** @import { Answer } from "./codec.js" */
 
@@ -82,12 +82,11 @@ class View {
 
 /** @param {Answer} event */
 function digestOf({ exact, value }) {
-  const hash = createHash("sha256");
-  if (value instanceof Buffer) return hash.update("bytes").update(value).digest("base64");
+  if (value instanceof Bytes) return `bytes ${digest(value)}`;
   const text = JSON.stringify(exact ?? [value], (_, it) =>
     typeof it === "bigint" || Object.is(it, -0) ? { $number: String(it) } : it,
   );
-  return hash.update(text).digest("base64");
+  return digest(text);
 }
 
 exports.View = View;

@@ -2,7 +2,6 @@
 "use strict";
 
 const assert = require("node:assert/strict");
-const { EventEmitter } = require("node:events");
 const { describe, it } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
 const rs2p = require("rs2p");
@@ -62,7 +61,7 @@ describe("order", suite, () => {
     }
     await Promise.all(calls);
     const commands = node.calls.map(({ words }) => words[0]);
-    assert.deepEqual(commands, ["set", "set", "ls", "send", "clear", "get"]);
+    assert.deepEqual(commands, ["set", "set", "ls_page", "send", "clear", "get"]);
   });
 
   it("without `ordered`, only calls for one key do", async (t) => {
@@ -280,10 +279,15 @@ it("lines and raw values are read however they are split", () => {
     '{"call":1,"bytes":3}\n\n{\n{"call":2,"value":"测"}\n{"call":3,"bytes":0}\n',
   );
   for (let size = 1; size <= data.length; size++) {
-    const [socket, values] = [new EventEmitter(), []];
-    new Connection({ dial: (use) => use(socket) }, (it) => values.push(it.value), assert.fail);
+    const values = [];
+    let receive;
+    new Connection(
+      { dial: (_, __, read) => (receive = read) },
+      (it) => values.push(it.value),
+      assert.fail,
+    );
     for (let at = 0; at < data.length; at += size)
-      socket.emit("data", data.subarray(at, at + size));
+      receive(data.subarray(at, at + size), Math.min(size, data.length - at));
     assert.deepEqual(values, [Buffer.from("\n{\n"), "测", Buffer.alloc(0)]);
   }
 });

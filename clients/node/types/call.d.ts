@@ -35,6 +35,14 @@ export type Request = {
      */
     releases?: boolean;
     /**
+     * It must not wait behind bulk data.
+     */
+    renews?: boolean;
+    /**
+     * Returns whether the call is to be sent again.
+     */
+    onPage?: (page: Answer) => boolean;
+    /**
      * It needs a connection without call ids.
      */
     plain?: "shared" | "own";
@@ -75,6 +83,8 @@ export type Limit = {
  * @property {boolean} [commutes] Its order among others of this kind does not matter.
  * @property {boolean} [isNew] A node without call ids lacks the command.
  * @property {boolean} [releases] It can run while the client closes.
+ * @property {boolean} [renews] It must not wait behind bulk data.
+ * @property {(page: Answer) => boolean} [onPage] Returns whether the call is to be sent again.
  * @property {"shared" | "own"} [plain] It needs a connection without call ids.
  * @property {number} [patience] A lower limit than `timeout` for finding a member by URL.
  * @property {Stream} [stream]

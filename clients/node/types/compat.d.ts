@@ -157,6 +157,11 @@ declare class SyncSocket extends BaseSocket<Dictionary> {
     popitem(): any[] | undefined;
     /** @protected @param {Dictionary} node */
     protected subscribe(node: Dictionary): Promise<void>;
+    /** @protected @param {Dictionary} node @param {{ key: Key, owner?: string }} change */
+    protected observe(node: Dictionary, { key }: {
+        key: Key;
+        owner?: string;
+    }): Promise<void>;
 }
 /**
  * Stores nothing until `join`. Also emits `add`, `delete`, `caught_up`, `stale` and `resumed`.
@@ -191,6 +196,8 @@ declare class ChordSocket extends BaseSocket<Dictionary> {
     pop(key: Key, fallback?: unknown): Promise<any>;
     popitem(): (Promise<any> | Key)[] | undefined;
     copy(): Promise<any>;
+    /** @protected */
+    protected knowsKeys(): boolean;
     /** @protected @param {string} id */
     protected peer(id: string): ChordConnection;
     /** @protected @param {Dictionary} node */

@@ -3,9 +3,8 @@ export { encodeWords };
 import { Rs2pError, closed } from "./error.js";
 import type { Answer } from "./codec.js";
 import type { Endpoint } from "./endpoint.js";
-/** @import { Socket } from "node:net" */
 /** @import { Answer } from "./codec.js" */
-/** @import { Endpoint } from "./endpoint.js" */
+/** @import { Endpoint, Output } from "./endpoint.js" */
 /** The lines of one connection to a node, with the raw bytes that follow some of them. */
 declare class Connection {
     #private;
@@ -13,6 +12,8 @@ declare class Connection {
     error: Rs2pError | undefined;
     /** Rises with everything that arrives. */
     activity: number;
+    /** Set when an answer is late, and cleared by anything that arrives. */
+    isLate: boolean;
     /**
      * @param {Endpoint} endpoint
      * @param {(answer: Answer) => void} onLine
@@ -27,7 +28,7 @@ declare class Connection {
     end(error?: Rs2pError): void;
 }
 /**
- * Refuses what would make the node close a connection that other commands share.
+ * Refuses what would make a node up to 0.1.2 close a connection that other commands share.
  * @param {string[]} words
  */
 declare function encodeWords(words: string[]): string;

@@ -39,6 +39,8 @@ declare class Control {
     start(request: Request, options?: CallOptions): Call;
     /** @param {Request} request @param {CallOptions} [options] */
     ask(request: Request, options?: CallOptions): Promise<import("./codec.js").Answer>;
+    /** The milliseconds that a node makes of a lease. @param {number} lease */
+    lease(lease: number): number;
     /** Rejects unanswered calls, releases locks and keys, and disconnects. */
     close(): Promise<void>;
 }

@@ -56,7 +56,7 @@ export type Change = {
     event: "caught_up" | "resumed";
 };
 /** @import { Request } from "./call.js" */
-/** @import { Key } from "./codec.js" */
+/** @import { Answer, Key } from "./codec.js" */
 /** @import { LockOptions } from "./lock.js" */
 /** @import { CallOptions } from "./options.js" */
 /**
@@ -169,6 +169,12 @@ declare class Dictionary extends Mesh {
     keys(prefix?: Key, options?: CallOptions): Promise<(string | Buffer)[]>;
     /** @param {Key} prefix @param {CallOptions} [options] */
     entries(prefix?: Key, options?: CallOptions): Promise<[string | Buffer<ArrayBufferLike>, any][]>;
+    /**
+     * Yields the keys with a prefix in order, with their values, and holds only one page. `timeout`
+     * applies to each page.
+     * @param {Key} prefix @param {CallOptions} [options] @returns {AsyncGenerator<[string | Buffer, any], void>}
+     */
+    scan(prefix?: Key, options?: CallOptions): AsyncGenerator<[string | Buffer, any], void>;
     /**
      * Changes from now on. `signal` also ends the running watch, and `timeout` limits only its start.
      * @param {Key} prefix @param {CallOptions & WatchOptions} [options]

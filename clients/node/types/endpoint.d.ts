@@ -1,15 +1,29 @@
+export { readToken };
 export { LocalEndpoint };
 export { RemoteEndpoint };
 import net = require("node:net");
 import { Rs2pError } from "./error.js";
+export type Output = {
+    write(data: string | Buffer): unknown;
+    cork?(): void;
+    uncork?(): void;
+};
+export type Upgraded = {
+    socket: net.Socket;
+    hasFrames: boolean;
+};
 export type Endpoint = {
     name: string;
     isRemote: boolean;
     /**
      * Returns a function that ends
-     * the attempt. Data arrives as events of the socket, or in a buffer that `read` only borrows.
+     * the connection. Data arrives in a buffer that `read` only borrows.
      */
-    dial: (use: (socket: net.Socket) => void, fail: (error: Rs2pError) => void, read: (buffer: Buffer, length: number) => void) => () => void;
+    dial: (use: (output: Output) => void, fail: (error: Rs2pError) => void, read: (buffer: Buffer, length: number) => void) => () => void;
+    /**
+     * The same endpoint for a second series of connections.
+     */
+    fork?: () => Endpoint;
 };
 export type Access = {
     /**
@@ -32,13 +46,16 @@ export type Access = {
 };
 /** @import { IncomingMessage } from "node:http" */
 /** @import { PeerCertificate } from "node:tls" */
+/** @typedef {{ write(data: string | Buffer): unknown, cork?(): void, uncork?(): void }} Output */
+/** @typedef {{ socket: net.Socket, hasFrames: boolean }} Upgraded */
 /**
  * @typedef {object} Endpoint
  * @property {string} name
  * @property {boolean} isRemote
- * @property {(use: (socket: net.Socket) => void, fail: (error: Rs2pError) => void,
+ * @property {(use: (output: Output) => void, fail: (error: Rs2pError) => void,
  *   read: (buffer: Buffer, length: number) => void) => () => void} dial Returns a function that ends
- *   the attempt. Data arrives as events of the socket, or in a buffer that `read` only borrows.
+ *   the connection. Data arrives in a buffer that `read` only borrows.
+ * @property {() => Endpoint} [fork] The same endpoint for a second series of connections.
  */
 /**
  * @typedef {object} Access
@@ -55,15 +72,19 @@ declare class LocalEndpoint implements Endpoint {
     /** @param {string} socket */
     constructor(socket: string);
     /** @type {Endpoint["dial"]} */
-    dial(use: (socket: net.Socket) => void, _: (error: Rs2pError) => void, read: (buffer: Buffer, length: number) => void): () => void;
+    dial(use: (output: Output) => void, fail: (error: Rs2pError) => void, read: (buffer: Buffer, length: number) => void): () => void;
 }
 /** @implements {Endpoint} */
 declare class RemoteEndpoint implements Endpoint {
     #private;
     name: string;
     isRemote: boolean;
-    /** Errors do not repeat a wrong URL, which may contain a token. @param {string} url @param {Access} access */
+    /** @param {string} url @param {Access} access */
     constructor(url: string, access: Access);
+    /** @returns {Endpoint} */
+    fork(): Endpoint;
     /** @type {Endpoint["dial"]} */
-    dial(use: (socket: net.Socket) => void, fail: (error: Rs2pError) => void): () => void;
+    dial(use: (output: Output) => void, fail: (error: Rs2pError) => void, read: (buffer: Buffer, length: number) => void): () => void;
 }
+/** @param {Access} access */
+declare function readToken({ token, tokenFile }: Access): string;

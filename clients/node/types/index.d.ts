@@ -90,6 +90,9 @@ declare const mesh: (options?: Options) => Promise<Mesh>;
  * @param {string | string[]} [target] A name, which is needed if several nodes run; or URLs, also
  *   in one string with commas. By default `RS2P_NODE`. One URL as a string, without the options of
  *   `Access`, leads to the control socket if this user runs the node on this machine.
- * @param {ClientOptions & Access} [options]
+ * @param {ClientOptions & Access & { lazy?: boolean }} [options] With `lazy`, the first call connects,
+ *   so a service can start while no member answers. That needs URLs.
  */
-declare function attach(target?: string | string[], options?: ClientOptions & Access): Promise<Dictionary>;
+declare function attach(target?: string | string[], options?: ClientOptions & Access & {
+    lazy?: boolean;
+}): Promise<Dictionary>;

@@ -40,7 +40,10 @@ declare class Link {
     /** Why it has ended. */
     get error(): Rs2pError | undefined;
     get isHealthy(): boolean;
+    get isSilent(): boolean;
     get isRing(): boolean;
+    /** Counts as silent until anything arrives. */
+    markLate(): void;
     /** Completes the handshake. */
     open(): Promise<void>;
     /** Throws, and sends nothing, if the node would not take it. @param {Call} call */

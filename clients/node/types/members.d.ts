@@ -24,7 +24,7 @@ export type MemberOptions = {
  * @property {boolean} [acceptsEmpty] A restarted node is accepted although its data may be gone.
  * @property {(error: Rs2pError) => Rs2pError} [explain] Adds why the node does not run.
  */
-/** Chooses the node that takes the calls: the local one, or a ready member among several URLs. */
+/** Chooses the node that takes the calls: the local one, or a ready member behind one of its URLs. */
 declare class Members {
     #private;
     timeout: number;
@@ -39,6 +39,8 @@ declare class Members {
     onNode: (node: Answer) => void;
     /** @param {Endpoint[]} endpoints @param {number} timeout @param {MemberOptions} options */
     constructor(endpoints: Endpoint[], timeout: number, options: MemberOptions);
+    /** By URL, locks and kept keys have a connection of their own, so that no renewal waits behind bulk data. @returns {Members} */
+    forHolds(): Members;
     /** Sends a call, or lets it wait for a member. @param {Call} call */
     route(call: Call): void;
     /**
@@ -48,7 +50,7 @@ declare class Members {
     reroute(call: Call, link: Link | undefined, error: Rs2pError): Promise<void>;
     /** @param {Call} call */
     forget(call: Call): void;
-    /** Prefers another member to this one, if one is ready. @param {Link | undefined} link */
+    /** A renewal on this link is late. @param {Link | undefined} link */
     doubt(link: Link | undefined): void;
     /** Reports a warning, unless it is one of the latest ones. @param {string} text */
     warn(text: string): void;

@@ -1,0 +1,42 @@
+// What the client needs from Node.js. For a browser, bundlers take `browser/platform.js` instead.
+"use strict";
+
+const { constants } = require("node:buffer");
+const { createHash, randomUUID } = require("node:crypto");
+
+/** The class of received bytes. @type {BufferConstructor} */
+const Bytes = Buffer;
+
+exports.Bytes = Bytes;
+exports.MAX_STRING_LENGTH = constants.MAX_STRING_LENGTH;
+
+/** Always a copy. @param {string | Uint8Array} data @returns {Buffer} */
+exports.toBytes = (data) => Buffer.from(data);
+/** @param {string | Uint8Array} data */
+exports.toHex = (data) => Buffer.from(data).toString("hex");
+/** @param {string} text @returns {Buffer} */
+exports.fromHex = (text) => Buffer.from(text, "hex");
+/** @param {Buffer} bytes @param {number} [start] @param {number} [end] */
+exports.toText = (bytes, start, end) => bytes.toString("utf8", start, end);
+/** @param {Buffer[]} parts @returns {Buffer} */
+exports.concat = (parts) => Buffer.concat(parts);
+/** @param {Buffer} chunk @param {number} start @param {number} end @returns {Buffer} */
+exports.copy = (chunk, start, end) => {
+  const bytes = Buffer.allocUnsafe(end - start);
+  chunk.copy(bytes, 0, start, end);
+  return bytes;
+};
+
+/** A text that differs for different data. @param {string | Uint8Array} data */
+exports.digest = (data) => createHash("sha256").update(data).digest("base64");
+/** @returns {string} */
+exports.randomText = () => randomUUID();
+
+/** Runs at the end of this tick. @param {() => void} work */
+exports.soon = (work) => process.nextTick(work);
+/** Runs after the input that has arrived. @param {() => void} work */
+exports.afterInput = (work) => void setImmediate(work);
+/** Lets the process end before a timer. @param {NodeJS.Timeout} timer */
+exports.unref = (timer) => timer.unref();
+/** @param {string} text */
+exports.emitWarning = (text) => process.emitWarning(text, "Rs2pWarning");
