@@ -19,11 +19,21 @@ class Service:
     def __init__(self) -> None:
         self.name = f"python-{os.getpid()}"
         self.settings: dict[str, Any] = {}
-        self.ring = rs2p.attach()
+        self.ring = rs2p.attach(lazy=True)  # A worker can start while no member answers.
         atexit.register(self.ring.close)  # This frees the lock and the registration at once.
-        self.ring.register(f"services/{self.name}", {"pid": os.getpid()}, expire=LEASE)
-        for work in (self.follow_settings, self.lead):
-            threading.Thread(target=work, daemon=True).start()
+        for work in (self.register, self.follow_settings, self.lead):
+            threading.Thread(target=self.persist, args=[work], daemon=True).start()
+
+    def persist(self, work: Callable[[], None]) -> None:
+        while True:
+            try:
+                work()
+            except rs2p.Error as error:
+                logging.warning("%s cannot %s: %s", self.name, work.__name__, error)
+            time.sleep(0.1)
+
+    def register(self) -> None:
+        self.ring.register(f"services/{self.name}", {"pid": os.getpid()}, expire=LEASE).lost.wait()
 
     def follow_settings(self) -> None:
         for change in self.ring.watch("settings/", current=True, reconnect=True):
@@ -34,17 +44,12 @@ class Service:
                 self.settings.pop(name, None)
 
     def lead(self) -> None:
-        while True:
-            try:
-                with self.ring.lock("leader", lease=LEASE) as guard:
-                    for _ in range(int(TERM_SECONDS * 10)):
-                        now = time.monotonic_ns()
-                        guard.check()
-                        os.write(1, f"leader {self.name} {guard.token} {now}\n".encode())
-                        guard.lost.wait(0.1)
-            except rs2p.Error as error:
-                logging.warning("%s does not lead: %s", self.name, error)
-            time.sleep(0.1)
+        with self.ring.lock("leader", lease=LEASE) as guard:
+            for _ in range(int(TERM_SECONDS * 10)):
+                now = time.monotonic_ns()
+                guard.check()
+                os.write(1, f"leader {self.name} {guard.token} {now}\n".encode())
+                guard.lost.wait(0.1)
 
     def answer(self, route: str) -> tuple[str, dict[str, Any]]:
         try:

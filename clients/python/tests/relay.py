@@ -2,6 +2,7 @@
 
 import socket
 import threading
+import time
 from contextlib import suppress
 
 
@@ -13,6 +14,10 @@ class Relay:
         self.target = target if path else ("127.0.0.1", int(target.rpartition(":")[2]))
         self.rewrite = rewrite
         self.is_down = False
+        #: Bytes a second in each direction of each connection.
+        self.rate = None
+        #: The sockets whose data vanishes.
+        self.silent = []
         #: While this is clear, the node's data waits in the relay.
         self.answers = threading.Event()
         self.answers.set()
@@ -22,6 +27,10 @@ class Relay:
         self.listener.listen(128)
         self.url = None if path else f"http://127.0.0.1:{self.listener.getsockname()[1]}"
         threading.Thread(target=self.accept, daemon=True).start()
+
+    def lead_to(self, url):
+        """Leaves open connections alone, as a load balancer does."""
+        self.target = ("127.0.0.1", int(url.rpartition(":")[2]))
 
     def cut(self):
         """Ends all connections, and further ones while `is_down`."""
@@ -48,12 +57,17 @@ class Relay:
 
     def copy(self, source, sink, is_answer):
         with suppress(OSError):
-            while data := source.recv(65536):
+            while data := source.recv(16384 if self.rate else 65536):
+                if source in self.silent:
+                    continue
+                if self.rate:
+                    time.sleep(len(data) / self.rate)
                 if is_answer:
                     self.answers.wait()
                 sink.sendall(data if is_answer else self.rewrite(data))
         with suppress(OSError):
-            sink.shutdown(socket.SHUT_WR)
+            if source not in self.silent:
+                sink.shutdown(socket.SHUT_WR)
 
 
 def end(it):

@@ -1,7 +1,7 @@
-"""Runs both example services against a consistent ring over TLS, whose members are killed in turn.
+"""Runs the example services against a consistent ring over TLS, whose members are killed in turn.
 
-`test_services.py` starts this in new namespaces. The ring gets a further network namespace, so
-that the services reach only its HTTPS ports.
+`test_services.py` starts this in new namespaces. Each member gets a further network namespace.
+The argument can name a proxy. The services then have its URL, and each member is cut off first.
 """
 
 import http.client
@@ -14,31 +14,41 @@ import threading
 import time
 from pathlib import Path
 
-from support import ROOT, certificate, states, until
+import proxies
+from support import ROOT, certificate, rust_example, states, until
 
 import rs2p
 
-HOME, HOST, WORKERS = Path.cwd(), "10.77.0.2", 3
-PORTS = {"python": 8000, "node": 8001}
-URLS = [f"https://{HOST}:{4480 + number}" for number in range(3)]
+HOME, WORKERS, PROXY = Path.cwd(), 3, sys.argv[1]
+PORTS = {"python": 8000, "node": 8001, "rust": 8002}
+HOSTS = [f"10.77.0.{2 + number}" for number in range(3)]
+URLS = [f"https://{host}:4480" for host in HOSTS]
+#: Rust has no monotonic time that processes share, so its service prints milliseconds from 1970.
+BOOT = time.time_ns() - time.monotonic_ns()
+
+
+def ip(*lines, inside=()):
+    for line in lines:
+        subprocess.run([*inside, "ip", *line.split()], check=True)
+
+
+def machine(number):
+    """Returns the prefix of its commands."""
+    keeper = subprocess.Popen(
+        ["unshare", "-n", "sh", "-c", "echo; exec sleep 900"], stdout=subprocess.PIPE
+    )
+    keeper.stdout.readline()
+    inside = ["nsenter", "-t", str(keeper.pid), "-n"]
+    ip(f"link add near{number} up master hub type veth peer name far netns {keeper.pid}")
+    ip(f"addr add {HOSTS[number]}/24 dev far", "link set far up", "link set lo up", inside=inside)
+    return inside
 
 
 class Ring:
     def __init__(self):
-        self.keeper = subprocess.Popen(
-            ["unshare", "-n", "sh", "-c", "echo; exec sleep 900"], stdout=subprocess.PIPE
-        )
-        self.keeper.stdout.readline()
-        self.inside = ["nsenter", "-t", str(self.keeper.pid), "-n"]
-        for prefix, line in [
-            ([], f"link add near type veth peer name far netns {self.keeper.pid}"),
-            ([], "addr add 10.77.0.1/24 dev near"),
-            (self.inside, f"addr add {HOST}/24 dev far"),
-            *[([], f"link set {name} up") for name in ("lo", "near")],
-            *[(self.inside, f"link set {name} up") for name in ("lo", "far")],
-        ]:
-            subprocess.run([*prefix, "ip", *line.split()], check=True)
-        self.cert, self.key = certificate(HOME, f"IP:{HOST}")
+        ip("link set lo up", "link add hub up type bridge", "addr add 10.77.0.1/24 dev hub")
+        self.machines = [machine(number) for number in range(3)]
+        self.cert, self.key = certificate(HOME, ",".join(f"IP:{host}" for host in HOSTS))
         self.token = HOME / "token"
         self.token.touch(0o600)
         self.token.write_text(f"{os.urandom(16).hex()} no-backup\n")
@@ -48,12 +58,19 @@ class Ring:
         until(self.is_whole)
 
     def start(self, number, *options):
-        others = [f"--connect=127.0.0.1:{4440 + it}" for it in self.members if it != number]
+        others = [f"--connect={HOSTS[it]}:4440" for it in self.members if it != number]
         command = [os.environ["RS2P_BIN"], "chord", "-q", "--partition=consistency", *options]
-        command += [f"--name=m{number}", f"--listen=127.0.0.1:{4440 + number}", *others]
-        command += [f"--http={HOST}:{4480 + number}", f"--http-token={self.token}"]
+        command += [f"--name=m{number}", f"--listen={HOSTS[number]}:4440", "--insecure", *others]
+        command += [f"--http={HOSTS[number]}:4480", f"--http-token={self.token}"]
         command += [f"--http-cert={self.cert}", f"--http-key={self.key}"]
-        self.members[number] = subprocess.Popen([*self.inside, *command], stdin=subprocess.DEVNULL)
+        self.members[number] = subprocess.Popen(
+            [*self.machines[number], *command], stdin=subprocess.DEVNULL
+        )
+
+    def cut(self, number, action):
+        """Adds or deletes the cut between a member and the others. Clients still reach it."""
+        others = (host for host in HOSTS if host != HOSTS[number])
+        ip(*(f"route {action} blackhole {host}" for host in others), inside=self.machines[number])
 
     def is_whole(self):
         try:
@@ -119,12 +136,14 @@ def start_services(ring):
     gunicorn += [f"--bind=127.0.0.1:{PORTS['python']}", "--timeout=300", "--log-level=warning"]
     gunicorn += ["--chdir", ROOT / "clients/python/examples", "service:Service()"]
     commands = {"python": gunicorn, "node": ["node", ROOT / "clients/node/examples/service.js"]}
+    commands["rust"] = [rust_example("service")]
+    urls = f"http://127.0.0.1:{proxies.PORT}" if PROXY else ",".join(URLS)
     with open(HOME / "leaders", "a") as log:
         return {
             name: subprocess.Popen(
                 command,
                 stdout=log,
-                env=env | {"RS2P_NODE": ",".join(URLS), "PORT": str(PORTS[name])},
+                env=env | {"RS2P_NODE": urls, "PORT": str(PORTS[name])},
             )
             for name, command in commands.items()
         }
@@ -136,7 +155,10 @@ def registered(name):
 
 def leaders():
     rows = (line.split() for line in (HOME / "leaders").read_text().split("\n")[:-1])
-    return sorted((int(row[3]), int(row[2]), row[1]) for row in rows if row[:1] == ["leader"])
+    rows = ((int(row[3]), int(row[2]), row[1]) for row in rows if row[:1] == ["leader"])
+    return sorted(
+        (at * 10**6 - BOOT if "rust" in name else at, token, name) for at, token, name in rows
+    )
 
 
 def await_leader(language=""):
@@ -178,13 +200,22 @@ def main():
     admin = rs2p.attach(URLS, token_file=ring.token, ca=ring.cert)
     persist(lambda: admin.update({f"settings/old{number}": number for number in range(3)}))
     services = start_services(ring)
-    workers = until(lambda: len(names := registered("python")) == WORKERS + 1 and names)
-    until(lambda: registered("node") == workers)
+    if PROXY:  # The services have to start without it.
+        until(lambda: all("worker" in request(name, "GET", "/settings") for name in PORTS))
+        getattr(proxies, PROXY)([f"{host}:4480" for host in HOSTS], ring.cert)
+    workers = until(lambda: len(names := registered("python")) == WORKERS + 2 and names)
+    until(lambda: all(registered(name) == workers for name in PORTS))
     visitors = Visitors()
     visitors.await_progress()
 
     for number in range(3):
         await_leader()
+        if PROXY:
+            ring.cut(number, "add")
+            visitors.await_progress()
+            await_leader()
+            ring.cut(number, "del")
+            until(ring.is_whole)
         ring.members[number].kill()
         ring.members[number].wait()
         persist(lambda number=number: admin.set("settings/round", number))
@@ -193,7 +224,7 @@ def main():
         await_leader()
         ring.start(number)
         until(ring.is_whole)
-        until(lambda: registered("python") == registered("node") == workers)
+        until(lambda: all(registered(name) == workers for name in PORTS))
     visitors.stop()
 
     for worker in workers:
@@ -209,7 +240,8 @@ def main():
     for language in PORTS:
         until(lambda language=language: any(it[2].startswith(language) for it in leaders()))
     services["node"].terminate()
-    assert services["node"].wait() == 0
+    services["rust"].send_signal(signal.SIGINT)
+    assert services["node"].wait() == services["rust"].wait() == 0
     services["python"].send_signal(signal.SIGHUP)
     until(lambda: len(names := registered("python")) == WORKERS and not names & workers)
     await_leader("python")

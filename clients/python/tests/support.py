@@ -49,6 +49,12 @@ def interop(path):
     return Path(os.environ["RS2P_INTEROP_PEERS"], path)
 
 
+def rust_example(name):
+    path = Path(os.environ["RS2P_BIN"]).parent / "examples" / name
+    assert path.exists(), f"{path} is missing: cargo build --example {name}"
+    return path
+
+
 def certificate(folder, names=None):
     """Returns the paths of a new self-signed certificate and of its key."""
     cert, key = (Path(folder, f"{names}.{it}".replace(":", "-")) for it in ("cert", "key"))

@@ -1,11 +1,11 @@
-"""The example services of both clients."""
+"""The example services of all three clients."""
 
 import os
 import subprocess
 import sys
 
 import pytest
-from support import ROOT
+from support import LIMIT, ROOT, rust_example
 
 # All processes end with the first one of this namespace.
 ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]
@@ -17,10 +17,22 @@ def test_the_manual_shows_the_service():
 
 
 @pytest.mark.timeout(600)
-def test_the_services_outlive_each_member_of_their_ring(home, monkeypatch):
+@pytest.mark.parametrize(
+    "proxy", ["", *(pytest.param(it, marks=pytest.mark.long) for it in ("haproxy", "apache2"))]
+)
+def test_the_services_outlive_each_member_of_their_ring(home, monkeypatch, proxy):
     monkeypatch.setenv("PATH", f"{os.environ['PATH']}:/usr/sbin:/sbin")
     probe = " ".join([*ISOLATED, "ip link add near type veth peer name far"])
     if subprocess.run(probe, shell=True, capture_output=True).returncode:
         pytest.skip("the services need `ip`, and root or user namespaces")
     script = ROOT / "clients/python/tests/run_services.py"
-    subprocess.run([*ISOLATED, sys.executable, "-u", script], cwd=home, check=True, timeout=570)
+    subprocess.run(
+        [*ISOLATED, sys.executable, "-u", script, proxy], cwd=home, check=True, timeout=570
+    )
+
+
+def test_the_example_of_the_rust_guide_runs(start):
+    with start("chord") as ring:
+        output = subprocess.check_output([rust_example("visits")], text=True, timeout=LIMIT)
+        assert output == 'changed: b"visits/1"\nb"1": /home\n'
+        assert ring["visits/1"] == {"page": "/home"}

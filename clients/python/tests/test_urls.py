@@ -286,6 +286,7 @@ def test_a_lock_leaves_a_silent_member_in_time(ways, attach):
 def test_a_grant_that_arrives_late_does_not_last_longer(ways, attach):
     node, first, _ = ways
     lock = attach(first).lock("job", lease=60)
+    lock.acquire().release()  # This opens the connection for locks.
     first.answers.clear()
     with ThreadPoolExecutor() as pool:
         guard = pool.submit(lock.acquire)

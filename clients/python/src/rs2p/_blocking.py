@@ -15,7 +15,7 @@ from ._holds import Hold, Kept, Locker
 from ._process import Program
 from ._tasks import Steps, T, run
 from ._url import Access
-from ._values import Duration, Event, File, Key, Message, Object, event_of, message_of
+from ._values import Duration, Event, File, Key, Message, Object, event_of, items_of, message_of
 from ._watch import Feed, Subscription, changes_of
 
 if TYPE_CHECKING:
@@ -62,16 +62,19 @@ def attach(
     token_file: File = None,
     ca: File = None,
     allow_http: bool | None = None,
+    lazy: bool = False,
 ) -> Dictionary:
     """Uses a running node of this machine by its name, or the members of a network by their URLs.
 
     `name` defaults to RS2P_NODE, then to the only node that runs. URLs come as a list, or separated
-    by commas. The last four arguments are for URLs, and default to RS2P_TOKEN, RS2P_TOKEN_FILE,
+    by commas. The four before `lazy` are for URLs, and default to RS2P_TOKEN, RS2P_TOKEN_FILE,
     RS2P_CA and RS2P_ALLOW_HTTP. Without them, one URL as text leads to the control socket if this
     user runs the node on this machine. A mesh node rejects the methods for keys.
+
+    With `lazy`, the first call connects, so a service can start while no member answers.
     """
     access = Access(token, token_file, ca, allow_http)
-    return Dictionary(run(attach_to(name, program, client_timeout, call_timeout, access)))
+    return Dictionary(run(attach_to(name, program, client_timeout, call_timeout, access, lazy)))
 
 
 def _method(command: Callable[P, Steps[T]]) -> Callable[P, T]:
@@ -148,6 +151,15 @@ class Dictionary(_Keys, MutableMapping[Key, Any]):
     def values(self) -> ValuesView[Any]:
         return self.copy().values()
 
+    def scan(self, prefix: Key = "") -> Iterator[tuple[Key, Any]]:
+        """Yields the keys with a prefix in order, with their values, and holds only one page."""
+        after = None
+        while True:
+            page = run(_commands.page(self, "items", prefix, after))
+            yield from items_of(page).items()
+            if not (after := page.get("next")):
+                return
+
     def watch(
         self, prefix: Key = "", *, current: bool = False, reconnect: bool = False
     ) -> Stream[Event]:
@@ -221,6 +233,10 @@ class Guard(Hold):
         self.lost = threading.Event()
         super().__init__(client, self.lost.set)
 
+    def release(self) -> None:
+        """Ends this hold, and never a later one. Raises `LockLost` if it was lost before."""
+        run(self._end(True))
+
 
 class Lock(Locker[Guard], ContextDecorator):
     """A lock of the network. Threads can share this object, and use it again."""
@@ -234,7 +250,7 @@ class Lock(Locker[Guard], ContextDecorator):
         run(self._release(threading.get_ident(), True))
 
     def __enter__(self) -> Guard:
-        return self.acquire()
+        return run(self._acquire(threading.get_ident(), Guard(self._client), is_block=True))
 
     def __exit__(self, kind: object, *_: object) -> None:
         run(self._release(threading.get_ident(), kind is None))

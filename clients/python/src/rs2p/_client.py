@@ -32,16 +32,16 @@ class Client:
 
     @property
     def id(self) -> str:
-        """The id of the node that the client has used last."""
-        return str(self._pool.identity["id"])
+        """The id of the node that the client has used last; empty before it has reached one."""
+        return str(self._pool.identity.get("id", ""))
 
     @property
     def address(self) -> str:
         """The address at which that node listens."""
-        return str(self._pool.identity["listen"])
+        return str(self._pool.identity.get("listen", ""))
 
     def __repr__(self) -> str:
-        return f"<rs2p {type(self).__name__} at {self.address}>"
+        return f"<rs2p {type(self).__name__} at {self.address or self._pool.addresses[0]}>"
 
     def __reduce__(self) -> tuple[Any, ...]:
         """A copy attaches to the same node, and does not own it."""
@@ -80,6 +80,7 @@ def attach_to(
     timeout: float,
     call_timeout: Duration | None,
     access: Access,
+    lazy: bool,
 ) -> Steps[Pool]:
     limits = _limits(timeout, call_timeout)
     name = (os.environ.get("RS2P_NODE") or None) if name is None else name
@@ -90,8 +91,12 @@ def attach_to(
     if not (name is None or isinstance(name, str)):
         if not name:
             raise Usage("the list of URLs is empty")
+        urls: list[Address] = [Url(it, access.with_defaults()) for it in name]
+        if lazy:
+            access.with_defaults().read_token()
+            return Pool(urls, limits)
         try:
-            pool = yield from _connect([Url(it, access.with_defaults()) for it in name], limits)
+            pool = yield from _connect(urls, limits)
         except Unsupported as error:
             if len(name) > 1 or access != Access():
                 raise
@@ -103,6 +108,8 @@ def attach_to(
         return (yield from _prefer_socket(pool)) if prefers_socket else pool
     if access != Access():
         raise Usage("`token`, `token_file`, `ca` and `allow_http` need the URL of a node")
+    if lazy:
+        return Pool([Named(name)], limits)
     if program is None:
         return (yield from _connect([Named(name)], limits))
     status = yield from _result(Process.status(name, program, limits.silence), limits)
@@ -160,7 +167,7 @@ def _connect(addresses: list[Address], limits: Limits) -> Steps[Pool]:
 
 def _restore(kind: type[Client], addresses: list[Address], limits: Limits, known: Object) -> Client:
     pool = Pool(addresses, limits)
-    pool.identity = known
+    pool.identity = dict(known)
     return kind(pool)
 
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Any
 
 from ._client import Client
-from ._errors import Conflict, NotFound, Usage
+from ._errors import Conflict, Full, NotFound, Usage
 from ._tasks import Steps
 from ._values import (
     Duration,
@@ -19,6 +20,7 @@ from ._values import (
     items_of,
     key_of,
     key_word,
+    lease_of,
     stored,
     value_of,
     value_parts,
@@ -26,6 +28,8 @@ from ._values import (
 )
 
 _REQUIRED: Any = object()
+#: Keys in a page. The node also ends one at a few megabytes.
+_PAGE = "10000"
 _LASTING = ("hello", "hold", "keep", "lock", "watch", "watch_messages", "records", "quit", "exit")
 
 
@@ -231,12 +235,30 @@ def count(self: Client) -> Steps[int]:
 
 def ls(self: Client, prefix: Key = "") -> Steps[list[Key]]:
     """Lists the keys with a prefix."""
-    return [key_of(key) for key in (yield from self._ask("ls", key_word(prefix)))["keys"]]
+    pages = yield from _listing(self, "ls", prefix)
+    return sorted((key_of(key) for page in pages for key in page["keys"]), key=_bytes_of)
 
 
 def copy(self: Client, prefix: Key = "") -> Steps[dict[Key, Any]]:
     """Returns the keys with a prefix, and their values."""
-    return items_of((yield from self._ask("items", key_word(prefix))))
+    pages = yield from _listing(self, "items", prefix)
+    return {key: value for page in pages for key, value in items_of(page).items()}
+
+
+def page(self: Client, listing: str, prefix: Key, after: str | None) -> Steps[Object]:
+    """A page of `ls` or `items`. Its field `next` is the `after` of the following one."""
+    words = [key_word(prefix), _PAGE, *([after] if after else [])]
+    return self._ask(f"{listing}_page", *words)
+
+
+def _listing(self: Client, listing: str, prefix: Key) -> Steps[list[Object]]:
+    if self._pool.identity.get("layer") != "chord":
+        with suppress(Full):  # One answer of a `sync` node shows each write wholly or not at all.
+            return [(yield from self._ask(listing, key_word(prefix)))]
+    pages = [(yield from page(self, listing, prefix, None))]
+    while after := pages[-1].get("next"):
+        pages.append((yield from page(self, listing, prefix, after)))
+    return pages
 
 
 def _bytes_of(key: Key) -> bytes:
@@ -244,7 +266,7 @@ def _bytes_of(key: Key) -> bytes:
 
 
 def _options(expire: Duration | None, lease: Duration | None, force: bool) -> list[str]:
-    words = [] if lease is None else [duration_word(lease)]
+    words = [] if lease is None else [duration_word(lease_of(lease))]
     if expire is not None:
         words.append(f"--expire={duration_word(expire)}")
     return [*words, "--force"] if force else words

@@ -14,6 +14,8 @@ class Error(Exception):
 
     kind = "failed"
     outcome_unknown = False
+    #: Whether the client has found another member since it made the call.
+    _has_moved = False
 
     def __init__(self, text: str, answer: dict[str, Any] | None = None) -> None:
         super().__init__(text)

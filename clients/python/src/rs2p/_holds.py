@@ -5,8 +5,9 @@ from __future__ import annotations
 import math
 import os
 from collections.abc import Callable
+from functools import partial
 from time import monotonic, time
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar, cast
 
 from ._client import Client
 from ._errors import Error, LockLost, Unreachable
@@ -19,7 +20,9 @@ from ._values import (
     Object,
     duration_word,
     key_word,
+    lease_of,
     seconds_of,
+    shown,
     stored,
     value_of,
     value_parts,
@@ -45,14 +48,19 @@ class Renewed:
     def _ask(self, words: list[str], data: bytes | None, deadline: float) -> Steps[Object]:
         """Replaces the stream."""
         lines: Box[Line] = Box()
-        request = Request(words, data, lambda line, _: lines.put(line))
+        request = Request(words, data, lambda line, _: self._receive(lines, line))
         request.moves, request.resumes = True, self._is_resuming
         self._request, self._lines = request, lines
-        reply = yield from self._pool.attempt(request, deadline)
+        pool = yield from self._pool.for_holds(deadline)
+        reply = yield from pool.attempt(request, deadline)
         self._is_resuming = True
         if self._is_released:
             request.cancel()
         return reply
+
+    def _receive(self, lines: Box[Line], line: Line) -> None:
+        """Runs in the thread that reads the link."""
+        lines.put(line)
 
     def _cancel(self) -> None:
         self._is_released = True
@@ -69,10 +77,14 @@ class Renewed:
     def _try_release(self, words: list[str], is_write: bool) -> Steps[None]:
         """Releases without a stream. After a conflict, there is nothing left to release."""
         try:
-            yield from self._pool.ask(words, is_write=is_write)
+            yield from self._pool.repeat(partial(self._attempt, words, is_write), is_write)
         except Error as error:
             if error.kind != "conflict" and not self._pool.is_closed:
                 _warn_unreleased(words[1], error)
+
+    def _attempt(self, words: list[str], is_write: bool, deadline: float) -> Steps[Object]:
+        pool = yield from self._pool.for_holds(deadline)
+        return (yield from pool.attempt(Request(words), deadline, is_write))
 
     def _await_release(self, key: str) -> Steps[None]:
         if not (yield from self._done.take(monotonic() + self._pool.limits.silence)):
@@ -93,6 +105,10 @@ class Hold(Renewed):
         self._loss: str | None = None
         self._deadlines = (0.0, 0.0)
         self._overdue_at = 0.0
+        #: When the background task is due to run. If it is late, this process has been stalled.
+        self._look_at = math.inf
+        #: Takes the hold from its lock object.
+        self._detach: Callable[[], object] = lambda: None
 
     @property
     def remaining(self) -> float:
@@ -101,8 +117,8 @@ class Hold(Renewed):
             return 0
         if self._pool.is_closed:
             self._loss = "the client is closed"
-        elif (left := self._left()) > 0:
-            return left
+        elif (left := self._left()) > 0 or (left := self._catch_up()) > 0:
+            return 0 if self._loss else left
         else:
             self._loss = "it was not renewed in time"
         return 0
@@ -118,6 +134,7 @@ class Hold(Renewed):
             raise self._error()
 
     def _acquire(self, key: Key, lease: Duration, wait: Duration | None) -> Steps[None]:
+        lease = lease_of(lease)
         self._words = ["hold", key_word(key), duration_word(lease)]
         limit = [] if wait is None else [duration_word(wait)]
         end = math.inf if wait is None else monotonic() + seconds_of(wait)
@@ -135,7 +152,8 @@ class Hold(Renewed):
             self.token, self.warning = int(grant["token"]), grant["warning"]
             self.check()
             if self.warning:
-                log.warning("lock %s: %s", grant["key"], self.warning)
+                log.warning("lock %s: %s", shown(grant["key"]), self.warning)
+            self._look_at = monotonic()
             self._pool.tasks.spawn(self._follow())
         except BaseException:
             self._cancel()
@@ -175,13 +193,40 @@ class Hold(Renewed):
         if not self._is_inherited() and was_held:
             yield from self._await_release(self._words[1])
 
+    def _end(self, reports_loss: bool) -> Steps[None]:
+        detach, self._detach = self._detach, lambda: None
+        detach()
+        yield from self._release()
+        if self._loss and reports_loss:
+            raise self._error()
+
+    def _receive(self, lines: Box[Line], line: Line) -> None:
+        is_renewal = isinstance(line, dict) and line["event"] == "lock_renewed"
+        if is_renewal and self._look_at < math.inf and lines is self._lines:
+            self._renew(cast(Object, line))  # `_catch_up` may be waiting for it.
+            line = {"event": "applied"}
+        lines.put(line)
+
+    def _catch_up(self) -> float:
+        """Waits for the renewals that have arrived while this process was stalled."""
+        if monotonic() > self._look_at + PAUSE:
+            end = monotonic() + _CATCHING_UP
+            while self._left() <= 0 and monotonic() < end and not self._lines_have_ended():
+                Box().wait(monotonic() + 0.005)
+        return self._left()
+
+    def _lines_have_ended(self) -> bool:
+        request = self._request
+        return not (request and request.link and request.number in request.link.requests)
+
     def _follow(self) -> Steps[None]:
         try:
             while self.held or (self._is_released and not self._loss and self._left() > 0):
-                line = yield from self._lines.take(self._next_look())
+                self._look_at = self._next_look()
+                line = yield from self._lines.take(self._look_at)
                 if line is None:
                     assert self._request and self._request.link
-                    self._pool.leave(self._request.link)
+                    self._request.link.doubt()
                 elif isinstance(line, Error):
                     if not (yield from self._move(line)):
                         break
@@ -205,7 +250,7 @@ class Hold(Renewed):
 
     def _move(self, error: Error) -> Steps[bool]:
         """Continues at any member. Returns whether there is a stream to follow."""
-        link = self._request and self._request.link
+        link, self._look_at = self._request and self._request.link, math.inf
         if not (link and link.keeps_locks):
             self._loss = self._loss or str(error)
             return False
@@ -214,6 +259,7 @@ class Hold(Renewed):
                 words = [*self._words, f"--token={self.token}"]
                 self._pool.tasks.spawn(self._leave_if_slow())
                 self._renew((yield from self._ask(words, None, monotonic() + self._left())))
+                self._look_at = monotonic()
                 return True
             except Error as failure:
                 if failure.kind in ("conflict", "unsupported", "other_network"):
@@ -228,7 +274,7 @@ class Hold(Renewed):
         request = self._request
         yield from sleep(self._left() / 2)
         if request and request.link and not request.has_replied:
-            self._pool.leave(request.link)
+            request.link.doubt()
 
     def _renew(self, grant: Object) -> None:
         assert self._request and self._request.link
@@ -260,28 +306,29 @@ class Locker(Generic[G]):
         self._terms = key, lease, wait
         self._guards: dict[object, G] = {}
 
-    def _acquire(self, owner: object, guard: G) -> Steps[G]:
+    def _acquire(self, owner: object, guard: G, is_block: bool = False) -> Steps[G]:
         if owner in self._guards:
             raise RuntimeError("this thread or task holds the lock already")
         yield from guard._acquire(*self._terms)
         self._guards[owner] = guard
+        if not is_block:  # The end of a block has to find its own hold, even a released one.
+            guard._detach = lambda: self._guards.get(owner) is guard and self._guards.pop(owner)
         return guard
 
     def _release(self, owner: object, reports_loss: bool) -> Steps[None]:
         if not self._guards:
             raise RuntimeError("the lock has not been acquired")
-        # As with the locks of the standard library, another thread or task can release it.
-        guard = self._guards.pop(owner, None) or self._guards.popitem()[1]
-        yield from guard._release()
-        if guard._loss and reports_loss:
-            raise guard._error()
+        # As with the locks of the standard library, another thread or task can release it. That may
+        # be the holder of a lost one, so the oldest goes first.
+        guard = self._guards.pop(owner, None) or self._guards.pop(next(iter(self._guards)))
+        yield from guard._end(reports_loss)
 
 
 class Kept(Renewed):
     def _register(self, key: Key, value: Any, expire: Duration) -> Steps[None]:
         word, self._data = value_parts(stored(value))
         self._words = ["keep", key_word(key), word, duration_word(expire)]
-        self._value = value_word(value)
+        self._value, self._expire = value_word(value), seconds_of(expire)
         try:
             yield from self._pool.repeat(lambda limit: self._ask(self._words, self._data, limit))
             self._pool.tasks.spawn(self._follow())
@@ -298,7 +345,7 @@ class Kept(Renewed):
 
     def _follow(self) -> Steps[None]:
         try:
-            while (line := (yield from self._lines.take())) and not self._confirms_release(line):
+            while not self._confirms_release(line := (yield from self._next_line())):
                 kind = "end" if isinstance(line, Error) else line["event"]
                 if kind == "key_lost":
                     self._lose("it was replaced or deleted")
@@ -308,12 +355,20 @@ class Kept(Renewed):
         finally:
             self._done.put(True)
 
+    def _next_line(self) -> Steps[Line]:
+        """A renewal that is overdue is a reason to ask another member."""
+        while not (line := (yield from self._lines.take(monotonic() + self._expire / 2))):
+            assert self._request and self._request.link
+            self._request.link.doubt()
+        return line
+
     def _move(self) -> Steps[bool]:
         """Continues at any member. Returns whether there is a stream to follow."""
         pool, key, absent = self._pool, self._words[1], value_word(None)
         while not (self._is_released or pool.is_closed):
             try:
-                found = value_word(value_of((yield from pool.ask(["get", key]))))
+                answer = yield from pool.repeat(partial(self._attempt, ["get", key], False))
+                found = value_word(value_of(answer))
                 if found not in (absent, self._value):
                     self._lose("it has another value")
                     return False
@@ -331,7 +386,7 @@ class Kept(Renewed):
 
     def _lose(self, reason: str) -> None:
         if not self._is_released:
-            log.warning("the key %s is not kept any more: %s", self._words[1], reason)
+            log.warning("the key %s is not kept any more: %s", shown(self._words[1]), reason)
             self._on_loss()
 
 
@@ -341,11 +396,13 @@ def _rest(limit: list[str], end: float) -> list[str]:
 
 
 def _warn_unreleased(key: str, reason: object) -> None:
-    log.warning("%s may stay until it expires: %s", key, reason)
+    log.warning("%s may stay until it expires: %s", shown(key), reason)
 
 
 #: The part of a lock's time that is certain by URL, where clocks differ in speed.
 _CERTAIN = 0.98
+#: Seconds for which a stalled process waits for the thread that reads its renewals.
+_CATCHING_UP = 0.25
 #: After so many grants that have arrived too late to be of use, the lease counts as too short.
 _MAX_LATE_GRANTS = 3
 #: Seconds for which a lock looks for a member, however short its wait is.

@@ -19,6 +19,7 @@ from typing import Protocol, Union
 
 from . import _fork
 from ._errors import Error, TooLarge, Unreachable, Unresponsive, Unsupported, error_of
+from ._frames import BINARY, PONG
 from ._tasks import Box, start_thread
 from ._values import Object, utf8, value_word
 from ._wire import CHUNK, NO_SIGPIPE, Wire
@@ -82,13 +83,14 @@ class Request(Box[Line]):
                 words = [*words[:at], value_word(data), *words[at + 1 :]]
             return utf8(f"[{','.join(map(encode_basestring, words))}]\n")
         text = utf8(f'"words":[{",".join(map(encode_basestring, words))}]')
-        # The node would end the connection, and with it the calls of others.
+        # Nodes up to 0.1.2 would end the connection, and with it the calls of others.
         if len(text) > _LONGEST_REQUEST or (data and len(data) > _LARGEST_VALUE):
             raise TooLarge("a value has at most 16 MiB, and a call 34 MiB")
         return text + b"}\n" if data is None else b'%b,"bytes":%d}\n%b' % (text, len(data), data)
 
 
 class Owner(Protocol):
+    def leave(self, link: Link) -> None: ...
     def on_room(self, link: Link) -> None: ...
     def on_health(self, link: Link) -> None: ...
     def on_close(self, link: Link) -> None: ...
@@ -97,6 +99,7 @@ class Owner(Protocol):
 class Link:
     def __init__(self, wire: Wire, greeting: Object, name: str, silence: float, owner: Owner):
         self.name = name
+        self.id = greeting.get("id")
         self.health = greeting
         self.has_numbers = greeting["reply"] == "hello"
         self.is_ring = greeting.get("layer") in ("chord", "seed")
@@ -113,9 +116,11 @@ class Link:
         self._mutex = threading.RLock()
         self._number = 0
         self._is_retired = False
-        #: The threads that are reading and sending.
+        #: The thread that is reading.
         self._reader: int | None = None
-        self._sender: int | None = None
+        #: The thread that sends `_unsent` holds it.
+        self._flushing = threading.Lock()
+        self._is_sending = False
         self._wants_thread = False
         self._bell: Box[bool] = Box()
         self._unsent: deque[bytes] = deque()
@@ -125,6 +130,7 @@ class Link:
         #: A line whose binary value has not arrived yet.
         self._head: Object | None = None
         self._active_at = monotonic()
+        self._doubted_at = -math.inf
         self._is_overdue = False
         self._clock = (math.inf, 0.0)
         if "now_ms" in greeting:
@@ -136,28 +142,49 @@ class Link:
         start_thread(self._serve)
 
     def is_usable(self) -> bool:
-        """A signal handler cannot use the link of the call that it has interrupted."""
-        me = threading.get_ident()
-        return not (self.error or self._is_retired or me == self._reader or me == self._sender)
+        """A log handler or a finalizer cannot wait for the link that its own thread reads."""
+        if self.error or self._is_retired:
+            return False
+        return self._reader is None or self._reader != threading.get_ident()
+
+    def is_silent(self) -> bool:
+        """Whether a heartbeat is overdue."""
+        return monotonic() - self._active_at > self._silence / 3
+
+    def doubt(self) -> None:
+        """Has the client prefer another member, if one is ready."""
+        self._doubted_at = monotonic()
+        self._owner.leave(self)
+
+    def is_quiet(self) -> bool:
+        """Whether nothing has arrived since `doubt`."""
+        return self._active_at < self._doubted_at
 
     def start(self, request: Request, is_write: bool) -> bool:
         """Sends a call. Returns False if nothing was sent."""
         if self.requests and not self._has_room(request):
             return False
         data = request.encode(self.has_numbers)
-        if is_write and self.is_remote and self.is_usable():
+        if is_write and self.is_remote and not self.requests:
             # TCP accepts data for a peer that has closed, whose outcome would count as unknown.
-            self._read_idle()
+            self._read_here(None)
         with self._mutex:
             if (self.requests and not self._has_room(request)) or not self.is_usable():
                 return False
             number = self._number = self._number + 1
+            data = b'{"call":%d,%b' % (number, data) if self.has_numbers else data
+            packed: list[bytes] = []
             request.link, request.number = self, number
             self.requests[number] = request
             self.streams += request.sink is not None
-            if self._send(b'{"call":%d,%b' % (number, data) if self.has_numbers else data):
-                return True
-            del self.requests[number]
+            try:
+                if self._send(data, packed):
+                    return True
+            except BaseException:
+                if not any(packed) and not self.error:
+                    self._forget(request)
+                raise
+            self.requests.pop(number, None)
             request.link = None
         self.close(self._ended())
         return False
@@ -168,7 +195,8 @@ class Link:
                 return
             request.is_cancelled = True
             if self.has_numbers or request.words[0] == "hold":
-                self._send(b'{"cancel":%d}\n' % request.number if self.has_numbers else b"unlock\n")
+                line = b'{"cancel":%d}\n' % request.number if self.has_numbers else b"unlock\n"
+                self._send(line, [])
                 self.attend()
                 return
         self.close(Unreachable("the call was cancelled"))
@@ -181,6 +209,8 @@ class Link:
         """Ends the streams that can move, and then the link, once its other calls are done."""
         with self._mutex:
             self._is_retired = True
+            if self.is_silent():  # Its calls need time for the member that has replaced it.
+                self._silence /= 3
             moving = [it for it in self.requests.values() if self._can_move(it)]
             for request in moving:
                 # To cancel a granted lock or a kept key would free it.
@@ -235,13 +265,9 @@ class Link:
     def read_for(self, request: Request, deadline: float) -> bool:
         """Reads in this thread, if no other call would depend on that. Returns whether it did."""
         if len(self.requests) == 1 and not request.sink and deadline - monotonic() > self._tick:
-            me, self._wants_thread = threading.get_ident(), False
-            try:
-                if self._begin_reading(me):
-                    self._pump(self._wire.socket, request)
-                    return True
-            finally:
-                self._end_reading(me)
+            self._wants_thread = False
+            if self._read_here(request):
+                return True
         self.attend()
         return False
 
@@ -255,44 +281,59 @@ class Link:
             return not self.requests
         return request.sink is not None or len(self.requests) - self.streams < _MAX_CALLS
 
-    def _send(self, data: bytes) -> bool:
-        """Never blocks. Returns False if the connection has ended. The caller has the mutex."""
+    def _send(self, data: bytes, packed: list[bytes], opcode: int = BINARY) -> bool:
+        """Never blocks. Returns False if the connection has ended. The caller has the mutex.
+
+        What has reached `packed` is sent whole, also after an interruption.
+        """
         sent: list[int] = []
+        queued = len(self._unsent)
+        if self._is_sending:  # A signal handler releases something.
+            start_thread(self._send_later, data)
+            return True
         try:
-            self._sender = threading.get_ident()
-            data = self._wire.encrypt(data)
-            if not self._unsent:
+            self._is_sending = True
+            self._wire.pack(data, packed, opcode)
+            if not queued:
                 try:
                     # Ctrl-C can come between a call and an assignment, but not within `extend`.
-                    sent.extend(map(self._instant.send, (data,), (NO_SIGPIPE,)))
+                    sent.extend(map(self._instant.send, packed, (NO_SIGPIPE,)))
                 except BlockingIOError:
                     pass
-                except OSError:
+                except OSError as error:
+                    if not error.errno:
+                        raise  # A signal handler has raised it.
                     return False
-            if sent != [len(data)]:
-                self._unsent.append(data[sum(sent) :])
-                if len(self._unsent) == 1:
-                    start_thread(self._send_rest)
+            if sent != [len(packed[0])]:
+                self._queue(packed[0][sum(sent) :], queued)
             return True
         except BaseException:
-            if sent != [len(data)]:
-                self.hang_up()
+            self._queue(b"".join(packed)[sum(sent) :], queued)
             raise
         finally:
-            self._sender = None
+            self._is_sending = False
+
+    def _send_later(self, data: bytes) -> None:
+        with self._mutex:
+            self._send(data, [])
+
+    def _queue(self, rest: bytes, place: int) -> None:
+        """A repetition does no harm."""
+        if rest and len(self._unsent) == place:
+            self._unsent.append(rest)
+        if rest and not place:
+            start_thread(self._send_rest)
 
     def _send_rest(self) -> None:
         # After an error, the reader may still get the node's reason, such as a line over its limit.
-        with suppress(OSError), self._wire.duplicate(self._tick) as sender:
-            while not self.error:
+        with self._flushing, suppress(OSError), self._wire.duplicate(self._tick) as sender:
+            while self._unsent and not self.error:
                 rest = memoryview(self._unsent[0])
                 while rest and not self.error:
                     with suppress(socket.timeout):
                         rest = rest[sender.send(rest, NO_SIGPIPE) :]
                 with self._mutex:
                     self._unsent.popleft()
-                    if not self._unsent:
-                        return
 
     def _serve(self) -> None:
         me = threading.get_ident()
@@ -315,16 +356,26 @@ class Link:
                 self._instant.close()
                 self._wire.socket.close()
 
-    def _read_idle(self) -> None:
+    def _read_here(self, request: Request | None) -> bool:
+        """Reads in a caller's thread: the answer to a call, or else what has arrived."""
         me = threading.get_ident()
+        if self._reader is not None:
+            return False
         try:
-            if self._begin_reading(me):
+            if not self._begin_reading(me):
+                return False
+            if request:
+                self._pump(self._wire.socket, request)
+            else:
                 self._read_available()
-        finally:
             self._end_reading(me)
+            return True
+        except BaseException:
+            self._end_reading(me)
+            raise
 
     def _read_available(self) -> None:
-        while not self.error and self._pump(self._instant):
+        while not (self.error or self.requests) and self._pump(self._instant):
             pass
 
     def _begin_reading(self, me: int) -> bool:
@@ -356,27 +407,53 @@ class Link:
                 raise  # A signal handler has raised it.
             return False
         self._active_at, self._is_overdue = monotonic(), False
+        if not expected:
+            self._receive(None)
+            return True
+        # Ctrl-C during this step ends the link, which therefore must have no other call.
+        with self._mutex:
+            if len(self.requests) == 1:
+                self._receive(expected)
+        return True
+
+    def _receive(self, expected: Request | None) -> None:
         try:
-            data = self._chunks.pop()
+            if not (data := self._chunks.pop()):
+                return self.close(self._ended())
+            frames = self._wire.frames
+            if self.is_remote:
+                with self._mutex:
+                    data = self._wire.unpack(data)
+                    if frames and frames.ping is not None:
+                        self._send(frames.ping, [], PONG)
+                        frames.ping = None
             if not (expected and self._take_reply(expected, data)):
                 self._parse(data)
+            if frames and frames.is_closed:
+                self.close(self._ended())
         except (OSError, ValueError, KeyError) as error:
             self.close(self._ended(f": {error}"))
+            if isinstance(error, TimeoutError):
+                raise  # A signal handler has raised it.
         except BaseException:
             self.close(self._ended(": its reader was interrupted"))
             raise
-        return True
+        return None
 
     def _check_silence(self) -> None:
         # This process may have been the one that paused, so the node gets one more look.
         if self._is_overdue:
             text = f"the node {self.name} has shown no sign of life for {self._silence:g} s"
             self.close(Unresponsive(text))
+        elif self.is_silent():
+            self.doubt()
+        elif self.health.get("ready") is False:
+            self._owner.leave(self)
         self._is_overdue = monotonic() - self._active_at >= self._silence - self._tick
 
     def _take_reply(self, request: Request, data: bytes) -> bool:
         """Most replies arrive alone and in one piece. This path saves much of their CPU time."""
-        if self._wire.tls or self._wire.buffer or self._head:
+        if self._wire.buffer or self._head:
             return False
         head, newline, value = data.partition(b"\n")
         if not (newline and head.startswith(b'{"call":%d,"reply"' % request.number)):
@@ -387,18 +464,15 @@ class Link:
         if reply.pop("bytes", None) is not None:
             reply["value"] = value
         del reply["call"]
-        with self._mutex:
-            self.requests.pop(request.number, None)
+        self.requests.pop(request.number, None)
         request.items.append(reply)
-        self._close_if_done()
+        if self._is_retired:
+            self._close_if_done()
         return True
 
     def _parse(self, data: bytes) -> None:
-        if not data:
-            return self.close(self._ended())
-        with self._mutex:
-            self._wire.decrypt(data)
         buffer = self._wire.buffer
+        buffer += data
         if len(buffer) > _LONGEST_ANSWER:
             raise ValueError("an answer has more than 1 GiB")
         while buffer:
@@ -421,7 +495,6 @@ class Link:
             del buffer[:size]
             if not self._head:
                 self._dispatch(line, size)
-        return None
 
     def _dispatch(self, line: Object, size: int) -> None:
         event = line.get("event")
@@ -448,7 +521,7 @@ class Link:
             if event := line.get("event"):
                 is_last = event == "end"
                 if event in ("lock_renewed", "key_renewed") and self.has_numbers:
-                    self._send(b"\n")  # The node renews only for a client that is alive.
+                    self._send(b"\n", [])  # The node renews only for a client that is alive.
             else:
                 is_last = not request.sink or "error" in line
             if is_last:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import math
 import socket
 import threading
@@ -25,9 +26,9 @@ from ._errors import (
 from ._link import Link, Request
 from ._process import Process
 from ._shared import Shared
-from ._tasks import Box, Steps, T, Tasks, in_thread, log, sleep, start_thread
+from ._tasks import Box, Steps, T, Tasks, in_thread, log, running, sleep, start_thread
 from ._url import Url
-from ._values import Object
+from ._values import Object, shown
 from ._wire import Wire
 
 
@@ -52,13 +53,21 @@ Attempt = Union[Greeted, Error]
 
 
 class Pool:
-    """Has one link, except to a node without numbered calls, and while it leaves a member."""
+    """Has one link, except to a node without numbered calls, and while it leaves a member.
+
+    Two kinds of call take a branch, which is a pool with a link and a thread of its own. Renewals
+    must not wait behind bulk data, and a signal handler not for the call that it has interrupted.
+    """
 
     def __init__(
         self, addresses: Sequence[Address], limits: Limits, process: Process | None = None
     ) -> None:
+        self._trunk: Pool | None = None
+        self._branches: dict[str, Pool] = {}
+        #: How many calls of its own thread a call of this pool can have interrupted.
+        self._nesting = 0
         self.addresses, self.limits, self.process = addresses, limits, process
-        #: The `id`, `listen` and `network` of the latest node, and the first `ring` by URL.
+        #: The `id`, `listen`, `network` and `layer` of the latest node; the first `ring` by URL.
         self.identity: Object = {}
         #: Whether a call waits for a node that is down.
         self.is_patient = isinstance(addresses[0], (Url, Shared))
@@ -110,6 +119,8 @@ class Pool:
 
     def attempt(self, request: Request, deadline: float, is_write: bool = False) -> Steps[Object]:
         """Sends a call once, and returns its reply. The caller cancels a stream that has opened."""
+        if len(running) > 1 and running.count(threading.get_ident()) > self._nesting + 1:
+            return (yield from self._branch("handlers").attempt(request, deadline, is_write))
         try:
             if not self._try_start(request, is_write):
                 yield from self._start(request, deadline, is_write)
@@ -133,9 +144,28 @@ class Pool:
                 request.cancel()
         if self.is_closed and request.is_cancelled:
             raise closed()
-        if request.link and (isinstance(error, Timeout) or self.can_repeat(error)):
-            self.leave(request.link)
+        if link := request.link:
+            if isinstance(error, Timeout) or self.can_repeat(error):
+                self.leave(link)
+            error._has_moved = link.is_remote and link not in self._links
         raise error
+
+    def for_holds(self, deadline: float) -> Steps[Pool]:
+        """The pool for a lock or a kept key."""
+        branch = self._branch("holds")
+        if not isinstance(self.addresses[0], Url) or self.identity.get("layer") == "chord":
+            return branch
+        # In a `sync` network, only the node with the lease of a key can write it.
+        if not self._links:
+            yield from self.attempt(Request(["id"]), deadline)
+        if not branch._links:
+            branch._place = self._place
+            yield from branch.attempt(Request(["id"]), deadline)
+        for link in branch._links:
+            if link.is_ring or link.id == self.identity["id"]:
+                return branch
+            branch._retire(link)
+        return self
 
     def ask_alone(self, words: Sequence[str]) -> Steps[Object]:
         """Runs a command that acts on its connection, and is therefore no numbered call."""
@@ -158,7 +188,7 @@ class Pool:
             return False
         if not error.answer:
             return error.kind in ("unreachable", "unresponsive")
-        has_choice = len(self.addresses) > 1 and not isinstance(error, Full)
+        has_choice = (len(self.addresses) > 1 or error._has_moved) and not isinstance(error, Full)
         is_safe = error.answer.get("retry", "error" not in error.answer)
         return bool(is_safe) and (has_choice or error.kind == "unreachable")
 
@@ -167,41 +197,42 @@ class Pool:
         self._adopt((yield from self._dial(None)))
 
     def leave(self, link: Link) -> None:
-        """Moves to another member, if one is ready."""
-        with self._mutex:
-            is_due = not self._is_dialling and monotonic() >= self._next_move
-            if len(self.addresses) == 1 or link not in self._links or not is_due:
-                return
-            self._is_dialling = True
-        self.tasks.spawn(self._redial(link))
+        """Moves to another member, if one is ready. One URL can be many members."""
+        if link.is_remote and link in self._links and monotonic() >= self._next_move:
+            self.tasks.spawn(self._redial(link))
 
     def release_all(self) -> Steps[None]:
         """Refuses further calls, and waits until the node has freed all locks and kept keys."""
-        self.is_closed = True
-        self._wake_all(closed())
+        for pool in self._family():
+            pool.is_closed = True
+            pool._wake_all(closed())
         deadline = monotonic() + self.limits.silence
         while monotonic() < deadline and (held := self._holding_requests()):
             for request in held:
                 request.cancel()
             yield from sleep(0.005)
         for request in self._holding_requests():
-            log.warning("%s may stay until it expires: no node has answered", request.words[1])
+            log.warning(
+                "%s may stay until it expires: no node has answered", shown(request.words[1])
+            )
 
     def abandon(self) -> None:
         """Closes soon. The garbage collector can call this at any point."""
-        self.is_closed = True
         if self.process:
             self.process.abandon()
         if isinstance(shared := self.addresses[0], Shared):
             shared.close()
-        for link in list(self._open):
-            link.hang_up()
+        for pool in self._family():
+            pool.is_closed = True
+            for link in list(pool._open):
+                link.hang_up()
 
     def close(self) -> None:
-        self.is_closed = True
-        self._wake_all(closed())
-        for link in list(self._open):
-            link.close(closed())
+        for pool in self._family():
+            pool.is_closed = True
+            pool._wake_all(closed())
+            for link in list(pool._open):
+                link.close(closed())
         if isinstance(shared := self.addresses[0], Shared):
             shared.close()
 
@@ -212,7 +243,8 @@ class Pool:
             self._retire(link)
 
     def on_health(self, link: Link) -> None:
-        health, known = link.health, self._troubles
+        trunk = self._trunk or self
+        health, known = link.health, trunk._troubles
         troubles = [f"the node {link.name} warns: {it}" for it in health.get("warnings") or ()]
         if health.get("ready") is False:
             self.leave(link)
@@ -221,7 +253,9 @@ class Pool:
         if link in self._links[:1]:
             if link.is_remote and health.get("ring"):
                 self.identity.setdefault("ring", health["ring"])
-            self._troubles = troubles
+            if self._trunk and trunk._links:
+                return
+            trunk._troubles = troubles
             for trouble in troubles:
                 if trouble not in known:
                     log.warning("%s", trouble)
@@ -235,8 +269,21 @@ class Pool:
         # Queued calls would otherwise wait for a frozen node one after another.
         self._wake_all(link.error if isinstance(link.error, Unresponsive) else True)
 
+    def _branch(self, name: str) -> Pool:
+        if name not in self._branches:
+            addresses = [copy.copy(it) if isinstance(it, Url) else it for it in self.addresses]
+            new = Pool(addresses, self.limits, self.process)
+            new._trunk, new.identity, new._place = self._trunk or self, self.identity, self._place
+            new._nesting, new._warned = self._nesting + (name == "handlers"), self._warned
+            self._branches.setdefault(name, new).is_closed |= self.is_closed
+        return self._branches[name]
+
+    def _family(self) -> list[Pool]:
+        return [self, *(it for branch in list(self._branches.values()) for it in branch._family())]
+
     def _holding_requests(self) -> list[Request]:
-        requests = (it for link in list(self._open) for it in list(link.requests.values()))
+        links = (link for pool in self._family() for link in list(pool._open))
+        requests = (it for link in links for it in list(link.requests.values()))
         return [it for it in requests if it.words[0] in ("hold", "keep")]
 
     def _try_start(self, request: Request, is_write: bool) -> bool:
@@ -256,8 +303,8 @@ class Pool:
                     self._waiters[waiter] = None
                 if self._try_start(request, is_write):
                     return
-                if self._claims_dial(request):
-                    self.tasks.spawn(self._redial(None))
+                if self._needs_dial(request):
+                    self.tasks.spawn(self._redial(None, waiter))
                 news = yield from waiter.take(deadline)
             finally:
                 with self._mutex:
@@ -269,15 +316,17 @@ class Pool:
             if news is None:
                 raise Timeout("no node has taken the call within its time limit")
 
-    def _claims_dial(self, request: Request) -> bool:
-        with self._mutex:
-            if self._is_dialling or any(it.has_numbers and it.is_usable() for it in self._links):
-                return False
-            busy = sum(not it.streams and it.is_usable() for it in self._links)
-            self._is_dialling = request.sink is not None or busy < _MAX_SINGLE_CALLS
-            return self._is_dialling
+    def _needs_dial(self, request: Request) -> bool:
+        if self._is_dialling or any(it.has_numbers and it.is_usable() for it in self._links):
+            return False
+        busy = sum(not it.streams and it.is_usable() for it in self._links)
+        return request.sink is not None or busy < _MAX_SINGLE_CALLS
 
-    def _redial(self, old: Link | None) -> Steps[None]:
+    def _redial(self, old: Link | None, waiter: Box[Error | bool] | None = None) -> Steps[None]:
+        # Only this thread sets the flag, so Ctrl-C cannot leave it set.
+        if self._is_dialling or not (old in self._links or waiter in self._waiters):
+            return
+        self._is_dialling = True
         news: Error | bool = True
         try:
             self._adopt((yield from self._dial(old)))
@@ -293,7 +342,10 @@ class Pool:
     def _dial(self, old: Link | None) -> Steps[Greeted]:
         """Finds a ready node. One that is not ready will do, unless it would replace `old`."""
         count = len(self.addresses)
-        places = deque((self._place + step) % count for step in range(bool(old), count))
+        places = deque((self._place + step) % count for step in range(count))
+        places.rotate(-bool(old))
+        # A further dial of a balancer's URL can lead to a better member.
+        spare = _DIALS - 1 if count == 1 and isinstance(self.addresses[0], Url) else 0
         attempts: Box[Attempt] = Box()
         pending, errors = 0, []
         best: Greeted | None = None
@@ -303,16 +355,22 @@ class Pool:
                     start_thread(self._attempt, places.popleft(), attempts.put)
                     pending += 1
                 # A silent address must not delay the others.
-                attempt = yield from attempts.take(
-                    monotonic() + _STAGGER if places or best else math.inf
-                )
+                wait = _STAGGER if places or best else 2 * _STAGGER if spare or old else math.inf
+                attempt = yield from attempts.take(monotonic() + wait)
                 pending -= attempt is not None
+                if spare and not isinstance(attempt, Error):
+                    spare -= 1
+                    places.append(0)
                 if attempt is None:
-                    if best and not places:
+                    if not places and (best or (old and old.error)):
                         break
                 elif isinstance(attempt, Error):
                     errors.append(attempt)
-                elif attempt.greeting.get("ready", True):
+                    if count == 1 and isinstance(attempt, Unresponsive):
+                        break
+                elif attempt.greeting.get("ready", True) and (
+                    attempt.place != self._place or _improves(attempt, old)
+                ):
                     if best:
                         best.wire.socket.close()
                     return attempt
@@ -389,8 +447,10 @@ class Pool:
 
     def _adopt(self, greeted: Greeted) -> None:
         link, greeting = self._link_of(greeted), greeted.greeting
-        known = {it: greeting[it] for it in ("id", "listen", "network") if it in greeting}
-        self.identity = {**self.identity, **known}
+        known = {it: greeting[it] for it in ("id", "listen", "network", "layer") if it in greeting}
+        self.identity.update(
+            {**known, **self.identity} if self._trunk and link.is_remote else known
+        )
         with self._mutex:
             self._place = greeted.place
             self._open.add(link)
@@ -435,6 +495,11 @@ def closed() -> Error:
     return Unreachable("the client is closed")
 
 
+def _improves(new: Greeted, old: Link | None) -> bool:
+    """The way to a silent member may have failed, and not the member itself."""
+    return not old or old.id != new.greeting["id"] or old.is_quiet()
+
+
 def _discard(attempts: Box[Attempt], count: int) -> Steps[None]:
     for _ in range(count):
         if isinstance(attempt := (yield from attempts.take()), Greeted):
@@ -443,7 +508,7 @@ def _discard(attempts: Box[Attempt], count: int) -> Steps[None]:
 
 def _summary(errors: list[Error]) -> Error:
     """A passing failure if there is one, because a later attempt can then succeed."""
-    if len(errors) == 1:
+    if len(set(map(str, errors))) == 1:
         return errors[0]
     is_passing = any(it.kind in ("unreachable", "unresponsive", "full") for it in errors)
     kind = Unreachable if is_passing or not errors else type(errors[0])
@@ -453,6 +518,8 @@ def _summary(errors: list[Error]) -> Error:
 #: Seconds between two attempts of a call, and between those to reach two addresses.
 PAUSE = 0.1
 _STAGGER = 0.5
+#: Dials of a single URL whose members are unready or silent.
+_DIALS = 3
 #: Kinds of error after which a write may have taken effect, if the node does not report that.
 _UNCERTAIN = ("timeout", "not_saved")
 #: A node without numbered calls serves 256 connections, which the workers of a server share.

@@ -21,6 +21,8 @@ from typing import Any, Generic, TypeVar
 
 T = TypeVar("T")
 log = logging.getLogger("rs2p")
+#: The threads within `run`. A signal handler that calls a client is there a second time.
+running: list[int] = []
 
 #: Yields a box, and the monotonic time until which to wait for an item in it.
 Steps = Generator[tuple["Box[Any]", float], None, T]
@@ -79,11 +81,16 @@ class Tasks:
         with self._mutex:
             self._waiting[steps] = 0
             self._ready.put((steps, 0))
-            was_running, self._is_running = self._is_running, True
-        if not was_running:
-            start_thread(self._serve)
+            if self._is_running:
+                return
+        start_thread(self._serve)
 
     def _serve(self) -> None:
+        # The thread sets this itself, because Ctrl-C can prevent its start.
+        with self._mutex:
+            if self._is_running:
+                return
+            self._is_running = True
         # Unlike a thread, a greenlet survives a fork.
         while os.getpid() == self._pid:
             if self._timers and self._timers[0][0] <= monotonic():
@@ -120,7 +127,9 @@ class Tasks:
 
 def run(steps: Steps[T]) -> T:
     """Runs an operation in this thread."""
+    me = threading.get_ident()
     try:
+        running.append(me)
         while True:
             box, deadline = next(steps)
             box.wait(deadline)
@@ -128,7 +137,10 @@ def run(steps: Steps[T]) -> T:
         result: T = done.value
         return result
     finally:
-        steps.close()
+        try:
+            steps.close()
+        finally:
+            running.remove(me)
 
 
 def sleep(seconds: float) -> Steps[None]:

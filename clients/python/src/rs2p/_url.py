@@ -5,17 +5,25 @@ from __future__ import annotations
 import codecs
 import ipaddress
 import json
+import math
 import os
 import re
 import socket
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
+from time import monotonic
+from typing import Any
 from urllib.parse import urlsplit
 
 from ._errors import Error, Unreachable, Usage
+from ._frames import Frames
+from ._tasks import Box, run, start_thread
 from ._values import File
 from ._wire import CHUNK, Wire
+
+#: The families and addresses of one machine.
+Machine = list[tuple[int, Any]]
 
 
 @dataclass(frozen=True)
@@ -62,6 +70,9 @@ class Access:
 
 
 class Url:
+    #: A client that dials again looks for another member, and so begins after this one.
+    _latest: Machine | None = None
+
     def __init__(self, text: str, access: Access) -> None:
         # These errors do not repeat the text, which may contain a token.
         if re.search(r"[#?@]|[^!-~]", text):
@@ -85,38 +96,83 @@ class Url:
 
     def open(self, timeout: float) -> Wire:
         token = self._access.read_token()
-        wire = self._secure(timeout) if self._parts.scheme == "https" else self._dial(timeout)
+        if self._host == "localhost":
+            # No other name counts as this machine, so a resolver must not redirect this one.
+            return self._upgrade(self._resolve("127.0.0.1") + self._resolve("::1"), token, timeout)
+        machines = [[it] for it in self._resolve(self._host)]
+        if len(machines) == 1:
+            return self._upgrade(machines[0], token, timeout)
+        first = machines.index(self._latest) + 1 if self._latest in machines else 0
+        return self._race(machines[first:] + machines[:first], token, timeout)
+
+    def _resolve(self, name: str) -> Machine:
+        found = socket.getaddrinfo(name, self._port, type=socket.SOCK_STREAM)
+        return [(family, address) for family, *_, address in found]
+
+    def _race(self, machines: list[Machine], token: str, timeout: float) -> Wire:
+        """A silent address must not delay the others."""
+        results: Box[Wire | Exception] = Box()
+        opened: list[Wire] = []
+
+        def attempt(machine: Machine) -> None:
+            try:
+                opened.append(wire := self._upgrade(machine, token, timeout))
+            except Exception as error:
+                return results.put(error)
+            if wire is not opened[0]:
+                return wire.socket.close()
+            self._latest = machine
+            return results.put(wire)
+
+        errors: list[Exception] = []
+        count = len(machines)
+        while len(errors) < count:
+            if machines:
+                start_thread(attempt, machines.pop(0))
+            result = run(results.take(monotonic() + _HEAD_START if machines else math.inf))
+            if isinstance(result, Wire):
+                return result
+            errors += [result] if result else []
+        raise next((it for it in errors if not isinstance(it, OSError)), errors[0])
+
+    def _upgrade(self, machine: Machine, token: str, timeout: float, plain: bool = False) -> Wire:
+        wire = (self._secure if self._parts.scheme == "https" else self._dial)(machine, timeout)
+        frames = Frames()
+        websocket = (
+            f"websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {frames.key}\r\n"
+            "Sec-WebSocket-Protocol: rs2p-control"
+        )
         try:
             wire.write(
                 f"GET {self._parts.path.rstrip('/')}/v1/control HTTP/1.1\r\n"
                 f"Host: {self._parts.netloc}\r\nAuthorization: Bearer {token}\r\n"
-                "Connection: upgrade\r\nUpgrade: rs2p-control\r\n\r\n"
+                f"Connection: upgrade\r\nUpgrade: {'rs2p-control' if plain else websocket}\r\n\r\n"
             )
             head = wire.read_until(b"\r\n\r\n")
+            if head[9:12] == b"426" and not plain:  # Nodes up to 0.1.2 have no WebSocket.
+                wire.socket.close()
+                return self._upgrade(machine, token, timeout, plain=True)
             if not re.match(rb"HTTP/1\.[01] 101", head):
+                raise self._refusal(head, wire)
+            if frames.accept() in head:
+                wire.start_frames(frames)
+            elif not re.search(rb"(?im)^upgrade: *rs2p-control", head):
                 raise self._refusal(head, wire)
         except BaseException:
             wire.socket.close()
             raise
         return wire
 
-    def _dial(self, timeout: float) -> Wire:
-        # No other name counts as this machine, so a resolver must not redirect this one.
-        names = ["127.0.0.1", "::1"] if self._host == "localhost" else [self._host]
-        places = [
-            (family, address)
-            for name in names
-            for family, *_, address in socket.getaddrinfo(name, self._port, type=socket.SOCK_STREAM)
-        ]
+    def _dial(self, machine: Machine, timeout: float) -> Wire:
         errors = []
-        for family, address in places:
+        for family, address in machine:
             try:
                 return Wire(family, address, timeout)
             except OSError as error:
                 errors.append(error)
         raise errors[0]
 
-    def _secure(self, timeout: float, checks_name: bool = True) -> Wire:
+    def _secure(self, machine: Machine, timeout: float, checks_name: bool = True) -> Wire:
         import ssl  # gevent has to patch this module before its first use.
 
         ca = self._access.ca
@@ -126,7 +182,7 @@ class Url:
             context.load_verify_locations(ca) if ca else context.load_default_certs()
         except OSError as error:
             raise Usage(f"cannot use the certificates in {ca}: {error}") from None
-        wire = self._dial(timeout)
+        wire = self._dial(machine, timeout)
         try:
             wire.start_tls(context, self._host)
             assert wire.tls
@@ -141,7 +197,7 @@ class Url:
             if not isinstance(error, ssl.SSLError):
                 raise
             if ca and checks_name and getattr(error, "verify_code", None) in _OTHER_NAME:
-                return self._secure(timeout, checks_name=False)
+                return self._secure(machine, timeout, checks_name=False)
             raise self._insecure(error) from None
         return wire
 
@@ -172,6 +228,8 @@ def _is_loopback(host: str) -> bool:
         return host == "localhost"
 
 
+#: Seconds after which the next address of a name is tried as well.
+_HEAD_START = 0.25
 #: OpenSSL's codes for a certificate of another host name or IP address.
 _OTHER_NAME = (62, 64)
 _TRUE = ("1", "true", "yes", "on")

@@ -13,6 +13,7 @@ from datetime import timedelta
 from typing import Any, Optional, Union
 
 from ._errors import Incomplete, Unsupported, Usage
+from ._tasks import log
 
 Key = Union[str, bytes]
 Object = dict[str, Any]
@@ -71,6 +72,11 @@ def key_word(key: Key) -> str:
     raise TypeError(f"a key is str or bytes, not {type(key).__name__}")
 
 
+def shown(key: object) -> str:
+    """A key for the log, where its control characters could forge a line."""
+    return key if isinstance(key, str) and key.isprintable() else repr(key)
+
+
 def utf8(text: str) -> bytes:
     try:
         return text.encode()
@@ -112,6 +118,14 @@ def duration_word(duration: Duration) -> str:
     if not math.isfinite(seconds := seconds_of(duration)):
         raise ValueError(f"{seconds} is not a duration: use None for no limit")
     return f"{round(seconds * 1000)}ms"
+
+
+def lease_of(lease: Duration) -> float:
+    """The seconds that a node makes of a lease."""
+    if not _DAY < (seconds := seconds_of(lease)) <= 30 * _DAY:
+        return seconds
+    log.warning("a lease lasts at most one day, so that of %g s is shortened", seconds)
+    return _DAY
 
 
 def as_json(line: Object) -> Object:
@@ -204,3 +218,6 @@ def _hashable(key: Any) -> Any:
 
 _to_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 _TAGS = frozenset(["bin", "ext", "$f32", "$f64", "$map"])
+
+
+_DAY = 86_400

@@ -16,7 +16,7 @@ from ._client import Client
 from ._errors import Error, Incomplete, Unreachable
 from ._link import Line, Request
 from ._pool import PAUSE, Pool
-from ._tasks import Box, Steps, T, sleep
+from ._tasks import Box, Steps, T, run, sleep
 from ._values import Key, Object, key_of, key_word
 
 
@@ -272,7 +272,11 @@ class Subscription(Generic[T]):
 
     def close(self) -> None:
         """Ends the iteration, also in another thread or task."""
+        run(self._close())  # A signal handler can then tell that it has interrupted the client.
+
+    def _close(self) -> Steps[None]:
         self._feed.close()
+        yield from ()
 
     def _next(self, timeout: float | None) -> Steps[T | None]:
         deadline = math.inf if timeout is None else monotonic() + timeout

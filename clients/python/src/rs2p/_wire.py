@@ -1,4 +1,4 @@
-"""A socket with optional TLS, and the blocking exchanges with which a connection begins."""
+"""A socket with optional TLS and WebSocket, and the blocking exchanges that begin a connection."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from time import monotonic
 from typing import TYPE_CHECKING
 
 from . import _fork
+from ._frames import BINARY, Frames, encode
 from ._values import Object
 
 if TYPE_CHECKING:
@@ -19,6 +20,7 @@ class Wire:
 
     def __init__(self, family: int, address: object, timeout: float) -> None:
         self.tls: ssl.SSLObject | None = None
+        self.frames: Frames | None = None
         self.is_remote = family != getattr(socket, "AF_UNIX", None)
         #: Received text that nobody has taken yet.
         self.buffer = bytearray()
@@ -56,30 +58,46 @@ class Wire:
                 self.socket.sendall(self._outgoing.read(), NO_SIGPIPE)
                 self._incoming.write(self._receive())
 
-    def encrypt(self, data: bytes) -> bytes:
-        if not self.tls:
-            return data
-        self.tls.write(data)
-        return self._outgoing.read()
+    def start_frames(self, frames: Frames) -> None:
+        self.frames, self.buffer = frames, bytearray(frames.decode(bytes(self.buffer)))
 
-    def decrypt(self, data: bytes) -> None:
-        """Adds to `buffer`."""
+    def pack(self, data: bytes, packed: list[bytes], opcode: int = BINARY) -> None:
+        """Adds the bytes for the socket to a list, where an interruption cannot lose them."""
+        if self.frames:
+            data = encode(data, opcode)
         if not self.tls:
-            self.buffer += data
-            return
-        self._incoming.write(data)
+            return packed.append(data)
         try:
-            while (self._incoming.pending or self.tls.pending()) and (text := self.tls.read(CHUNK)):
-                self.buffer += text
-        except self._wants_more:
-            pass
+            self.tls.write(data)
+        finally:
+            try:
+                packed.extend(map(self._outgoing.read, (-1,)))
+            finally:
+                if not packed:
+                    packed.append(self._outgoing.read())
+
+    def unpack(self, data: bytes) -> bytes:
+        """Returns what the node has written."""
+        if self.tls:
+            self._incoming.write(data)
+            data = b""
+            try:
+                while (self._incoming.pending or self.tls.pending()) and (
+                    text := self.tls.read(CHUNK)
+                ):
+                    data += text
+            except self._wants_more:
+                pass
+        return self.frames.decode(data) if self.frames else data
 
     def write(self, text: str) -> None:
-        self.socket.sendall(self.encrypt(text.encode()), NO_SIGPIPE)
+        packed: list[bytes] = []
+        self.pack(text.encode(), packed)
+        self.socket.sendall(packed[0], NO_SIGPIPE)
 
     def read(self, size: int) -> bytes:
         while len(self.buffer) < size:
-            self.decrypt(self._receive())
+            self.buffer += self.unpack(self._receive())
         data = bytes(self.buffer[:size])
         del self.buffer[:size]
         return data
@@ -88,7 +106,7 @@ class Wire:
         while (found := self.buffer.find(end)) < 0:
             if len(self.buffer) > CHUNK:
                 raise ConnectionError("its answer is too long for a node of rs2p")
-            self.decrypt(self._receive())
+            self.buffer += self.unpack(self._receive())
         return self.read(found + len(end))
 
     def ask(self, request: list[str] | Object) -> Object:

@@ -11,7 +11,7 @@ import functools
 import math
 import weakref
 from collections import deque
-from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Sequence
 from contextlib import suppress
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
@@ -23,7 +23,7 @@ from ._pool import Pool
 from ._process import Program
 from ._tasks import Steps, T
 from ._url import Access
-from ._values import Duration, Event, File, Key, Message, Object, event_of, message_of
+from ._values import Duration, Event, File, Key, Message, Object, event_of, items_of, message_of
 from ._watch import Feed, Subscription, changes_of
 
 if TYPE_CHECKING:
@@ -79,11 +79,14 @@ def attach(
     token_file: File = None,
     ca: File = None,
     allow_http: bool | None = None,
+    lazy: bool = False,
 ) -> Opening[Dictionary]:
     """Uses a running node by its name, or the members of a network by URL. See `rs2p.attach`."""
     access = Access(token, token_file, ca, allow_http)
     return Opening(
-        lambda: _open(Dictionary, attach_to(name, program, client_timeout, call_timeout, access))
+        lambda: _open(
+            Dictionary, attach_to(name, program, client_timeout, call_timeout, access, lazy)
+        )
     )
 
 
@@ -231,6 +234,16 @@ class Dictionary(Node):
     contains = _method(_commands.contains)
     count = _method(_commands.count)
 
+    async def scan(self, prefix: Key = "") -> AsyncIterator[tuple[Key, Any]]:
+        """Yields the keys with a prefix in order, with their values, and holds only one page."""
+        after = None
+        while True:
+            page = await _run(_commands.page(self, "items", prefix, after))
+            for item in items_of(page).items():
+                yield item
+            if not (after := page.get("next")):
+                return
+
     def watch(
         self, prefix: Key = "", *, current: bool = False, reconnect: bool = False
     ) -> Opening[Stream[Event]]:
@@ -283,6 +296,10 @@ class Guard(Hold):
         self.lost = asyncio.Event()
         super().__init__(client, _setter(self.lost))
 
+    async def release(self) -> None:
+        """Ends this hold, and never a later one. Raises `LockLost` if it was lost before."""
+        await _run(self._end(True))
+
 
 class Lock(Locker[Guard]):
     """A lock of the network. Tasks can share this object, and use it again."""
@@ -296,7 +313,7 @@ class Lock(Locker[Guard]):
         await _run(self._release(asyncio.current_task(), True))
 
     async def __aenter__(self) -> Guard:
-        return await self.acquire()
+        return await _run(self._acquire(asyncio.current_task(), Guard(self._client), is_block=True))
 
     async def __aexit__(self, kind: object, *_: object) -> None:
         await _run(self._release(asyncio.current_task(), kind is None))

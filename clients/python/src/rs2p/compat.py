@@ -1,6 +1,6 @@
 """The classes of py2p, on top of an rs2p node.
 
-These things differ from py2p:
+`rs2p.py2p` has them as the manual of py2p describes them. These things differ from py2p:
 
 - Further keywords of a constructor are options of the program. An address that other machines
   can reach needs `key=FILE`, or `insecure=True` for legacy peers.
@@ -358,8 +358,9 @@ class _KeySocket(MeshSocket):
             else:
                 self.node[key] = data
 
-    def update(self, update_dict: Mapping[Key, Any]) -> None:
-        for key, value in update_dict.items():
+    def update(self, update_dict: Any = (), **more: Any) -> None:
+        pairs = update_dict.items() if hasattr(update_dict, "items") else update_dict
+        for key, value in [*pairs, *more.items()]:
             self.set(key, value)
 
     def setdefault(self, key: Key, default: Any = None) -> Any:

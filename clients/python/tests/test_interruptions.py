@@ -1,0 +1,104 @@
+"""Signal handlers, Ctrl-C, a blocked interpreter, and holders that share a lock object."""
+
+import asyncio
+import ctypes
+import itertools
+import sys
+from contextlib import contextmanager, suppress
+
+import pytest
+from support import LIMIT, certificate, next_of
+
+import rs2p
+import rs2p.aio
+
+
+@pytest.fixture
+def ring(start, token, home, stack):
+    cert, key = certificate(home, "IP:127.0.0.1")
+    node = start("chord", http="127.0.0.1:0", http_token=token, http_cert=cert, http_key=key)
+    node["colour"] = "green"
+    urls = [node.status()["http"]]
+    yield stack.enter_context(rs2p.attach(urls, token_file=token, ca=cert, client_timeout=LIMIT))
+
+
+@contextmanager
+def handler_at(place, handler):
+    """Python runs a handler when a function begins, or one in C returns."""
+    places = itertools.count()
+    sys.setprofile(
+        lambda _, event, __: event in ("call", "c_return") and next(places) == place and handler()
+    )
+    try:
+        yield
+    finally:
+        sys.setprofile(None)
+
+
+def test_a_handler_can_call_the_client_at_any_point(ring):
+    changes, seen = ring.watch("w/"), []
+
+    def handler():
+        with ring.lock("job"):
+            ring["w/handler"] = 1
+        seen.append(ring["colour"])
+
+    for place in range(120):
+        with handler_at(place, handler):
+            assert ring["colour"] == "green"
+            changes.get(0)
+    assert len(seen) > 50 and set(seen) == {"green"}
+
+
+@pytest.mark.parametrize("has_watch", [False, True])
+def test_an_interruption_at_any_point_ends_only_its_call(ring, has_watch):
+    changes, guard = has_watch and ring.watch("w/"), ring.lock("job", lease=3600).acquire()
+
+    def interrupt():
+        raise KeyboardInterrupt
+
+    for place in range(150):
+        with suppress(KeyboardInterrupt), handler_at(place, interrupt):
+            ring["count"] = place
+        sys.setprofile(None)
+        assert ring["colour"] == "green"
+    ring["w/a"] = 1
+    assert guard.held and (not has_watch or next_of(changes, "update").key == "w/a")
+
+
+@pytest.mark.long
+def test_a_local_lock_outlasts_a_function_that_holds_the_interpreter(keys):
+    with keys.lock("job", lease=4) as guard:
+        ctypes.PyDLL(None).sleep(6)
+        assert guard.held
+
+
+def test_a_release_leaves_the_hold_of_another_task(start):
+    async def main():
+        async with rs2p.aio.attach("n") as ring:
+            lock = ring.lock("job", lease=3600)
+            first = await asyncio.create_task(lock.acquire())
+            await ring.command("lock_release", "job", str(first.token))
+            second = await asyncio.create_task(lock.acquire())
+            with suppress(rs2p.LockLost):
+                await lock.release()
+            assert second.held and not first.held
+            await second.release()
+            async with lock as third:
+                await third.release()
+                fourth = await asyncio.create_task(lock.acquire())
+            assert (await ring.command("lock_holder", "job"))["token"] == str(fourth.token)
+            await ring.set("a", 1)
+            assert [item async for item in ring.scan()] == [("a", 1)]
+
+    with start("chord", name="n", memory=True):
+        asyncio.run(main())
+
+
+def test_the_log_has_shortened_leases_and_no_raw_keys(start, caplog):
+    node = start()
+    node.set("a", 1, lease=2 * 86_400)
+    registration = node.register("two\nlines", 1, expire=2)
+    node["two\nlines"] = 2
+    assert registration.lost.wait(LIMIT)
+    assert "at most one day" in caplog.text and "two\\nlines" in caplog.text

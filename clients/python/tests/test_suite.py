@@ -1,0 +1,282 @@
+"""The cases that the clients for Rust, Python and JavaScript all have to pass.
+
+Each language has a driver, which reads one step as a JSON array, runs it, and prints its result.
+"""
+
+import json
+import os
+import re
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+
+import pytest
+from support import LIMIT, ROOT, VALUES, rust_example, until
+
+import rs2p
+
+#: A lease that outlasts each test.
+HOUR = 3600
+
+
+class Failure(Exception):
+    pass
+
+
+class Driver:
+    def __init__(self, process):
+        self.process = process
+
+    def __getattr__(self, name):
+        return partial(self.step, name)
+
+    def attach(self, node, timeout=LIMIT, lazy=False):
+        self.step("attach", node, timeout, lazy)
+
+    def step(self, *words):
+        print(json.dumps(words), file=self.process.stdin, flush=True)
+        answer = json.loads(self.process.stdout.readline())
+        if "result" not in answer:
+            raise Failure(answer)
+        return answer["result"]
+
+    def changes_until_resumed(self, prefix):
+        events = iter(partial(self.next, prefix), "resumed")
+        return dict(event for event in events if event != "stale")
+
+
+@contextmanager
+def fails(kind, unknown=False):
+    with pytest.raises(Failure) as caught:
+        yield
+    [answer] = caught.value.args
+    found = re.sub("(?<=.)(?=[A-Z])", "_", answer["kind"]).lower()
+    assert (found, answer["unknown"]) == (kind, unknown), answer
+
+
+@pytest.fixture(params=["rust", "python", "javascript"])
+def client(request, spawn, token):
+    commands = {
+        "rust": lambda: [rust_example("suite_driver")],
+        "python": lambda: [sys.executable, ROOT / "clients/python/tests/suite_driver.py"],
+        "javascript": lambda: ["node", ROOT / "clients/node/test/suite-driver.js"],
+    }
+    return Driver(spawn(*commands[request.param](), env={**os.environ, "RS2P_TOKEN_FILE": token}))
+
+
+@pytest.fixture
+def member(start, token):
+    def member(kind="chord", **options):
+        node = start(kind, http="127.0.0.1:0", http_token=token, **options)
+        node.url = node.status()["http"]
+        until(lambda: node.command("health")["ready"])
+        return node
+
+    return member
+
+
+@pytest.fixture
+def small_member(member, home):
+    program = Path(home, "small")
+    program.write_text('#!/bin/sh\nulimit -d 262144 && exec "$RS2P_BIN" "$@"\n')
+    program.chmod(0o700)
+    return partial(member, program=program)
+
+
+def is_free(node, key):
+    try:
+        with node.lock(key, wait=0):
+            return True
+    except rs2p.Conflict:
+        return False
+
+
+def test_keys_counters_and_values(client, member):
+    node = member()
+    client.attach(node.url)
+    for key in ("a", "--force", "hex:00", '成"功'):
+        assert (client.get(key), client.has(key), client.delete(key)) == (None, False, False)
+        client.set(key, key)
+        assert node[key] == client.get(key) == client.pop(key) == key
+    assert client.set_if("a", None, {"x": 1}) and not client.set_if("a", None, 2)
+    assert client.merge("a", {"y": [True]}) == {"x": 1, "y": [True]}
+    assert client.ttl("a") is None and client.touch("a", HOUR) and 0 < client.ttl("a") <= HOUR + 1
+    with fails("not_found"):
+        client.ttl("absent")
+    client.update({"b/2": "", "b/1": "json:1"})
+    assert client.get_many(["b/2", "absent", "b/1"]) == ["", None, "json:1"]
+    assert (client.keys("b/"), client.sizes("b/"), client.len()) == (["b/1", "b/2"], [6, 0], 3)
+    client.clear("b/")
+    assert client.has("a") and client.delete("a") and client.len() == 0
+    assert sorted(client.count("n", 20)) == list(range(1, 21))
+    deep = 0
+    for _ in range(50):
+        deep = {1: deep}
+    for value in [*VALUES, deep, os.urandom(70_000)]:
+        node["from"] = value
+        client.copy("from", "to")
+        assert node["to"] == value
+
+
+@pytest.mark.parametrize("way", ["name", "url"])
+def test_locks_and_registrations_end_with_their_holder(client, member, way):
+    node = member(name="n", memory=True)
+    client.attach(node.url if way == "url" else "n")
+    lock = client.lock("job", HOUR, LIMIT)
+    assert client.held(lock) and client.lock("job", HOUR, 0) is None
+    client.release(lock)
+    assert client.held(client.lock("job", 5 * 24 * HOUR, 0))
+    for key in ("one", "two"):
+        client.register(key, {"port": 1}, HOUR)
+    client.unregister("one")
+    assert node.copy() == {"two": {"port": 1}}
+    client.close()
+    assert is_free(node, "job") and not node.copy()
+    with fails("unreachable"):
+        client.get("two")
+
+
+def test_a_client_starts_in_an_outage_and_goes_on_after_another(client, member, relay):
+    node = member()
+    line = relay(node.url)
+    line.cut()
+    with fails("unreachable"):
+        client.attach(line.url)
+    client.attach(line.url, lazy=True)
+    line.is_down = False
+    client.update({"w/same": 1, "w/changed": 1, "w/gone": 1})
+    client.watch("w/", True)
+    assert len(list(iter(partial(client.next, "w/"), "caught_up"))) == 3
+    lock = client.lock("job", HOUR, LIMIT)
+    client.register("service", 1, HOUR)
+
+    line.answers.clear()
+    increment = ThreadPoolExecutor().submit(client.count, "n", 1)
+    until(lambda: node.get("n"))
+    line.cut()
+    line.answers.set()
+    with fails("unreachable", unknown=True):
+        increment.result()
+    node["w/changed"] = 2
+    del node["w/gone"], node["service"]
+    line.is_down = False
+
+    assert client.changes_until_resumed("w/") == {"w/changed": 2, "w/gone": None}
+    until(lambda: node.get("service"))
+    assert client.get("n") == 1 and client.held(lock) and not is_free(node, "job")
+    client.release(lock)
+    assert is_free(node, "job")
+
+
+@pytest.mark.parametrize("lost", [b"websocket", b"rs2p-control"])
+def test_either_upgrade_is_enough(client, member, relay, lost):
+    node = member()
+    line = relay(node.url, rewrite=lambda it: it.replace(b"pgrade: " + lost, b"pgrade: other"))
+    client.attach(line.url)
+    assert client.count("n", 1) == [1]
+
+
+@pytest.mark.long
+def test_a_node_of_the_last_release_is_reached(client, member):
+    program = os.environ.get("RS2P_RELEASED") or pytest.skip("RS2P_RELEASED names no program")
+    node = member(program=program)
+    client.attach(node.url)
+    client.set("a", "text")
+    client.release(client.lock("job", HOUR, LIMIT))
+    assert (client.keys(""), client.sizes("")) == (["a"], [4])
+
+
+@pytest.mark.long
+def test_a_lost_hold_leaves_its_successor_alone(client, member):
+    node = member()
+    client.attach(node.url)
+    first = client.lock("job", 12, LIMIT)
+    client.register("service", 1, 12)
+    node.command("lock_release", "job", node.command("lock_holder", "job")["token"])
+    node["service"] = 2
+    until(lambda: not client.held(first) and not client.registered("service"))
+    second = client.lock("job", HOUR, LIMIT)
+    with fails("lock_lost"):
+        client.release(first)
+    assert client.held(second) and not is_free(node, "job") and node["service"] == 2
+
+
+@pytest.mark.long
+def test_one_url_is_dialled_again_when_its_connections_fall_silent(client, member, relay):
+    node = member()
+    line = relay(node.url)
+    client.attach(line.url, timeout=15)
+    client.watch("w/", False)
+    lock = client.lock("job", 30, LIMIT)
+    line.silent = list(line.sockets)
+    node["w/a"] = 1
+    assert client.get("w/a") == 1 and client.changes_until_resumed("w/") == {"w/a": 1}
+    client.release(lock)
+    assert is_free(node, "job")
+
+
+@pytest.mark.long
+def test_one_url_is_dialled_again_when_its_member_is_unready(client, member, relay, spawn, token):
+    first = member(partition="consistency", create=True)
+    second, third = (member(partition="consistency", connect=first.address) for _ in range(2))
+    until(lambda: first.command("health").get("tolerance", {}).get("failures") == 1)
+    line = relay(third.url)
+    client.attach(line.url)
+    client.watch("w/", False)
+    lock = client.lock("job", HOUR, LIMIT)
+    options = ["--reconnect", "--current", "--json", "-n", line.url, "--token-file", token]
+    command = spawn(os.environ["RS2P_BIN"], "watch", "w/", *options)
+    assert "caught_up" in command.stdout.readline()
+    line.lead_to(second.url)
+    for other in (first, second):
+        third.disconnect(other.id)
+    until(lambda: first.set("w/a", 1) is None)
+    assert client.get("w/a") == 1
+    until(lambda: client.next("w/") == ["w/a", 1])
+    assert any("w/a" in event for event in command.stdout)
+    client.release(lock)
+    until(lambda: is_free(first, "job"))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["chord", "sync"])
+def test_renewals_pass_bulk_data_in_both_directions(client, member, relay, kind):
+    node = member(kind)
+    node["from"] = os.urandom(600_000)
+    line = relay(node.url)
+    line.rate = 50_000
+    client.attach(line.url, timeout=10)
+    lock = client.lock("job", 10, LIMIT)
+    client.register("service", 1, 10)
+    changes = node.watch("service")
+    client.copy("from", "to")
+    assert node["to"] == node["from"] and client.held(lock)
+    assert all(event.kind != "delete" for event in iter(partial(changes.get, 0), None))
+
+
+@pytest.mark.long
+def test_a_call_over_a_limit_fails_alone(client, small_member):
+    node = small_member("sync")
+    client.attach(node.url)
+    client.watch("w/", False)
+    lock = client.lock("job", HOUR, LIMIT)
+    for step in (["set", "a", "x" * 17_000_000], ["fill", "a", 2 << 20], ["fill", "a", 17 << 20]):
+        with fails("too_large"):
+            client.step(*step)
+    client.set("w/a", 1)
+    assert client.next("w/") == ["w/a", 1] and client.held(lock)
+
+
+@pytest.mark.long
+def test_listings_come_in_pages(client, small_member):
+    node = small_member()
+    keys = [f"k/{number:05}" for number in range(10_001)]
+    node.set_many(dict.fromkeys(keys, 1))
+    for number in range(40):
+        node[f"doc/{number}"] = "x" * 500_000
+    with pytest.raises(rs2p.Full):
+        node.command("items", "doc/")
+    client.attach(node.url)
+    assert client.sizes("doc/") == [500_000] * 40 and client.keys("k/") == keys
