@@ -90,6 +90,8 @@ enum Check {
     Web,
     /// The clients for Python and Node.js: lints, types and tests.
     Clients,
+    /// All three clients behind HAProxy and Apache, on slow lines, and in Chromium.
+    Remote,
     /// The tests of rs2p-nat: nodes behind routers, with a local relay.
     Homes,
     /// Licences and sources of dependencies.
@@ -218,6 +220,7 @@ impl Check {
             | Self::Dashboard
             | Self::Web
             | Self::Clients
+            | Self::Remote
             | Self::Homes => Lane::Nodes,
             Self::Packages | Self::Wheel | Self::Scenarios | Self::Seeds => Lane::Packages,
             _ => Lane::Compiler,
@@ -243,6 +246,7 @@ impl Check {
                 step("cargo fmt --all --check"),
                 step("cargo fmt --manifest-path fuzz/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/engines/Cargo.toml --check"),
+                step("cargo fmt --manifest-path benches/redis/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/etcd/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/hiqlite/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/peers/Cargo.toml --check"),
@@ -281,6 +285,7 @@ impl Check {
                 return outside::with_interpreters(workspace, |it| interop::test(it, None));
             }
             Self::Clients => return outside::with_interpreters(workspace, clients::check),
+            Self::Remote => return outside::remote(workspace),
             Self::Wheel => return outside::with_interpreters(workspace, clients::check_packages),
             Self::Scenarios => vec![step("cargo xtask simnet --release --full")],
             Self::Seeds => return simulations::new_seeds(workspace),

@@ -6,23 +6,36 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use crate::step::Step;
-use crate::test::cargo_test;
 use crate::{dist, interop};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// Lints, types and tests of both. The tests use the program that `cargo xtask test` has built.
+/// Lints, types and tests of both, and the cases that they share with the Rust client.
 pub(crate) fn check(root: &Path) -> Result<()> {
+    let step = |client| Step::new(client, &format!("clients/{client}/check"));
+    run(root, ["node", "python"].map(step))
+}
+
+/// The tests that need proxies, Chromium, or much time.
+pub(crate) fn check_remote(root: &Path) -> Result<()> {
+    run(root, [Step::new("remote", "clients/check-remote")])
+}
+
+/// The tests use the program that `cargo xtask test` has built.
+fn run(root: &Path, steps: impl IntoIterator<Item = Step>) -> Result<()> {
     interop::install_peers(root)?;
     install_tools(root)?;
-    cargo_test("build", "--test deploy --no-run").run(root)?;
+    Step::new(
+        "build",
+        "cargo build --bin rs2p --example service --example suite_driver --example visits",
+    )
+    .run(root)?;
     let variables = [
         ("RS2P_BIN", env::current_exe()?.with_file_name("rs2p")),
         ("RS2P_INTEROP_PEERS", root.join("target/interop")),
         ("RS2P_VENV", root.join(TOOLS)),
     ];
-    for client in ["node", "python"] {
-        let step = Step::new(client, &format!("clients/{client}/check"));
+    for step in steps {
         variables
             .iter()
             .fold(step, |step, (name, path)| step.env(name, path.to_string_lossy()))

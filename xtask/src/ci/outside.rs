@@ -63,6 +63,14 @@ pub(super) fn web(workspace: &Workspace) -> Verdict {
     Ok(Outcome::Passed)
 }
 
+pub(super) fn remote(workspace: &Workspace) -> Verdict {
+    let is_missing = |it: &&str| tools::find(&workspace.root, it).is_none();
+    match ["apache2", "chromium", "haproxy"].into_iter().find(is_missing) {
+        Some(missing) => Ok(missing_tool(missing)),
+        None => with_interpreters(workspace, crate::clients::check_remote),
+    }
+}
+
 /// It builds a program of its own, with the feature `nat`.
 pub(super) fn homes(workspace: &Workspace) -> Verdict {
     let is_missing = |it: &&str| tools::find(&workspace.root, it).is_none();

@@ -14,7 +14,7 @@
 //! - **portmap** knows no node, and needs tokio. mesh depends on it only with the feature `port-mapping`, and bytestag with `upnp`.
 //! - **nat** is no dependency of any default feature: its dependencies take longer to build than everything else.
 //!   `cargo xtask ci` compiles it, and `cargo xtask nat` tests it.
-//! - **control** depends on no layer and not on clap, so that a client of the program builds neither.
+//! - **control** and **client** depend on no layer and not on clap, so that a client of the program builds neither.
 //! - **The drivers** are interchangeable: no crate depends on their internals.
 
 use super::{Finding, line_of};
@@ -42,6 +42,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-scenarios", UNDER_TEST),
     ("rs2p", LAYERS),
     ("rs2p-benches", EVERYTHING),
+    ("rs2p-client", &["rs2p-control"]),
     ("rs2p-control", &["rs2p-machine"]),
     (
         "rs2p-host",
@@ -59,7 +60,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "rs2p-control",
         ],
     ),
-    ("rs2p-http", &["rs2p-wire", "rs2p-base", "rs2p-control", "rs2p-host"]),
+    ("rs2p-http", &["rs2p-wire", "rs2p-base", "rs2p-client", "rs2p-control", "rs2p-host"]),
     ("rs2p-cli", EVERYTHING),
     // Every command waits for its build, so it uses testkit without the scripted peers.
     ("xtask", &["rs2p-testkit"]),
@@ -107,6 +108,7 @@ const EVERYTHING: &[&str] = &[
     "rs2p-scenarios",
     "rs2p-members",
     "rs2p-nat",
+    "rs2p-client",
     "rs2p-control",
     "rs2p-host",
     "rs2p-http",
@@ -118,6 +120,7 @@ const RUN_ON_TOKIO: &[&str] = &[
     "rs2p",
     "rs2p-benches",
     "rs2p-cli",
+    "rs2p-client",
     "rs2p-control",
     "rs2p-host",
     "rs2p-http",
@@ -275,6 +278,9 @@ mod tests {
         let mut heavy = tree("rs2p-control", "");
         heavy.retain(|name| name.starts_with("rs2p") || name.starts_with("clap") || name == "cc");
         assert_eq!(heavy, ["rs2p-control", "rs2p-machine"]);
+        let mut heavy = tree("rs2p-client", "");
+        heavy.retain(|name| name.starts_with("rs2p") || name.starts_with("clap"));
+        assert_eq!(heavy, ["rs2p-client", "rs2p-control", "rs2p-machine"]);
     }
 
     #[test]

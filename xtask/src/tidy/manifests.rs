@@ -14,7 +14,8 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
         let broken = broken(&text);
         findings.extend(broken.into_iter().map(|(line, what)| Finding::new(manifest, line, what)));
         for example in package.targets.iter().filter(|target| target.kind == "example") {
-            if !example.test {
+            // The examples of the client need the program, so `cargo xtask ci clients` runs them.
+            if !example.test && package.name != "rs2p-client" {
                 let name = &example.name;
                 let line = line_of(&text, |line| line == format!("name = \"{name}\""));
                 let what = format!(

@@ -19,6 +19,7 @@ const TREES: &[Tree] = &[
     ("crates/chord/src/", "crate::", CHORD),
     ("crates/cli/src/", "crate::", CLI),
     ("crates/cli/src/client/", "crate::client::", CLI_CLIENT),
+    ("crates/client/src/", "crate::", CLIENT),
     ("crates/control/src/", "crate::", CONTROL),
     ("crates/host/src/", "crate::", HOST),
     ("crates/host/src/config/", "crate::config::", HOST_CONFIG),
@@ -100,6 +101,16 @@ const CLI_CLIENT: Layers = &[
     &["batches", "foreign", "pipes", "progress", "target", "value"],
 ];
 
+const CLIENT: Layers = &[
+    &["builder", "hold", "typed", "watch"],
+    &["listing"],
+    &["client"],
+    &["route"],
+    &["link"],
+    &["answer", "guard", "reach", "request"],
+    &["error", "mutex"],
+];
+
 const CONTROL: Layers = &[
     &["help", "slips"],
     &["connection", "tables"],
@@ -111,7 +122,7 @@ const CONTROL: Layers = &[
     &["arguments", "replies"],
     &["calls", "key", "search"],
     &["condition", "places", "words"],
-    &["error", "fields", "json", "names", "parameter", "presence", "values"],
+    &["error", "fields", "json", "names", "parameter", "presence", "values", "websocket"],
 ];
 
 const HOST: Layers =
@@ -143,7 +154,7 @@ const HTTP: Layers = &[
     &["api"],
     &["body", "guard", "places", "query", "reload"],
     &["caller", "reply", "tls"],
-    &["limit", "token", "trust", "x509"],
+    &["limit", "token", "upgrade", "x509"],
 ];
 
 const FILES: Layers = &[
