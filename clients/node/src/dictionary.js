@@ -132,6 +132,15 @@ class Dictionary extends Mesh {
   }
 
   /**
+   * `sync`: changes fields of a map. `null` removes a field.
+   * @param {Key} key @param {object} fields @param {CallOptions & { force?: boolean }} [options]
+   */
+  async patch(key, fields, options) {
+    const rest = only(options, [...CALL, "force"]);
+    await this.control.ask(write("patch", key, valueWord(fields), ...optionWords(rest)), rest);
+  }
+
+  /**
    * `chord`: adds to an integer atomically, and returns the sum. An absent key counts as 0. `expire`
    * applies only to a key without an expiry.
    * @param {Key} key @param {number | bigint} by @param {CallOptions & Expiry} [options]

@@ -92,6 +92,10 @@ for (const layer of [rs2p.sync, rs2p.chord]) {
       assert.equal(await node.setIf("a", undefined, { x: 1 }), true);
       assert.equal(await node.setIf("a", undefined, 2), false);
       assert.deepEqual(await node.merge("a", { bin: 2 }), { x: 1, bin: 2 });
+      if (layer === rs2p.sync) {
+        await node.patch("a", { x: null, y: 3 });
+        assert.deepEqual(await node.get("a"), { bin: 2, y: 3 });
+      } else await assert.rejects(node.patch("a", { x: null }));
       assert.equal(await node.setIf("a", await node.get("a"), undefined), true);
       assert.equal(await node.setIf("a", 1, 2), false);
       await node.set("a", 1, { expire: 1000 });

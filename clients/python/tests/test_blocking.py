@@ -30,6 +30,13 @@ def test_keys_are_never_read_as_options(keys):
     assert len(keys) == 4
 
 
+def test_a_patch_removes_entries(start):
+    node = start()
+    node["admins"] = {"ann": 1, "eve": 1}
+    node.patch("admins", {"eve": None, "cy": 1}, force=True)
+    assert node["admins"] == {"ann": 1, "cy": 1}
+
+
 def test_a_dictionary_is_a_mapping(keys):
     assert isinstance(keys, MutableMapping)
     keys.update({"a/1": 0}, b={1: 2})

@@ -147,6 +147,11 @@ impl Client {
         Ok(self.ask(request).await?.take_value()?.unwrap_or(Value::Nil))
     }
 
+    /// In a replicated dictionary: as [`apply_delta`](Self::apply_delta), but `nil` removes an entry, and nothing is returned.
+    pub async fn patch(&self, key: impl AsRef<[u8]>, delta: impl Into<Value>) -> Result<(), Error> {
+        self.ask(Request::write("patch").key(key.as_ref()).value(&delta.into())).await.map(drop)
+    }
+
     /// Adds to an integer in a ring atomically, and returns the sum. An absent key counts as 0.
     pub async fn increment(&self, key: impl AsRef<[u8]>, amount: i64) -> Result<i64, Error> {
         self.increment_with(key, amount, WriteOptions::new()).await

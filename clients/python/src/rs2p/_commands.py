@@ -201,6 +201,11 @@ def merge(self: Client, key: Key, delta: Mapping[Any, Any]) -> Steps[Any]:
     return value_of((yield from self._ask("delta", key_word(key), value_word(delta))))
 
 
+def patch(self: Client, key: Key, delta: Mapping[Any, Any], *, force: bool = False) -> Steps[None]:
+    """`sync`: changes entries of the dict that is the key's value. `None` removes an entry."""
+    yield from self._ask("patch", key_word(key), value_word(delta), *_options(None, None, force))
+
+
 def delete(self: Client, key: Key, *, force: bool = False) -> Steps[None]:
     """Deletes a key, or raises `NotFound`. `force` overrides the lease of another node."""
     yield from self._ask("del", key_word(key), *_options(None, None, force))

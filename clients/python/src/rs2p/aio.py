@@ -220,6 +220,7 @@ class Dictionary(Node):
     setdefault = _method(_commands.setdefault)
     update = _method(_commands.update)
     merge = _method(_commands.merge)
+    patch = _method(_commands.patch)
     delete = _method(_commands.delete)
     pop = _method(_commands.pop)
     popitem = _method(_commands.popitem)
