@@ -246,7 +246,6 @@ impl Check {
                 step("cargo fmt --all --check"),
                 step("cargo fmt --manifest-path fuzz/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/engines/Cargo.toml --check"),
-                step("cargo fmt --manifest-path benches/redis/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/etcd/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/hiqlite/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/peers/Cargo.toml --check"),
