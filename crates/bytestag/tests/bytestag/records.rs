@@ -7,7 +7,7 @@ use rs2p_bytestag::{
 };
 use rs2p_simnet::{Crash, NodeIndex};
 
-use crate::bytestag::network::{Net, SECOND};
+use crate::bytestag::network::{DhtNet as _, Net, SECOND};
 
 const KEY: Key = Key::new([7; 20]);
 const MINUTE: Duration = SignedRecord::MIN_LIFETIME;

@@ -7,7 +7,7 @@ use rs2p_wire::Value;
 use crate::chord::bench::{Bench, NIL, encoded, home, list, offer, write};
 use crate::chord::disks::ring;
 use crate::chord::majorities::consistency;
-use crate::chord::network::{SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, SECOND, both_modes};
 
 fn set(writer: u64, number: u64) -> Value {
     write("key", writer, number, list![0, encoded(writer)])

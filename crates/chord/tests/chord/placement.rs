@@ -6,7 +6,7 @@ use rs2p_simnet::{Crash, NodeIndex};
 
 use crate::chord::bench::Bench;
 use crate::chord::majorities::consistency;
-use crate::chord::network::{Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// Evenly spaced members with disks, which hold [`KEYS`] keys.
 fn ring_with(config: &ChordConfig, options: Vec<ChordOptions>) -> (Net, Vec<NodeIndex>) {

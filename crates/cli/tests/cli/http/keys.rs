@@ -249,3 +249,15 @@ fn a_patch_sets_and_removes_entries_and_takes_no_condition() {
     node.ask(r#"patch map '{"b":null}' --force"#);
     assert_eq!(node.ask("get map")["value"], json!({"bin": {"c": null}, "d": 4}));
 }
+
+#[tokio::test]
+async fn the_rust_client_removes_an_entry() {
+    use rs2p_wire::Value;
+
+    let (mut node, http) = start("sync", &["--memory"]);
+    node.ask(r#"delta map '{"a":1,"b":2}'"#);
+    let builder = rs2p_client::Client::builder().node(node.ready["http"].as_str().unwrap());
+    let client = builder.token(http.token).connect().await.unwrap();
+    client.patch("map", Value::Map(vec![("a".into(), Value::Nil)])).await.unwrap();
+    assert_eq!(node.ask("get map")["value"], json!({"b": 2}));
+}
