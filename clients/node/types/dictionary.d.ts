@@ -117,6 +117,13 @@ declare class Dictionary extends Mesh {
      */
     merge(key: Key, fields: object, options?: CallOptions): Promise<any>;
     /**
+     * `sync`: changes fields of a map. `null` removes a field.
+     * @param {Key} key @param {object} fields @param {CallOptions & { force?: boolean }} [options]
+     */
+    patch(key: Key, fields: object, options?: CallOptions & {
+        force?: boolean;
+    }): Promise<void>;
+    /**
      * `chord`: adds to an integer atomically, and returns the sum. An absent key counts as 0. `expire`
      * applies only to a key without an expiry.
      * @param {Key} key @param {number | bigint} by @param {CallOptions & Expiry} [options]
