@@ -39,6 +39,10 @@ fn writes_survive() {
 }
 // ANCHOR_END: test
 
+fn main() -> Result<(), Box<dyn Error>> {
+    (1..=10).try_for_each(writes_survive_a_partition_and_a_crash)
+}
+
 #[cfg(test)]
 mod drawn {
     // ANCHOR: drawn
@@ -97,8 +101,4 @@ mod drawn {
             super::repeat_if_safe();
         }
     }
-}
-
-fn main() -> Result<(), Box<dyn Error>> {
-    (1..=10).try_for_each(writes_survive_a_partition_and_a_crash)
 }

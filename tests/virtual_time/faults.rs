@@ -172,12 +172,13 @@ fn increments_that_time_out_in_their_queue_have_not_counted() {
         sim.set_latency(SECOND / 10..=SECOND / 10);
         let mut calls = tokio::task::JoinSet::new();
         for node in vec![one.clone(); 100] {
-            calls.spawn(async move { node.increment("key", 1).await });
+            // Negative amounts share no request, and so have to wait.
+            calls.spawn(async move { node.increment("key", -1).await });
         }
         let errors = Vec::from_iter(calls.join_all().await.into_iter().filter_map(Result::err));
         let safe = errors.iter().filter(|it| it.retry() == Retry::Safe).count();
         assert!(safe >= 40 && errors.len() <= safe + 1, "{errors:?}");
-        let sum = one.increment("key", 0).await.unwrap().value as usize;
+        let sum = -one.increment("key", 0).await.unwrap().value as usize;
         assert!((100 - errors.len()..=100 - safe).contains(&sum), "{sum}");
     });
 }

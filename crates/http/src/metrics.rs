@@ -102,7 +102,7 @@ const LIMITS: &str = "max_links max_links_per_address max_links_without_handshak
     sync.lock_waiters
     chord.record_size chord.full chord.locks chord.max_keys chord.watches chord.watched_keys
     chord.legacy_writes chord.peers files.requests
-    rate per_prefix uploads streams incoming capacity max_values max_values_per_key clock";
+    rate per_prefix uploads streams incoming capacity max_values max_values_per_key signed_records clock";
 
 /// The HTTP server describes its own metrics.
 const HELP: &[(&str, &str)] = &[

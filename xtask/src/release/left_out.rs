@@ -48,6 +48,11 @@ const TESTS: &[(&str, &str, &str)] = &[
         "a_disk_that_never_answers",
         "it expects values to be read for a peer that has no room for them",
     ),
+    (
+        "rs2p/facade",
+        "increments_that_time_out_in_their_queue",
+        "it expects increments to time out that now share a request, and succeed",
+    ),
     ("rs2p-scenarios/scenarios", "byzantine::", SEEDS),
     ("rs2p-scenarios/scenarios", "chaos::", SEEDS),
     ("rs2p-scenarios/scenarios", "scenarios::", SEEDS),

@@ -130,7 +130,6 @@ mod long {
 
     #[test]
     #[ignore = "slow: cargo xtask ci long runs it"]
-    #[expect(clippy::print_stdout, reason = "the manual quotes these figures")]
     fn idle_traffic_hardly_grows_with_the_number_of_files() {
         for (nodes, many) in [(20, 10_000), (100, 1_000)] {
             let [few, many] = [100, many].map(|files| {

@@ -73,6 +73,11 @@ fn networks() {
 }
 
 #[test]
+fn placement() {
+    run("docs/operations/placement.md");
+}
+
+#[test]
 fn recovery() {
     run("docs/operations/recovery.md");
 }
@@ -107,6 +112,7 @@ fn every_operations_page_has_a_test() {
             "json.md",
             "monitoring.md",
             "networks.md",
+            "placement.md",
             "recovery.md",
             "service.md",
             "upgrade.md"

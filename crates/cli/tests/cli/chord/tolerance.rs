@@ -141,7 +141,12 @@ fn health_counts_zones_and_follows_the_number_of_replicas() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_stays_if_the_others_lack_room_for_its_records() {
-    let mut ring = Node::chord_ring_with(2, &["--replicas=1", "--no-mirrors", "--max-records=5"]);
+    let args = ["--replicas=1", "--no-mirrors", "--max-records=5"];
+    let first = Node::start_chord(&args);
+    let second = Node::start_chord(&[&args[..], &["--connect", &first.address]].concat());
+    let mut ring = [first, second];
+    ring[1].ask_until("ring", |it| it["membership"] == "joined");
+    ring.iter_mut().for_each(|node| node.await_replicas(1));
     for number in 0..60 {
         ring[0].ask(&format!("set key{number} 1"));
     }
