@@ -343,7 +343,7 @@ impl Output {
                 Some("recover") => {
                     !matches!(self.read(), Ok(Recovery { forced: 0, emptied: None, .. }))
                 }
-                Some("records" | "set_record" | "remove_record") => {
+                Some("get_records" | "set_record" | "remove_record") => {
                     self.get("too_few_nodes") == Some(&Json::Bool(true))
                 }
                 Some("put") => matches!(self.read(), Ok(Published { stored: 0, had: 0, .. })),

@@ -12,7 +12,7 @@ use crate::token;
 pub fn dialer(access: Access) -> Dialer {
     let (ca, allow_http) = (access.ca.clone(), access.allow_http);
     let token = Box::new(move || read_token(&access));
-    reach::dialer(reach::Access { token, ca, read_pem, allow_http })
+    reach::dialer(reach::Access::new(token, ca, read_pem, allow_http))
 }
 
 fn read_token(access: &Access) -> Result<String, Error> {

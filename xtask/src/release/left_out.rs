@@ -53,6 +53,11 @@ const TESTS: &[(&str, &str, &str)] = &[
         "increments_that_time_out_in_their_queue",
         "it expects increments to time out that now share a request, and succeed",
     ),
+    (
+        "rs2p-cli/cli",
+        "the_server_has_exactly_the_methods",
+        "it has to cause each status of today's document, which also has PATCH",
+    ),
     ("rs2p-scenarios/scenarios", "byzantine::", SEEDS),
     ("rs2p-scenarios/scenarios", "chaos::", SEEDS),
     ("rs2p-scenarios/scenarios", "scenarios::", SEEDS),

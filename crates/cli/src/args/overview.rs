@@ -98,7 +98,10 @@ const GROUPS: &[(&str, &str)] = &[
         "incr expire keep clear cas setdefault update delta patch pop popitem set_signed",
     ),
     ("Locks and leases", "lock_acquire lock_renew lock_release lock_holder renew release"),
-    ("Files and published values", "shared unshare put withdraw set_record records remove_record"),
+    (
+        "Files and published values",
+        "shared unshare put withdraw set_record get_records remove_record",
+    ),
     ("Messages", "send send_to whisper reply"),
     (
         "Peers and routing",

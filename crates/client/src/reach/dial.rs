@@ -26,11 +26,23 @@ use super::url::Url;
 use crate::mutex::locked;
 
 /// What a client proves and trusts. Each connection reads the files again.
+#[non_exhaustive]
 pub struct Access {
     pub token: Box<dyn Fn() -> Result<String, Error> + Send + Sync>,
     pub ca: Option<PathBuf>,
     pub read_pem: fn(&Path) -> Result<Vec<u8>, String>,
     pub allow_http: bool,
+}
+
+impl Access {
+    pub fn new(
+        token: Box<dyn Fn() -> Result<String, Error> + Send + Sync>,
+        ca: Option<PathBuf>,
+        read_pem: fn(&Path) -> Result<Vec<u8>, String>,
+        allow_http: bool,
+    ) -> Self {
+        Self { token, ca, read_pem, allow_http }
+    }
 }
 
 /// Connects to the node at a URL, and proves the token. The caller limits the time.

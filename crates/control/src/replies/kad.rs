@@ -164,7 +164,7 @@ pub struct RecordSet {
     pub too_few_nodes: bool,
 }
 
-/// Of `records`.
+/// Of `get_records`.
 #[derive(Deserialize, Serialize)]
 pub struct Records {
     pub records: Vec<Record>,

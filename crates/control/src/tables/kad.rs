@@ -52,7 +52,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     })
     .needs_network(),
     CommandSpec::new(
-        "records",
+        "get_records",
         &[word("NAME"), word("AUTHOR").optional()],
         "read the signed record of one author, or list those of all",
     )

@@ -141,6 +141,18 @@ fn the_server_has_exactly_the_methods_and_statuses_of_its_document() {
     check.send(&Http::of(&owner), "PUT /v1/kv/k?lease=1h&expire=1h", &[], 200);
     other.event("update");
     check.send(&Http::of(&other), "PUT /v1/kv/k", &[], 409);
+    for (client, key, body, status) in [
+        (&Http::of(&other), "k", "{}", 409),
+        (&Http::of(&other), "map", r#"{"a":null}"#, 404),
+        (&Http::of(&other), "map", "{}", 200),
+        (&sync, "map", "1", 400),
+        (&sync, &long, "{}", 413),
+        (&sync, "map", "{}", 507),
+        (&chord, "map", "{}", 501),
+    ] {
+        let request = format!("PATCH /v1/kv/{key}");
+        check.note(&request, &client.send(&request, &[], body.as_bytes()), status);
+    }
     check.send(&Http::of(&other), "DELETE /v1/kv/k", &[], 409);
     check.send(&Http::of(&other), "DELETE /v1/kv/k?force=true", &[], 200);
 

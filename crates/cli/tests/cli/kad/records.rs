@@ -17,15 +17,17 @@ fn a_record_is_replaced_listed_and_removed() {
         (&json!(1), &nodes[1].ask("status")["author"]),
         "{set}"
     );
-    let named = format!("records home {}", set["author"].as_str().unwrap());
+    let named = format!("get_records home {}", set["author"].as_str().unwrap());
     assert_eq!(nodes[0].ask(&named)["records"][0]["value"], "new");
     nodes[0].ask("set_record home other");
-    assert_eq!(nodes[0].ask("records home")["records"].as_array().unwrap().len(), 2);
+    assert_eq!(nodes[0].ask("get_records home")["records"].as_array().unwrap().len(), 2);
+    let listed = rs2p_testkit::run(&mut nodes[0].command(&["get_records", "home"]));
+    assert!(listed.contains("new") && listed.contains("other"), "{listed}");
     nodes[1].ask("remove_record home");
     for (command, error) in [
         (&*named, "no such record"),
         ("set_record home new 2days", "between a minute and a day"),
-        ("records home no-one", "not the full id"),
+        ("get_records home no-one", "not the full id"),
         ("fetch --limit-rate 1K link", "at least 32K"),
         ("share --limit-rate 1M .", "start it with --limit-rate"),
     ] {

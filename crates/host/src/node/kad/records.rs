@@ -1,4 +1,4 @@
-//! Signed records: `set_record`, `records` and `remove_record`.
+//! Signed records: `set_record`, `get_records` and `remove_record`.
 
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ impl KadNode {
         let found =
             self.node.records(SignedRecord::key_of(name), author).await.map_err(classify)?;
         let records: Vec<_> = found.records.iter().map(listed).collect();
-        let mut output = Output::reply("records");
+        let mut output = Output::reply("get_records");
         for Record { author: id, value, .. } in &records {
             let id = author.is_none().then(|| (Style::Name, format!("{id}  ")));
             // A stranger's text must not pass for further lines of the list.
