@@ -158,6 +158,7 @@ impl SyncLayer {
                     .expiry
                     .map_or(Ok(()), |at| self.progress.on_expired(world, node, key, at))?;
             }
+            self.truth.note_expiry_of_set(key, expired);
             let is_destroyed = self.truth.is_destroyed(key, expired);
             self.truth.forget_where(node, key, |write| write.is_patch || is_destroyed);
             before.last = None;

@@ -221,6 +221,15 @@ impl Truth {
         write.expiry = write.expiry.into_iter().chain(expiry).min();
     }
 
+    /// The same for the expiring `set` below the deltas of this expired map. No node shows it after it is redated.
+    pub(super) fn note_expiry_of_set(&mut self, key: Key, map: &Record) {
+        for id in self.of_key(key).to_vec() {
+            if self.write(id).term == map.term && self.write(id).expiry.is_some() {
+                self.note_expiry(id, map.expiry);
+            }
+        }
+    }
+
     /// Whether a write leaves its key without a value now.
     pub(super) fn has_ended(&self, id: WriteId) -> bool {
         let write = self.write(id);
