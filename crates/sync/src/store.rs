@@ -186,7 +186,10 @@ impl Store {
         if let Some(held) = held.as_mut().filter(|_| record.history.is_some())
             && record.origin().ttl == 0
         {
-            held.expire_at(key, record.origin().time);
+            // An author that has not seen the value says nothing about its end, and can date a delta ahead.
+            let has_seen = record.patches().any(|it| it.follows == Some(held.base_term()));
+            let time = record.origin().time;
+            held.expire_at(key, if has_seen { time } else { time.min(clock) });
         }
         let mut expired = None;
         if let Some(held) = held.as_ref().filter(|it| it.history.is_some() && it.origin().ttl == 0)

@@ -203,6 +203,17 @@ fn a_delta_counts_for_a_map_that_the_wrong_clock_of_its_author_had_ended() {
 }
 
 #[test]
+fn a_delta_that_is_dated_ahead_ends_no_value_that_its_author_has_not_seen() {
+    let (mut author, mut ahead) = (start(1, BEGIN, None), start(2, BEGIN + 9, None));
+    let options = WriteOptions::new().expire_after(8 * SECOND);
+    author.call(|sync, cx| sync.set_with(cx, "k", map(&["a"]), &options)).unwrap();
+    let (from, to) = (author.join_as(id(2), Kind::Rs2p), ahead.join_as(id(1), Kind::Rs2p));
+    ahead.call(|sync, cx| put(sync, cx, "b", 1)).unwrap();
+    author.send(from, ahead.received(to, rs2p_wire::SubFlag::Delta).remove(0));
+    assert_eq!(author.sync().get("k"), Some(map(&["a", "b"])));
+}
+
+#[test]
 fn a_horizon_from_the_future_bars_no_record_of_other_peers() {
     for (time, expected) in [(BEGIN + 3_600, Some("1")), (BEGIN, None)] {
         let (mut bench, peer) = Bench::with(Kind::Rs2p);
