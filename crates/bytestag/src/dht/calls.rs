@@ -83,7 +83,7 @@ impl Call {
         }
     }
 
-    /// The same compact call with another token, and its datagram. That is tried once.
+    /// Repeats a compact call with another token, at most once, and returns it with its datagram.
     pub(crate) fn with_token(
         &self,
         now: Time,

@@ -55,7 +55,7 @@ pub async fn connect(
     unready.ok_or_else(|| summary(failures))
 }
 
-/// The same URLs, beginning after one, which is the last.
+/// Rotates the URLs so that `last` comes last.
 pub fn after(mut urls: Vec<String>, last: &str) -> Vec<String> {
     let count = urls.iter().position(|url| url == last).map_or(0, |index| index + 1);
     urls.rotate_left(count);

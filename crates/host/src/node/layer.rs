@@ -113,7 +113,7 @@ pub trait Layer: Monitored + Send + Sync + 'static {
     /// The next event; `None` when the node has stopped.
     async fn next_event(&self) -> Option<Output>;
 
-    /// The same. It can lack fields that are costly, unless a program `reads` them when the event occurs.
+    /// The next event. It can lack costly fields, unless a program `reads` them when the event occurs.
     async fn next_event_for(&self, _reads: &(dyn Fn() -> bool + Sync)) -> Option<Output> {
         self.next_event().await
     }

@@ -215,13 +215,13 @@ impl Truth {
         id
     }
 
-    /// A node holds a write with this expiry. A write that is repeated or merged can get an earlier one.
+    /// A node holds a write with this expiry. A write that is redated or merged can get an earlier one.
     pub(super) fn note_expiry(&mut self, id: WriteId, expiry: Option<u64>) {
         let write = &mut self.writes[id as usize];
         write.expiry = write.expiry.into_iter().chain(expiry).min();
     }
 
-    /// The same for the expiring `set` below the deltas of this expired map. No node shows it after it is redated.
+    /// Gives the expiry of an expired map to the `set` below its deltas, which no node shows after redating it.
     pub(super) fn note_expiry_of_set(&mut self, key: Key, map: &Record) {
         for id in self.of_key(key).to_vec() {
             if self.write(id).term == map.term && self.write(id).expiry.is_some() {
@@ -265,7 +265,7 @@ impl Truth {
         }
         let known = self.by_mark.get(&mark).copied();
         let known = known.or_else(|| self.stamped(key, mark, record));
-        known.or_else(|| self.repeated(key, mark, record.term))
+        known.or_else(|| self.redated(key, mark, record.term))
     }
 
     /// Whether a wrong clock has destroyed the value of this record, as the loss of a disk would.
@@ -293,7 +293,7 @@ impl Truth {
 
     /// The write that a node has made again, because the first one was dated in the future.
     /// A value that has expired meanwhile is made again as a deletion.
-    fn repeated(&mut self, key: Key, mark: Mark, term: u64) -> Option<WriteId> {
+    fn redated(&mut self, key: Key, mark: Mark, term: u64) -> Option<WriteId> {
         let (_, owner, _, time, _, value) = mark;
         let is_deletion = value == digest(&Value::Nil);
         let id = self.of_key(key).iter().rev().copied().find(|id| {
@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_write_of_an_author_is_repeated_as_a_deletion() {
+    fn only_the_last_write_of_an_author_is_redated_as_a_deletion() {
         let mut truth = Truth::default();
         write(&mut truth, 100, Some(110));
         assert_eq!(truth.identify(0, &deletion(105)), None);
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_from_the_future_is_repeated_as_a_deletion_only_after_its_expiry() {
+    fn a_write_from_the_future_is_redated_as_a_deletion_only_after_its_expiry() {
         let mut truth = Truth::default();
         let ahead = write(&mut truth, 900, Some(910));
         assert_eq!(truth.identify(0, &deletion(100)), None);

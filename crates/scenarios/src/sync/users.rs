@@ -39,7 +39,7 @@ pub struct Workload {
     delete: u32,
     #[serde(default = "number::<1>")]
     renew: u32,
-    /// The same for values that expire, the end of a lease, and deltas that remove an entry. Only the simulator does these.
+    /// The shares of expiring values, releases, and deltas that remove an entry. Only the simulator does these.
     #[serde(default)]
     expire: u32,
     #[serde(default)]

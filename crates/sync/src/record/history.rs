@@ -188,7 +188,7 @@ impl Record {
         history.into_record(source)
     }
 
-    /// The same in a network without signatures.
+    /// This record as a network without signatures holds it.
     pub(crate) fn without_signatures(mut self) -> Self {
         self.signature = None;
         let is_signed = self.base().is_some_and(|base| !base.is_unsigned())

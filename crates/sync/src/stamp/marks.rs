@@ -42,7 +42,7 @@ impl Stamp {
         (self.seq & DELTA != 0).then_some(self.seq / COUNTS % BASES)
     }
 
-    /// The same, for a value that results from deltas with this base.
+    /// This stamp, marked as the result of deltas with this base.
     pub(crate) fn with_base(self, base: u32) -> Self {
         let count = self.short_count();
         Self { seq: DELTA | (self.seq & BORROWED) | (base * COUNTS) | count, ..self }

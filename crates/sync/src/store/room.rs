@@ -57,7 +57,7 @@ impl Store {
         self.config.max_value.min(self.largest_history(cx, key))
     }
 
-    /// The same for the history of a map.
+    /// Bytes that the history of this key's map may have, so that it fits into a message.
     pub(crate) fn largest_history(&self, cx: &mut Cx<'_>, key: &[u8]) -> usize {
         let limits = limits(cx);
         (limits.frame.min(limits.decompressed) as usize).saturating_sub(key.len() + AROUND_VALUE)

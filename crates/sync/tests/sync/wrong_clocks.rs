@@ -64,7 +64,7 @@ fn a_write_from_the_future_in_a_backup_beats_none_of_the_later_ones() {
 }
 
 #[test]
-fn a_write_in_a_backup_is_not_repeated_over_its_deletion_shortly_before_its_date() {
+fn a_write_in_a_backup_does_not_beat_its_deletion_shortly_before_its_date() {
     let mut node = start(1, BEGIN + 200, None);
     node.set("key", 1);
     let backup = node.save();
@@ -80,7 +80,7 @@ fn a_write_in_a_backup_is_not_repeated_over_its_deletion_shortly_before_its_date
 }
 
 #[test]
-fn a_write_from_the_file_is_repeated_if_only_the_own_clock_is_behind_it() {
+fn a_write_from_the_file_counts_if_only_the_own_clock_is_behind_it() {
     let mut peer = start(2, BEGIN, None);
     peer.set("key", 1);
     peer.del("key");
@@ -149,7 +149,7 @@ fn a_renewal_beats_its_value_as_that_was_redated_before_a_restore_but_no_later_w
 }
 
 #[test]
-fn a_date_in_the_future_gets_no_delta_merged_into_a_later_value_or_repeated_over_it() {
+fn a_date_in_the_future_gets_no_delta_merged_into_a_later_value() {
     let later = Value::Map(vec![("later".into(), 1.into())]);
     let term = term(BEGIN + 200);
     for value in [later, Value::Nil] {

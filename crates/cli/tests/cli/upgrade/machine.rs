@@ -28,7 +28,7 @@ impl Machine {
         Self::network_with_key(&[], args, versions)
     }
 
-    /// The same, with options for the new key.
+    /// As [`network`](Self::network), with options for the new network key.
     pub(super) fn network_with_key(key: &[&str], args: &[&str], versions: &[Version]) -> Vec<Self> {
         let addresses: Vec<_> = versions.iter().map(|_| reserved_address().to_string()).collect();
         let keys = TempDir::new().unwrap();
