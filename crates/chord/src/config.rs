@@ -123,6 +123,10 @@ pub struct ChordOptions {
     /// Addresses that the application connects to itself, but that count as seeds for the
     /// [creation](ChordConfig::creates) of a ring. Default none.
     pub extra_seeds: Vec<rs2p_base::Endpoint>,
+    /// With [consistency](Partition::Consistency): an empty node joins only the ring of a seed, or of a node that the
+    /// application connects to. Otherwise it also joins a ring that dials it, because one of its members had this address.
+    /// A node without other seeds than itself joins any ring. Default `false`.
+    pub joins_only_through_seeds: bool,
     /// Declares that the node's store is an old copy. The node then counts towards no majority until
     /// it has caught up. A file that `backup` has written declares this itself. Default `false`.
     pub restored: bool,
@@ -146,6 +150,7 @@ impl Default for ChordOptions {
             follows_disk: true,
             cache_bytes: 32 << 20,
             extra_seeds: Vec::new(),
+            joins_only_through_seeds: false,
             restored: false,
             zone: None,
             replace_after: Duration::from_secs(300),

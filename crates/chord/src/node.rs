@@ -39,7 +39,7 @@ mod standing;
 mod view;
 mod watches;
 
-use rs2p_base::{Capability, NodeId, Time};
+use rs2p_base::{NodeId, Time};
 use rs2p_mesh::{PeerInfo, PeerKind, Received};
 use rs2p_wire::{MainFlag, SubFlag};
 
@@ -58,7 +58,7 @@ use crate::marks::Mark;
 use crate::mirrors::{LossMessage, Mirrors};
 use crate::parked::Parked;
 use crate::replica::{REPLICA, Replica, ReplicaMessage};
-use crate::ring::{Member, Neighbours, Peers, RING, Reach, Revision, RingMessage};
+use crate::ring::{CAPABILITY, Member, Neighbours, Peers, RING, Reach, Revision, RingMessage};
 use crate::route::{
     self, Answer, Caller, Calls, Completed, Fingers, Locator, LockAnswer, NextHop, Op, REPLY,
     REQUEST, Reply, Request, Route,
@@ -68,8 +68,6 @@ use crate::space::Wire;
 use crate::tombstones::Tombstones;
 use crate::watch::{Publisher, Watches};
 use crate::withheld::Withheld;
-
-const CAPABILITY: Capability = Capability::new(2);
 
 #[derive(Debug, Default)]
 struct Node {

@@ -14,6 +14,7 @@
 mod admission;
 mod election;
 mod flow;
+mod guides;
 mod member;
 mod message;
 mod peers;
@@ -30,3 +31,6 @@ pub(crate) use peers::{Ballast, Peers, REVISIONS, Reach, Revision};
 pub(crate) use places::even_place;
 pub(crate) use redials::{Redials, Tally};
 pub use rules::{Ring, Step, View, between};
+
+/// What a node with this protocol announces.
+pub(crate) const CAPABILITY: rs2p_base::Capability = rs2p_base::Capability::new(2);

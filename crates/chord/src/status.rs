@@ -137,6 +137,11 @@ pub enum NotServing {
         "this node has withdrawn from the ring, because its line is far slower than those of the others"
     )]
     SlowLine,
+    /// It [joins only through its seeds](crate::ChordOptions::joins_only_through_seeds), and some of them do not answer.
+    #[error(
+        "a ring has reached this node, but none of the nodes to connect to confirms that it is the right one"
+    )]
+    UnconfirmedRing,
 }
 
 fn withdrawal(missing: &[NodeId]) -> String {

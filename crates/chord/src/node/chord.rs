@@ -225,7 +225,7 @@ impl Protocol for Chord {
         self.node.peers.capacity = mesh.max_peers;
         self.signer = self.signer.take().or_else(|| mesh.signer.clone().map(Box::new));
         let seeds = mesh.seeds.iter().chain(&self.options.extra_seeds).cloned().collect();
-        self.node.lifecycle.configure(&self.config, seeds);
+        self.node.lifecycle.configure(&self.config, seeds, self.options.joins_only_through_seeds);
     }
 
     fn set_identity(&mut self, identity: &Identity) {

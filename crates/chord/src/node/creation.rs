@@ -15,6 +15,8 @@ pub(super) struct Creation {
     ticks: u32,
     /// The seeds that have answered that they have no ring.
     tally: Tally,
+    /// Whether a peer is in a ring that no seed confirms or rules out.
+    is_unsure: bool,
 }
 
 /// Under which condition a node creates a ring.
@@ -43,17 +45,22 @@ impl Creation {
         let has_listened = wants_to_join && self.ticks >= LISTENING;
         let hello = |id| peers.without_ring().find(|(peer, _)| *peer == id).map(|(_, it)| it);
         // A node that cannot reach its own seeds must not report that there is no ring.
-        let is_ready =
-            has_listened && redials.tally(|id| id == me || hello(id).is_some()).is_majority();
+        let empty = redials.tally(|id| id == me || hello(id).is_some());
+        let is_ready = has_listened && empty.is_majority();
         self.tally = redials.tally(|id| id == me || hello(id).is_some_and(|it| it.is_ready));
         let is_entitled = match creates {
             Creates::Never => false,
             Creates::IfAgreed => is_ready && self.tally.is_majority(),
             Creates::Explicitly => has_listened || wants_to_join && redials.has_tried_seeds(),
         };
-        let has_ring =
-            peers.hellos().any(|(_, it)| it.ring.id.is_some() && it.role != Role::Client);
-        let may_stand = is_entitled && !has_ring && !peers.awaits_hello();
+        let holders = peers.hellos().filter(|(_, it)| it.role != Role::Client);
+        let rings = Vec::from_iter(holders.filter_map(|(_, it)| it.ring.id));
+        let has_ring = rings.iter().any(|ring| admission.may_follow(cx, peers, *ring));
+        // A ring that has dialled this node may be that of a seed which is down.
+        let is_unsure = !has_ring && !rings.is_empty() && self.tally.answered < self.tally.seeds;
+        self.is_unsure = is_unsure && has_listened;
+        let may_stand = is_entitled && !has_ring && !is_unsure && !peers.awaits_hello();
+        let is_ready = is_ready && (rings.is_empty() || has_ring || empty.answered == empty.seeds);
         let has_won = self.election.review(cx, peers, may_stand);
         if !has_won {
             admission.set_vote(cx, peers, is_ready, self.election.vote());
@@ -84,6 +91,7 @@ impl Creation {
         let Tally { answered, seeds } = self.tally;
         match self.election.candidate() {
             Some(candidate) => NotServing::Electing { candidate },
+            None if self.is_unsure => NotServing::UnconfirmedRing,
             None if creates == Creates::Never => NotServing::NoRing,
             None if self.ticks < LISTENING || self.tally.is_majority() => NotServing::Listening,
             None => NotServing::AwaitsSeeds { answered, seeds },

@@ -67,7 +67,12 @@ impl Lifecycle {
     }
 
     /// `seeds`: those of the mesh, and those that the application dials.
-    pub(super) fn configure(&mut self, config: &ChordConfig, seeds: Vec<Endpoint>) {
+    pub(super) fn configure(
+        &mut self,
+        config: &ChordConfig,
+        seeds: Vec<Endpoint>,
+        is_guided: bool,
+    ) {
         let is_available = config.partition == Partition::Availability;
         self.creates = match config.creates {
             Some(true) => Creates::Explicitly,
@@ -76,6 +81,7 @@ impl Lifecycle {
         };
         self.seeds = (config.creates.is_none() && is_available).then_some(seeds.len());
         if !is_available {
+            self.admission.set_guided(is_guided && !seeds.is_empty());
             self.redials.add_seeds(seeds);
         }
     }
@@ -204,6 +210,9 @@ impl Lifecycle {
         result: &Result<NodeId, ConnectError>,
     ) {
         self.needs_redials |= self.redials.on_dial_ended(me, request, result);
+        if let Ok(id) = result {
+            self.needs_redials |= self.admission.add_guide(*id);
+        }
     }
 
     pub(super) fn on_listened(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
@@ -259,8 +268,10 @@ impl Lifecycle {
         if self.has_lost_data && (replica.has_history() || replica.store().len() > 0) {
             self.has_lost_data = false;
         }
-        if std::mem::take(&mut self.needs_redials) && self.wants_to_join && self.is_consistent() {
+        let seeks_ring = self.wants_to_join || self.admission.is_guided();
+        if std::mem::take(&mut self.needs_redials) && seeks_ring && self.is_consistent() {
             self.redials.review(cx, peers, member, self.creates == Creates::Explicitly);
+            self.review_guides(cx, peers);
         }
         if let Some(leaving) = &mut self.leaving {
             replica.note_leaving();
@@ -342,6 +353,24 @@ impl Lifecycle {
         } else if !member.is_joining() && !self.awaits_disk {
             member.join();
             cx.wake(Timer::Locate, Duration::ZERO);
+        }
+    }
+
+    /// A node whose only seed is itself depends on the dials of its ring.
+    fn review_guides(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
+        if !self.admission.is_guided() {
+            return;
+        }
+        if self.redials.seed_nodes().all(|node| node == Some(cx.id)) {
+            self.admission.set_guided(false);
+        }
+        for id in self.redials.seed_nodes().flatten() {
+            self.admission.add_guide(id);
+        }
+        self.admission.review(cx, peers);
+        if !self.admission.is_guided() {
+            // The next flush introduces the ring's members to the other modules.
+            cx.wake(Timer::Redial, Duration::ZERO);
         }
     }
 

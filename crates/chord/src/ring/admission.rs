@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use rand::Rng as _;
 use rs2p_base::NodeId;
 
+use super::guides::Guides;
 use super::message::{Ballot, Hello, RING, RingMessage, Role};
 use super::peers::{Peers, Zone};
 use crate::config::Partition;
@@ -23,16 +24,39 @@ pub(crate) struct Admission {
     announced: Hello,
     /// The settings of other rings that were logged last.
     logged: VecDeque<RingSettings>,
+    /// `None` if the node follows any ring.
+    guides: Option<Guides>,
 }
 
 impl Admission {
     pub(crate) fn new(configured: RingSettings) -> Self {
         let own = Hello { ring: configured, ..Hello::default() };
-        Self { configured, own, announced: own, logged: VecDeque::new() }
+        Self { configured, own, announced: own, ..Self::default() }
     }
 
     pub(crate) fn settings(&self) -> RingSettings {
         self.own.ring
+    }
+
+    /// Whether the node follows only its [guides](Guides), as long as it has no ring.
+    pub(crate) fn set_guided(&mut self, is_guided: bool) {
+        self.guides = is_guided.then(Guides::default);
+    }
+
+    pub(crate) fn is_guided(&self) -> bool {
+        self.guides.is_some() && self.own.ring.id.is_none()
+    }
+
+    pub(crate) fn add_guide(&mut self, id: NodeId) -> bool {
+        self.is_guided() && self.guides.as_mut().is_some_and(|guides| guides.add(id))
+    }
+
+    /// Whether the node's seeds permit it to join this ring.
+    pub(crate) fn may_follow(&self, cx: &Cx<'_>, peers: &Peers, ring: RingId) -> bool {
+        let elected = self.own.vote.and_then(|vote| peers.hello(vote.candidate)?.ring.id);
+        !self.is_guided()
+            || elected == Some(ring)
+            || self.guides.as_ref().is_some_and(|guides| guides.lead_to(cx, peers, ring))
     }
 
     /// Continues in the ring of a store.
@@ -104,8 +128,12 @@ impl Admission {
     /// Follows the ring of the peers if this node has none, and sorts out those of other rings.
     pub(crate) fn review(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
         let has_members = peers.members().next().is_some();
-        peers.rings().for_each(|theirs| self.follow(theirs, has_members));
-        peers.admit(&self.own.ring);
+        for theirs in peers.rings() {
+            if theirs.id.is_some_and(|ring| self.may_follow(cx, peers, ring)) {
+                self.follow(theirs, has_members);
+            }
+        }
+        peers.admit(&self.own.ring, self.is_guided());
         self.announce(cx, peers, false);
         for other in self.other_rings(peers).collect::<Vec<_>>() {
             if !self.logged.contains(&other.theirs) && self.logged.len() < MAX_LOGGED {

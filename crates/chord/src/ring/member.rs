@@ -148,6 +148,8 @@ impl Member {
             RingMessage::Hello { hello, .. } => peers.on_hello(from, hello),
             RingMessage::Failing { is_failing } => peers.on_failing(from, is_failing),
             RingMessage::Missing { ids } => peers.on_missing(cx, from, &ids),
+            RingMessage::Where { id } => peers.on_where(cx, from, id),
+            RingMessage::Seen { id, address } => peers.on_seen(cx, id, address),
             RingMessage::GetTime { number } => {
                 let millis = cx.mesh.network_time(cx.now).as_millis();
                 cx.send(from, RING, &RingMessage::Time { number, millis })

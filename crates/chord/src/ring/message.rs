@@ -82,6 +82,15 @@ pub(crate) enum RingMessage {
     Slow {
         id: NodeId,
     },
+    /// The name of this node does not lead the sender to it. Only for peers that know placement.
+    Where {
+        id: NodeId,
+    },
+    /// The sender is connected to the node at this IP address.
+    Seen {
+        id: NodeId,
+        address: Endpoint,
+    },
 }
 
 /// The ring of a node, or its part in the creation of one.
@@ -143,6 +152,8 @@ wire_enum!(RingMessage {
     22 => Trial { number, ballast },
     23 => Tried { number, ballast },
     24 => Slow { id },
+    25 => Where { id },
+    26 => Seen { id, address },
 });
 wire_enum!(Role {
     0 => Client {},

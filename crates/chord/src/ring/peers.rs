@@ -6,12 +6,15 @@
 
 mod backlogs;
 mod lines;
+mod moved;
 mod revision;
 mod rings;
+mod room;
 mod runs;
 mod sickness;
 mod zones;
 
+use std::collections::BTreeSet;
 use std::mem;
 
 use rand::seq::SliceRandom as _;
@@ -25,10 +28,9 @@ pub(crate) use self::zones::Zone;
 use super::flow::Flow;
 use super::message::{Hello, RING, RingMessage};
 use crate::context::{Cx, Timer};
-use crate::limits;
 use crate::space::Contact;
 use crate::timeouts::{
-    GRACE, LATE, LONG_SILENCE, RECENT, REDIAL_AFTER, SUSPECT, TICK, UNREACHABLE, UNUSED_AFTER,
+    GRACE, LATE, LONG_SILENCE, RECENT, REDIAL_AFTER, SUSPECT, TICK, UNREACHABLE,
 };
 
 /// The peers that run this protocol, and the nodes that are being dialled.
@@ -38,6 +40,8 @@ pub(crate) struct Peers {
     dials: VecMap<NodeId, Dial>,
     /// When the last dial of a node failed.
     unreachable: VecMap<NodeId, Time>,
+    /// The unreachable nodes for whose address the witnesses were asked.
+    sought: BTreeSet<NodeId>,
     /// When all peers were last checked because one had failed.
     checked: Time,
     has_changed: bool,
@@ -98,6 +102,7 @@ enum Greeting {
 struct Dial {
     request: RequestId,
     ticks: u32,
+    is_by_name: bool,
 }
 
 /// Whether messages reach a node.
@@ -297,7 +302,11 @@ impl Peers {
             && self.unreachable.get(&id).is_none_or(|at| cx.now.since(*at) >= REDIAL_AFTER)
         {
             let request = cx.mesh.connect_node(cx.now, id, contact.address.clone());
-            self.dials.insert(id, Dial { request, ticks: 0 });
+            let is_by_name = moved::is_host_name(&contact.address);
+            self.dials.insert(id, Dial { request, ticks: 0, is_by_name });
+            if is_by_name && self.unreachable.contains_key(&id) {
+                self.seek(cx, id);
+            }
             cx.wake(Timer::Peers, TICK);
         }
         self.reach(id)
@@ -307,23 +316,6 @@ impl Peers {
     pub(crate) fn keep(&mut self, cx: &mut Cx<'_>, id: NodeId) {
         if let Some(contact) = self.contact(id) {
             self.want(cx, &contact);
-        }
-    }
-
-    /// Closes links that this module has opened, and that are no longer used.
-    pub(crate) fn release_unused(&mut self, cx: &mut Cx<'_>) {
-        let now = cx.now;
-        self.unreachable.retain(|_, at| now.since(*at) < UNUSED_AFTER);
-        self.runs.forget_old(now, |id| self.peers.contains_key(&id));
-        let is_unused = |peer: &Peer| {
-            let used = peer.heard.max(peer.needed.unwrap_or_default());
-            // A suspect may be beyond a partition, and its link finds the other ring later.
-            peer.is_dialled && !peer.is_suspect() && now.since(used) >= UNUSED_AFTER
-        };
-        for (id, _) in
-            self.peers.iter().filter(|(_, peer)| is_unused(peer)).skip(SPARE_LINKS).take(2)
-        {
-            cx.mesh.release(now, *id);
         }
     }
 
@@ -359,29 +351,6 @@ impl Peers {
             self.runs.on_connected(cx.now, id, instance);
         }
         self.expect_reply(cx, id);
-    }
-
-    /// Near the limit of the mesh, closes the least used link that is only a finger or shortcut of another member.
-    ///
-    /// Such links lead to a member in proportion to its range, and the largest of N ranges is ln N times the
-    /// mean. If they took all places, new neighbours and replicas would take this node for dead.
-    pub(crate) fn keep_room(&self, cx: &mut Cx<'_>) {
-        if cx.mesh.peer_count() <= self.capacity - self.capacity.div_ceil(8) {
-            return;
-        }
-        let members: Vec<NodeId> = self.members_before(cx.id).collect();
-        let near = cx.config.replicas();
-        let distant = members.iter().skip(near).rev().skip(near);
-        let unneeded =
-            distant.filter_map(|id| Some((*id, self.peers.get(id)?))).filter(|(id, peer)| {
-                peer.needed.is_none_or(|at| cx.now.since(at) >= UNUSED_AFTER)
-                    && cx.mesh.peer(*id).is_some_and(|it| !it.outgoing)
-            });
-        if let Some((id, _)) = unneeded.min_by_key(|(_, peer)| peer.heard) {
-            cx.counts.displaced += 1;
-            cx.mesh.report_limit(cx.now, &limits::PEERS, Some(id));
-            cx.mesh.release(cx.now, id);
-        }
     }
 
     pub(crate) fn on_disconnected(&mut self, now: Time, id: NodeId) {
@@ -513,8 +482,11 @@ impl Peers {
             dial.ticks += 1;
         }
         let slow = self.dials.iter().filter(|(_, dial)| dial.ticks == UNREACHABLE);
-        for id in slow.map(|(id, _)| *id).collect::<Vec<_>>() {
+        for (id, is_by_name) in slow.map(|(id, dial)| (*id, dial.is_by_name)).collect::<Vec<_>>() {
             self.note_unreachable(cx.now, id);
+            if is_by_name {
+                self.seek(cx, id);
+            }
         }
         if !self.dials.is_empty() || self.peers.values().any(|peer| peer.owes.is_some()) {
             cx.wake(Timer::Peers, TICK);
@@ -592,7 +564,6 @@ fn last_heard(cx: &Cx<'_>, id: NodeId) -> Time {
     link.map_or(Time::default(), rs2p_base::Link::last_heard)
 }
 
-const SPARE_LINKS: usize = 4;
 const FANOUT: usize = 4;
 const MAX_DIALS: usize = 64;
 const MAX_UNREACHABLE: usize = 256;

@@ -90,6 +90,11 @@ impl Redials {
             && self.seed_addresses().all(|it| self.targets.get(it).is_some_and(|it| it.is_tried))
     }
 
+    /// For each address of a seed, the node that was last found there.
+    pub(crate) fn seed_nodes(&self) -> impl Iterator<Item = Option<NodeId>> {
+        self.seed_addresses().map(|address| self.targets.get(address)?.node)
+    }
+
     /// Counts nodes, not addresses. An address at which no node was found yet counts as another node.
     pub(crate) fn tally(&self, has_answered: impl Fn(NodeId) -> bool) -> Tally {
         let node = |address: &Endpoint| self.targets.get(address)?.node;

@@ -15,6 +15,9 @@
 //! `Storage` of a node that keeps all values in memory. Their migration holds each value in memory
 //! twice.
 //!
+//! Floors of writers, and the count of changes of the replicas, are optional fields at the end of
+//! their arrays in format 4, which a reader that does not know them skips.
+//!
 //! A start reads the whole file, a few entries at a time.
 
 use bytes::Bytes;

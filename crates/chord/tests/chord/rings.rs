@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use rs2p_chord::{
-    Chord, ChordConfig, ChordNode, Membership, MemoryStorage, NotServing, Partition, ReadError,
-    RingId, Storage as _, Unavailable,
+    Chord, ChordConfig, ChordNode, ChordOptions, Membership, MemoryStorage, NotServing, Partition,
+    ReadError, RingId, Storage as _, Unavailable,
 };
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
@@ -109,6 +109,68 @@ fn a_member_without_seeds_and_disk_finds_its_ring_even_after_the_others_have_res
         net.run_for(4 * SECOND);
         assert_eq!(ids(&net), before, "seed {seed}");
         net.expect_all(5);
+    }
+}
+
+/// An empty node that joins only through its seeds.
+fn guided(address: rs2p_base::Endpoint, seed: u64, seeds: &[u32]) -> ChordNode {
+    let mut options = ChordOptions::default();
+    options.joins_only_through_seeds = true;
+    let mut init = init(address, seed, seeds);
+    init.id = rs2p_base::NodeId::from_words([seed ^ 0x5555; 6]);
+    ChordNode::new(init, Chord::with_options(consistency(), options))
+}
+
+/// A ring of three with a key, whose last member is replaced by an empty node.
+fn ring_with_reused_address(seeds: &[u32]) -> (Net, NodeIndex) {
+    let (mut net, reused) = (Net::settled(3, 1, &consistency()), NodeIndex(2));
+    net.set(reused, "key", 1).unwrap();
+    net.sim.crash(reused, Crash::Process);
+    assert!(net.sim.restart(reused, |it| guided(it.address, it.seed, seeds)));
+    net.run_for(20 * SECOND);
+    (net, reused)
+}
+
+#[test]
+fn a_second_deployment_at_a_former_address_stays_apart() {
+    let (mut net, reused) = ring_with_reused_address(&[2, 3, 4]);
+    // Each seed that is down could be a member of the ring that dials.
+    for _ in 0..2 {
+        assert_eq!(net.chord(reused).serves(), Err(NotServing::UnconfirmedRing));
+        assert!(net.get(reused, "key").is_err());
+        net.sim.add(|it| guided(it.address, it.seed, &[2, 3, 4]));
+        net.run_for(20 * SECOND);
+    }
+    let found = [0, 1, 2, 3, 4].map(|node| net.get(NodeIndex(node), "key").unwrap().is_some());
+    assert_eq!((found, ids(&net).len()), ([true, true, false, false, false], 2));
+}
+
+#[test]
+fn an_empty_member_returns_through_a_seed_or_a_connect_or_if_it_has_no_other_seed() {
+    for seeds in [&[][..], &[2], &[1, 2, 9], &[9]] {
+        let (mut net, node) = ring_with_reused_address(seeds);
+        if seeds == [9] {
+            assert_eq!(net.chord(node).serves(), Err(NotServing::UnconfirmedRing));
+            net.call(node, |_, cx| {
+                let now = cx.now();
+                cx.mesh().connect(now, NodeIndex(0).address());
+            });
+        }
+        assert_one_ring(&mut net);
+        assert!(net.get(node, "key").unwrap().is_some(), "{seeds:?}");
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn seeds_join_the_ring_of_a_creator_that_is_not_one_of_them() {
+    let lists: [&[&[u32]]; 3] = [&[&[0, 1, 2][..]; 6], &[&[0][..]; 4], &[&[1], &[0], &[1], &[2]]];
+    for (seed, seeds) in (0..60).zip(lists.iter().cycle()) {
+        let mut net = Net::new(seed);
+        for seeds in *seeds {
+            net.sim.add(|it| guided(it.address, it.seed, seeds));
+        }
+        assert_one_ring(&mut net);
     }
 }
 

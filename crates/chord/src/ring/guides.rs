@@ -1,0 +1,41 @@
+//! The nodes whose consistent ring an empty node may join.
+//!
+//! Members keep dialling the addresses of lost neighbours, and such an address can now belong to another deployment.
+//! A node with seeds therefore follows only the nodes that it was told to dial, and the candidate that it has voted for.
+
+use std::collections::BTreeSet;
+
+use rs2p_base::NodeId;
+
+use super::peers::Peers;
+use crate::context::Cx;
+use crate::space::RingId;
+
+#[derive(Debug, Default)]
+pub(crate) struct Guides {
+    nodes: BTreeSet<NodeId>,
+}
+
+impl Guides {
+    /// Returns whether the node is new.
+    pub(crate) fn add(&mut self, id: NodeId) -> bool {
+        if self.nodes.len() >= MAX_GUIDES && !self.nodes.contains(&id) {
+            self.nodes.pop_first();
+        }
+        self.nodes.insert(id)
+    }
+
+    /// Whether a guide is in this ring. A guide that runs only the mesh introduces all its peers.
+    pub(crate) fn lead_to(&self, cx: &Cx<'_>, peers: &Peers, ring: RingId) -> bool {
+        self.nodes.iter().any(|id| match peers.hello(*id) {
+            Some(hello) => hello.ring.id == Some(ring),
+            None => cx
+                .mesh
+                .link_to(*id)
+                .and_then(|it| cx.mesh.link(it)?.peer())
+                .is_some_and(|it| !it.can(super::CAPABILITY)),
+        })
+    }
+}
+
+const MAX_GUIDES: usize = 256;

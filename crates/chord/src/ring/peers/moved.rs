@@ -1,0 +1,43 @@
+//! Finds a member whose name still leads to its former address, as the cache of a name server can after a restart.
+//!
+//! Other members that are connected to it see its IP address. The dial checks the id, so a wrong answer costs one dial.
+
+use std::net::SocketAddr;
+
+use rs2p_base::{Endpoint, NodeId};
+
+use super::{Peers, Reach, Revision};
+use crate::context::Cx;
+use crate::ring::message::{RING, RingMessage};
+
+impl Peers {
+    /// Asks the witnesses for a node that an earlier dial has not reached by its name.
+    pub(super) fn seek(&mut self, cx: &mut Cx<'_>, id: NodeId) {
+        self.sought.retain(|id| self.unreachable.contains_key(id));
+        self.sought.insert(id);
+        for witness in self.witnesses(cx.id).filter(|it| !self.lacks(*it, Revision::Placement)) {
+            cx.send(witness, RING, &RingMessage::Where { id });
+        }
+    }
+
+    pub(in crate::ring) fn on_where(&self, cx: &mut Cx<'_>, from: NodeId, id: NodeId) {
+        let link = cx.mesh.link_to(id).and_then(|link| cx.mesh.link(link));
+        if self.reach(id) == Reach::Live
+            && let Some(contact) = self.contact(id)
+            && let Some(Endpoint::Socket(remote)) = link.map(rs2p_base::Link::remote)
+        {
+            let address = SocketAddr::new(remote.ip(), contact.address.port()).into();
+            cx.send(from, RING, &RingMessage::Seen { id, address });
+        }
+    }
+
+    pub(in crate::ring) fn on_seen(&mut self, cx: &mut Cx<'_>, id: NodeId, address: Endpoint) {
+        if self.sought.remove(&id) && !self.contains(id) {
+            cx.mesh.connect_node(cx.now, id, address);
+        }
+    }
+}
+
+pub(super) fn is_host_name(address: &Endpoint) -> bool {
+    matches!(address, Endpoint::Name(..)) && address.key().is_none()
+}
