@@ -321,6 +321,11 @@ impl Output {
             return (Vec::new(), self.to_text(false));
         }
         match self.bare() {
+            // The link alone would hide that it ends with this node.
+            Some(data) if self.get("copies").is_some() && self.get("magnet").is_some() => {
+                let is_warning = |line: &&Vec<Span>| matches!(line[..], [(Style::Bad, _)]);
+                (data, remarks() + &text_of(self.lines.iter().filter(is_warning), false))
+            }
             Some(data) if data.is_empty() || self.needs_remarks() => (data, remarks()),
             Some(data) => (data, String::new()),
             None => {

@@ -62,7 +62,7 @@ impl Records {
         }
     }
 
-    /// The record that this node has signed under a key, unless a newer one has replaced it.
+    /// The newest record of this author under a key that this node has written.
     pub(crate) fn own<'a>(&self, cx: &'a Context, key: Key) -> Option<&'a Held> {
         self.latest(cx, key).filter(|held| held.source.is_none())
     }
@@ -251,6 +251,9 @@ impl Records {
                 Err(_) => Some(RETRY.max(lifetime.max(age) / 100)),
             };
             self.renewals.set(key, wait.map(|wait| cx.now + wait));
+        } else if write.request.is_none() {
+            // A peer may have delivered a newer record, for which no write runs.
+            self.renewals.set(key, Some(cx.now + RETRY));
         }
         if let Some(request) = write.request {
             cx.out.emit(DhtEvent::RecordSet { request, result });

@@ -255,12 +255,17 @@ impl DhtNode {
             self.change_shares(move |node| (node.lock_shares().replace(&root, nothing), ()))
                 .await?;
         }
+        let was_linked = self.linked(&path)?.is_some();
+        if was_linked {
+            retried(self.remove_record(self.link_key(&path)).await)?;
+            self.flush_shares().await;
+        }
         let shares = self.lock_shares();
         match shares.roots().find(|root| path.starts_with(&root.path)) {
             Some(root) if shares.catalog().files_under(&path).next().is_some() => {
                 Err(ShareError::Within { path, root: root.path })
             }
-            _ => Ok(was_shared),
+            _ => Ok(was_shared || was_linked),
         }
     }
 
@@ -331,18 +336,12 @@ impl DhtNode {
         Ok(self.set_record(self.link_key(root), link, SignedRecord::MAX_LIFETIME).await?)
     }
 
-    /// Makes a stable link follow its root. The node retries if no other node takes the record.
+    /// Makes a stable link follow its root. A root without files keeps its last link, because its drive may return.
     async fn update_link(&self, root: &Path) -> Result<(), DhtError> {
-        let key = self.link_key(root);
-        let updated = match (self.linked(root)?, self.current_link(root)) {
+        match (self.linked(root)?, self.current_link(root)) {
             (Some(old), Some(new)) if old != new => {
-                self.set_record(key, new, SignedRecord::MAX_LIFETIME).await
+                retried(self.set_record(self.link_key(root), new, SignedRecord::MAX_LIFETIME).await)
             }
-            (Some(_), None) => self.remove_record(key).await,
-            _ => return Ok(()),
-        };
-        match updated {
-            Err(error) if error.retry() != Retry::IfIdempotent => Err(error),
             _ => Ok(()),
         }
     }
@@ -375,7 +374,7 @@ impl DhtNode {
         &self,
         change: impl FnOnce(&Self) -> (Changes, T) + Send + 'static,
     ) -> Result<T, ShareError> {
-        let (node, roots) = (self.clone(), self.shared_roots());
+        let node = self.clone();
         let outcome = blocking(move || {
             #[cfg_attr(
                 not(feature = "net"),
@@ -390,17 +389,21 @@ impl DhtNode {
             Ok::<_, DhtError>(outcome)
         });
         let outcome = self.on_runtime(outcome).await?;
-        for root in roots {
+        for root in self.shared_roots() {
             self.update_link(&root).await?;
         }
         let files = self.lock_shares().catalog().files().count();
         info!(files, "shared files are up to date");
+        self.flush_shares().await;
+        Ok(outcome)
+    }
+
+    async fn flush_shares(&self) {
         #[cfg(feature = "net")]
         if let Some(writer) = &self.writer {
             // While the disk fails, it is written later.
             let _ = writer.flush().await;
         }
-        Ok(outcome)
     }
 
     /// Hands what is shared now to the machine.
@@ -418,6 +421,14 @@ impl DhtNode {
     pub(crate) fn resume_sharing(&self) -> Result<(), Stopped> {
         let is_sharing = self.lock_shares().catalog().files().next().is_some();
         if is_sharing { self.serve_shares() } else { Ok(()) }
+    }
+}
+
+/// Ignores the failure of a write that the node repeats by itself.
+fn retried(written: Result<RecordCopies, DhtError>) -> Result<(), DhtError> {
+    match written {
+        Err(error) if error.retry() != Retry::IfIdempotent => Err(error),
+        _ => Ok(()),
     }
 }
 

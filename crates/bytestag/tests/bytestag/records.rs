@@ -101,7 +101,7 @@ fn the_later_write_of_two_nodes_with_one_identity_stays_although_its_clock_is_be
     net.sim.heal(partition);
     net.run_for(3 * MINUTE);
     assert_eq!(read(net, 1, Some(1)).unwrap(), ["second"]);
-    assert!(net.sim.machine(NodeIndex(0)).unwrap().own_record(KEY).is_none());
+    assert_eq!(net.sim.machine(NodeIndex(0)).unwrap().own_record(KEY).unwrap().value(), b"second");
 }
 
 #[test]

@@ -37,6 +37,39 @@ async fn a_stable_link_follows_its_folder_across_a_restart_until_that_is_unshare
 }
 
 #[tokio::test]
+async fn a_stable_link_outlasts_a_restore_and_a_share_while_its_drive_is_away() {
+    let directory = tempfile::tempdir().unwrap();
+    let place = |name: &str| dunce::canonicalize(directory.path()).unwrap().join(name);
+    let (file, reader) = (place("notes"), nodes(1).await.remove(0));
+    for (text, store) in [("one", "store"), ("second", "store"), ("restored", "backup")] {
+        let sharer = DhtNode::builder().store(place(store)).start().await.unwrap();
+        sharer.join([reader.address()]).await.unwrap();
+        let link = sharer.stable_link(&file);
+        if store == "backup" {
+            let (key, author) = link.record().unwrap();
+            let newest = reader.records(key, Some(author)).await.unwrap().records[0].sequence();
+            let adopted = sharer
+                .machine()
+                .wait_for(|dht, _| (dht.own_record(key)?.sequence() == newest).then_some(()));
+            within(adopted).await.unwrap();
+            fs::remove_file(&file).unwrap();
+            sharer.share(&file, |_| Continue(())).await.unwrap_err();
+        }
+        fs::write(&file, text).unwrap();
+        sharer.share(&file, |_| Continue(())).await.unwrap();
+        if text == "one" {
+            sharer.publish_link(&file).await.unwrap();
+        }
+        within(reader.fetch(&link, place(text), |_| {})).await.unwrap();
+        assert_eq!(fs::read_to_string(place(text)).unwrap(), text);
+        sharer.close().await.unwrap();
+        if text == "one" {
+            fs::copy(place("store"), place("backup")).unwrap();
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_holder_saves_the_records_of_others() {
     let directory = tempfile::tempdir().unwrap();
     let builder = DhtNode::builder().store(directory.path().join("store"));

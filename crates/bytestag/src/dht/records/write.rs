@@ -29,7 +29,7 @@ pub(super) enum Next {
     List,
     /// Signs the value again with this sequence number.
     Outbid(u64),
-    /// Keeps the newer record, and stops renewing.
+    /// Renews the newer record from now on. This node has signed it before a restore, or another with its identity.
     Yield(Box<Held>),
     End(Result<RecordCopies, SignedError>),
 }

@@ -32,7 +32,7 @@ type Slot = (Key, NodeId);
 pub(crate) struct Held {
     pub(crate) record: SignedRecord,
     pub(crate) place: Place,
-    /// The peer whose network the record counts for; `None` if this node has signed it.
+    /// The peer whose network the record counts for; `None` if this node is its author.
     pub(crate) source: Option<SocketAddr>,
 }
 
@@ -81,8 +81,8 @@ impl Signed {
     ) -> Result<(), ContentsError> {
         let (slot, mut displaced) = (held.slot(), None);
         match (self.held.get(&slot), held.source) {
-            // A peer that forwards an update does not take over the record's room.
-            (Some(old), Some(_)) => held.source = old.source.or(held.source),
+            // A peer that forwards an update does not take over the record's room, and an own record stays one.
+            (Some(old), Some(_)) => held.source = old.source,
             (None, Some(source)) => displaced = self.room(clock, config, slot, source.into())?,
             (_, None) => {}
         }

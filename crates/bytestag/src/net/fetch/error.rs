@@ -107,7 +107,7 @@ pub enum FetchError {
     Node(#[from] DhtError),
     /// The record of a stable link has expired or was removed.
     #[error(
-        "this link has ended: its path is no longer shared, or its node has been offline for too long"
+        "this link has ended: its path is no longer shared, or its node has been offline for too long. Also check that the link was copied whole"
     )]
     Ended,
 }

@@ -25,6 +25,16 @@ fn a_node_on_loopback_warns_before_and_after_its_remote_peer_ends() {
 }
 
 #[test]
+fn a_kad_node_on_loopback_warns_that_it_reaches_no_other_machine() {
+    if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
+        return;
+    }
+    let remote = Node::start_as("kad", &["--listen", REMOTE]);
+    let node = Node::start_as("kad", &["--listen", "4005", "--join", &remote.address]);
+    until("the warning", || node.process.errors().contains("reaches no other machine"));
+}
+
+#[test]
 fn local_networks_advertised_nodes_and_clients_of_a_ring_do_not_warn() {
     if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
         return;

@@ -90,6 +90,12 @@ impl KadNode {
                 "this node has no store, so it cannot update this link after a restart".to_owned(),
             );
         }
+        if record.is_some() && std::path::PathBuf::from_iter(&place(path)).is_symlink() {
+            warnings.push(format!(
+                "the stable link belongs to {}, also if {path} leads elsewhere later",
+                root.display()
+            ));
+        }
         match record {
             Some(Ok(record)) => {
                 availability.copies = availability.copies.min(record.copies);

@@ -28,7 +28,7 @@ impl KadNode {
             .await
             .map_err(unwritten)?;
         let text = format!(
-            "is its author; at {}, until {} without this node",
+            "the record of this author is at {}, until {} without this node",
             nodes(set.copies),
             date(set.expires)
         );
