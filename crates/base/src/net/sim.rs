@@ -118,6 +118,7 @@ impl Sim {
             !ids.is_empty() && ids.len() == hosts.len() && !ids.contains(&HostId::TEST),
             "a chaos needs one or more hosts with different names, other than `test`"
         );
+        self.set_strict();
         let service = Rc::new(service);
         let start = move |host: &Host| {
             let (service, own) = (service.clone(), host.clone());
@@ -128,8 +129,8 @@ impl Sim {
 
     /// From now on, a task's panic whose message contains `text` only reaches its `JoinHandle`.
     ///
-    /// Other panics fail the test, with one exception: a task of `tokio::spawn` panics while the test, or a future of
-    /// [`Host::run`] or [`Host::spawn`], awaits its `JoinHandle` or `JoinSet`.
+    /// Other panics fail the test. [`run`] without a [`chaos`](Self::chaos) has one exception: a task of `tokio::spawn`
+    /// panics while the test, or a future of [`Host::run`] or [`Host::spawn`], awaits its `JoinHandle`.
     pub fn allow_panic(&self, text: &str) {
         self.world.allow_panic(text);
     }
@@ -189,6 +190,10 @@ impl Sim {
     #[must_use]
     pub fn digest(&self) -> u64 {
         self.world.network().traffic.digest()
+    }
+
+    fn set_strict(&self) {
+        self.world.is_strict.store(true, std::sync::atomic::Ordering::Relaxed);
     }
 }
 

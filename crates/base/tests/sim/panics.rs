@@ -75,6 +75,20 @@ fn an_awaited_panic_reaches_its_handle() {
 }
 
 #[test]
+fn a_search_notices_a_panic_whose_result_never_leaves_a_join() {
+    let service = async |_: sim::Host| _ = tokio::join!(tokio::spawn(broken()), pending::<()>());
+    let drawn =
+        failure(|| sim::run(1, async |sim| sim.chaos(["a"], service).check(async {}).await));
+    let searched = failure(|| {
+        sim::explore(1..=1, async |sim| {
+            sim.host("a").spawn(service(sim.host("a")));
+            sleep(SECOND).await;
+        });
+    });
+    assert!(drawn.contains("two leaders") && searched.contains("two leaders"), "{drawn}{searched}");
+}
+
+#[test]
 #[should_panic = "] another panic"]
 fn only_the_named_panic_is_allowed() {
     sim::run(1, async |sim| {

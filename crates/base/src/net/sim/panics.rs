@@ -6,6 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::panic::{self, PanicHookInfo};
 use std::pin::pin;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Once};
 use std::task::{Context, Wake};
 use std::thread;
@@ -45,6 +46,7 @@ pub(super) fn failure(text: String) -> Failure {
 pub(super) fn on_wake() {
     if tokio::task::try_id().is_none()
         && let Some(process) = Process::current()
+        && !process.world.is_strict.load(Relaxed)
     {
         process.world.pending_panic.lock().take();
     }

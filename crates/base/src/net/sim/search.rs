@@ -23,15 +23,25 @@ use super::{Sim, assert_no_runtime, simulate};
 pub fn explore(seeds: RangeInclusive<u64>, test: impl AsyncFn(Sim) + Sync) {
     assert_no_runtime();
     assert!(!seeds.is_empty(), "there is no seed in {seeds:?}");
+    let test = async |sim: Sim| {
+        sim.set_strict();
+        test(sim).await;
+    };
     if let Some(seed) = hosts::chosen_seed() {
         let options = Options { only_faults: chosen_faults(), ..Options::default() };
-        return simulate(seed, options, &test).finish();
+        return simulate(seed, options, test).finish();
     }
+    assert!(
+        chosen_faults().is_none(),
+        "{FAULTS} counts the faults of one seed: also set SIMNET_SEED"
+    );
     let run = |seed, only_faults| {
-        simulate(seed, Options { only_faults, is_quiet: true, ..Options::default() }, &test)
+        simulate(seed, Options { only_faults, is_quiet: true, ..Options::default() }, test)
     };
     let failing = |seed| Some(run(seed, None)).filter(|outcome| outcome.result.is_err());
     let Some((seed, mut smallest)) = hosts::first_failure(seeds, &failing) else { return };
+    // The search for fewer faults can outlast the time limit of a job.
+    eprintln!("{}\nlooking for the faults that matter", smallest.report());
     let (begun, mut repeats) = (Vec::from_iter(smallest.faults.keys().copied()), false);
     let needed = shrink(&begun, |kept| {
         let outcome = hosts::quietly(|| run(seed, Some(kept.iter().copied().collect())));

@@ -41,9 +41,7 @@ pub(super) fn first_difference(one: &[Packet], other: &[Packet]) -> Option<Strin
         let Some(Packet { at, from, to, bytes }) = packet else { return "nothing more".into() };
         // A message begins with a hash, so the part that its author recognises comes later.
         let shown = &bytes[equal.saturating_sub(16)..bytes.len().min(equal + 256)];
-        let printable =
-            |byte: &u8| if (b' '..=b'~').contains(byte) { char::from(*byte) } else { '.' };
-        let (at, shown) = (at.as_secs_f64(), String::from_iter(shown.iter().map(printable)));
+        let (at, shown) = (at.as_secs_f64(), shown.escape_ascii());
         format!("[{from} at {at:.3}s] {} bytes to {to}: {shown}", bytes.len())
     };
     Some(format!("  first run:  {}\n  second run: {}", describe(one), describe(other)))

@@ -64,6 +64,8 @@ pub(super) struct World {
     pub(super) faults: Mutex<BTreeMap<usize, String>>,
     /// The panic of a task, while it is unknown whether another one awaits that task.
     pub(super) pending_panic: Mutex<Option<Failure>>,
+    /// Whether a panic fails the test although its task is awaited. A `join!` may never return that result.
+    pub(super) is_strict: AtomicBool,
     allowed_panics: Mutex<Vec<String>>,
     next_fault: AtomicUsize,
     hardware: Mutex<BTreeMap<HostId, Hardware>>,
@@ -89,6 +91,7 @@ impl World {
             options,
             faults: Mutex::default(),
             pending_panic: Mutex::default(),
+            is_strict: false.into(),
             allowed_panics: Mutex::default(),
             next_fault: 0.into(),
             hardware: Mutex::default(),
