@@ -149,6 +149,10 @@ fn every_store_opens_twice(release: &str, count: usize) {
             let mut node = sample.open(&[]);
             assert_eq!(node.id, sample.expected["id"], "{name}");
             sample.assert_data(&mut node);
+            for case in sample.expected["replies"].as_array().into_iter().flatten() {
+                let [command, field] = [0, 1].map(|index| case[index].as_str().unwrap());
+                node.ask_until(command, |reply| reply.pointer(field) == Some(&case[2]));
+            }
             if let Some(expected) = sample.expected["entry"].as_object() {
                 let entry = node.ask("entry leased");
                 assert!(expected.iter().all(|(field, value)| entry[field] == *value), "{entry}");
@@ -241,6 +245,15 @@ fn ring_starts_twice(name: &str) {
         assert_eq!(ring[1].ask(&format!("set {start} start"))["reply"], "set");
         sample.expected["copy"][start] = "start".into();
     }
+}
+
+#[test]
+fn stores_with_patches_floors_a_changed_number_of_replicas_and_signed_records_open() {
+    every_store_opens_twice("0.1.3", 3);
+    // The record has expired, and its author renews it when it has a peer.
+    let (sample, mut peer) = (Sample::unpack("0.1.3/kad"), Node::start_as("kad", &[]));
+    let _author = sample.open(&["--join", &peer.address]);
+    peer.ask_until("get_records home", |reply| reply["records"][0]["value"] == "green");
 }
 
 #[test]
