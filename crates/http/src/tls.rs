@@ -93,12 +93,12 @@ fn read_chain(cert: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
 }
 
 fn load(chain: Vec<CertificateDer<'static>>, cert: &Path, key: &Path) -> Result<Loaded, Error> {
-    let parsed = ParsedCertificate::try_from(&chain[0]).map_err(|error| {
+    ParsedCertificate::try_from(&chain[0]).map_err(|error| {
         let expected = "a certificate of X.509 version 3: give `openssl x509 -req` an -extfile \
                         with subjectAltName=DNS:NAME";
         unusable("--http-cert", cert, error, expected)
     })?;
-    let validity = Validity::of(&parsed);
+    let validity = Validity::of(&chain[0]);
     let secret = read_pem(key)
         .and_then(|pem| PrivateKeyDer::from_pem_slice(&pem).map_err(|error| error.to_string()))
         .map_err(|error| unusable("--http-key", key, error, "an unencrypted private key in PEM"))?;

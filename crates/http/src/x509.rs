@@ -1,15 +1,13 @@
-//! The dates and names of a certificate, as far as rustls reveals them.
+//! The dates and names of a certificate.
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use tokio_rustls::rustls::CertificateError::{
-    ExpiredContext, NotValidForNameContext, NotValidYetContext,
-};
+use tokio_rustls::rustls::CertificateError::NotValidForNameContext;
 use tokio_rustls::rustls::Error::InvalidCertificate;
-use tokio_rustls::rustls::RootCertStore;
-use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::client::verify_server_name;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::server::ParsedCertificate;
+use yasna::{ASN1Result, BERReader, parse_ber};
 
 /// In seconds since 1970.
 #[derive(Clone, Copy)]
@@ -19,18 +17,11 @@ pub(crate) struct Validity {
 }
 
 impl Validity {
-    /// rustls names each date only in the error for a time beyond it. Invalid dates count as 1970.
-    pub(crate) fn of(certificate: &ParsedCertificate<'_>) -> Self {
-        let [start, end] = [Duration::ZERO, Duration::MAX].map(|time| {
-            let (roots, time) = (RootCertStore::empty(), UnixTime::since_unix_epoch(time));
-            match verify_server_cert_signed_by_trust_anchor(certificate, &roots, &[], time, &[]) {
-                Err(InvalidCertificate(
-                    NotValidYetContext { not_before: date, .. }
-                    | ExpiredContext { not_after: date, .. },
-                )) => date.as_secs(),
-                _ => 0,
-            }
-        });
+    /// Invalid dates count as 1970.
+    pub(crate) fn of(certificate: &CertificateDer<'_>) -> Self {
+        let dates = field(certificate, VALIDITY)
+            .and_then(|der| parse_ber(&der, |it| it.collect_sequence_of(read_time)).ok());
+        let [start, end] = dates.and_then(|dates| dates.try_into().ok()).unwrap_or([0, 0]);
         Self { start, end }
     }
 
@@ -72,20 +63,39 @@ pub(crate) fn has_name(certificate: &CertificateDer<'_>, host: &str) -> bool {
 }
 
 fn common_name(certificate: &CertificateDer<'_>) -> Option<Vec<u8>> {
-    /// The object identifier 2.5.4.3 in DER. A string of at most 64 characters follows.
-    const ID: [u8; 5] = [6, 3, 0x55, 4, 3];
-    let mut store = RootCertStore::empty();
-    store.add(certificate.clone()).ok()?;
-    let subject = &store.roots.first()?.subject;
-    let at = subject.windows(ID.len()).position(|it| it == ID)?;
-    let ([_tag, length], text) = subject[at + ID.len()..].split_first_chunk()?;
-    text.get(..usize::from(*length)).map(Vec::from)
+    const COMMON_NAME: [u64; 4] = [2, 5, 4, 3];
+    let attribute = |reader: BERReader<'_, '_>| {
+        reader.read_sequence(|pair| Ok((pair.next().read_oid()?, pair.next().read_tagged_der()?)))
+    };
+    let subject = parse_ber(&field(certificate, SUBJECT)?, |name| {
+        name.collect_sequence_of(|part| part.collect_set_of(attribute))
+    });
+    let (_, text) =
+        subject.ok()?.into_iter().flatten().find(|(id, _)| *id.components() == COMMON_NAME)?;
+    Some(text.value().to_vec())
+}
+
+/// A field of the signed part of a certificate of version 3, by its position in RFC 5280, 4.1.
+fn field(certificate: &[u8], position: usize) -> Option<Vec<u8>> {
+    let items =
+        |der: &[u8]| parse_ber(der, |all| all.collect_sequence_of(|item| item.read_der())).ok();
+    items(items(certificate)?.first()?)?.into_iter().nth(position)
+}
+
+fn read_time(reader: BERReader<'_, '_>) -> ASN1Result<u64> {
+    let seconds = match reader.lookahead_tag()? {
+        yasna::tags::TAG_UTCTIME => reader.read_utctime()?.datetime().unix_timestamp(),
+        _ => reader.read_generalized_time()?.datetime().unix_timestamp(),
+    };
+    Ok(seconds.try_into().unwrap_or(0))
 }
 
 fn date(seconds: u64) -> humantime::Rfc3339Timestamp {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds))
 }
 
+const VALIDITY: usize = 4;
+const SUBJECT: usize = 5;
 const WEEK: u64 = 7 * 86_400;
 
 #[cfg(test)]
@@ -100,6 +110,16 @@ mod tests {
             let times = [WEEK - 1, WEEK, last_quiet, last_quiet + 1];
             assert_eq!(times.map(|it| validity.warning(it).is_some()), [true, false, false, true]);
         }
+    }
+
+    #[test]
+    fn dates_are_read_in_the_forms_before_and_after_2050() {
+        let mut params = rcgen::CertificateParams::default();
+        [params.not_before, params.not_after] =
+            [2020, 2060].map(|year| rcgen::date_time_ymd(year, 1, 1));
+        let validity =
+            Validity::of(params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().der());
+        assert_eq!([validity.start, validity.end], [1_577_836_800, 2_840_140_800]);
     }
 
     #[test]
