@@ -92,6 +92,13 @@ spec:
                 labelSelector:
                   matchLabels:
                     app.kubernetes.io/name: rs2p
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: rs2p
       containers:
         - name: rs2p
           # Build deploy/docker/Dockerfile, and name it in your registry.
@@ -107,6 +114,12 @@ spec:
                   fieldPath: metadata.namespace
             - name: DOMAIN
               value: rs2p.$(NAMESPACE).svc
+            # Pods on one machine fail together, so the ring spreads its replicas over machines.
+            - name: RS2P_ZONE
+              value: ""
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
           args:
             - chord
             - --quiet
@@ -115,12 +128,13 @@ spec:
             - --store=/var/lib/rs2p/ring.store
             - --partition=consistency
             - --key=/run/secrets/rs2p/key
-            - --listen=0.0.0.0:4446
+            # IPv4 and IPv6, whichever the pod has.
+            - --listen=[::]:4446
             - --advertise=$(POD).$(DOMAIN):4446
             # The same three for any number of members. Two of them together create the ring, so
             # there is no --create, with which a pod on an empty volume could create a second one.
             - --connect=rs2p-0.$(DOMAIN):4446,rs2p-1.$(DOMAIN):4446,rs2p-2.$(DOMAIN):4446
-            - --http=0.0.0.0:4480
+            - --http=[::]:4480
             - --http-token=/run/secrets/rs2p/token
             - --http-host=rs2p-api,rs2p-api.$(NAMESPACE),*.$(NAMESPACE).svc,*.$(NAMESPACE).svc.cluster.local
             # The token and the values of HTTP requests cross the cluster's network unencrypted.
@@ -146,9 +160,11 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # Updates and evictions go on when a new pod is ready. With `rollout`, it also waits until the
+          # ring can bear the next failure.
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /readyz?rollout=true
               port: http
             periodSeconds: 2
             timeoutSeconds: 2

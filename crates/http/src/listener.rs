@@ -4,7 +4,7 @@
 mod tests;
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use rs2p_host::config::descriptors;
 use rs2p_host::config::home::Home;
 use rs2p_host::config::http::HttpOptions;
 use rs2p_host::node::host::{Host, HttpAccess};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
@@ -125,6 +125,9 @@ impl Server {
 
 async fn bind(endpoint: &Endpoint) -> io::Result<(TcpListener, SocketAddr)> {
     let socket = match endpoint {
+        Endpoint::Socket(SocketAddr::V6(all)) if all.ip().is_unspecified() => {
+            bind_all(all.port()).await?
+        }
         Endpoint::Socket(address) => TcpListener::bind(address).await?,
         // Resolvers differ in which of its addresses comes first.
         Endpoint::Name(name, port) if &**name == "localhost" => {
@@ -134,6 +137,19 @@ async fn bind(endpoint: &Endpoint) -> io::Result<(TcpListener, SocketAddr)> {
     };
     let address = socket.local_addr()?;
     Ok((socket, address))
+}
+
+/// As with `--listen`, `[::]` includes IPv4, and works on a system without IPv6.
+async fn bind_all(port: u16) -> io::Result<TcpListener> {
+    const BACKLOG: u32 = 1_024;
+    let Ok(socket) = TcpSocket::new_v6() else {
+        return TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await;
+    };
+    socket2::SockRef::from(&socket).set_only_v6(false)?;
+    // On Windows, the option would let others take a port in use.
+    socket.set_reuseaddr(!cfg!(windows))?;
+    socket.bind((Ipv6Addr::UNSPECIFIED, port).into())?;
+    socket.listen(BACKLOG)
 }
 
 /// Serves connections until it is dropped.

@@ -1,7 +1,7 @@
 //! `/healthz` and `/readyz` for orchestrators, and the commands `health` and `members`.
 
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use axum::routing::get;
 use futures_util::FutureExt as _;
@@ -29,8 +29,11 @@ async fn liveness(State(api): State<Api>) -> (StatusCode, &'static str) {
 }
 
 /// It pings no replica: anyone may call it, and probes time out after a second.
-async fn readiness(State(api): State<Api>) -> Response {
-    let health = api.host.health();
+async fn readiness(State(api): State<Api>, uri: Uri) -> Response {
+    // Probes may add parameters of their own.
+    let mut parameters = uri.query().unwrap_or_default().split('&');
+    let is_rollout = parameters.any(|pair| ["rollout", "rollout=", "rollout=true"].contains(&pair));
+    let health = if is_rollout { api.host.health_for_rollout() } else { api.host.health() };
     let status = if health.is_ready() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     json(status, &health.to_output())
 }

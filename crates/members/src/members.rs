@@ -98,6 +98,9 @@ pub struct MemberInfo {
     /// Whether its range has keys whose stores are all away.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_unknown_keys: bool,
+    /// Whether it takes part in a rolling update, and its ring has not been able to bear a failure since its start.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_tolerance: bool,
     /// Names the members of a ring that can fail together with it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,

@@ -94,8 +94,9 @@ Exit status: 1 changes or keys may be missing, 3 no node runs, or it ended.")]
 Examples:
   rs2p health
   rs2p health --wait 2m && rs2p get colour
+  rs2p health --safe --wait 10m && systemctl restart rs2p
 
-Exit status: 0 ready, 1 not ready, 3 no node runs, or it does not answer.")]
+Exit status: 0 ready, 1 not ready or not safe, 3 no node runs, or it does not answer.")]
     Health {
         #[command(flatten)]
         options: health::Options,

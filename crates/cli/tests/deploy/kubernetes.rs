@@ -5,6 +5,7 @@ mod writers;
 
 use std::process::Command;
 
+use nix::sys::signal::Signal;
 use rs2p_testkit::run;
 
 use cluster::{Cluster, MANIFEST, resource};
@@ -64,6 +65,9 @@ fn no_acknowledged_write_is_lost_in_a_rolling_restart_or_when_all_pods_are_kille
     cluster.create(0);
     cluster.await_probe(0, "livenessProbe", 200);
     cluster.await_probe(0, "readinessProbe", 503);
+    // Two serve, although they cannot bear a failure.
+    cluster.scale_up(0..2);
+    writers.await_progress();
     cluster.scale_up(pods);
     writers.await_progress();
     writers.verify();
@@ -95,4 +99,59 @@ fn the_ring_grows_shrinks_and_refills_a_pod_that_has_lost_its_volume() {
     cluster.scale_up(0..replicas);
     writers.await_progress();
     writers.verify();
+}
+
+#[test]
+#[ignore = "needs other programs: cargo xtask ci deploy runs it"]
+fn an_update_waits_while_two_pods_are_apart_and_they_meet_despite_stale_names() {
+    if !is_inside() {
+        return;
+    }
+    let mut cluster = Cluster::new();
+    cluster.scale_up(0..3);
+    until("a whole ring", || exec(&cluster, 0, "health --safe"));
+    cluster.has_stale_names = true;
+    cluster.delete(2);
+    cluster.scale_up(0..3);
+
+    cluster.delete(1);
+    cluster.isolate(2, "on");
+    cluster.create(1);
+    cluster.isolate(1, "on");
+    until("a member that serves", || exec(&cluster, 1, "health"));
+    for _ in 0..3 {
+        cluster.await_probe(1, "readinessProbe", 503);
+        exec(&cluster, 1, "health --safe --wait 2s").unwrap_err();
+    }
+
+    cluster.isolate(1, "off");
+    cluster.await_ready(1);
+    cluster.delete(0);
+    exec(&cluster, 1, "set colour green").unwrap();
+}
+
+#[test]
+#[ignore = "needs other programs: cargo xtask ci deploy runs it"]
+fn a_ring_that_was_scaled_down_by_two_says_what_to_do_and_loses_nothing() {
+    if !is_inside() {
+        return;
+    }
+    let mut cluster = Cluster::new();
+    cluster.scale_up(0..5);
+    until("a whole ring", || exec(&cluster, 0, "health --safe"));
+    let writers = Writers::start(cluster.service());
+    writers.await_progress();
+    (3..5).for_each(|pod| cluster.pod(pod).signal(Signal::SIGSTOP));
+    (3..5).for_each(|pod| cluster.kill(pod));
+    until("the remedy", || {
+        let all = format!("{:?}", [0, 1, 2].map(|pod| exec(&cluster, pod, "health")));
+        if all.contains("`rs2p unjoin`") { Ok(()) } else { Err(all) }
+    });
+    cluster.scale_up(0..5);
+    writers.await_progress();
+    writers.verify();
+}
+
+fn exec(cluster: &Cluster, pod: usize, line: &str) -> Result<String, String> {
+    cluster.pod(pod).exec(&Vec::from_iter(format!("rs2p {line}").split(' ').map(str::to_owned)))
 }

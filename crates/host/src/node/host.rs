@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use super::layer::Layer;
 use crate::node::calls::Calls;
 use crate::node::grants::{Grants, Issued};
+use crate::node::monitor::rollout::Rollout;
 use crate::node::watchers::Watchers;
 use crate::node::watchers::events::Events;
 use crate::streams::printer::Printer;
@@ -50,6 +51,7 @@ pub struct Host {
     pub(super) events: Events,
     /// Apart, so that other events do not displace them.
     pub(super) messages: Events,
+    pub(super) rollout: watch::Sender<Rollout>,
     entry: watch::Sender<Entry>,
     /// Both versions, if the last attempt to connect has reached no node, and refused one for its version.
     pub refusal: watch::Sender<Option<String>>,
@@ -114,6 +116,7 @@ impl Host {
             key_warning: watch::Sender::default(),
             events: Events::new(),
             messages: Events::new(),
+            rollout: watch::Sender::default(),
             entry: watch::Sender::new(Entry::Done),
             refusal: watch::Sender::new(None),
             stop: watch::Sender::new(false),

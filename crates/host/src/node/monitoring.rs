@@ -6,11 +6,12 @@ use std::time::Duration;
 use metrics::gauge;
 use rs2p_members::MemberInfo;
 use rs2p_store::StoreError;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::host::Host;
 use crate::config::descriptors;
 use crate::node::monitor::metrics::set;
+use crate::node::monitor::rollout::Rollout;
 use crate::node::monitor::{self, Health, State};
 
 impl Host {
@@ -65,6 +66,38 @@ impl Host {
         health
     }
 
+    /// As [`health`](Self::health), but a member that has just started also waits until its ring can spare another.
+    pub fn health_for_rollout(self: &Arc<Self>) -> Health {
+        if self.advance_rollout(Rollout::Waiting) {
+            tokio::spawn(self.clone().follow_rollout());
+        }
+        let mut health = self.health();
+        if self.layer.has_spare_votes() && *self.rollout.borrow() == Rollout::Waiting {
+            let remedy = "stop no other member; `rs2p health` names what is missing";
+            health.fail(State::CatchingUp, "the ring cannot bear the next failure yet", remedy);
+        }
+        health
+    }
+
+    async fn follow_rollout(self: Arc<Self>) {
+        while !self.is_ending() && self.rollout.borrow().is_open() {
+            if self.layer.has_spare_votes()
+                && self.health().is_ready()
+                && let Ok(listing) = self.layer.members(self.describe()).await
+            {
+                let own = self.health().tolerance.map_or(0, |it| it.failures);
+                let failures = listing.tolerated_failures().map_or(own, |all| all.min(own));
+                self.advance_rollout(Rollout::judge(failures, &listing));
+            }
+            sleep(SURVEY_EVERY).await;
+        }
+    }
+
+    /// Returns whether the member was at an earlier step.
+    fn advance_rollout(&self, to: Rollout) -> bool {
+        self.rollout.send_if_modified(|now| std::mem::replace(now, to.max(*now)) < to)
+    }
+
     /// Starts to report the node's state to clients, to other nodes, and to the service manager.
     pub(crate) fn start_reports(self: &Arc<Self>) {
         if let Some(warning) = descriptors::shortage() {
@@ -107,6 +140,7 @@ impl Host {
         info.has_store = Some(self.has_store);
         // A ring decides that by the node's role.
         info.is_expected |= self.has_store && info.replicas.is_none();
+        info.awaits_tolerance = self.layer.has_spare_votes() && self.rollout.borrow().is_open();
         info.version = Some(env!("CARGO_PKG_VERSION").to_owned());
         info.state = self.health().state().name().into();
         info
@@ -115,3 +149,4 @@ impl Host {
 
 /// As long as a probe of the replicas can take.
 const SURVEYING: Duration = Duration::from_secs(2);
+const SURVEY_EVERY: Duration = Duration::from_secs(1);

@@ -5,10 +5,11 @@ use std::fs;
 use std::ops::Range;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use nix::sys::signal::Signal;
-use rs2p_testkit::Http;
+use rs2p_testkit::{Http, run};
 use serde_json::Value;
 
 use crate::image::Image;
@@ -38,6 +39,8 @@ pub(super) struct Cluster {
     /// The files from which the secret is created.
     secrets: PathBuf,
     token: String,
+    /// Whether the name server keeps answering with former addresses.
+    pub(super) has_stale_names: bool,
 }
 
 impl Cluster {
@@ -51,7 +54,17 @@ impl Cluster {
         let secrets = network.volume("secrets", User::ROOT, 0o700);
         let token = create_secrets(&secrets);
         let (pods, endpoints) = Default::default();
-        Self { pods, network, set, headless, api, endpoints, secrets, token }
+        Self {
+            pods,
+            network,
+            set,
+            headless,
+            api,
+            endpoints,
+            secrets,
+            token,
+            has_stale_names: false,
+        }
     }
 
     pub(super) fn replicas(&self) -> usize {
@@ -91,6 +104,7 @@ impl Cluster {
         for variable in items(&self.container()["env"]) {
             let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
                 Some("metadata.name") => format!("rs2p-{ordinal}"),
+                Some("spec.nodeName") => format!("machine-{ordinal}"),
                 Some("metadata.namespace") => NAMESPACE.to_owned(),
                 _ => expand(text(&variable["value"]), &variables),
             };
@@ -142,6 +156,17 @@ impl Cluster {
             .unwrap();
     }
 
+    /// Pods that are isolated reach only those that are not.
+    pub(super) fn isolate(&self, ordinal: usize, state: &str) {
+        let link = format!("link{}", self.pods[&ordinal].ip.rsplit('.').next().unwrap());
+        run(Command::new("bridge").args(["link", "set", "dev", &link, "isolated", state]));
+    }
+
+    pub(super) fn kill(&mut self, ordinal: usize) {
+        self.endpoints.lock().unwrap().remove(&ordinal);
+        self.pods.remove(&ordinal);
+    }
+
     pub(super) fn kill_all(&mut self) {
         self.pods.values().for_each(|pod| pod.signal(Signal::SIGKILL));
         self.endpoints.lock().unwrap().clear();
@@ -158,6 +183,9 @@ impl Cluster {
     }
 
     fn publish(&mut self, ordinal: usize) {
+        if self.has_stale_names {
+            return;
+        }
         let name = format!("rs2p-{ordinal}.{}.{NAMESPACE}.svc", text(&self.set["serviceName"]));
         self.network.publish(&name, &self.pods[&ordinal].ip);
     }

@@ -96,6 +96,13 @@ impl Monitored for ChordNode {
             && self.is_member.load(Ordering::Relaxed)
     }
 
+    fn has_spare_votes(&self) -> bool {
+        let ring = self.chord().and_then(|chord| chord.read(Chord::ring_settings).ok());
+        self.is_member.load(Ordering::Relaxed)
+            && ring
+                .is_some_and(|ring| ring.partition == Partition::Consistency && ring.replicas >= 3)
+    }
+
     fn describe(&self) -> MemberInfo {
         let mut info = MemberInfo::of(self.socket.mesh());
         let Ok(status) = self.socket.status() else { return info };

@@ -9,6 +9,7 @@ pub(crate) mod members;
 pub(crate) mod mesh;
 pub(crate) mod metrics;
 pub mod ring;
+pub(crate) mod rollout;
 
 #[cfg(unix)]
 pub mod systemd;
@@ -49,6 +50,11 @@ pub trait Monitored: Sync {
     async fn members(&self, own: MemberInfo) -> Result<Arc<Members>, Error> {
         let mesh = self.mesh().ok_or_else(|| Error::failed("this node cannot list members"))?;
         rs2p_members::list(mesh, own).await.map_err(classify)
+    }
+
+    /// Whether the node is a member of a consistent ring whose number of replicas allows for a failure.
+    fn has_spare_votes(&self) -> bool {
+        false
     }
 
     /// Sets the metrics of the protocol to their current values.

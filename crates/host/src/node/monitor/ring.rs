@@ -81,8 +81,10 @@ pub(super) fn warnings(listing: &Members) -> Vec<String> {
     let unknown = those(|it| it.has_unknown_keys);
     let groups = [
         rings(listing),
-(listing.tolerated_zones() == Some(0) && listing.tolerated_failures() > Some(0)).then(|| {
-"one machine or zone has too many replicas of a range: add members in another zone".to_owned() }),
+        (listing.tolerated_zones() == Some(0) && listing.tolerated_failures() > Some(0)).then(|| {
+            "one machine or zone has too many replicas of a range: add members in another zone"
+                .to_owned()
+        }),
         names(down).map(|it| format!("down or unreachable: {it}")),
         names(unheard(listing)).map(|it| {
             format!(
