@@ -16,3 +16,15 @@ pub(crate) fn fit_to_limits() {
         }
     }
 }
+
+/// Gives this process its parent's setting for transparent huge pages, which mimalloc has turned off before `main`.
+pub(crate) fn restore_huge_pages() {
+    #[cfg(target_os = "linux")]
+    {
+        let parent = std::fs::read_to_string(format!("/proc/{}/status", nix::unistd::getppid()));
+        let is_off =
+            parent.is_ok_and(|status| status.lines().any(|line| line == "THP_enabled:\t0"));
+        // A system that refuses this has also refused mimalloc.
+        let _ = nix::sys::prctl::set_thp_disable(is_off);
+    }
+}

@@ -25,6 +25,7 @@ use rs2p_control::error::Error;
 use rs2p_control::output::printable;
 use rs2p_host::config::descriptors;
 use rs2p_host::start::layers;
+use rs2p_host::streams::signals;
 #[cfg(feature = "http")]
 use rs2p_http as http;
 
@@ -59,9 +60,12 @@ fn run(Cli { node, of_demo, command }: Cli) -> Result<(), Error> {
     if let Some(directory) = of_demo {
         demo::follow_demo(directory);
     }
-    // The command of `lock` would inherit the limit, and `select` fails above 1,024.
-    if !matches!(command, Command::Node(verbs::Verb::Lock { .. })) {
+    if matches!(command, Command::Node(verbs::Verb::Lock { .. })) {
+        // Its command inherits the settings of this process, and `select` fails above 1,024 descriptors.
+        allocator::restore_huge_pages();
+    } else {
         descriptors::raise_limit();
+        signals::end_by_default()?;
     }
     match command {
         Command::Mesh(options) => run::run(layers::mesh(&options)?),

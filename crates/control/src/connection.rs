@@ -88,7 +88,7 @@ impl Connection {
         limit: Duration,
         protocol: Protocol,
     ) -> Result<Self, Error> {
-        let places = Places::of_this_machine();
+        let places = Places::of_node(name);
         let node = match name {
             Some(name) => name.to_owned(),
             None => search::only_node(&places)?,
@@ -353,7 +353,7 @@ impl Connection {
             }
         }
         let limit = if self.has_heartbeat { self.limit } else { self.limit.max(HANDOVER) };
-        let (places, deadline) = (Places::of_this_machine(), Instant::now() + limit);
+        let (places, deadline) = (Places::of_node(Some(&self.node)), Instant::now() + limit);
         while places.is_running(&self.node) {
             if Instant::now() > deadline {
                 let (node, limit) = (&self.node, humantime::format_duration(limit));

@@ -37,6 +37,24 @@ impl Places {
         Self { data, runtime }
     }
 
+    /// Where a command finds this node, or any: with the user's own nodes, or else with the systemd unit.
+    pub fn of_node(name: Option<&str>) -> Self {
+        let runs = |places: &Self| {
+            name.map_or_else(|| !places.running().is_empty(), |name| places.is_running(name))
+        };
+        let own = Self::of_this_machine();
+        Self::of_service().filter(|service| runs(service) && !runs(&own)).unwrap_or(own)
+    }
+
+    /// The directories of the systemd unit. `None` if the user has chosen others, to keep nodes apart.
+    pub(crate) fn of_service() -> Option<Self> {
+        let chosen = |name| std::env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from);
+        let is_usual = chosen("XDG_RUNTIME_DIR").is_none_or(|it| it.starts_with("/run/user"))
+            && chosen("XDG_DATA_HOME").is_none();
+        (cfg!(target_os = "linux") && is_usual)
+            .then(|| Self { data: None, runtime: Path::new("/run").join(PROGRAM) })
+    }
+
     /// Where nodes are found: the runtime directory, and one that all logins of the user share.
     pub fn socket_directories(&self) -> Vec<PathBuf> {
         // No link can lead to a named pipe.

@@ -33,6 +33,14 @@ pub fn only_node(places: &Places) -> Result<String, Error> {
             }
         }
     }
+    if let Some(Places { runtime, .. }) = Places::of_service()
+        && names_in(&runtime).is_err_and(|error| error.kind() == Cause::PermissionDenied)
+    {
+        unreadable.get_or_insert(format!(
+            "no node of this user is running here. To reach the service in {}, put `sudo` in front",
+            runtime.display()
+        ));
+    }
     let none = "no node is running here. Start one in another terminal, for example a shared \
                 dictionary: rs2p sync";
     Err(Error::unreachable(unreadable.unwrap_or_else(|| none.to_owned())))

@@ -37,7 +37,7 @@ pub fn unsent_file(command: &str, arguments: &[String]) -> Option<String> {
             "`{command}` sends the name {first} as a message, not its contents. To send a file or a \
              folder, run `rs2p share --temporary {first}`"
         )
-})
+    })
 }
 
 #[cfg(test)]

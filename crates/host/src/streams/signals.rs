@@ -1,6 +1,8 @@
 //! The signals by which a node is asked to end.
 
 use std::io;
+#[cfg(unix)]
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rs2p_control::error::Error;
 
@@ -34,6 +36,10 @@ pub struct Signals {
 #[cfg(unix)]
 impl Signals {
     pub fn new() -> io::Result<Self> {
+        Self::listen().inspect(|_| ARE_HANDLED.store(true, Ordering::SeqCst))
+    }
+
+    fn listen() -> io::Result<Self> {
         use tokio::signal::unix::{SignalKind, signal};
         let interrupt = signal(SignalKind::interrupt())?;
         let terminate = signal(SignalKind::terminate())?;
@@ -52,6 +58,30 @@ impl Signals {
         }
     }
 }
+
+/// Lets a signal end the first process of a container, until the command creates [`Signals`] of its own.
+///
+/// The system ends any other process by default, but drops the signals for which process 1 has no handler.
+pub fn end_by_default() -> io::Result<()> {
+    #[cfg(unix)]
+    if std::process::id() == 1 {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+        let mut signals = runtime.block_on(async { Signals::listen() })?;
+        std::thread::Builder::new().spawn(move || {
+            let number = match runtime.block_on(signals.next()) {
+                Signal::Interrupt => nix::libc::SIGINT,
+                Signal::Terminate => nix::libc::SIGTERM,
+            };
+            if !ARE_HANDLED.load(Ordering::SeqCst) {
+                std::process::exit(128 + number);
+            }
+        })?;
+    }
+    Ok(())
+}
+
+#[cfg(unix)]
+static ARE_HANDLED: AtomicBool = AtomicBool::new(false);
 
 /// Whether `nohup` or a shell has started the program so that it outlives its terminal. A handler
 /// would undo that. Where the system does not say so, the output tells: `nohup` leaves none at a terminal.
