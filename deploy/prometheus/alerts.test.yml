@@ -315,4 +315,4 @@ tests:
           - exp_labels: {severity: warning, job: rs2p, instance: bad}
             exp_annotations:
               summary: "The certificate of bad expires within a week"
-              description: "Replace the files of --http-cert and --http-key. The node needs no restart."
+              description: "Replace the files of --http-cert and --http-key. Under the systemd unit, then restart one node at a time."

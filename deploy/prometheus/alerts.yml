@@ -47,7 +47,7 @@ groups:
           severity: warning
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires within a week"
-          description: "Replace the files of --http-cert and --http-key. The node needs no restart."
+          description: "Replace the files of --http-cert and --http-key. Under the systemd unit, then restart one node at a time."
 
       - alert: Rs2pRestarting
         expr: resets(rs2p_uptime_seconds[30m]) > 3

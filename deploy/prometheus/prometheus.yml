@@ -9,5 +9,9 @@ rule_files:
 scrape_configs:
   # The alerts expect this name.
   - job_name: rs2p
+    # For nodes without --http-cert, remove these three lines.
+    scheme: https
+    tls_config:
+      ca_file: tls.crt
     static_configs:
-      - targets: ["127.0.0.1:4480"]
+      - targets: ["10.0.0.11:4480", "10.0.0.12:4480", "10.0.0.13:4480"]

@@ -16,7 +16,7 @@ pub(crate) fn dialer(_: Access) -> Dialer {
 }
 
 pub(crate) fn new_token() -> io::Result<String> {
-    Err(io::Error::other(format!("the demo {NEEDS}")))
+    Err(io::Error::other(format!("this command {NEEDS}")))
 }
 
 pub(crate) enum Listener {}

@@ -1,6 +1,7 @@
 //! `rs2p network`: creates and changes the key of a network.
 
 mod known;
+mod ring;
 mod rotate;
 
 use std::path::{Path, PathBuf};
@@ -27,6 +28,11 @@ pub(crate) enum NetworkCommand {
         #[arg(long)]
         signed: bool,
     },
+    /// Write the key, certificate, tokens and systemd settings of a consistent ring to a new folder.
+    ///
+    /// Members use the TCP ports 4446 and 4480. The command contacts no machine.
+    #[command(after_help = "Example:\n  rs2p network ring ring 10.0.0.11 10.0.0.12 10.0.0.13")]
+    Ring(ring::RingArgs),
     /// Replace the secret of a running network, in three steps.
     ///
     /// Run the steps on one machine. After each, copy the file to all machines and restart all nodes, one
@@ -53,6 +59,7 @@ pub(crate) fn run(command: &NetworkCommand) -> Result<(), Error> {
     let text = match command {
         NetworkCommand::New { file, signed } => new_network(file, *signed)?,
         NetworkCommand::Revoke { file, nodes } => revoke(file, nodes)?,
+        NetworkCommand::Ring(args) => ring::run(args)?,
         NetworkCommand::Rotate(args) => rotate::run(args)?,
     };
     crate::term::stdout::write(text)

@@ -8,6 +8,8 @@ mod calls;
 mod chat;
 mod chord;
 mod commands;
+#[cfg(target_os = "linux")]
+mod container;
 mod control;
 #[cfg(all(unix, feature = "http"))]
 mod demo;
@@ -40,6 +42,8 @@ mod port_forwarding;
 #[cfg(unix)]
 mod released;
 mod revocations;
+#[cfg(all(unix, feature = "http"))]
+mod ring_setup;
 #[cfg(all(target_os = "linux", feature = "http"))]
 mod small_machine;
 mod start_and_end;

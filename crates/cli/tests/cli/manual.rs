@@ -159,7 +159,7 @@ fn walk_through(path: &str, servers: &[&str]) {
     }
     let steps: Vec<_> = page::sections(&text).into_iter().flatten().collect();
     assert!(!steps.is_empty(), "found no command in {path}");
-    let mut walkthrough = Walkthrough::new(&text, servers);
+    let mut walkthrough = Walkthrough::new(servers);
     for step in steps {
         println!("{path}:{}: {}", step.line, step.command);
         walkthrough.run(&step);

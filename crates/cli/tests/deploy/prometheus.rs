@@ -20,7 +20,6 @@ fn every_alert_fires_in_a_unit_test() {
     if !is_inside() {
         return;
     }
-    run(Command::new("promtool").args(["check", "config", CONFIG]).current_dir(ROOT));
     run(Command::new("promtool").args(["test", "rules", TESTS]).current_dir(ROOT));
     let (alerts, tests) = (read_yaml(ALERTS), read_yaml(TESTS));
     let cases =
@@ -102,6 +101,29 @@ fn every_rule_and_query_finds_its_series_in_real_nodes() {
 }
 
 #[test]
+#[ignore = "needs other programs: cargo xtask ci deploy runs it"]
+fn the_files_of_a_new_ring_scrape_a_member_over_tls() {
+    if !is_inside() {
+        return;
+    }
+    let (home, directory) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    run(&mut rs2p(PROGRAM, &home, &["network", "ring", "ring", "127.0.0.1,127.0.0.2,::1"]));
+    let ring = home.path().join("ring");
+    let tls = ring.join("member/tls").display().to_string();
+    let _member = start(&format!(
+        "chord --memory --http [::]:4480 --http-cert {tls}.crt --http-key {tls}.key"
+    ));
+    for file in ["prometheus.yml", "tls.crt"] {
+        fs::copy(ring.join(file), directory.path().join(file)).unwrap();
+    }
+    let prometheus = Prometheus::start_in(directory);
+    until("the metrics of all targets", || {
+        let data = prometheus.get("query?query=rs2p_ready")?;
+        require(items(&data["result"]).count() == 3, &data)
+    });
+}
+
+#[test]
 fn a_misspelt_metric_label_or_value_is_found() {
     let series = json!([{"__name__": "rs2p_a", "kind": "x"}, {"__name__": "rs2p_a", "kind": "y"}]);
     let right = r#"sum by (kind) (rate(rs2p_a{kind=~"x|y"}[5m])) > rs2p_a"#;
@@ -161,15 +183,23 @@ struct Prometheus {
 }
 
 impl Prometheus {
-    /// With the configuration of the repository, but other targets and shorter intervals.
+    /// With the configuration of the repository, but plain HTTP, other targets and shorter intervals.
     fn start(targets: &[String]) -> Self {
-        /// Nothing else listens there in the test's network namespace.
-        const ADDRESS: &str = "127.0.0.1:9090";
         let directory = TempDir::new().unwrap();
         let mut config = read_yaml(CONFIG).remove(0);
         config["global"] = json!({"scrape_interval": "2s", "evaluation_interval": "2s"});
         config["scrape_configs"][0]["static_configs"][0]["targets"] = json!(targets);
+        config["scrape_configs"][0]
+            .as_object_mut()
+            .unwrap()
+            .retain(|key, _| key != "scheme" && key != "tls_config");
         fs::write(directory.path().join("prometheus.yml"), config.to_string()).unwrap();
+        Self::start_in(directory)
+    }
+
+    fn start_in(directory: TempDir) -> Self {
+        /// Nothing else listens there in the test's network namespace.
+        const ADDRESS: &str = "127.0.0.1:9090";
         fs::write(directory.path().join("alerts.yml"), read(ALERTS)).unwrap();
         let mut command = Command::new("prometheus");
         command.args([

@@ -32,7 +32,7 @@ const NOT_RUN: &[(&str, &str)] = &[
 const REPLACED: &[(&str, &str)] = &[
     ("cargo rs2p ", "rs2p "),
     ("/usr/local/bin/rs2p ", "rs2p "),
-    ("sudo -u rs2p XDG_RUNTIME_DIR=/run rs2p ", "rs2p "),
+    ("sudo rs2p ", "rs2p "),
     ("%d/key", KEY),
     ("seed.example.org", "10.0.0.7"),
     ("node.example.org", "10.0.0.7"),

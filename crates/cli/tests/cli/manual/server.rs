@@ -38,18 +38,24 @@ impl Server {
 
     pub(super) fn run(&mut self, command: &str) {
         match command.trim_start_matches("sudo ") {
-            "systemctl enable --now --no-block rs2p" | "systemctl start rs2p" => {
+            "sh member/install.sh" => {
+                let script = fs::read_to_string(self.root.join("member/install.sh")).unwrap();
+                let script = format!("systemctl() {{ echo \"$*\"; }}; cd member\n{script}");
+                assert!(run(&mut self.shell(&script)).contains("enable --now --no-block rs2p"));
+                assert!(!self.root.join("member/network.key").exists());
+                self.run("systemctl start rs2p");
+            }
+            "systemctl start rs2p" => {
                 self.service = Some(Process::start(&mut self.shell(&self.start_script())));
             }
             "systemctl stop rs2p" => {
                 let (status, _, log) = self.service.take().unwrap().stop("SIGTERM");
                 assert_eq!(status, Some(0), "{log}");
             }
-            command if command.starts_with("install ") || command.starts_with("rm ") => {
-                run(&mut self.shell(command));
-            }
-            command if command.starts_with("XDG_RUNTIME_DIR=/run rs2p ") => {
-                run(&mut self.shell(&format!("PATH=/usr/local/bin:$PATH\n{command}")));
+            // This server's `/run` is below its root. A test under real systemd needs no variable.
+            command if command.starts_with("rs2p ") => {
+                run(&mut self
+                    .shell(&format!("PATH=/usr/local/bin:$PATH\nXDG_RUNTIME_DIR=/run {command}")));
             }
             other => panic!("a server cannot run `{other}`"),
         }

@@ -24,14 +24,12 @@ pub(super) struct Walkthrough {
     servers: Vec<Server>,
     /// The lines that have changed the state of the reader's shell.
     prelude: String,
-    /// The page's block of `ini`.
-    drop_in: Option<String>,
     home: TempDir,
 }
 
 impl Walkthrough {
     /// The reader has installed the program, and is in a checkout.
-    pub(super) fn new(page: &str, servers: &[&str]) -> Self {
+    pub(super) fn new(servers: &[&str]) -> Self {
         let home = TempDir::new().unwrap();
         let [bin, checkout] = ["bin", "checkout"].map(|name| home.path().join(name));
         for directory in [&bin, &checkout] {
@@ -42,12 +40,10 @@ impl Walkthrough {
         fs::write(bin.join("rs2p"), format!("#!/bin/sh\nexec '{PROGRAM}' \"$@\"\n")).unwrap();
         fs::set_permissions(bin.join("rs2p"), fs::Permissions::from_mode(0o755)).unwrap();
 
-        let block = page.split_once("```ini\n").and_then(|(_, rest)| rest.split("```").next());
         Self {
             nodes: Vec::new(),
             servers: servers.iter().map(|address| Server::new(home.path(), address)).collect(),
             prelude: format!("set -eo pipefail\n{SCP}\nPATH=$HOME/bin:$PATH\ncd checkout\n"),
-            drop_in: block.map(str::to_owned),
             home,
         }
     }
@@ -56,10 +52,8 @@ impl Walkthrough {
         let command = &step.command;
         match &step.place {
             Place::Prompt => panic!("a walkthrough cannot type at a prompt"),
-            Place::Unit => {
-                let mut save = self.shell("printf %s \"$DROP_IN\" > ring.conf");
-                rs2p_testkit::run(save.env("DROP_IN", self.drop_in.as_ref().unwrap()));
-            }
+            // The page shows a generated file, which `ring_setup::` compares.
+            Place::Unit => {}
             Place::Remote(name) => {
                 let is_meant =
                     |server: &&mut Server| name == "each machine" || server.address == *name;
@@ -69,7 +63,7 @@ impl Walkthrough {
                     server.run(command);
                 }
             }
-            Place::Shell if command.starts_with("cd ") || command.starts_with("export ") => {
+            Place::Shell if ["cd ", "export ", ". "].iter().any(|it| command.starts_with(it)) => {
                 self.prelude += &format!("{command}\n");
             }
             Place::Shell if command.starts_with("rs2p chord ") => {

@@ -1,0 +1,3 @@
+# Lets the program and the clients reach the ring. In this folder, run: . ./client.sh
+export RS2P_NODE='URLS'
+export RS2P_TOKEN_FILE="$PWD/http.token" RS2P_CA="$PWD/tls.crt"
