@@ -1,4 +1,4 @@
-# A tag builds the packages of `cargo xtask dist` on each platform, and drafts a release with them.
+# A tag builds the packages of `cargo xtask dist` on each platform and the image, and drafts a release with them.
 name: release
 on:
   push:
@@ -47,9 +47,23 @@ jobs:
           path: target/archive/rs2p-*
           if-no-files-found: error
 
+  image:
+    # It has Docker, kind and kubectl.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - run: .github/roll-on-kind
+      - run: docker save rs2p | gzip >rs2p-image-amd64.tar.gz
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ubuntu-image
+          path: rs2p-image-amd64.tar.gz
+          if-no-files-found: error
+
   draft:
     if: github.ref_type == 'tag'
-    needs: packages
+    needs: [packages, image]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

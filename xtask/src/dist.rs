@@ -17,14 +17,13 @@ use crate::workspace::Workspace;
 /// All three contain the same program, with iroh. The archive adds completions and manual pages. Another
 /// wheel and npm package have only the client, for any platform. This needs npm, and Python with venv.
 ///
-/// On Linux, the program is static. It links musl if that Rust target and `musl-gcc` are installed, and
-/// glibc otherwise.
+/// On Linux, the program is static, and needs the Rust target for musl and `musl-gcc`.
 #[derive(clap::Args)]
 #[command(
     after_help = "Example:\n  cargo xtask dist\n  cd target/archive && sha256sum -c SHA256SUMS"
 )]
 pub(crate) struct Args {
-    /// The Cargo profile. `dev` makes an unoptimized program, to try the packaging.
+    /// The Cargo profile. `dev` makes an unoptimized program, to try the packaging, also without musl.
     #[arg(long, default_value = "dist")]
     profile: String,
 }
@@ -37,6 +36,14 @@ pub(crate) fn run(Args { profile }: &Args, workspace: &Workspace) -> Result<(), 
 
 /// Returns the names of the packages in [`OUT`].
 pub(crate) fn package(root: &Path, profile: &str) -> Result<Vec<String>, Box<dyn Error>> {
+    let musl = musl_target(root);
+    if OS == "linux" && musl.is_none() && profile != "dev" {
+        return Err(format!(
+            "packages for Linux need musl, because a static glibc can abort when it resolves a name on another \
+             system: rustup target add {ARCH}-unknown-linux-musl; apt-get install musl-tools"
+        )
+        .into());
+    }
     let (out, scratch) = (root.join(OUT), root.join(SCRATCH));
     if scratch.exists() {
         fs::remove_dir_all(&scratch)?;
@@ -45,7 +52,6 @@ pub(crate) fn package(root: &Path, profile: &str) -> Result<Vec<String>, Box<dyn
     fs::create_dir_all(&made)?;
     let python = clients::install_tools(root)?;
 
-    let musl = musl_target(root);
     let program = build(root, &python, profile, musl.as_deref())?;
     let system = match (OS, musl) {
         ("linux", Some(_)) => "linux-musl",
@@ -80,7 +86,7 @@ pub(crate) fn package(root: &Path, profile: &str) -> Result<Vec<String>, Box<dyn
     Ok(files)
 }
 
-/// Packs the client for Node.js into `made`, without and with the program.
+/// Packs the client for Node.js into `made`, without and with the program, and the program alone.
 fn pack_for_npm(root: &Path, scratch: &Path, program: &Path) -> Result<(), Box<dyn Error>> {
     let npm = if cfg!(windows) { "npm.cmd" } else { "npm" };
     let pack = format!("{npm} pack --ignore-scripts --loglevel error");
@@ -102,10 +108,16 @@ fn pack_for_npm(root: &Path, scratch: &Path, program: &Path) -> Result<(), Box<d
     manifest["cpu"] = json!([cpu]);
     fs::write(folder.join("package.json"), serde_json::to_vec_pretty(&manifest)?)?;
     Step::new("npm package", &pack).run(&folder)?;
-    Ok(fs::rename(
-        folder.join(client),
-        scratch.join(format!("made/rs2p-{VERSION}-{os}-{cpu}.tgz")),
-    )?)
+    fs::rename(folder.join(client), scratch.join(format!("made/rs2p-{VERSION}-{os}-{cpu}.tgz")))?;
+
+    // With a name for each platform, a registry and a lock file can hold the programs of all.
+    let alone = json!({
+        "name": format!("rs2p-program-{os}-{cpu}"), "version": VERSION, "license": manifest["license"],
+        "files": ["bin", "LICENSE-*"], "os": [os], "cpu": [cpu], "bin": manifest["bin"],
+    });
+    fs::write(folder.join("package.json"), serde_json::to_vec_pretty(&alone)?)?;
+    Ok(Step::new("npm package of the program", &format!("{pack} --pack-destination ../made"))
+        .run(&folder)?)
 }
 
 /// The musl target of this machine, if its standard library and its C compiler are installed.
@@ -137,8 +149,12 @@ fn build(
         // Cargo passes this to the program alone. Procedural macros cannot be static.
         line += " -- -C target-feature=+crt-static";
     }
-    Step::of("wheel", &python.with_file_name("maturin"), &line)
-        .run(&root.join("clients/python"))?;
+    let mut wheel = Step::of("wheel", &python.with_file_name("maturin"), &line);
+    if OS == "windows" {
+        // The program would need VCRUNTIME140.dll. The C code of dependencies has to use the same runtime.
+        wheel = wheel.env("RUSTFLAGS", "-C target-feature=+crt-static");
+    }
+    wheel.run(&root.join("clients/python"))?;
     let line = "-m pip install --quiet --no-index --find-links made --target wheel rs2p";
     Step::of("unpack", python, line).run(&root.join(SCRATCH))?;
     Ok(root.join(format!("{SCRATCH}/wheel/bin/rs2p{EXE_SUFFIX}")))

@@ -23,7 +23,7 @@ class Program {
   /** @param {string | undefined} program @param {string[]} args @param {number} timeout */
   constructor(program, args, timeout) {
     const { RS2P_BIN, ...env } = process.env;
-    const file = program || RS2P_BIN || (existsSync(PACKAGED) ? PACKAGED : "rs2p");
+    const file = program || RS2P_BIN || packaged() || "rs2p";
     // Detached, so that a handler of Ctrl-C can still use the node.
     const child = (this.#child = spawn(file, args, { env, detached: true, windowsHide: true }));
     this.#timeout = timeout;
@@ -126,8 +126,17 @@ const LOG_PREFIX = /^\S+Z +WARN /;
 /** By exit status. @type {Record<number, string>} */
 const KINDS = { 2: "usage", 3: "unreachable", 8: "other_network" };
 
-/** Only the packages for one platform have it. */
-const PACKAGED = join(__dirname, "..", "bin", process.platform === "win32" ? "rs2p.exe" : "rs2p");
+/** The program within this package, or in the package for this platform beside it. */
+function packaged() {
+  const file = process.platform === "win32" ? "rs2p.exe" : "rs2p";
+  const own = join(__dirname, "..", "bin", file);
+  if (existsSync(own)) return own;
+  try {
+    return require.resolve(`rs2p-program-${process.platform}-${process.arch}/bin/${file}`);
+  } catch {
+    return undefined;
+  }
+}
 
 const INSTALL =
   "Install the package for this platform, which has the program, or build that with " +
