@@ -136,6 +136,8 @@ impl<'a> Build<'a> {
                 "--config=target.{target}.runner = [{:?}]",
                 self.runner().to_string_lossy()
             ))
+            // Only four small simulations run, which saves less time than their optimization takes.
+            .arg("--config=profile.optimized.package.rs2p-scenarios.opt-level=0")
             .env("RUSTC", &self.rustc);
         if let Some(linker) = linker {
             step = step.arg(format!("--config=target.{target}.linker = {linker:?}"));
