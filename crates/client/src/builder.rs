@@ -86,26 +86,33 @@ impl Builder {
     /// # Errors
     /// A setting is wrong, or no member has accepted the client.
     pub async fn connect(self) -> Result<Client, Error> {
-        let client = self.connect_lazy()?;
+        let client = self.build(false)?;
         client.0.calls.link().await?;
         Ok(client)
     }
 
     /// Creates a client that connects with its first call, so that a service can start during an outage.
+    /// By URL, its locks look for a member during their whole wait.
     ///
     /// # Errors
     /// A setting is wrong.
     pub fn connect_lazy(self) -> Result<Client, Error> {
+        self.build(true)
+    }
+
+    fn build(self, is_lazy: bool) -> Result<Client, Error> {
         if !(Duration::from_millis(100)..=Duration::from_secs(3_600)).contains(&self.timeout) {
             return Err(Error::new(ErrorKind::Usage, "the timeout is from 100 ms to one hour"));
         }
-        let target = Arc::new(self.target().map_err(Error::of_dial)?);
-        let calls = Route::new(target.clone(), reach::dialer(self.access()), None);
-        let holds = Route::new(target, reach::dialer(self.access()), Some(calls.clone()));
+        let target = Arc::new(self.target(is_lazy).map_err(Error::of_dial)?);
+        let access = self.access();
+        let for_holds = Access { is_proven: access.is_proven.clone(), ..self.access() };
+        let calls = Route::new(target.clone(), reach::dialer(access), None);
+        let holds = Route::new(target, reach::dialer(for_holds), Some(calls.clone()));
         Ok(Client::new(calls, holds))
     }
 
-    fn target(&self) -> Result<Target, Failure> {
+    fn target(&self, is_lazy: bool) -> Result<Target, Failure> {
         let (urls, name) = match &self.node {
             Some(urls) if is_url(urls) => (reach::split(urls), OnceLock::new()),
             Some(name) => (Vec::new(), node_name(name).map_err(Failure::usage)?.into()),
@@ -115,13 +122,13 @@ impl Builder {
             Url::parse(url)?.check_encryption(self.allow_http)?;
             self.token.read()?;
         }
-        Ok(Target { urls, name, timeout: self.timeout, first: Arc::default() })
+        Ok(Target { urls, name, timeout: self.timeout, is_lazy, first: Arc::default() })
     }
 
     fn access(&self) -> Access {
         let Self { token, ca, allow_http, .. } = self.clone();
         let read_pem = |path: &Path| read_text(path).map(String::into_bytes);
-        Access { token: Box::new(move || token.read()), ca, read_pem, allow_http }
+        Access::new(Box::new(move || token.read()), ca, read_pem, allow_http)
     }
 }
 

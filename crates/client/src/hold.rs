@@ -107,11 +107,16 @@ impl Client {
         waiting: Departure,
         end: Option<Instant>,
     ) -> Result<(Stream, Box<Answer>), Error> {
+        let persists = self.0.holds.target.is_lazy && matches!(waiting, Departure::Cancel);
         let search = || {
             let mut attempts = self.0.holds.attempts();
             if let Some(end) = end {
                 attempts.deadline =
                     attempts.deadline.min(end.max(Instant::now() + SHORTEST_SEARCH));
+            }
+            if persists {
+                let latest = Instant::now() + LONGEST_SEARCH;
+                attempts.deadline = attempts.deadline.max(end.unwrap_or(latest).min(latest));
             }
             attempts
         };
@@ -322,3 +327,6 @@ const MAX_LATE_GRANTS: usize = 3;
 
 /// How long a lock looks for a member, however short its wait is.
 const SHORTEST_SEARCH: Duration = Duration::from_secs(5);
+
+/// Stands for a wait without a limit.
+const LONGEST_SEARCH: Duration = Duration::from_secs(365 * 86_400);

@@ -22,6 +22,8 @@ pub(crate) struct Target {
     /// The name of that node, once it is known.
     pub(crate) name: OnceLock<String>,
     pub(crate) timeout: Duration,
+    /// Whether a lock looks for a member during its whole wait.
+    pub(crate) is_lazy: bool,
     pub(crate) first: Arc<First>,
 }
 
@@ -109,7 +111,7 @@ impl Route {
     }
 
     async fn dial(&self) -> Result<Connection, Error> {
-        let Target { urls, name, timeout, first } = &*self.target;
+        let Target { urls, name, timeout, first, .. } = &*self.target;
         let latest = locked(&self.latest).clone();
         if self.is_remote() {
             let urls = reach::after(urls.clone(), latest.as_ref().map_or("", |link| &link.name));

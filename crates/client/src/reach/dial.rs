@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -32,6 +33,8 @@ pub struct Access {
     pub ca: Option<PathBuf>,
     pub read_pem: fn(&Path) -> Result<Vec<u8>, String>,
     pub allow_http: bool,
+    /// Whether a member has accepted these settings. The dialers of one client share it.
+    pub(crate) is_proven: Arc<AtomicBool>,
 }
 
 impl Access {
@@ -41,7 +44,7 @@ impl Access {
         read_pem: fn(&Path) -> Result<Vec<u8>, String>,
         allow_http: bool,
     ) -> Self {
-        Self { token, ca, read_pem, allow_http }
+        Self { token, ca, read_pem, allow_http, is_proven: Arc::default() }
     }
 }
 
@@ -59,6 +62,7 @@ pub fn dialer(access: Access) -> Dialer {
             machines.rotate_left(last.map_or(0, |index| index + 1));
             let (machine, stream) = dial.race(machines).await?;
             locked(latest).insert(text, machine);
+            access.is_proven.store(true, Ordering::Relaxed);
             Ok(stream)
         })
     })
@@ -70,6 +74,8 @@ struct Dial {
     url: Url,
     token: String,
     tls: Option<TlsConnector>,
+    /// With settings that have worked, a refusal is an outage, as when a proxy reloads.
+    is_proven: bool,
 }
 
 impl Dial {
@@ -80,7 +86,8 @@ impl Dial {
             return Err(Error::usage("the token is not one line of visible characters"));
         }
         let tls = url.is_https.then(|| connector(access.ca.as_deref(), access.read_pem));
-        Ok(Self { url, token, tls: tls.transpose()? })
+        let is_proven = access.is_proven.load(Ordering::Relaxed);
+        Ok(Self { url, token, tls: tls.transpose()?, is_proven })
     }
 
     async fn race(
@@ -152,15 +159,20 @@ impl Dial {
     /// Redirections are refusals, too: the token is only for the URL that the user gave.
     async fn refusal(&self, response: Response) -> Error {
         let (url, status) = (&self.url.text, response.status);
+        let refuses_token = response.head.contains(CHALLENGE);
         let reason = response.reason().await;
         let text = match (status, reason) {
             (StatusCode::UNAUTHORIZED, _) => format!(
                 "{url} does not accept the token: use the file that `rs2p status` shows on its machine"
             ),
             (_, Some(reason)) => format!("{url} answers {status}: {reason}"),
+            (_, None) if self.is_proven || status.is_server_error() => {
+                format!("{url} answers {status}: the request has reached no member")
+            }
             (_, None) => format!("{url} answers {status}, and not as a node of rs2p does"),
         };
         let kind = match status.as_u16() {
+            _ if self.is_proven && !refuses_token => ErrorKind::Unreachable,
             401 | 403 => ErrorKind::Usage,
             // Also the answers of a proxy whose node is down.
             502..=504 => ErrorKind::Unreachable,
@@ -184,7 +196,8 @@ impl Dial {
             Some(_) => format!("{error}. If it has no --http-cert, use http://"),
             None => return self.url.unreachable(error),
         };
-        Error::failed(format!("no secure connection to {}: {why}", self.url.text))
+        let kind = if self.is_proven { ErrorKind::Unreachable } else { ErrorKind::Failed };
+        Error::new(kind, format!("no secure connection to {}: {why}", self.url.text))
     }
 
     fn not_connected(&self, error: &io::Error) -> Error {
@@ -233,6 +246,9 @@ impl Response {
         object.get("error")?.as_str().map(printable)
     }
 }
+
+/// A node sends this when it refuses a token.
+const CHALLENGE: &str = "Bearer realm=\"rs2p\"";
 
 /// How long an address may take to answer before the next one is tried as well.
 const HEAD_START: Duration = Duration::from_millis(250);
