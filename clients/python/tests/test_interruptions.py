@@ -4,13 +4,17 @@ import asyncio
 import ctypes
 import itertools
 import sys
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 
 import pytest
-from support import LIMIT, certificate, next_of
+from support import LIMIT, certificate, next_of, until
 
 import rs2p
 import rs2p.aio
+
+#: The places within `handler_at` itself, before its block.
+PRELUDE = 2
 
 
 @pytest.fixture
@@ -35,6 +39,10 @@ def handler_at(place, handler):
         sys.setprofile(None)
 
 
+def interrupt() -> None:
+    raise KeyboardInterrupt
+
+
 def test_a_handler_can_call_the_client_at_any_point(ring):
     changes, seen = ring.watch("w/"), []
 
@@ -54,9 +62,6 @@ def test_a_handler_can_call_the_client_at_any_point(ring):
 def test_an_interruption_at_any_point_ends_only_its_call(ring, has_watch):
     changes, guard = has_watch and ring.watch("w/"), ring.lock("job", lease=3600).acquire()
 
-    def interrupt():
-        raise KeyboardInterrupt
-
     for place in range(150):
         with suppress(KeyboardInterrupt), handler_at(place, interrupt):
             ring["count"] = place
@@ -64,6 +69,52 @@ def test_an_interruption_at_any_point_ends_only_its_call(ring, has_watch):
         assert ring["colour"] == "green"
     ring["w/a"] = 1
     assert guard.held and (not has_watch or next_of(changes, "update").key == "w/a")
+
+
+@pytest.mark.parametrize("way", ["block", "lock", "guard", "key"])
+def test_a_release_that_is_interrupted_at_any_point_frees_the_key(ring, way):
+    lock = ring.lock("job", lease=3600, wait=LIMIT)
+    # At place 0, the release has not begun.
+    for place in range(1, 60):
+        if way == "key":
+            release = ring.register("me", 1, expire=3600).close
+        elif way == "block":
+            lock.__enter__()
+            release = partial(lock.__exit__, None)
+        else:
+            guard = lock.acquire()
+            release = lock.release if way == "lock" else guard.release
+        with suppress(KeyboardInterrupt), handler_at(place + PRELUDE, interrupt):
+            release()
+        sys.setprofile(None)
+        until(lambda: "me" not in ring)
+    lock.acquire()
+
+
+def test_an_interrupted_acquisition_leaves_no_hold(ring):
+    lock = ring.lock("job", lease=3600, wait=LIMIT)
+    lock.acquire().release()
+    for place in range(170):
+        guard = None
+        with suppress(KeyboardInterrupt), handler_at(place, interrupt):
+            guard = lock.acquire()
+        sys.setprofile(None)
+        (guard or lock.acquire()).release()
+
+
+def test_a_block_whose_exit_never_runs_ends_with_the_next_renewal(start):
+    node = start("chord")
+    with ExitStack() as stack:
+        other = stack.enter_context(node.lock("other", lease=3600))
+        lock = node.lock("job", lease=3600, wait=LIMIT)
+        for manager in (lock, node.register("me", 1, expire=3600)):
+            with pytest.raises(KeyboardInterrupt), manager as holder:
+                sys.setprofile(lambda _, event, __: event == "call" and interrupt())
+            for it in (other, holder):
+                it._lines.put({"event": "applied"})
+        until(lambda: "me" not in node)
+        node.lock("job", wait=LIMIT).acquire().release()
+        assert lock.acquire().held and other.held
 
 
 @pytest.mark.long

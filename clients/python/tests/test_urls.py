@@ -221,6 +221,31 @@ def test_a_deletion_that_no_node_confirms_is_logged(ways, attach, caplog):
     until(lambda: "me may stay until it expires" in caplog.text)
 
 
+@pytest.mark.parametrize("is_down", [False, True])
+def test_close_warns_of_exactly_the_unconfirmed_releases(ways, attach, caplog, is_down):
+    _, first, _ = ways
+    client = attach(first)
+    client.lock("done", lease=3600).acquire().release()
+    client.lock("job", lease=3600).acquire()
+    client.register("me", 1, expire=3600)
+    if is_down:
+        first.cut()
+        until(lambda: not client._pool._holding_requests())
+    client.close()
+    keys = [it.split()[0] for it in caplog.messages if "may stay" in it]
+    assert keys == (["job", "me"] if is_down else [])
+
+
+def test_close_ends_a_blocked_watch_without_an_event(serve, attach):
+    node = serve()
+    client = attach(node)
+    changes = client.watch(reconnect=True)
+    events = ThreadPoolExecutor().submit(list, changes)
+    until(lambda: changes._feed.queue.wake)
+    client.close()
+    assert events.result(LIMIT) == []
+
+
 @pytest.mark.parametrize("current", [False, True])
 def test_a_watch_delivers_what_has_changed_while_it_was_away(ways, attach, current):
     node, first, _ = ways

@@ -9,6 +9,7 @@ from contextlib import ContextDecorator
 from typing import TYPE_CHECKING, Any
 
 from . import _commands
+from ._blocks import block_of, tracked
 from ._client import TIMEOUT, Client, attach_to, start
 from ._errors import NotFound
 from ._holds import Hold, Kept, Locker
@@ -182,7 +183,11 @@ class Dictionary(_Keys, MutableMapping[Key, Any]):
     def register(self, key: Key, value: Any, *, expire: Duration = 10) -> Registration:
         """Sets a key that ends with `close`, or at most `expire` seconds after this process."""
         registration = Registration(self)
-        run(registration._register(key, value, expire))
+        try:
+            run(registration._register(key, value, expire))
+        except BaseException:
+            registration._cancel()
+            raise
         return registration
 
     def __getitem__(self, key: Key) -> Any:
@@ -236,7 +241,11 @@ class Guard(Hold):
 
     def release(self) -> None:
         """Ends this hold, and never a later one. Raises `LockLost` if it was lost before."""
-        run(self._end(True))
+        try:
+            run(self._end(True))
+        except BaseException:
+            self._abandon()
+            raise
 
 
 class Lock(Locker[Guard], ContextDecorator):
@@ -244,17 +253,35 @@ class Lock(Locker[Guard], ContextDecorator):
 
     def acquire(self) -> Guard:
         """Waits for the lock. Raises `Conflict` if it is not free within `wait`."""
-        return run(self._acquire(threading.get_ident(), Guard(self._client)))
+        return self._take(Guard(self._client))
 
     def release(self) -> None:
         """Frees the lock at once. Raises `LockLost` if it was lost before."""
-        run(self._release(threading.get_ident(), True))
+        try:
+            run(self._release(threading.get_ident(), True))
+        except BaseException:
+            self._abandon(threading.get_ident())
+            raise
 
     def __enter__(self) -> Guard:
-        return run(self._acquire(threading.get_ident(), Guard(self._client), is_block=True))
+        guard = Guard(self._client)
+        guard._block = block_of(self)
+        return self._take(guard, is_block=True)
 
+    @tracked
     def __exit__(self, kind: object, *_: object) -> None:
-        run(self._release(threading.get_ident(), kind is None))
+        try:
+            run(self._release(threading.get_ident(), kind is None))
+        except BaseException:
+            self._abandon(threading.get_ident())
+            raise
+
+    def _take(self, guard: Guard, is_block: bool = False) -> Guard:
+        try:
+            return run(self._acquire(threading.get_ident(), guard, is_block))
+        except BaseException:
+            self._abandon(threading.get_ident(), guard)
+            raise
 
 
 class Registration(Kept):
@@ -266,10 +293,20 @@ class Registration(Kept):
 
     def close(self) -> None:
         """Deletes the key."""
-        run(self._release())
+        try:
+            run(self._release())
+        except BaseException:
+            self._cancel()
+            raise
 
     def __enter__(self) -> Self:
+        try:
+            self._block = block_of(self)
+        except BaseException:
+            self._cancel()
+            raise
         return self
 
+    @tracked
     def __exit__(self, *_: object) -> None:
         self.close()

@@ -9,10 +9,11 @@ from functools import partial
 from time import monotonic, time
 from typing import Any, Generic, TypeVar, cast
 
+from ._blocks import Block
 from ._client import Client
 from ._errors import Error, LockLost, Unreachable
 from ._link import Line, Request
-from ._pool import PAUSE
+from ._pool import PAUSE, warn_unreleased
 from ._tasks import Box, Steps, log, sleep
 from ._values import (
     Duration,
@@ -44,6 +45,7 @@ class Renewed:
         self._is_resuming = False
         self._is_released = False
         self._done: Box[bool] = Box()
+        self._block: Block | None = None
 
     def _ask(self, words: list[str], data: bytes | None, deadline: float) -> Steps[Object]:
         """Replaces the stream."""
@@ -53,7 +55,7 @@ class Renewed:
         self._request, self._lines = request, lines
         pool = yield from self._pool.for_holds(deadline)
         reply = yield from pool.attempt(request, deadline)
-        self._is_resuming = True
+        self._is_resuming, self._pool.holders[self] = True, request
         if self._is_released:
             request.cancel()
         return reply
@@ -67,11 +69,19 @@ class Renewed:
         if self._request:
             self._request.cancel()
 
+    def _has_left_block(self) -> bool:
+        return self._block is not None and self._block() is None
+
+    def _finish_release(self) -> None:
+        """Runs with each renewal, in the background, where Ctrl-C cannot prevent it."""
+        if self._is_released or self._has_left_block():
+            self._cancel()
+
     def _confirms_release(self, line: Line) -> bool:
         if isinstance(line, Error) or line["event"] != "end" or line.get("reason"):
             return False
-        if warning := line.get("warning"):
-            _warn_unreleased(self._words[1], warning)
+        if (warning := line.get("warning")) and not self._pool.is_closed:
+            warn_unreleased(self._words[1], warning)
         return self._is_released
 
     def _try_release(self, words: list[str], is_write: bool) -> Steps[None]:
@@ -80,7 +90,7 @@ class Renewed:
             yield from self._pool.repeat(partial(self._attempt, words, is_write), is_write)
         except Error as error:
             if error.kind != "conflict" and not self._pool.is_closed:
-                _warn_unreleased(words[1], error)
+                warn_unreleased(words[1], error)
 
     def _attempt(self, words: list[str], is_write: bool, deadline: float) -> Steps[Object]:
         pool = yield from self._pool.for_holds(deadline)
@@ -88,7 +98,7 @@ class Renewed:
 
     def _await_release(self, key: str) -> Steps[None]:
         if not (yield from self._done.take(monotonic() + self._pool.limits.silence)):
-            _warn_unreleased(key, "no node has answered in time")
+            warn_unreleased(key, "no node has answered in time")
 
     def _is_inherited(self) -> bool:
         return os.getpid() != self._pid
@@ -157,6 +167,7 @@ class Hold(Renewed):
             self._pool.tasks.spawn(self._follow())
         except BaseException:
             self._cancel()
+            self._pool.holders.pop(self, None)
             raise
 
     def _request_grant(self, limit: list[str], end: float) -> Steps[Object]:
@@ -194,11 +205,19 @@ class Hold(Renewed):
             yield from self._await_release(self._words[1])
 
     def _end(self, reports_loss: bool) -> Steps[None]:
-        detach, self._detach = self._detach, lambda: None
-        detach()
-        yield from self._release()
+        try:
+            self._detach()
+            yield from self._release()
+        finally:
+            self._abandon()
         if self._loss and reports_loss:
             raise self._error()
+
+    def _abandon(self) -> None:
+        """Frees the lock without waiting. A repetition does no harm."""
+        self._cancel()
+        self._detach()
+        self._detach = lambda: None
 
     def _receive(self, lines: Box[Line], line: Line) -> None:
         is_renewal = isinstance(line, dict) and line["event"] == "lock_renewed"
@@ -224,6 +243,7 @@ class Hold(Renewed):
             while self.held or (self._is_released and not self._loss and self._left() > 0):
                 self._look_at = self._next_look()
                 line = yield from self._lines.take(self._look_at)
+                self._finish_release()
                 if line is None:
                     assert self._request and self._request.link
                     self._request.link.doubt()
@@ -239,6 +259,7 @@ class Hold(Renewed):
                         break
                     self._lines.put(Unreachable(line.get("reason") or "the node has ended it"))
         finally:
+            self._pool.holders.pop(self, None)
             if self._loss:
                 self._on_loss()
             self._done.put(True)
@@ -307,6 +328,8 @@ class Locker(Generic[G]):
         self._guards: dict[object, G] = {}
 
     def _acquire(self, owner: object, guard: G, is_block: bool = False) -> Steps[G]:
+        if (former := self._guards.get(owner)) and former._has_left_block():
+            self._abandon(owner, former)
         if owner in self._guards:
             raise RuntimeError("this thread or task holds the lock already")
         yield from guard._acquire(*self._terms)
@@ -320,8 +343,21 @@ class Locker(Generic[G]):
             raise RuntimeError("the lock has not been acquired")
         # As with the locks of the standard library, another thread or task can release it. That may
         # be the holder of a lost one, so the oldest goes first.
-        guard = self._guards.pop(owner, None) or self._guards.pop(next(iter(self._guards)))
-        yield from guard._end(reports_loss)
+        owner = owner if owner in self._guards else next(iter(self._guards))
+        guard = self._guards[owner]
+        try:
+            del self._guards[owner]
+            yield from guard._end(reports_loss)
+        except BaseException:
+            guard._abandon()
+            raise
+
+    def _abandon(self, owner: object, guard: G | None = None) -> None:
+        """Ends a hold after an interruption, by default that of the owner."""
+        if guard := guard or self._guards.get(owner):
+            guard._abandon()
+            if self._guards.get(owner) is guard:
+                del self._guards[owner]
 
 
 class Kept(Renewed):
@@ -334,6 +370,7 @@ class Kept(Renewed):
             self._pool.tasks.spawn(self._follow())
         except BaseException:
             self._cancel()
+            self._pool.holders.pop(self, None)
             raise
 
     def _release(self) -> Steps[None]:
@@ -353,6 +390,7 @@ class Kept(Renewed):
                 if kind == "end" and not (yield from self._move()):
                     break
         finally:
+            self._pool.holders.pop(self, None)
             self._done.put(True)
 
     def _next_line(self) -> Steps[Line]:
@@ -360,6 +398,7 @@ class Kept(Renewed):
         while not (line := (yield from self._lines.take(monotonic() + self._expire / 2))):
             assert self._request and self._request.link
             self._request.link.doubt()
+        self._finish_release()
         return line
 
     def _move(self) -> Steps[bool]:
@@ -393,10 +432,6 @@ class Kept(Renewed):
 def _rest(limit: list[str], end: float) -> list[str]:
     """The word for what is left of a wait, if that has a limit."""
     return limit and [duration_word(max(end - monotonic(), 0))]
-
-
-def _warn_unreleased(key: str, reason: object) -> None:
-    log.warning("%s may stay until it expires: %s", shown(key), reason)
 
 
 #: The part of a lock's time that is certain by URL, where clocks differ in speed.

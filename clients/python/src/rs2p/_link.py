@@ -39,6 +39,8 @@ class Request(Box[Line]):
     number = 0
     has_replied = False
     is_cancelled = False
+    #: The event with which the node has ended the stream.
+    end: Object | None = None
     #: Whether the stream continues at another member when the client leaves this one.
     moves = False
     #: Whether the call continues a lock or a kept key, which only their holder may cancel.
@@ -193,12 +195,18 @@ class Link:
         with self._mutex:
             if request.is_cancelled or self.requests.get(request.number) is not request:
                 return
-            request.is_cancelled = True
             if self.has_numbers or request.words[0] == "hold":
                 line = b'{"cancel":%d}\n' % request.number if self.has_numbers else b"unlock\n"
-                self._send(line, [])
+                packed: list[bytes] = []
+                try:
+                    request.is_cancelled = True
+                    self._send(line, packed)
+                except BaseException:
+                    request.is_cancelled = any(packed)  # Otherwise, a repetition has to send it.
+                    raise
                 self.attend()
                 return
+            request.is_cancelled = True
         self.close(Unreachable("the call was cancelled"))
 
     def abandon(self, request: Request) -> None:
@@ -519,7 +527,8 @@ class Link:
             if (request := self.requests.get(number)) is None:
                 return
             if event := line.get("event"):
-                is_last = event == "end"
+                if is_last := event == "end":
+                    request.end = line
                 if event in ("lock_renewed", "key_renewed") and self.has_numbers:
                     self._send(b"\n", [])  # The node renews only for a client that is alive.
             else:

@@ -83,6 +83,8 @@ class Pool:
 
     def after_fork(self) -> None:
         self.tasks = Tasks()
+        #: The latest stream of each lock and kept key, even if its link has ended.
+        self.holders: dict[object, Request] = {}
         self._mutex = threading.RLock()
         #: The links for new calls, and all that are open.
         self._links: tuple[Link, ...] = ()
@@ -203,6 +205,7 @@ class Pool:
 
     def release_all(self) -> Steps[None]:
         """Refuses further calls, and waits until the node has freed all locks and kept keys."""
+        granted = [] if self.is_closed else list(self.holders.values())
         for pool in self._family():
             pool.is_closed = True
             pool._wake_all(closed())
@@ -211,10 +214,10 @@ class Pool:
             for request in held:
                 request.cancel()
             yield from sleep(0.005)
-        for request in self._holding_requests():
-            log.warning(
-                "%s may stay until it expires: no node has answered", shown(request.words[1])
-            )
+        for key, end in {it.words[1]: it.end for it in granted + self._holding_requests()}.items():
+            reason = (end.get("warning") or end.get("reason")) if end else "no node has answered"
+            if reason:
+                warn_unreleased(key, reason)
 
     def abandon(self) -> None:
         """Closes soon. The garbage collector can call this at any point."""
@@ -493,6 +496,10 @@ class Pool:
 
 def closed() -> Error:
     return Unreachable("the client is closed")
+
+
+def warn_unreleased(key: str, reason: object) -> None:
+    log.warning("%s may stay until it expires: %s", shown(key), reason)
 
 
 def _improves(new: Greeted, old: Link | None) -> bool:

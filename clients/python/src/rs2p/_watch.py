@@ -55,7 +55,7 @@ class Feed:
             entry = yield from self.queue.take(deadline)
             if entry is None:
                 return None
-            if entry:
+            if entry and not (self.is_closed or self.pool.is_closed):
                 with self._mutex:
                     event: Object = entry[0]
                     self._cost -= entry[1]

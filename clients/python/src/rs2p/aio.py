@@ -261,7 +261,11 @@ class Dictionary(Node):
 
         async def begin() -> Registration:
             registration = Registration(self)
-            await _run(registration._register(key, value, expire))
+            try:
+                await _run(registration._register(key, value, expire))
+            except BaseException:
+                registration._cancel()
+                raise
             return registration
 
         return Opening(begin)
@@ -299,7 +303,11 @@ class Guard(Hold):
 
     async def release(self) -> None:
         """Ends this hold, and never a later one. Raises `LockLost` if it was lost before."""
-        await _run(self._end(True))
+        try:
+            await _run(self._end(True))
+        except BaseException:
+            self._abandon()
+            raise
 
 
 class Lock(Locker[Guard]):
@@ -307,17 +315,32 @@ class Lock(Locker[Guard]):
 
     async def acquire(self) -> Guard:
         """Waits for the lock. Raises `Conflict` if it is not free within `wait`."""
-        return await _run(self._acquire(asyncio.current_task(), Guard(self._client)))
+        return await self._take(Guard(self._client))
 
     async def release(self) -> None:
         """Frees the lock at once. Raises `LockLost` if it was lost before."""
-        await _run(self._release(asyncio.current_task(), True))
+        try:
+            await _run(self._release(asyncio.current_task(), True))
+        except BaseException:
+            self._abandon(asyncio.current_task())
+            raise
 
     async def __aenter__(self) -> Guard:
-        return await _run(self._acquire(asyncio.current_task(), Guard(self._client), is_block=True))
+        return await self._take(Guard(self._client), is_block=True)
 
     async def __aexit__(self, kind: object, *_: object) -> None:
-        await _run(self._release(asyncio.current_task(), kind is None))
+        try:
+            await _run(self._release(asyncio.current_task(), kind is None))
+        except BaseException:
+            self._abandon(asyncio.current_task())
+            raise
+
+    async def _take(self, guard: Guard, is_block: bool = False) -> Guard:
+        try:
+            return await _run(self._acquire(asyncio.current_task(), guard, is_block))
+        except BaseException:
+            self._abandon(asyncio.current_task(), guard)
+            raise
 
     def __call__(self, function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any, Any, T]]:
         @functools.wraps(function)
@@ -337,7 +360,11 @@ class Registration(Kept):
 
     async def close(self) -> None:
         """Deletes the key."""
-        await _run(self._release())
+        try:
+            await _run(self._release())
+        except BaseException:
+            self._cancel()
+            raise
 
     async def __aenter__(self) -> Self:
         return self
