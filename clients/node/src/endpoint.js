@@ -6,7 +6,7 @@ const dns = require("node:dns");
 const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
-const { Rs2pError } = require("./error.js");
+const { Rs2pError, refusals } = require("./error.js");
 const { Frames } = require("./frames.js");
 const { onAbort } = require("./options.js");
 const { PROTOCOL, controlUrl, tokenIn } = require("./url.js");
@@ -187,9 +187,7 @@ class RemoteEndpoint {
         const hasFrames = headers["sec-websocket-accept"] === accept;
         if (!hasFrames && headers.upgrade !== PROTOCOL) {
           socket.destroy();
-          return reject(
-            new Rs2pError("failed", `${this.name} answers 101: it is not a node of rs2p`),
-          );
+          return reject(refusal("failed", `${this.name} answers 101: ${NO_MEMBER}`));
         }
         keep();
         socket.setNoDelay(true).unshift(head);
@@ -217,16 +215,17 @@ class RemoteEndpoint {
     } catch {
       // The status is reported without a reason.
     }
-    const text = `${this.name} answers ${status}: ${reason ?? "it is not a node of rs2p"}`;
-    if (status === 401 || status === 403) return usage(text);
+    const text = `${this.name} answers ${status}: ${reason ?? NO_MEMBER}`;
+    if (response.rawHeaders.some((it) => it.includes(CHALLENGE))) return usage(text);
+    if (status === 401 || status === 403) return refusal("usage", text);
     // Also the answers of a proxy whose node is down.
-    return new Rs2pError(status >= 502 && status <= 504 ? "unreachable" : "failed", text);
+    return refusal(status >= 502 && status <= 504 ? "unreachable" : "failed", text);
   }
 
   /** @param {NodeJS.ErrnoException} error @param {net.Socket | null} socket */
   #failure({ code, message }, socket) {
     const insecure = (/** @type {string} */ remedy) =>
-      new Rs2pError("failed", `no secure connection to ${this.name}: ${message.trim()}. ${remedy}`);
+      refusal("failed", `no secure connection to ${this.name}: ${message.trim()}. ${remedy}`);
     if (socket && "authorizationError" in socket && socket.authorizationError)
       return insecure("Use a name of its certificate, and give its authority as `ca`");
     if (code === "EPROTO") return insecure("If it has no --http-cert, use http://");
@@ -235,6 +234,13 @@ class RemoteEndpoint {
       `cannot reach the node at ${this.name}: ${message || code}`,
     );
   }
+}
+
+/** @param {string} kind @param {string} text */
+function refusal(kind, text) {
+  const error = new Rs2pError(kind, text);
+  refusals.add(error);
+  return error;
 }
 
 /** A resolver with one answer. @param {dns.LookupAddress} only @returns {net.LookupFunction} */
@@ -305,6 +311,9 @@ const BUFFER = Buffer.allocUnsafeSlow(1 << 16);
 /** Milliseconds after which the next address of a name is tried as well. */
 const HEAD_START = 250;
 const MAX_REFUSAL = 16 << 10;
+/** A node sends this when it refuses a token. */
+const CHALLENGE = 'Bearer realm="rs2p"';
+const NO_MEMBER = "the request has reached no member";
 
 exports.readToken = readToken;
 exports.LocalEndpoint = LocalEndpoint;

@@ -37,9 +37,13 @@ const allow = (kind) => (error) => {
 const isPassing = ({ kind }) =>
   ["unreachable", "unresponsive", "timeout", "full", "incomplete"].includes(kind);
 
+/** Failures to connect that a proxy can cause for a moment, as when it reloads. @type {WeakSet<Rs2pError>} */
+const refusals = new WeakSet();
+
 const closed = () => new Rs2pError("unreachable", "the client is closed");
 
 exports.Rs2pError = Rs2pError;
 exports.allow = allow;
 exports.isPassing = isPassing;
+exports.refusals = refusals;
 exports.closed = closed;

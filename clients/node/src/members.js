@@ -1,7 +1,7 @@
 "use strict";
 
 const { Call } = require("./call.js");
-const { Rs2pError, closed, isPassing } = require("./error.js");
+const { Rs2pError, closed, isPassing, refusals } = require("./error.js");
 const { Link } = require("./link.js");
 
 /** @import { Answer } from "./codec.js" */
@@ -236,10 +236,13 @@ class Members {
       if (link.error) throw link.error;
     } catch (thrown) {
       link.end();
-      const error = /** @type {Rs2pError} */ (thrown);
+      const cause = /** @type {Rs2pError} */ (thrown);
+      // With settings that have worked before, a refusal is an outage.
+      const isOutage = refusals.has(cause) && (this.#main.latest ?? this.#main.#holds?.latest);
+      const error = isOutage ? new Rs2pError("unreachable", cause.message) : cause;
       this.#errors.set(endpoint, (this.problem = this.#options.explain?.(error) ?? error));
       // With a working member, no call would show that this one is misconfigured.
-      if (!isPassing(error) && this.#endpoints.length > 1) this.warn(error.message);
+      if (!isPassing(cause) && this.#endpoints.length > 1) this.warn(error.message);
       return;
     }
     if (this.#isGood(link) && this.#improves(link)) this.#adopt(link);

@@ -1,5 +1,7 @@
 """A proxy in front of a node, which breaks connections on demand."""
 
+from __future__ import annotations
+
 import socket
 import threading
 import time
@@ -14,6 +16,9 @@ class Relay:
         self.target = target if path else ("127.0.0.1", int(target.rpartition(":")[2]))
         self.rewrite = rewrite
         self.is_down = False
+        #: While this is set, it is the answer to each new connection.
+        self.status: int | None = None
+        self.refused = 0
         #: Bytes a second in each direction of each connection.
         self.rate = None
         #: The sockets whose data vanishes.
@@ -46,6 +51,9 @@ class Relay:
     def accept(self):
         with suppress(OSError):
             while client := self.listener.accept()[0]:
+                if status := self.status:
+                    threading.Thread(target=self.refuse, args=(client, status), daemon=True).start()
+                    continue
                 node = socket.socket(self.family)
                 self.sockets += [client, node]
                 if self.is_down or node.connect_ex(self.target):
@@ -54,6 +62,12 @@ class Relay:
                 self.accepted += 1
                 for ends in ((client, node, False), (node, client, True)):
                     threading.Thread(target=self.copy, args=ends, daemon=True).start()
+
+    def refuse(self, client: socket.socket, status: int) -> None:
+        with suppress(OSError), client:
+            client.recv(65536)
+            client.sendall(b'HTTP/1.1 %d No\r\nContent-Length: 14\r\n\r\n{"error":"no"}' % status)
+            self.refused += 1
 
     def copy(self, source, sink, is_answer):
         with suppress(OSError):

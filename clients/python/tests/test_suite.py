@@ -170,6 +170,34 @@ def test_a_client_starts_in_an_outage_and_goes_on_after_another(client, member, 
     assert is_free(node, "job")
 
 
+def test_only_a_member_that_refuses_the_token_ends_a_client(client, member, relay):
+    node = member()
+    line = relay(node.url)
+    line.status = 403
+    with fails("usage"):
+        client.attach(line.url)
+    line.status = None
+    client.attach(line.url)
+    client.watch("w/", False)
+    client.register("service", 1, HOUR)
+    lock = client.lock("job", HOUR, LIMIT)
+    for line.status in (401, 403, 404, 429, 500):
+        line.refused = 0
+        line.cut()
+        until(lambda: line.refused >= 2)
+    node["w/a"] = 1
+    del node["service"]
+    line.is_down, line.status = False, None
+    assert client.changes_until_resumed("w/") == {"w/a": 1} and client.held(lock)
+    until(lambda: node.get("service"))
+
+    line.rewrite = lambda it: it.replace(b"Bearer ", b"Bearer wrong")
+    line.cut()
+    line.is_down = False
+    with fails("usage"):
+        client.changes_until_resumed("w/")
+
+
 @pytest.mark.parametrize("lost", [b"websocket", b"rs2p-control"])
 def test_either_upgrade_is_enough(client, member, relay, lost):
     node = member()

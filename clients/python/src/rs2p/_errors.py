@@ -16,6 +16,8 @@ class Error(Exception):
     outcome_unknown = False
     #: Whether the client has found another member since it made the call.
     _has_moved = False
+    #: Whether a proxy can cause this failure to connect for a moment, as when it reloads.
+    _may_pass = False
 
     def __init__(self, text: str, answer: dict[str, Any] | None = None) -> None:
         super().__init__(text)

@@ -403,6 +403,8 @@ class Pool:
             if wire:
                 wire.socket.close()
             if isinstance(error, Error):
+                if error._may_pass and self.identity:  # These settings have worked before.
+                    raise Unreachable(str(error)) from None
                 raise
             if isinstance(error, socket.timeout):
                 text = f"the node {address} has shown no sign of life for {self._silence:g} s"

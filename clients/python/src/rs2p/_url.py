@@ -202,17 +202,24 @@ class Url:
         return wire
 
     def _insecure(self, reason: object) -> Error:
-        return Error(
+        error = Error(
             f"no secure connection to {self}: {reason}. Use a name of its certificate, and give "
             "its authority as `ca`. If it has no --http-cert, use http://"
         )
+        error._may_pass = True
+        return error
 
     def _refusal(self, head: bytes, wire: Wire) -> Error:
         """Redirections are refusals, too: the token is only for the URL that the user gave."""
+        error = self._read_error(head, wire)
+        error._may_pass = _CHALLENGE not in head
+        return error
+
+    def _read_error(self, head: bytes, wire: Wire) -> Error:
         status = head[9:12].decode(errors="replace")
         if status == "401":
             return Usage(f"{self} does not accept the token: `rs2p status` there shows its file")
-        reason = "that is not the answer of a node of rs2p"
+        reason = "the request has reached no member"
         if length := re.search(rb"(?im)^content-length: *(\d{1,9})", head):
             with suppress(KeyError, OSError, TypeError, ValueError):
                 reason = json.loads(wire.read(min(int(length[1]), CHUNK)))["error"]
@@ -228,6 +235,8 @@ def _is_loopback(host: str) -> bool:
         return host == "localhost"
 
 
+#: A node sends this when it refuses a token.
+_CHALLENGE = b'Bearer realm="rs2p"'
 #: Seconds after which the next address of a name is tried as well.
 _HEAD_START = 0.25
 #: OpenSSL's codes for a certificate of another host name or IP address.
