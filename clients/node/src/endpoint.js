@@ -5,6 +5,7 @@ const { X509Certificate } = require("node:crypto");
 const dns = require("node:dns");
 const fs = require("node:fs");
 const net = require("node:net");
+const os = require("node:os");
 const path = require("node:path");
 const { Rs2pError, refusals } = require("./error.js");
 const { Frames } = require("./frames.js");
@@ -236,6 +237,31 @@ class RemoteEndpoint {
   }
 }
 
+/**
+ * Whether a URL leads only to a listener of this machine, and not to a proxy.
+ * @param {string} url @param {string} listener The URL that the node reports.
+ */
+async function isListener(url, listener) {
+  const hostOf = (/** @type {URL} */ { hostname }) => hostname.replace(/^\[|\]$/g, "");
+  try {
+    const [given, own] = [new URL(url), new URL(listener)];
+    if (given.protocol !== own.protocol || given.port !== own.port || /[^/]/.test(given.pathname))
+      return false;
+    const [host, bound] = [hostOf(given), hostOf(own)];
+    const found = (await dns.promises.lookup(host, { all: true })).map((it) => it.address);
+    if (bound === "0.0.0.0" || bound === "::") {
+      const local = Object.values(os.networkInterfaces())
+        .flat()
+        .map((it) => it?.address);
+      return found.every((it) => it.startsWith("127.") || it === "::1" || local.includes(it));
+    }
+    const alike = found.filter((it) => net.isIP(it) === net.isIP(bound));
+    return alike.length > 0 && alike.every((it) => it === bound);
+  } catch {
+    return false;
+  }
+}
+
 /** @param {string} kind @param {string} text */
 function refusal(kind, text) {
   const error = new Rs2pError(kind, text);
@@ -315,6 +341,7 @@ const MAX_REFUSAL = 16 << 10;
 const CHALLENGE = 'Bearer realm="rs2p"';
 const NO_MEMBER = "the request has reached no member";
 
+exports.isListener = isListener;
 exports.readToken = readToken;
 exports.LocalEndpoint = LocalEndpoint;
 exports.RemoteEndpoint = RemoteEndpoint;

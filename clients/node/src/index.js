@@ -5,7 +5,7 @@ const fs = require("node:fs");
 const { Ext, timeWord } = require("./codec.js");
 const { Control } = require("./control.js");
 const { Dictionary } = require("./dictionary.js");
-const { RemoteEndpoint, readToken } = require("./endpoint.js");
+const { RemoteEndpoint, isListener, readToken } = require("./endpoint.js");
 const { Rs2pError } = require("./error.js");
 const { Lock } = require("./lock.js");
 const { Mesh } = require("./mesh.js");
@@ -60,7 +60,7 @@ const mesh = (options) => start(Mesh, "mesh", options);
  * node rejects the methods for keys.
  * @param {string | string[]} [target] A name, which is needed if several nodes run; or URLs, also
  *   in one string with commas. By default `RS2P_NODE`. One URL as a string, without the options of
- *   `Access`, leads to the control socket if this user runs the node on this machine.
+ *   `Access`, leads to the control socket if it is the own address of a node that this user runs here.
  * @param {ClientOptions & Access & { lazy?: boolean }} [options] With `lazy`, the first call connects,
  *   so a service can start while no member answers. That needs URLs.
  */
@@ -97,7 +97,9 @@ async function preferSocket(node, url, options) {
   let chosen;
   try {
     const status = await node.status();
-    const isLocal = await runsHere(status, settings(options).timeout);
+    // A balancer leads to other members when this one fails.
+    const isLocal =
+      (await isListener(url, status.http)) && (await runsHere(status, settings(options).timeout));
     return (chosen = isLocal ? await attachBySocket(url, status, options) : node);
   } finally {
     if (chosen !== node) await node.close();

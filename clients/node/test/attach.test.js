@@ -5,6 +5,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { it } = require("node:test");
 const rs2p = require("rs2p");
+const { isListener } = require("../src/endpoint.js");
 const { ScriptedNode, TOKEN } = require("./scripted.js");
 const { LONG, home, script, start } = require("./support.js");
 
@@ -44,15 +45,34 @@ it("tokens and URLs count in the forms that the program takes", { timeout: LONG 
 it("a node without a socket here is used by URL", { timeout: LONG }, async (t) => {
   const local = await start(t, rs2p.sync);
   const { socket } = await local.status();
-  async function isUsedByUrl(hello, socket) {
+  async function isUsedByUrl(hello, socket, http) {
     const node = await ScriptedNode.remote(t, hello);
-    node.answers.status = () => ({ reply: "status", id: node.hello.id, socket });
+    node.answers.status = () => ({
+      reply: "status",
+      id: node.hello.id,
+      socket,
+      http: http ?? node.url,
+    });
     node.answers.get = () => ({ reply: "get", value: "remote" });
     assert.equal(await (await attach(t, node.url)).get("a"), "remote");
   }
   for (const path of [socket, `${home}/absent.sock`, null]) await isUsedByUrl({}, path);
+  // The URL is that of a balancer.
+  await isUsedByUrl({ id: local.id }, socket, "http://127.0.0.1:1");
   t.mock.method(process, "geteuid", () => process.getuid() + 1);
   await isUsedByUrl({ id: local.id }, socket);
+});
+
+it("only the address of a listener counts as its own", async () => {
+  for (const [given, own, expected] of [
+    ["localhost:1/", "127.0.0.1:1", true],
+    ["127.0.0.2:1", "0.0.0.0:1", true],
+    ["[::1]:1", "[::1]:1", true],
+    ["127.0.0.2:1", "127.0.0.1:1", false],
+    ["127.0.0.1:2", "0.0.0.0:1", false],
+    ["127.0.0.1:1/ring", "127.0.0.1:1", false],
+  ])
+    assert.equal(await isListener(`http://${given}`, `http://${own}`), expected, given);
 });
 
 for (const [variable, below] of [

@@ -67,17 +67,34 @@ def test_tokens_and_urls_count_in_the_forms_that_the_program_takes(serve, attach
         rs2p.attach("127.0.0.1:4480")
 
 
-def test_one_url_of_a_local_node_gives_all_commands(serve, start, token, monkeypatch):
+def test_one_url_of_a_local_node_gives_all_commands(serve, start, token, relay, monkeypatch):
     node, peer = serve("sync"), start()
     monkeypatch.setenv("RS2P_TOKEN_FILE", str(token))
     with rs2p.attach(node.url, client_timeout=LIMIT) as client, peer.messages() as inbox:
         assert client.connect(peer.address) == peer.id
         client.send("hello")
         assert inbox.get(LIMIT).sender == node.id
-    for name, options in [([node.url], {}), (node.url, {"token_file": token})]:
+    for name, options in [
+        ([node.url], {}),
+        (relay(node.url).url, {}),
+        (node.url, {"token_file": token}),
+    ]:
         client = rs2p.attach(name, client_timeout=LIMIT, **options)
         with client, pytest.raises(rs2p.Usage):
             client.send("hello")
+
+
+def test_only_the_address_of_a_listener_counts_as_its_own() -> None:
+    for given, own, expected in [
+        ("localhost:1/", "127.0.0.1:1", True),
+        ("127.0.0.2:1", "0.0.0.0:1", True),
+        ("[::1]:1", "[::1]:1", True),
+        ("127.0.0.2:1", "127.0.0.1:1", False),
+        ("127.0.0.1:2", "0.0.0.0:1", False),
+        ("127.0.0.1:1/ring", "127.0.0.1:1", False),
+    ]:
+        url = rs2p._url.Url(f"http://{given}", rs2p._url.Access())
+        assert url.is_listener(f"http://{own}") == expected, given
 
 
 @pytest.mark.parametrize("where", ["absent", "another node", "another user"])

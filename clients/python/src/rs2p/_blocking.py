@@ -69,8 +69,8 @@ def attach(
 
     `name` defaults to RS2P_NODE, then to the only node that runs. URLs come as a list, or separated
     by commas. The four before `lazy` are for URLs, and default to RS2P_TOKEN, RS2P_TOKEN_FILE,
-    RS2P_CA and RS2P_ALLOW_HTTP. Without them, one URL as text leads to the control socket if this
-    user runs the node on this machine. A mesh node rejects the methods for keys.
+    RS2P_CA and RS2P_ALLOW_HTTP. Without them, one URL as text leads to the control socket if it is
+    the own address of a node that this user runs here. A mesh node rejects the methods for keys.
 
     With `lazy`, the first call connects, so a service can start while no member answers.
     """

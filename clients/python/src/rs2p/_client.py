@@ -91,7 +91,7 @@ def attach_to(
     if not (name is None or isinstance(name, str)):
         if not name:
             raise Usage("the list of URLs is empty")
-        urls: list[Address] = [Url(it, access.with_defaults()) for it in name]
+        urls = [Url(it, access.with_defaults()) for it in name]
         if lazy:
             access.with_defaults().read_token()
             return Pool(urls, limits)
@@ -105,7 +105,7 @@ def attach_to(
             if local := (yield from _connect_if_local(status, limits)):
                 return local
             raise error from None
-        return (yield from _prefer_socket(pool)) if prefers_socket else pool
+        return (yield from _prefer_socket(pool, urls[0])) if prefers_socket else pool
     if access != Access():
         raise Usage("`token`, `token_file`, `ca` and `allow_http` need the URL of a node")
     if lazy:
@@ -116,10 +116,14 @@ def attach_to(
     return (yield from _connect([Socket(status["socket"])], limits))
 
 
-def _prefer_socket(pool: Pool) -> Steps[Pool]:
+def _prefer_socket(pool: Pool, url: Url) -> Steps[Pool]:
     """The control socket has all commands, also those that act as the node."""
     try:
-        local = yield from _connect_if_local((yield from pool.ask(["status"])), pool.limits)
+        status = yield from pool.ask(["status"])
+        # A balancer leads to other members when this one fails.
+        if not (yield from in_thread(lambda: url.is_listener(status.get("http") or ""))):
+            return pool
+        local = yield from _connect_if_local(status, pool.limits)
     except BaseException:
         pool.close()
         raise
@@ -155,7 +159,7 @@ def _result(process: Process, limits: Limits) -> Steps[Object]:
         raise
 
 
-def _connect(addresses: list[Address], limits: Limits) -> Steps[Pool]:
+def _connect(addresses: Sequence[Address], limits: Limits) -> Steps[Pool]:
     pool = Pool(addresses, limits)
     try:
         yield from pool.connect()

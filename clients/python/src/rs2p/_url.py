@@ -105,6 +105,20 @@ class Url:
         first = machines.index(self._latest) + 1 if self._latest in machines else 0
         return self._race(machines[first:] + machines[:first], token, timeout)
 
+    def is_listener(self, listener: str) -> bool:
+        """Whether this URL leads only to a local listener with that URL, and not to a proxy."""
+        own, parts = urlsplit(listener), self._parts
+        with suppress(OSError, ValueError):
+            if (own.scheme, own.port) != (parts.scheme, self._port) or parts.path.strip("/"):
+                return False
+            names = ["127.0.0.1", "::1"] if self._host == "localhost" else [self._host]
+            found = [it for name in names for it in self._resolve(name)]
+            if (bound := ipaddress.ip_address(own.hostname or "")).is_unspecified:
+                return all(_is_local(*it) for it in found)
+            addresses = (ipaddress.ip_address(address[0]) for _, address in found)
+            return {it for it in addresses if it.version == bound.version} == {bound}
+        return False
+
     def _resolve(self, name: str) -> Machine:
         found = socket.getaddrinfo(name, self._port, type=socket.SOCK_STREAM)
         return [(family, address) for family, *_, address in found]
@@ -226,6 +240,14 @@ class Url:
         # 502 and 504 are the answers of a proxy whose node is down.
         kind = Unreachable if status in ("502", "503", "504") else Error
         return (Usage if status == "403" else kind)(f"{self} answers {status}: {reason}")
+
+
+def _is_local(family: int, address: Any) -> bool:
+    if _is_loopback(address[0]):
+        return True
+    with socket.socket(family, socket.SOCK_DGRAM) as probe:
+        probe.connect(address)  # This only chooses a route.
+        return bool(probe.getsockname()[0] == address[0])
 
 
 def _is_loopback(host: str) -> bool:
