@@ -14,7 +14,6 @@ const { unref } = require("./platform.js");
  * @typedef {object} LinkListener
  * @property {(link: Link) => void} onChange The link has ended, or its health has changed.
  * @property {(text: string) => void} onWarning
- * @property {boolean} hasOthers Whether the client knows other members.
  */
 
 /** The calls to one node, on one connection. It ends if the node shows no sign of life. */
@@ -230,7 +229,7 @@ class Link {
     const limit = this.#isRetired ? SUSPECT_TICKS + 1 : TICKS;
     if (this.#silentTicks > limit) this.end(this.#silence());
     else if (wasHealthy !== this.isHealthy) this.#listener.onChange(this);
-    else if (this.#silentTicks > SUSPECT_TICKS && this.#listener.hasOthers)
+    else if (this.#silentTicks > SUSPECT_TICKS && this.endpoint.isRemote)
       for (const [, call] of this.#calls.entries()) call.onSilence(this.#silence());
   }
 

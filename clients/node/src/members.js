@@ -227,7 +227,6 @@ class Members {
     const link = new Link(endpoint, this.timeout, {
       onChange: () => this.#onChange(link),
       onWarning: (text) => this.warn(endpoint.isRemote ? `${endpoint.name}: ${text}` : text),
-      hasOthers: this.#endpoints.length > 1,
     });
     this.#links.add(link);
     try {

@@ -80,15 +80,16 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     assert.deepEqual(await Promise.all([write, client.get("a")]), [undefined, 1]);
   });
 
-  it("if all members are silent, a watch is stale and a wait ends before they are given up", async (t) => {
-    const [client, a, b] = await scriptedMembers(t, [{}, {}], { timeout: 10_000 });
-    a.answers.watch = () => ({ reply: "watch" });
-    const watch = await client.watch("", { reconnect: true, current: true });
-    a.hello = b.hello = undefined;
-    await fails(client.lock("job", { wait: 100 }), "unresponsive");
-    assert.equal((await watch.next()).value?.event, "stale");
-    assert.equal(client.control.members.latest.error, undefined);
-  });
+  for (const hellos of [[{}], [{}, {}]])
+    it(`if all of ${hellos.length} URLs are silent, a watch is stale and a wait ends before they are given up`, async (t) => {
+      const [client, a, b = a] = await scriptedMembers(t, hellos, { timeout: 10_000 });
+      a.answers.watch = () => ({ reply: "watch" });
+      const watch = await client.watch("", { reconnect: true, current: true });
+      a.hello = b.hello = undefined;
+      await fails(client.lock("job", { wait: 100 }), "unresponsive");
+      assert.equal((await watch.next()).value?.event, "stale");
+      assert.equal(client.control.members.latest.error, undefined);
+    });
 
   it("a wait for a lock does not outlast the dials to silent members", async (t) => {
     const [client, a, b] = await scriptedMembers(t, [{}, {}], { timeout: 10_000 });
