@@ -23,6 +23,7 @@ const { onAbort } = require("./options.js");
  * @property {(page: Answer) => boolean} [onPage] Returns whether the call is to be sent again.
  * @property {"shared" | "own"} [plain] It needs a connection without call ids.
  * @property {number} [patience] A lower limit than `timeout` for finding a member by URL.
+ * @property {boolean} [persists] Its `patience` also counts if it is higher than `timeout`.
  * @property {Stream} [stream]
  */
 
@@ -122,13 +123,14 @@ class Call {
 
   /** No member can take it yet. */
   wait() {
-    const { stream, patience } = this.request;
+    const { stream, patience, persists } = this.request;
     if (!this.#members.isRemote || this.#timeout !== undefined) return;
     const { timeout } = this.#members;
     if (stream) {
       // A dial to a silent member would take the whole `timeout`.
       const left = Math.max(this.#ownPatience(), timeout / 3);
-      if (left < timeout) this.#searchTimer ??= setTimeout(() => this.#giveUpSearch(), left);
+      if (left < (persists ? MAX_DELAY : timeout))
+        this.#searchTimer ??= setTimeout(() => this.#giveUpSearch(), left);
     } else if (patience !== 0) {
       this.#searchTimer ??= setTimeout(() => this.#expire(timeout), Math.max(1, this.#patience()));
     }
@@ -232,7 +234,8 @@ class Call {
       this.#timeout ?? this.#members.timeout,
       this.request.patience ?? Infinity,
     );
-    return this.#since + limit - performance.now();
+    const left = this.#since + limit - performance.now();
+    return this.request.persists ? Math.max(left, this.#ownPatience()) : left;
   }
 
   /** Milliseconds that are left of the `patience` of its request. */
@@ -300,5 +303,8 @@ const ignore = () => {};
 
 /** The kinds after which a write may take effect, for answers that do not state their outcome. */
 const UNCERTAIN = ["timeout", "unreachable", "unresponsive", "not_saved", "incomplete"];
+
+/** Longer timers would fire at once. */
+const MAX_DELAY = 2 ** 30;
 
 exports.Call = Call;

@@ -30,7 +30,7 @@ class Control {
   /**
    * @param {string | Endpoint[]} target The path of a control socket, or endpoints.
    * @param {number} timeout
-   * @param {MemberOptions & { ordered?: boolean, isFinal?: boolean, keepsLocks?: boolean }} options
+   * @param {MemberOptions & { ordered?: boolean, isFinal?: boolean, keepsLocks?: boolean, isLazy?: boolean }} options
    */
   constructor(target, timeout, options = {}) {
     const endpoints = typeof target === "string" ? [new LocalEndpoint(target)] : target;
@@ -42,6 +42,8 @@ class Control {
      * restarts alone would grant it again.
      */
     this.keepsLocks = options.keepsLocks ?? this.members.isRemote;
+    /** Whether locks and reconnecting watches look for a member for longer than `timeout`. */
+    this.isLazy = options.isLazy ?? false;
     this.#isOrdered = options.ordered ?? !this.members.isRemote;
   }
 

@@ -74,7 +74,7 @@ async function attach(target, options) {
   const [first = ""] = urls;
   const { timeout, ...rest } = settings(all);
   const isAlone = endpoints.length === 1 && ACCESS.every((name) => all[name] === undefined);
-  const node = new Dictionary(new Control(endpoints, timeout, rest), {});
+  const node = new Dictionary(new Control(endpoints, timeout, { ...rest, isLazy: all.lazy }), {});
   if (all.lazy) {
     readToken(all);
     return node;

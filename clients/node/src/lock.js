@@ -122,6 +122,7 @@ class Lock {
     return {
       words: () => (wait === Infinity ? words : [...words, timeWord(left())]),
       patience: wait,
+      persists: this.#control.isLazy,
       stream: {
         holds: true,
         onLine: (answer) => this.#onLine(answer),

@@ -55,7 +55,11 @@ class Watch {
     const late = () => new Rs2pError("timeout", `the watch has not begun within ${timeout} ms`);
     const timer = timeout && setTimeout(() => this.#abort(late()), timeout);
     try {
-      await call.reply;
+      const persists = this.#control.isLazy && this.#source.view && timeout === undefined;
+      await call.reply.catch((error) => {
+        if (!(persists && this.#isActive() && isPassing(error))) throw error;
+        this.#onGap(error);
+      });
       // A write that follows this call must not count as one of the current values.
       while (this.#source.view?.isQuiet && this.#isActive()) await this.#change();
       if (this.#source.view?.isQuiet) throw this.#failure ? this.#failure.error : closed();

@@ -7,6 +7,7 @@ import json
 import os
 import re
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
@@ -168,6 +169,22 @@ def test_a_client_starts_in_an_outage_and_goes_on_after_another(client, member, 
     assert client.get("n") == 1 and client.held(lock) and not is_free(node, "job")
     client.release(lock)
     assert is_free(node, "job")
+
+
+def test_a_lazy_client_looks_for_a_member_beyond_its_timeout(client, member, relay):
+    node = member()
+    node["w/a"] = 1
+    line = relay(node.url)
+    line.cut()
+    client.attach(line.url, timeout=2, lazy=True)
+    client.watch("w/", True)
+    assert client.next("w/") == "stale"
+    begun = time.monotonic()
+    with pytest.raises(Failure):
+        client.lock("job", HOUR, 5)
+    assert time.monotonic() - begun > 4  # Load can only prolong it.
+    line.is_down = False
+    until(lambda: client.next("w/") == ["w/a", 1])
 
 
 def test_only_a_member_that_refuses_the_token_ends_a_client(client, member, relay):

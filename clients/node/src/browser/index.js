@@ -22,7 +22,7 @@ async function attach(urls, options) {
   const all = only(options, ["token", "allowHttp", "lazy", "timeout", "ordered", "onWarning"]);
   const endpoints = splitUrls(urls).map((url) => new BrowserEndpoint(url, all));
   const { timeout, ...rest } = settings(all);
-  const node = new Dictionary(new Control(endpoints, timeout, rest), {});
+  const node = new Dictionary(new Control(endpoints, timeout, { ...rest, isLazy: all.lazy }), {});
   return all.lazy ? node : connected(node);
 }
 

@@ -82,7 +82,7 @@ def attach_to(
     access: Access,
     lazy: bool,
 ) -> Steps[Pool]:
-    limits = _limits(timeout, call_timeout)
+    limits = _limits(timeout, call_timeout)._replace(is_lazy=lazy)
     name = (os.environ.get("RS2P_NODE") or None) if name is None else name
     prefers_socket = False
     if isinstance(name, str) and "://" in name:

@@ -183,6 +183,8 @@ class Hold(Renewed):
                         begun, has_moved = monotonic(), True
                 # Even a single attempt passes over members that fail at once.
                 patience = min(patience, max(end, begun + _SHORTEST_SEARCH))
+                if pool.limits.is_lazy:
+                    patience = max(patience, end)
                 if not pool.can_repeat(error) or monotonic() >= patience:
                     raise
             yield from sleep(PAUSE)

@@ -41,6 +41,8 @@ class Limits(NamedTuple):
     #: Seconds without a sign of life, and seconds for which a call looks for a node.
     silence: float
     call: float
+    #: Whether locks and reconnecting watches look for a node for longer than `silence`.
+    is_lazy: bool = False
 
 
 class Greeted(NamedTuple):

@@ -174,8 +174,8 @@ class LastingChanges(Changes):
 
     def open(self) -> Steps[None]:
         deadline = monotonic() + self.pool.limits.call
-        yield from super().open()
         try:
+            yield from self._begin()
             # A write after the return could otherwise vanish in the hidden listing.
             if self._hides_listing:
                 yield from self._listed.take(deadline)
@@ -183,6 +183,15 @@ class LastingChanges(Changes):
         except BaseException:
             self.close()
             raise
+
+    def _begin(self) -> Steps[None]:
+        try:
+            yield from self.pool.repeat(self._subscribe)
+        except Error as error:
+            if self.pool.is_closed or not (self.pool.limits.is_lazy and error.kind in _PASSING):
+                raise
+            with self._mutex:
+                self._break(error)
 
     def _new_request(self) -> Request:
         with self._mutex:
