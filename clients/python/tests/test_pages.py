@@ -63,3 +63,10 @@ def test_the_examples_of_the_mesh_run(run, stack):
         run(code, sock=sock, peer=peer, print=printed.append)
     assert (2, b"yes", b"I did") in printed
     until(lambda: "Hey! You got connected!" in printed)
+
+
+def test_the_package_has_the_flags_and_the_version_of_py2p() -> None:
+    from rs2p.py2p.flags import broadcast, whisper
+
+    assert (broadcast, whisper) == (py2p.flags.broadcast, py2p.base.flags.whisper) == (0, 2)
+    assert (py2p.__version__, py2p.version_info) == ("0.7.870", (0, 7, 870))
