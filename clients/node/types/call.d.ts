@@ -50,6 +50,10 @@ export type Request = {
      * A lower limit than `timeout` for finding a member by URL.
      */
     patience?: number;
+    /**
+     * Its `patience` also counts if it is higher than `timeout`.
+     */
+    persists?: boolean;
     stream?: Stream;
 };
 export type Stream = {
@@ -87,6 +91,7 @@ export type Limit = {
  * @property {(page: Answer) => boolean} [onPage] Returns whether the call is to be sent again.
  * @property {"shared" | "own"} [plain] It needs a connection without call ids.
  * @property {number} [patience] A lower limit than `timeout` for finding a member by URL.
+ * @property {boolean} [persists] Its `patience` also counts if it is higher than `timeout`.
  * @property {Stream} [stream]
  */
 /**

@@ -20,6 +20,8 @@ declare class Control {
      * restarts alone would grant it again.
      */
     keepsLocks: boolean;
+    /** Whether locks and reconnecting watches look for a member for longer than `timeout`. */
+    isLazy: boolean;
     /** Each releases a lock or a key before the client closes. @type {Set<() => Promise<void>>} */
     holders: Set<() => Promise<void>>;
     isClosed: boolean;
@@ -28,12 +30,13 @@ declare class Control {
     /**
      * @param {string | Endpoint[]} target The path of a control socket, or endpoints.
      * @param {number} timeout
-     * @param {MemberOptions & { ordered?: boolean, isFinal?: boolean, keepsLocks?: boolean }} options
+     * @param {MemberOptions & { ordered?: boolean, isFinal?: boolean, keepsLocks?: boolean, isLazy?: boolean }} options
      */
     constructor(target: string | Endpoint[], timeout: number, options?: MemberOptions & {
         ordered?: boolean;
         isFinal?: boolean;
         keepsLocks?: boolean;
+        isLazy?: boolean;
     });
     /** Throws if the call cannot begin. @param {Request} request @param {CallOptions} options */
     start(request: Request, options?: CallOptions): Call;

@@ -1,8 +1,9 @@
+export { isListener };
 export { readToken };
 export { LocalEndpoint };
 export { RemoteEndpoint };
 import net = require("node:net");
-import { Rs2pError } from "./error.js";
+import { Rs2pError, refusals } from "./error.js";
 export type Output = {
     write(data: string | Buffer): unknown;
     cork?(): void;
@@ -86,5 +87,10 @@ declare class RemoteEndpoint implements Endpoint {
     /** @type {Endpoint["dial"]} */
     dial(use: (output: Output) => void, fail: (error: Rs2pError) => void, read: (buffer: Buffer, length: number) => void): () => void;
 }
+/**
+ * Whether a URL leads only to a listener of this machine, and not to a proxy.
+ * @param {string} url @param {string} listener The URL that the node reports.
+ */
+declare function isListener(url: string, listener: string): Promise<boolean>;
 /** @param {Access} access */
 declare function readToken({ token, tokenFile }: Access): string;

@@ -1,6 +1,7 @@
 export { Rs2pError };
 export { allow };
 export { isPassing };
+export { refusals };
 export { closed };
 export type Kind = "failed" | "timeout" | "no_peers" | "full" | "too_large" | "not_saved" | "incomplete" | "usage" | "unsupported" | "unreachable" | "unresponsive" | "not_found" | "conflict" | "other_network" | "other_version" | "lock_lost" | "no_program" | (string & {});
 /**
@@ -29,4 +30,6 @@ declare class Rs2pError extends Error {
 declare const allow: (kind: Kind) => (error: Rs2pError) => undefined;
 /** Whether the same call can succeed later, or on another member. @param {Rs2pError} error */
 declare const isPassing: ({ kind }: Rs2pError) => boolean;
+/** Failures to connect that a proxy can cause for a moment, as when it reloads. @type {WeakSet<Rs2pError>} */
+declare const refusals: WeakSet<Rs2pError>;
 declare const closed: () => Rs2pError;

@@ -89,7 +89,7 @@ declare const mesh: (options?: Options) => Promise<Mesh>;
  * node rejects the methods for keys.
  * @param {string | string[]} [target] A name, which is needed if several nodes run; or URLs, also
  *   in one string with commas. By default `RS2P_NODE`. One URL as a string, without the options of
- *   `Access`, leads to the control socket if this user runs the node on this machine.
+ *   `Access`, leads to the control socket if it is the own address of a node that this user runs here.
  * @param {ClientOptions & Access & { lazy?: boolean }} [options] With `lazy`, the first call connects,
  *   so a service can start while no member answers. That needs URLs.
  */

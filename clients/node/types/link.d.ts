@@ -9,10 +9,6 @@ export type LinkListener = {
      */
     onChange: (link: Link) => void;
     onWarning: (text: string) => void;
-    /**
-     * Whether the client knows other members.
-     */
-    hasOthers: boolean;
 };
 /** @import { Call } from "./call.js" */
 /** @import { Answer } from "./codec.js" */
@@ -21,7 +17,6 @@ export type LinkListener = {
  * @typedef {object} LinkListener
  * @property {(link: Link) => void} onChange The link has ended, or its health has changed.
  * @property {(text: string) => void} onWarning
- * @property {boolean} hasOthers Whether the client knows other members.
  */
 /** The calls to one node, on one connection. It ends if the node shows no sign of life. */
 declare class Link {

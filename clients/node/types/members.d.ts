@@ -1,7 +1,7 @@
 export { Members };
 export { backOff };
 import { Call } from "./call.js";
-import { Rs2pError, closed, isPassing } from "./error.js";
+import { Rs2pError, closed, isPassing, refusals } from "./error.js";
 import { Link } from "./link.js";
 import type { Answer } from "./codec.js";
 import type { Endpoint } from "./endpoint.js";
