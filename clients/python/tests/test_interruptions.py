@@ -2,6 +2,7 @@
 
 import asyncio
 import ctypes
+import gc
 import itertools
 import sys
 from contextlib import ExitStack, contextmanager, suppress
@@ -24,12 +25,14 @@ def ring(start, token, home, stack):
     node["colour"] = "green"
     urls = [node.status()["http"]]
     yield stack.enter_context(rs2p.attach(urls, token_file=token, ca=cert, client_timeout=LIMIT))
+    gc.enable()  # The interruption can hit `handler_at` itself.
 
 
 @contextmanager
 def handler_at(place, handler):
     """Python runs a handler when a function begins, or one in C returns."""
     places = itertools.count()
+    gc.disable()  # A finalizer would shift the places.
     sys.setprofile(
         lambda _, event, __: event in ("call", "c_return") and next(places) == place and handler()
     )
@@ -37,6 +40,7 @@ def handler_at(place, handler):
         yield
     finally:
         sys.setprofile(None)
+        gc.enable()
 
 
 def interrupt() -> None:
