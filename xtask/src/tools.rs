@@ -9,9 +9,9 @@ pub(crate) const BROWSER: &str = "wasm32-unknown-unknown";
 
 /// The command that runs `program` in `root`.
 pub(crate) fn find(root: &Path, program: &str) -> Option<String> {
-    // nginx and etcdctl have no --version.
+    // nginx, etcdctl, Apache and HAProxy have no --version.
     let runs = |it: &str, flag| Step::new("probe", it).arg(flag).succeeds(root);
-    candidates(program).find(|it| runs(it, "--version") || runs(it, "-h"))
+    candidates(program).find(|it| ["--version", "-h", "-v"].into_iter().any(|flag| runs(it, flag)))
 }
 
 /// A compiler that has the standard library of `target`, as a value for the variable `RUSTC`.

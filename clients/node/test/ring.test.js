@@ -166,6 +166,8 @@ describe("a ring by URL", { timeout: 10 * LONG }, () => {
     const [line] = await once(service.stdout, "data");
     const id = `node-${service.pid}`;
     assert.match(`${line}`, new RegExp(`^leader ${id} \\d+ \\d+\n`));
+    // The service registers and leads side by side.
+    await until(async () => (await client.keys("services/")).length > 0);
     const { port } = await client.get(`services/${id}`);
     const ask = async (path, method) =>
       (await fetch(`http://127.0.0.1:${port}/${path}`, { method })).json();
