@@ -33,17 +33,22 @@ pub fn only_node(places: &Places) -> Result<String, Error> {
             }
         }
     }
-    if let Some(Places { runtime, .. }) = Places::of_service()
-        && names_in(&runtime).is_err_and(|error| error.kind() == Cause::PermissionDenied)
-    {
-        unreadable.get_or_insert(format!(
-            "no node of this user is running here. To reach the service in {}, put `sudo` in front",
-            runtime.display()
-        ));
-    }
     let none = "no node is running here. Start one in another terminal, for example a shared \
                 dictionary: rs2p sync";
-    Err(Error::unreachable(unreadable.unwrap_or_else(|| none.to_owned())))
+    Err(Error::unreachable(unreadable.or_else(absent_service).unwrap_or_else(|| none.to_owned())))
+}
+
+/// Why a command finds no node on a machine that has the systemd unit.
+pub fn absent_service() -> Option<String> {
+    let runtime = Places::of_service()?.runtime;
+    if names_in(&runtime).is_err_and(|error| error.kind() == Cause::PermissionDenied) {
+        let runtime = runtime.display();
+        return Some(format!(
+            "no node of this user is running here. To reach the service in {runtime}, put `sudo` in front"
+        ));
+    }
+    let text = "no node is running here, although the service is installed: see `systemctl status rs2p` and `journalctl -u rs2p`";
+    Path::new("/etc/systemd/system/rs2p.service").exists().then(|| text.to_owned())
 }
 
 /// Connects to a node. One that runs without a socket is starting, or is about to open it again.

@@ -65,7 +65,7 @@ async fn attempt(target: &Target, safe: bool) -> Answer {
     };
     Ok(answer
         .fails(ErrorKind::Failed)
-        .line([(Style::Bad, "not safe ".to_owned()), (Style::Plain, reason.to_owned())]))
+        .line([(Style::Bad, "not safe: ".to_owned()), (Style::Plain, reason.to_owned())]))
 }
 
 /// Waiting does not help against a wrong option, or a node that lacks the command.

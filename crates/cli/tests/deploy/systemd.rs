@@ -85,7 +85,8 @@ fn under_real_systemd_an_earlier_store_opens_and_a_backup_reaches_its_caller() {
     let Some(group) = Cgroup::create() else {
         return rs2p_testkit::skip("the unit under systemd: it needs root, and a writable cgroup2");
     };
-    let script = "systemctl start rs2p; rs2p backup /tmp/copy; systemctl restart rs2p
+    let script = "rs2p health 2>&1 | grep journalctl || exit
+        systemctl start rs2p; rs2p backup /tmp/copy; systemctl restart rs2p
         test -s /tmp/copy; rs2p get app/0000";
     fs::write(root.path().join("test.sh"), script).unwrap();
     let enter = r#"echo $$ >"$0/cgroup.procs"; exec unshare -Cimnpu --kill-child sh -e "$@""#;

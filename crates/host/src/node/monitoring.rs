@@ -74,7 +74,11 @@ impl Host {
         let mut health = self.health();
         if self.layer.has_spare_votes() && *self.rollout.borrow() == Rollout::Waiting {
             let remedy = "stop no other member; `rs2p health` names what is missing";
-            health.fail(State::CatchingUp, "the ring cannot bear the next failure yet", remedy);
+            health.fail(
+                State::CatchingUp,
+                "not all ranges of the ring can bear the next failure yet",
+                remedy,
+            );
         }
         health
     }

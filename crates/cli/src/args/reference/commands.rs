@@ -94,5 +94,5 @@ Every subcommand that uses a running node has these.
 const SUBCOMMANDS: &str = "
 ## Subcommands
 
-These have arguments of their own, or need no node.
+Each of these has its own help. Most command a running node; the tools, such as `network` and `inspect`, need none.
 ";

@@ -74,6 +74,9 @@ pub(super) async fn check(report: &mut Report, limit: Duration) {
         }
     }
     if names.is_empty() {
+        if let Some(advice) = rs2p_control::search::absent_service() {
+            return report.doubtful("nodes", "the service is not reached", &advice);
+        }
         let advice = "start one, for example a shared dictionary: rs2p sync";
         report.doubtful("nodes", "no node is running here", advice);
     }

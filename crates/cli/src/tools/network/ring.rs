@@ -16,7 +16,7 @@ use rs2p_host::config::key_file::create;
 pub(crate) struct RingArgs {
     /// The folder to create.
     folder: PathBuf,
-    /// The IP address or name of each machine, as members and applications reach it.
+    /// The IP address or name of each machine, at least three, as members and applications reach it.
     #[arg(required = true, value_name = "HOST", value_delimiter = ',', value_parser = host)]
     hosts: Vec<String>,
 }
@@ -26,6 +26,12 @@ pub(super) fn run(RingArgs { folder, hosts }: &RingArgs) -> Result<String, Error
         return Err(Error::usage(
             "a ring needs three machines to survive a failure: name the folder, and then three or more different hosts",
         ));
+    }
+    let is_local = |host: &&String| {
+        *host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+    };
+    if let Some(host) = hosts.iter().find(is_local) {
+        crate::term::stdout::warn(&format!("other machines cannot reach a member at {host}"));
     }
     let name = quote(&folder.display().to_string());
     private_folder(folder).map_err(|error| match error.kind() {
@@ -126,7 +132,7 @@ fn host(text: &str) -> Result<String, &'static str> {
         Err(_) if text.split('.').all(is_label) && text.contains(char::is_alphabetic) => {
             Ok(text.to_ascii_lowercase())
         }
-        Err(_) => Err("expected an IP address or a host name, without a port"),
+        Err(_) => Err("expected an IP address or a host name, without a port or a final dot"),
     }
 }
 

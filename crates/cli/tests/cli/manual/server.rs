@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rs2p_testkit::{Namespace, Process, run};
+use rs2p_testkit::{Namespace, Process, run, try_run};
 
 use super::page::join_lines;
 
@@ -43,6 +43,9 @@ impl Server {
                 let script = format!("systemctl() {{ echo \"$*\"; }}; cd member\n{script}");
                 assert!(run(&mut self.shell(&script)).contains("enable --now --no-block rs2p"));
                 assert!(!self.root.join("member/network.key").exists());
+                let again =
+                    try_run(&mut self.shell(&format!("touch member/network.key\n{script}")));
+                assert!(again.unwrap_err().contains("replace single files"));
                 self.run("systemctl start rs2p");
             }
             "systemctl start rs2p" => {
