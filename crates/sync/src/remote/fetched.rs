@@ -41,6 +41,7 @@ impl Remote<'_> {
         }
         (self.store.defers_events, self.store.journal.is_fetching) = (false, false);
         self.store.applies_fetch = false;
+        self.store.forget_deletions(cx);
         self.store.counts.repaired += taken;
         let forged = (self.store.counts.unsigned > unsigned).then_some(DifferenceCause::Unsigned);
         let outcome = Outcome { taken, rejection: self.store.rejection.or(forged) };

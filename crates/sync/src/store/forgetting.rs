@@ -17,7 +17,11 @@ use crate::withheld::Withheld;
 
 impl Store {
     /// Forgets the oldest deletions if there are too many, and the oldest expired values.
-    pub(super) fn forget_deletions(&mut self, cx: &mut Cx<'_>) {
+    pub(crate) fn forget_deletions(&mut self, cx: &mut Cx<'_>) {
+        // A later record of the same fetch can be the value that the oldest tombstone has deleted.
+        if self.applies_fetch {
+            return;
+        }
         while let Some(key) = self.next_to_forget(cx) {
             if let Some(record) = self.table.remove(&key) {
                 self.forgotten = self.forgotten.max(record.stamp.term);

@@ -438,3 +438,21 @@ proptest::proptest! {
         assert!(net.is_settled());
     }
 }
+
+#[test]
+fn the_tombstones_of_a_fetch_displace_none_that_its_values_need() {
+    let mut net = Net::new(false, FIRST);
+    net.stop();
+    let partition = net.sim.partition(&[AWAY]);
+    net.start(Some(FIRST));
+    for (node, keys) in [(AWAY, 0..3), (FIRST, 3..6)] {
+        keys.for_each(|key| net.set(node, &format!("{key}"), Value::Nil));
+        // Afterwards, only a comparison brings these deletions.
+        net.sim.run_for(200 * SECOND);
+    }
+    net.sim.heal(partition);
+    net.sim.run_for(200 * SECOND);
+    let mut keys = net.node(AWAY).keys();
+    keys.retain(|key| (0..6).any(|deleted| *key == format!("{deleted}")));
+    assert!(keys.is_empty(), "{keys:?}");
+}
