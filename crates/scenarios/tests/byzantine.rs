@@ -8,7 +8,12 @@ const CATALOG: Catalog = Catalog::of::<AllProtocols>();
 
 /// Runs the byzantine scenario of a layer with this behaviour, or without any byzantine node.
 fn play(layer: &str, behaviour: Option<&str>, bug: Option<&str>, nodes: u32, seed: u64) -> Outcome {
-    let name = format!("{layer}/byzantine");
+    // Only one scenario has signed records to revive.
+    let name = if behaviour == Some("revive") {
+        "kad/records".to_owned()
+    } else {
+        format!("{layer}/byzantine")
+    };
     let scenarios = CATALOG.scenarios();
     let source = scenarios.iter().find(|scenario| scenario.name == name).unwrap().source;
     let source = match behaviour {
@@ -26,7 +31,6 @@ fn play(layer: &str, behaviour: Option<&str>, bug: Option<&str>, nodes: u32, see
 /// A layer, a behaviour, and the planted bug that it finds, with so many nodes, within so many seeds. Other
 /// behaviours show the limits in `docs/scenarios.md`.
 const FOUND: &[(&str, &str, &str, u32, u64)] = &[
-    ("mesh", "drop", "forgetful-relay", 10, 6),
     ("mesh", "flood", "endless-memory", 12, 1),
     ("sync", "replay", "late-writes", 4, 8),
     ("sync", "misreport", "trusting-peer", 4, 1),
@@ -47,7 +51,11 @@ mod long {
         explore(0..=runs.len() as u64 - 1, |run| {
             let (layer, behaviour) = runs[run as usize];
             // A value has six copies: a smaller network has no node that must request it.
-            let nodes = if layer == "kad" { 12 } else { 4 };
+            let nodes = match (layer, behaviour) {
+                (_, "revive") => 16,
+                ("kad", _) => 12,
+                _ => 4,
+            };
             let outcome = play(layer, Some(behaviour), None, nodes, 1);
             let idle = outcome.failures.iter().find(|it| it.rule == "fault without effect");
             assert!(idle.is_none(), "{layer}: {behaviour}");

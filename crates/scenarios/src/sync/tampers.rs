@@ -120,6 +120,12 @@ impl Tamper<SyncNode> for LateWrites {
             return Some(input);
         }
         let Some(mut parts) = Parts::of(message) else { return Some(input) };
+        // The term orders the writes, and rises by 256 each second.
+        if let Some(Value::Array(details)) = &mut parts.behind
+            && let Some(term) = details.first().and_then(Value::as_u64)
+        {
+            details[0] = term.saturating_add(256 * (now.as_secs() - parts.time)).into();
+        }
         parts.time = now.as_secs();
         match parts.message() {
             Some(message) => Some(Input::Message { link: *link, message }),
