@@ -20,6 +20,7 @@ const REPAIRED: &str = "it expects a broadcast to be lost or late that a node no
 const COUNTED: &str = "it expects a loss to go unreported, or to be counted too low";
 const FLOOD: &str = "it depends on the flood's notices or paths, which no application sees";
 const NUMBER: &str = "it counts the bytes behind a broadcast's payload, which now has a number";
+const AT_ONCE: &str = "it expects an absent member's records to be copied before `replace_after`";
 const TERMS: &str =
     "it has terms that tick once an hour, with which an earlier write beat a later one";
 
@@ -57,6 +58,18 @@ const TESTS: &[(&str, &str, &str)] = &[
         "rs2p-cli/cli",
         "the_server_has_exactly_the_methods",
         "it has to cause each status of today's document, which also has PATCH",
+    ),
+    ("rs2p-chord/chord", "with_consistency_an_outdated_copy_is_dropped", AT_ONCE),
+    ("rs2p-chord/chord", "a_takeover_neither_lists_nor_copies_the_range", AT_ONCE),
+    (
+        "rs2p-chord/chord",
+        "page::every_message",
+        "it expects a key's fifth writer to ask for a counter, which no application sees",
+    ),
+    (
+        "rs2p-cli/cli",
+        "every_limit_has_a_counter",
+        "it expects no limits but those in the release's source",
     ),
     ("rs2p-scenarios/scenarios", "byzantine::", SEEDS),
     ("rs2p-scenarios/scenarios", "chaos::", SEEDS),
