@@ -120,17 +120,19 @@ impl Byzantine {
             Kind::Equivocate if to.port().is_multiple_of(2) || last_byte(to).is_multiple_of(2) => {
                 mutated(data, &mut self.rng)
             }
+            Kind::Misdate if datagram::query(data).is_some() => {
+                let mut bytes = data.to_vec();
+                let stamp = bytes.get_mut(first_timestamp(data)?..)?.first_chunk_mut()?;
+                *stamp = self.misdated(u64::from_be_bytes(*stamp))?.to_be_bytes();
+                Some(bytes.into())
+            }
             Kind::Misdate => {
                 let mut object = datagram::open(data)?;
                 if datagram::asked(&object) != Some("store") {
                     return None;
                 }
                 let time = object.get("timestmp").and_then(Value::as_u64).unwrap_or(now.as_secs());
-                let by = [60, 3_600, 86_400, 365 * 86_400, 100 * 365 * 86_400];
-                let by = by.choose(&mut self.rng).copied()?;
-                let ahead = self.rng.random();
-                let time = if ahead { time.saturating_add(by) } else { time.saturating_sub(by) };
-                object.insert("timestmp".into(), time.into());
+                object.insert("timestmp".into(), self.misdated(time)?.into());
                 datagram::close(&object)
             }
             Kind::Impersonate => {
@@ -142,6 +144,12 @@ impl Byzantine {
             }
             _ => None,
         }
+    }
+
+    fn misdated(&mut self, time: u64) -> Option<u64> {
+        let by = [60, 3_600, 86_400, 365 * 86_400, 100 * 365 * 86_400];
+        let by = by.choose(&mut self.rng).copied()?;
+        Some(if self.rng.random() { time.saturating_add(by) } else { time.saturating_sub(by) })
     }
 
     /// Datagrams that it sends in addition.
@@ -158,6 +166,23 @@ impl Byzantine {
         };
         (0..count).filter_map(&mut draw).collect()
     }
+}
+
+/// The offset of the first timestamp in a compact query.
+fn first_timestamp(data: &[u8]) -> Option<usize> {
+    const PROBE: u8 = 2;
+    const PUSH: u8 = 3;
+    const KEY_BYTES: usize = 20;
+    let from_timestamp = match datagram::query(data)? {
+        [PUSH, rest @ ..] => rest,
+        [PROBE, item @ ..] => {
+            let (has_index, rest) = item.get(KEY_BYTES..)?.split_first()?;
+            let offer = rest.get(usize::from(*has_index) * KEY_BYTES..)?.strip_prefix(&[1])?;
+            offer.get(size_of::<u32>()..)?
+        }
+        _ => return None,
+    };
+    Some(data.len() - from_timestamp.len())
 }
 
 fn last_byte(address: SocketAddr) -> u8 {
