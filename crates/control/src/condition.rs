@@ -30,7 +30,7 @@ pub fn etag(value: &Value) -> String {
 /// What a write expects of a key.
 #[derive(Debug, PartialEq)]
 pub enum Condition {
-    /// A value with this [`meaning`].
+    /// A value with this `meaning`.
     Equal(String),
     /// A value with one of these tags.
     Match(Tags),

@@ -1,7 +1,7 @@
 //! The memory that the commands and answers of all clients share.
 //!
 //! A [`Share`] covers a known [cost](super::cost). A read does not know its cost beforehand, so it first takes one of
-//! a few [`Turns`]. Nobody waits for memory while holding some, and every wait is bounded.
+//! a few `Turns`. Nobody waits for memory while holding some, and every wait is bounded.
 
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //!
 //! A node has a name: that of its network unless `--name` says otherwise. Below the platform's data
 //! directory a folder of that name holds its store, and in the runtime directory a socket of that
-//! name takes commands. [`folders`] chooses the name of a node that has none. No folder is ever deleted.
+//! name takes commands. `folders` chooses the name of a node that has none. No folder is ever deleted.
 
 mod folders;
 

@@ -1,7 +1,7 @@
 //! A connection that begins with `hello`, and then runs many commands at once.
 //!
-//! The [`intake`] reads the requests. Each [`call`] that has to wait is a task, which ends by itself when its client
-//! cancels it or leaves. Those with a reply go on as one of the [`streams`], and all write to one [`outbox`].
+//! The `intake` reads the requests. Each `call` that has to wait is a task, which ends by itself when its client
+//! cancels it or leaves. Those with a reply go on as one of the `streams`, and all write to one `outbox`.
 
 mod call;
 mod intake;

@@ -1,6 +1,6 @@
 //! Lines of commands for a node: from its own standard input, and from its control socket.
 //!
-//! A [`session`] answers commands in their order. Long ones run in the [`background`]. A connection
+//! A [`session`] answers commands in their order. Long ones run in the `background`. A connection
 //! that begins with `hello` runs [`calls`] instead, many at once.
 
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! What operators see of a node: its [`health`], the [`members`] of its network, and [`metrics`].
+//! What operators see of a node: its `health`, the `members` of its network, and `metrics`.
 //!
-//! Each layer implements [`Monitored`]. [`mesh`] has what all layers over a mesh share,
+//! Each layer implements [`Monitored`]. `mesh` has what all layers over a mesh share,
 //! and `systemd` reports health to the service manager.
 
 pub(crate) mod clock;
