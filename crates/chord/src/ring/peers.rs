@@ -22,6 +22,7 @@ use rs2p_base::{Endpoint, Handshake, LinkId, NodeId, RequestId, Time, VecMap};
 
 pub(crate) use self::lines::Ballast;
 use self::lines::Trials;
+pub(super) use self::moved::is_host_name;
 pub(crate) use self::revision::{REVISIONS, Revision};
 use self::runs::Runs;
 pub(crate) use self::zones::Zone;
@@ -302,7 +303,7 @@ impl Peers {
             && self.unreachable.get(&id).is_none_or(|at| cx.now.since(*at) >= REDIAL_AFTER)
         {
             let request = cx.mesh.connect_node(cx.now, id, contact.address.clone());
-            let is_by_name = moved::is_host_name(&contact.address);
+            let is_by_name = is_host_name(&contact.address);
             self.dials.insert(id, Dial { request, ticks: 0, is_by_name });
             if is_by_name && self.unreachable.contains_key(&id) {
                 self.seek(cx, id);

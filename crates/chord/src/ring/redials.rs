@@ -205,7 +205,7 @@ impl Redials {
 impl Redials {
     /// Returns the seeds that are names. Until the driver has resolved one, no answer from there counts.
     pub(crate) fn take_names(&mut self) -> Vec<Endpoint> {
-        let is_name = |it: &&Endpoint| matches!(it, Endpoint::Name(..)) && it.key().is_none();
+        let is_name = |seed: &&Endpoint| super::peers::is_host_name(seed);
         let names: Vec<Endpoint> = self.seeds.keys().filter(is_name).cloned().collect();
         for name in &names {
             self.seeds.insert(name.clone(), Addresses::Pending);

@@ -38,6 +38,7 @@ impl Peers {
     }
 }
 
-pub(super) fn is_host_name(address: &Endpoint) -> bool {
+/// Whether a name server has to resolve the address.
+pub(in crate::ring) fn is_host_name(address: &Endpoint) -> bool {
     matches!(address, Endpoint::Name(..)) && address.key().is_none()
 }
