@@ -89,7 +89,6 @@ mod lock;
 mod lock_state;
 mod locking;
 mod merge_rule;
-mod merges;
 mod merkle;
 mod messages;
 mod migration;

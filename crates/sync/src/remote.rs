@@ -1,7 +1,6 @@
 //! Writes of other nodes.
 
 mod fetched;
-mod older;
 
 use std::sync::Arc;
 
@@ -13,6 +12,7 @@ use crate::compare::Comparisons;
 use crate::context::{Cx, limits};
 use crate::horizon::Horizon;
 use crate::key::position;
+use crate::legacy::older::Older;
 use crate::legacy::{Hazards, Legacy, WriteKind, is_handed_over, judge_legacy, judge_legacy_delta};
 use crate::merkle::Part;
 use crate::messages::{MAX_LEASES, NewLease, Trailer, read_leases, read_patch, read_records};
@@ -71,8 +71,12 @@ impl Remote<'_> {
         let own = received.message().signature().map(|(_, own)| own);
         let signature = signature.or_else(|| own.map(rs2p_base::Signature::from_bytes));
         record.signature = signature.map(Box::new);
-        let verdict = self.adopt(cx, key, record, received.message().is_verified());
+        let verdict = self.older().adopt(cx, key, record, received.message().is_verified());
         self.count_broadcast(key, verdict);
+    }
+
+    fn older(&mut self) -> Older<'_> {
+        Older { store: self.store, legacy: self.legacy, comparisons: self.comparisons }
     }
 
     fn count_broadcast(&mut self, key: &[u8], verdict: Verdict) {
@@ -101,7 +105,7 @@ impl Remote<'_> {
         let verdict = if let Some((_, patch)) = patch {
             self.on_patch(cx, received, key, patch)
         } else if let Some(trailer) = Trailer::read(received.message(), &limits, &owner) {
-            self.judge_delta(cx, received, key, delta, trailer)
+            self.older().judge_delta(cx, received, key, delta, trailer)
         } else {
             judge_legacy_delta(cx, self.store, key, &delta, &owner, received)
         };
@@ -220,7 +224,7 @@ impl Remote<'_> {
                 self.comparisons.on_version_of(self.store, peer, key, &record);
             }
             let before = self.legacy.before_change(self.store, key);
-            let verdict = self.adopt(cx, key, record, message.is_verified());
+            let verdict = self.older().adopt(cx, key, record, message.is_verified());
             if verdict == Verdict::Taken {
                 taken += 1;
                 self.legacy.pass_on(self.store, key, before, Some(peer));

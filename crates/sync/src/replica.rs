@@ -24,8 +24,8 @@ use crate::config::SyncConfig;
 use crate::context::Timer;
 use crate::event::SyncEvent;
 use crate::legacy::Legacy;
+use crate::legacy::older::merges;
 use crate::locking::{self, LOCKS, Locks};
-use crate::merges;
 use crate::messages::{ASK, HASHES, LEASES, RECORDS, STATE};
 use crate::migration;
 use crate::proof;
@@ -260,7 +260,12 @@ impl Protocol for Replica {
             Timer::Expire => self.store.expire(cx),
             Timer::Merges => {
                 let Self { store, legacy, comparisons, .. } = self;
-                merges::on_round(&mut Writer { store, legacy }, cx, comparisons);
+                merges::on_round(cx, store, comparisons, |cx, store, key, mut record| {
+                    let sent = Writer { store, legacy }.send_store(cx, key, &mut record);
+                    if sent.is_ok() {
+                        store.put(cx, key, record);
+                    }
+                });
             }
         }
     }

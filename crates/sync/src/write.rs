@@ -1,7 +1,6 @@
 //! Writes of this node.
 
 mod delta;
-mod older;
 mod redate;
 
 use std::collections::BTreeMap;

@@ -7,7 +7,7 @@
 mod hand_over;
 mod hazards;
 mod judge;
-mod older;
+pub(crate) mod older;
 mod repeat;
 mod rule;
 pub(crate) mod whole_maps;
@@ -18,7 +18,6 @@ use rs2p_mesh::{PeerInfo, PeerKind};
 pub(crate) use hand_over::HandOver;
 pub(crate) use hazards::{Hazards, WriteKind};
 pub(crate) use judge::{is_handed_over, judge_legacy, judge_legacy_delta};
-pub(crate) use older::signed_if_own;
 use repeat::Repeats;
 pub(crate) use whole_maps::whole;
 

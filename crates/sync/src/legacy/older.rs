@@ -3,6 +3,13 @@
 //! They compare and sign whole values. So a node with such a peer keeps its maps as they do, and merges them by
 //! [their rules](super::whole_maps). Maps that they have stored are united by those rules, too.
 
+pub(crate) mod merges;
+mod received;
+mod written;
+
+pub(crate) use received::Older;
+pub(crate) use written::delta_with_result;
+
 use super::{Legacy, whole};
 use crate::context::Cx;
 use crate::key::position;
@@ -35,12 +42,7 @@ impl Legacy {
 }
 
 /// A whole map that has resulted from a merge. Only its owner can sign it.
-pub(crate) fn signed_if_own(
-    cx: &mut Cx<'_>,
-    store: &Store,
-    key: &[u8],
-    mut record: Record,
-) -> Record {
+fn signed_if_own(cx: &mut Cx<'_>, store: &Store, key: &[u8], mut record: Record) -> Record {
     if record.stamp.owner.node_id() == store.id {
         store.sign(cx, key, &mut record);
     } else {

@@ -7,7 +7,7 @@ use crate::context::{Cx, check_peers_read, clock, limits};
 use crate::error::WriteError;
 use crate::fit;
 use crate::key::to_bytes;
-use crate::legacy::WriteKind;
+use crate::legacy::{WriteKind, older};
 use crate::merge_rule::{Joined, join, with_patch};
 use crate::messages::write_patch;
 use crate::options::WriteOptions;
@@ -55,7 +55,12 @@ impl Writer<'_> {
             self.legacy.has_older_peers() || held.as_ref().is_some_and(|it| it.is_merged);
         match joined {
             Some(joined) if has_older && !patch.removes() => {
-                self.write_for_older(cx, key, &patch, joined.record)
+                let (record, message) =
+                    older::delta_with_result(cx, self.store, key, &patch, joined.record);
+                self.send_write(cx, key, WriteKind::Delta, &record, message)?;
+                self.store.counts.written += 1;
+                self.store.put(cx, key, record);
+                Ok(())
             }
             Some(joined)
                 if !has_older && self.store.has_room_for_history(cx, key, &joined.record) =>

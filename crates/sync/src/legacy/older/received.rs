@@ -4,10 +4,11 @@ use rs2p_base::Authentication;
 use rs2p_mesh::Received;
 use rs2p_wire::MainFlag;
 
-use super::Remote;
+use super::signed_if_own;
+use crate::compare::Comparisons;
 use crate::context::{Cx, clock, limits};
 use crate::key::position;
-use crate::legacy::signed_if_own;
+use crate::legacy::Legacy;
 use crate::legacy::whole_maps::{self, Applied, Delta, Entries, whole};
 use crate::merge_rule::order;
 use crate::messages::Trailer;
@@ -15,7 +16,14 @@ use crate::proof::is_signed;
 use crate::record::Record;
 use crate::store::{Store, Verdict};
 
-impl Remote<'_> {
+/// Passes received writes to the store, and unites those that an older release would unite.
+pub(crate) struct Older<'a> {
+    pub(crate) store: &'a mut Store,
+    pub(crate) legacy: &'a mut Legacy,
+    pub(crate) comparisons: &'a mut Comparisons,
+}
+
+impl Older<'_> {
     /// Holds the result of a delta without a patch, or merges the delta into a map that its author did not know.
     pub(crate) fn judge_delta(
         &mut self,

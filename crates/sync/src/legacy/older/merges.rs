@@ -17,7 +17,6 @@ use crate::record::Record;
 use crate::source::Source;
 use crate::stamp::{RELEASED, Stamp};
 use crate::store::Store;
-use crate::write::Writer;
 
 /// The shortest round of waiting.
 const ROUND: Duration = Duration::from_secs(1);
@@ -37,9 +36,14 @@ pub(crate) fn plan(cx: &mut Cx<'_>, store: &Store) {
     }
 }
 
-/// Another round has passed.
-pub(crate) fn on_round(writer: &mut Writer<'_>, cx: &mut Cx<'_>, comparisons: &mut Comparisons) {
-    let Store { merged, table, .. } = &mut *writer.store;
+/// Ends a round. `write` signs, sends and holds each record that this node takes over.
+pub(crate) fn on_round(
+    cx: &mut Cx<'_>,
+    store: &mut Store,
+    comparisons: &mut Comparisons,
+    mut write: impl FnMut(&mut Cx<'_>, &mut Store, &Key, Record),
+) {
+    let Store { merged, table, .. } = &mut *store;
     merged.retain(|key, _| table.get(key).is_some_and(|record| record.is_merged));
     // A node that is cut off cannot know whether others have merged more.
     let peers = comparisons.peers();
@@ -56,27 +60,26 @@ pub(crate) fn on_round(writer: &mut Writer<'_>, cx: &mut Cx<'_>, comparisons: &m
         }
     }
     for peer in peers {
-        comparisons.fetch_keys(cx, writer.store, peer, asked.iter().copied());
+        comparisons.fetch_keys(cx, store, peer, asked.iter().copied());
     }
     for key in due.iter().take(MAX_TAKEOVERS) {
-        take_over(writer, cx, key);
+        if let Some(record) = taken_over(cx, store, key) {
+            write(cx, store, key, record);
+        }
         // Peers drop the broadcast if the record is too old.
         comparisons.plan_spreading(cx);
     }
 }
 
-/// Signs a merged record as its new owner. If that is not possible now, the next round tries again.
-fn take_over(writer: &mut Writer<'_>, cx: &mut Cx<'_>, key: &Key) {
+/// A merged record with this node as its owner. If the node cannot write now, the next round tries again.
+fn taken_over(cx: &mut Cx<'_>, store: &mut Store, key: &Key) -> Option<Record> {
     if cx.mesh().check_id().is_err() || check_peers_read(cx).is_err() {
-        return;
+        return None;
     }
-    let owner = writer.store.me(cx);
-    let Some(held) = writer.store.table.get(key) else { return };
+    let owner = store.me(cx);
+    let held = store.table.get(key)?;
     // The author of the last delta may go on.
     let lease = if held.stamp.lease > 0 { RELEASED } else { 0 };
     let stamp = Stamp { start: start_of_takeover(&held, &held.stamp), owner, lease, ..held.stamp };
-    let mut record = Record::new(held.value.clone(), stamp, Source::OWN);
-    if writer.send_store(cx, key, &mut record).is_ok() {
-        writer.store.put(cx, key, record);
-    }
+    Some(Record::new(held.value.clone(), stamp, Source::OWN))
 }
