@@ -48,6 +48,7 @@ fn explain(error: clap::Error, words: &[OsString]) -> clap::Error {
         }
         ErrorKind::InvalidSubcommand => return synonyms::suggest(error, command(), words),
         ErrorKind::UnknownArgument if has("set") => return synonyms::name_the_time(error),
+        ErrorKind::UnknownArgument => return synonyms::name_the_prefix_command(error, has),
         _ => return error,
     };
     program.try_get_matches_from(words).err().unwrap_or(error)

@@ -9,26 +9,44 @@ use rs2p_control::words::quote;
 
 /// Suggests the command with the same meaning, if there is one. clap compares only the spelling.
 pub(super) fn suggest(mut error: Error, program: Command, words: &[OsString]) -> Error {
-    if let Some(line) = meant(program, words) {
-        let tip = format!("did you mean `rs2p {line}`?");
-        error.remove(ContextKind::SuggestedSubcommand);
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
-    }
-    error
+    let Some(line) = meant(program, words) else { return error };
+    error.remove(ContextKind::SuggestedSubcommand);
+    with_tips(error, [format!("did you mean `rs2p {line}`?")])
 }
 
-/// Suggests the options that take a time, if `set` has got one after its value.
-pub(super) fn name_the_time(mut error: Error) -> Error {
-    if let Some(ContextValue::String(time)) = error.get(ContextKind::InvalidArg)
-        && expiry(time).is_ok()
-    {
-        let time = quote(time);
-        let tips = [
-            format!("--expire {time} deletes the value after that time"),
-            format!("--lease {time} keeps other nodes from writing the key for that time"),
-        ];
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips.map(Into::into).into()));
+/// Suggests the options that take a time, if `set` has got one after its value, or a word of Redis for one.
+pub(super) fn name_the_time(error: Error) -> Error {
+    let time = match unknown_word(&error) {
+        Some("EX" | "ex" | "PX" | "px") => "10s".to_owned(),
+        Some(time) if expiry(time).is_ok() => quote(time).to_string(),
+        _ => return error,
+    };
+    let tips = [
+        format!("--expire {time} deletes the value after that time"),
+        format!("--lease {time} keeps other nodes from writing the key for that time"),
+    ];
+    with_tips(error, tips)
+}
+
+/// Suggests the command that takes a prefix, for the option `--prefix` of etcdctl. `has` looks for a word of the command line.
+pub(super) fn name_the_prefix_command(error: Error, has: impl Fn(&str) -> bool) -> Error {
+    match FOR_PREFIXES.iter().find(|(typed, _)| has(typed)) {
+        Some((_, command)) if unknown_word(&error) == Some("--prefix") => {
+            with_tips(error, [format!("did you mean `rs2p {command} PREFIX`?")])
+        }
+        _ => error,
     }
+}
+
+fn unknown_word(error: &Error) -> Option<&str> {
+    match error.get(ContextKind::InvalidArg)? {
+        ContextValue::String(word) => Some(word),
+        _ => None,
+    }
+}
+
+fn with_tips<const N: usize>(mut error: Error, tips: [String; N]) -> Error {
+    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips.map(Into::into).into()));
     error
 }
 
@@ -42,6 +60,10 @@ fn meant(program: Command, words: &[OsString]) -> Option<String> {
     let (_, line) = SYNONYMS.iter().find(|(known, _)| known.split(' ').any(|it| it == word))?;
     Some((*line).to_owned())
 }
+
+/// Commands, and those that do the same for all keys with a prefix.
+const FOR_PREFIXES: &[(&str, &str)] =
+    &[("get", "items"), ("ls", "ls"), ("watch", "watch"), ("del", "clear")];
 
 /// Words of other programs, and what to type here.
 const SYNONYMS: &[(&str, &str)] = &[

@@ -33,6 +33,19 @@ fn a_time_after_a_value_is_a_lease_and_the_expiry_is_suggested() {
 }
 
 #[test]
+fn options_of_etcdctl_and_redis_lead_to_ours() {
+    for (line, tip) in [
+        ("get --prefix a", "rs2p items PREFIX"),
+        ("del a --prefix", "rs2p clear PREFIX"),
+        ("set a b EX 10", "--expire 10s"),
+    ] {
+        let done = output(&Vec::from_iter(line.split(' ')));
+        let error = String::from_utf8(done.stderr).unwrap();
+        assert!(done.status.code() == Some(2) && error.contains(tip), "{line}: {error}");
+    }
+}
+
+#[test]
 fn a_first_key_takes_over_the_store_and_warns_once() {
     let home = TempDir::new().unwrap();
     let warns = |args: &[&str], script: &str| {
