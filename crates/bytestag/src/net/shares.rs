@@ -39,6 +39,11 @@ pub struct ShareSummary {
     /// The number of shared files that are not on the disk now, as when a drive is removed. The
     /// node notices a missing path within 10 s, and single files within an hour.
     pub missing: usize,
+    /// The number of files that have changed since they were shared. The node notices a change within an hour, or within
+    /// about a minute after it could not serve the file.
+    pub changed: usize,
+    /// The [stable link](crate::DhtNode::stable_link), if the path has been given one.
+    pub stable: Option<Magnet>,
 }
 
 /// What a node shares. Each file is below a root, so that the user can list and unshare it.
@@ -55,6 +60,8 @@ pub(crate) struct Shares {
     migration: Changes,
     /// The shared files that were not on the disk at the last check.
     pub(super) missing: BTreeSet<PathBuf>,
+    /// The shared files that had changed at the last check.
+    pub(super) changed: BTreeSet<PathBuf>,
 }
 
 impl Shares {
@@ -143,6 +150,12 @@ impl Shares {
             size: self.catalog.files_under(path).map(|file| file.size()).sum(),
             magnet: self.magnet(path).and_then(Result::ok),
             missing: self.missing_under(path).count(),
+            changed: self
+                .changed
+                .range(path.clone()..)
+                .take_while(|it| it.starts_with(path))
+                .count(),
+            stable: None,
             lost: self.lost.range(path.clone()..).take_while(|it| it.0.starts_with(path)).count(),
         };
         self.roots.keys().map(summary).collect()
@@ -221,6 +234,7 @@ impl Shares {
         for (_, name) in self.lost.extract_if(.., |path, _| scan.is_complete && is_scanned(path)) {
             changes.remove(name);
         }
+        self.changed.retain(|path| !(scan.is_complete && is_scanned(path)));
         self.missing.retain(|path| !(scan.is_complete && is_scanned(path)));
         let changed = Arc::make_mut(&mut self.catalog).apply(scan);
         for file in &changed.files_added {

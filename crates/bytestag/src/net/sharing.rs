@@ -280,7 +280,12 @@ impl DhtNode {
     /// sharing them after a restart, so show them to the user at startup.
     #[must_use]
     pub fn shares(&self) -> Vec<ShareSummary> {
-        self.lock_shares().summaries()
+        let mut shares = self.lock_shares().summaries();
+        for share in &mut shares {
+            share.stable =
+                self.linked(&share.path).ok().flatten().map(|_| self.stable_link(&share.path));
+        }
+        shares
     }
 
     /// Returns the shared files, each with its magnet link.

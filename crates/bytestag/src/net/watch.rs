@@ -50,14 +50,14 @@ pub(crate) fn look(node: &Weak<Node<Dht>>, shares: &Mutex<Shares>, is_full: bool
         return;
     }
     let catalog = Arc::clone(lock().catalog());
-    let (mut missing, mut doubtful) = (BTreeSet::new(), BTreeSet::new());
+    let (mut missing, mut changed, mut doubtful) =
+        (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for file in catalog.files() {
         let found =
             file.path().metadata().map(|it| (it.len(), it.modified().ok().map(Modified::from)));
-        if found.is_err() {
-            missing.insert(file.path().to_owned());
-        }
+        let affected = if found.is_err() { &mut missing } else { &mut changed };
         if found.ok() != Some((file.size(), Some(file.modified()))) || file.is_outdated() {
+            affected.insert(file.path().to_owned());
             doubtful.extend(file.values());
         }
     }
@@ -75,7 +75,14 @@ pub(crate) fn look(node: &Weak<Node<Dht>>, shares: &Mutex<Shares>, is_full: bool
         ),
         None => info!("all shared files are back"),
     }
-    shares.missing = missing;
+    if let Some(first) = changed.difference(&shares.changed).next() {
+        warn!(
+            files = changed.len(),
+            "shared files have changed, such as {}: share their path again",
+            first.display()
+        );
+    }
+    (shares.missing, shares.changed) = (missing, changed);
     if let Some(node) = node.upgrade() {
         let _ = node.call(|dht, now| dht.set_doubtful(now, doubtful));
     }

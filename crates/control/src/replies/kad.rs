@@ -1,5 +1,7 @@
 //! The replies and events of a `kad` node.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// Of `ping`.
@@ -151,6 +153,14 @@ pub struct Confirmed {
     pub copies: usize,
     /// In seconds since 1970.
     pub copies_until: Option<u64>,
+}
+
+/// Of `shared`.
+#[derive(Deserialize, Serialize)]
+pub struct StableLinks {
+    /// By the shared path.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub stable: BTreeMap<String, String>,
 }
 
 /// Of `set_record` and `remove_record`.

@@ -46,6 +46,8 @@ fn a_stable_link_stays_and_its_sharer_reports_lost_copies_and_missing_files() {
         nodes[1].ask(&share)
     });
     assert_eq!(first["magnet"], second["magnet"]);
+    let listed = nodes[1].ask("shared");
+    assert_eq!(listed["stable"][listed["paths"][0].as_str().unwrap()], first["magnet"]);
     assert!(second["copies"] == 1 && second["copies_until"].is_u64(), "{second}");
     nodes[0].ask(&format!(
         "fetch --limit-rate 1M {} {}",
@@ -57,10 +59,16 @@ fn a_stable_link_stays_and_its_sharer_reports_lost_copies_and_missing_files() {
     nodes.remove(0).quit();
     let alone = nodes[0].ask(&share);
     assert!(alone["copies"] == 0 && alone["unpublished_files"] == 1, "{alone}");
-    fs::remove_file(file).unwrap();
+    fs::remove_file(&file).unwrap();
     assert_eq!(nodes[0].ask("status")["missing_files"], 1);
     let health = nodes[0].ask("health").to_string();
     assert!(health.contains("is missing 1") && health.contains("a copy of 1 file"), "{health}");
+
+    fs::write(file, "another text").unwrap();
+    assert_eq!(nodes[0].ask("status")["missing_files"], 0);
+    assert!(nodes[0].ask("health").to_string().contains("has changes in 1"));
+    nodes[0].ask(&share);
+    assert!(!nodes[0].ask("health").to_string().contains("has changes"));
 }
 
 #[test]

@@ -31,12 +31,17 @@ impl KadNode {
     }
 }
 
-pub(super) fn missing(shares: &[ShareSummary]) -> impl Iterator<Item = String> {
-    shares.iter().filter(|it| it.missing > 0).map(|share| {
-        let (path, missing, all) = (share.path.display(), share.missing, files(share.files as u64));
-        format!(
-            "{path} is missing {missing} of its {all}: restore them, or share or unshare the path"
-        )
+/// A warning for each path whose files are missing, or have changed.
+pub(super) fn outdated(shares: &[ShareSummary]) -> impl Iterator<Item = String> {
+    shares.iter().filter_map(|share| {
+        let (path, all) = (share.path.display(), files(share.files as u64));
+        match (share.missing, share.changed) {
+            (0, 0) => None,
+            (0, changed) => Some(format!("{path} has changes in {changed} of its {all}: share the path again")),
+            (missing, _) => Some(format!(
+                "{path} is missing {missing} of its {all}: restore them, or share or unshare the path"
+            )),
+        }
     })
 }
 

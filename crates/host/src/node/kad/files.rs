@@ -1,5 +1,6 @@
 //! Shared files: share, fetch, and what is shared.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::operation::{FetchMode, Sharing};
 use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::replies::files::{PublicShare, SharedFile, SharedFiles, SharedPaths};
-use rs2p_control::replies::kad::Unpublished;
+use rs2p_control::replies::kad::{StableLinks, Unpublished};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::nodes::explained;
@@ -187,7 +188,17 @@ impl KadNode {
             .with(SharedPaths { paths })
             .with(SharedFiles { files: files.collect() });
         let all = all.iter().map(|(file, magnet)| (file.path(), file.size(), magnet.to_string()));
-        Ok(replies::listing(output, all))
+        let (mut output, mut stable) = (replies::listing(output, all), BTreeMap::new());
+        for share in self.node.shares() {
+            let (path, Some(link)) = (share.path.display().to_string(), share.stable) else {
+                continue;
+            };
+            output = output
+                .line([(Style::Bold, path.clone()), (Style::Faint, "  stable link".to_owned())])
+                .line([(Style::Plain, format!("  {link}"))]);
+            stable.insert(path, link.to_string());
+        }
+        Ok(output.with(StableLinks { stable }))
     }
 
     pub(super) async fn fetch(

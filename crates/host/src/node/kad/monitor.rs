@@ -33,7 +33,7 @@ impl Monitored for KadNode {
         } else if is_isolated {
             health.warn("no other node answers, and this node keeps trying");
         }
-        for warning in super::copies::missing(&self.node.shares())
+        for warning in super::copies::outdated(&self.node.shares())
             .chain(self.without_copies(status.unpublished))
         {
             health.warn(warning);

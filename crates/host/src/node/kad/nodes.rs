@@ -80,7 +80,7 @@ impl KadNode {
         let limits = self.node.limits().map_err(classify)?;
         let mut problems: Vec<_> = limits.iter().map(ToString::to_string).collect();
         problems.extend(self.node.machine().problems().borrow().iter().map(ToString::to_string));
-        problems.extend(copies::missing(&shares));
+        problems.extend(copies::outdated(&shares));
         let (id, listen) = (self.node.id().to_string(), self.node.address().to_string());
         let counts = status.counts;
         let shared = self.node.shared().len();
