@@ -1,11 +1,12 @@
-//! Compares rs2p with gossipsub, iroh-gossip and chitchat: `cargo xtask bench --peers`.
+//! Compares rs2p with gossipsub, iroh-gossip, chitchat and libp2p-kad: `cargo xtask bench --peers`.
 //!
 //! Nodes run in one thread, over loopback, and the libraries take turns. `broadcasts` and `convergence`
-//! report medians. `senders` and `presence` run once, and count all loopback traffic of a Linux machine.
+//! report medians. The others run once, and count all loopback traffic of a Linux machine.
 
 mod chitchat;
 mod gossipsub;
 mod iroh;
+mod kademlia;
 mod meter;
 mod presence;
 mod rs2p;
@@ -27,7 +28,7 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 const NODES: usize = 24;
 const ROUNDS: usize = 5;
 /// A run that loses a message would never end.
-const DEADLINE: Duration = Duration::from_secs(180);
+const DEADLINE: Duration = Duration::from_secs(240);
 
 /// Broadcasts from one node to another.
 #[derive(Clone, Copy)]
@@ -75,18 +76,20 @@ fn main() -> Result<()> {
             if cfg!(target_os = "linux") {
                 senders::compare()?;
                 presence::compare()?;
+                kademlia::compare()?;
             }
             Ok(())
         }
         Some("broadcasts") => compare_all_broadcasts(),
         Some("convergence") => compare_convergence(convergence),
+        Some("kademlia") => kademlia::compare(),
         Some("senders") => senders::compare(),
         Some("presence") => match std::env::args().nth(2) {
             Some(nodes) => simulated::measure(nodes.parse()?),
             None => presence::compare(),
         },
         Some(other) => {
-            let all = "broadcasts, convergence, senders or presence";
+            let all = "broadcasts, convergence, senders, presence or kademlia";
             Err(format!("no comparison {other}; use {all}").into())
         }
     }
