@@ -32,9 +32,9 @@ use crate::workspace::Workspace;
     cargo xtask bench --peers files -- large=50  # with a file of 50 MB\n  \
     cargo xtask bench wire -- decode --quick     # words for criterion: a filter, a flag")]
 pub(crate) struct Args {
-    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, senders, presence, etcd, hiqlite, scale, data or files.
+    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, senders, presence, kademlia, etcd, hiqlite, scale, data or files.
     name: Option<String>,
-    /// Compare encrypted nodes with rust-libp2p's gossipsub, iroh-gossip, chitchat, etcd, hiqlite and croc, in place of the others.
+    /// Compare encrypted nodes with rust-libp2p's gossipsub and Kademlia, iroh-gossip, chitchat, etcd, hiqlite and croc, in place of the others.
     ///
     /// RS2P_BIN names the program to compare with etcd and croc, in place of a release build.
     #[arg(long)]
@@ -85,13 +85,14 @@ fn peers(args: &Args, root: &Path) -> Result<(), Box<dyn Error>> {
     let words: Vec<&str> = args.name.iter().chain(&args.words).map(String::as_str).collect();
     let (libraries, processes): (&[&str], _) = match words.first().copied() {
         None => (&["peers", "hiqlite"], true),
-        Some("broadcasts" | "convergence" | "senders" | "presence") => (&["peers"], false),
+        Some("broadcasts" | "convergence" | "senders" | "presence" | "kademlia") => {
+            (&["peers"], false)
+        }
         Some("hiqlite") => (&["hiqlite"], false),
         Some("etcd" | "scale" | "data") => (&[], true),
         Some("files") => return files::Cases::parse(&words[1..])?.run(&program(root)?, root),
         Some(other) => {
-            let all =
-                "broadcasts, convergence, senders, presence, etcd, hiqlite, scale, data, files";
+            let all = "broadcasts, convergence, senders, presence, kademlia, etcd, hiqlite, scale, data, files";
             return Err(format!("no comparison `{other}`; there are: {all}").into());
         }
     };
