@@ -23,6 +23,8 @@ const GRAFTED_FOR: Duration = Duration::from_secs(10);
 const HOP: u16 = 10;
 /// The most that a round trip counts, in ms. A spare link costs so much more.
 const FAR: u16 = 1_000;
+/// A node uses at least so many links if it has them, so that one that fails silently does not cut it off.
+const MIN_USED: usize = 4;
 /// A peer that changes its stance more often in a second has none.
 const MAX_CHANGES: u8 = 64;
 
@@ -51,8 +53,10 @@ pub(super) struct Stance {
     pub(super) position: Position,
     /// Whether that peer is its parent.
     pub(super) is_child: bool,
-    /// Whether it has enough links without this one.
+    /// Whether it has dialled enough links without this one.
     pub(super) is_spare: bool,
+    /// Whether the link is spare, but the node has too few others.
+    pub(super) is_needed: bool,
 }
 
 /// Why a link to a peer exists.
@@ -95,7 +99,8 @@ impl Branch {
 
     /// Whether it carries not even ids.
     pub(super) fn is_unused(&self) -> bool {
-        self.purpose.is_none() || self.is_spare() && !self.carries(false)
+        let is_needed = self.told.iter().chain(&self.heard).any(|stance| stance.is_needed);
+        self.purpose.is_none() || self.is_spare() && !is_needed && !self.carries(false)
     }
 
     fn is_spare(&self) -> bool {
@@ -192,12 +197,14 @@ impl Tree {
         let had_position = self.position.is_some();
         self.choose_parent(now);
         let (settled, mut news) = (now + self.detour(), Vec::new());
+        let needed = self.needed_spares();
         for link in Vec::from_iter(self.branches.keys().copied()) {
             let Some(branch) = self.branches.get_mut(&link) else { continue };
             let stance = self.position.zip(branch.purpose).map(|(position, purpose)| Stance {
                 position,
                 is_child: self.parent == Some(link),
                 is_spare: purpose == Purpose::Spare,
+                is_needed: needed.contains(&link),
             });
             if std::mem::replace(&mut branch.told, stance) != stance {
                 news.push((link, stance));
@@ -213,6 +220,15 @@ impl Tree {
         }
         self.choose_backups();
         news
+    }
+
+    /// The spare links that bring the node to [`MIN_USED`]. A node dials no peer that has dialled it, so most of its links
+    /// can be the spare ones of others.
+    fn needed_spares(&self) -> Vec<LinkId> {
+        let peers = || self.branches.iter().filter(|(_, branch)| branch.is_of_peer());
+        let used = peers().filter(|(_, branch)| !branch.is_spare()).count();
+        let spare = peers().filter(|(_, branch)| branch.is_spare()).map(|(link, _)| *link);
+        spare.take(MIN_USED.saturating_sub(used)).collect()
     }
 
     fn choose_parent(&mut self, now: Time) {

@@ -51,8 +51,9 @@ impl Word {
             8 => {
                 let root = (Time::from_millis(number(1)?), number(2)?.try_into().ok()?);
                 let position = Position { root, distance: number(3)?.try_into().ok()? };
-                let (is_child, is_spare) = (number(4)? != 0, number(5)? != 0);
-                Self::Stance(Some(Stance { position, is_child, is_spare }))
+                let (is_child, is_spare) = (number(4)? != 0, number(5)? & 1 != 0);
+                let is_needed = number(5)? & 2 != 0;
+                Self::Stance(Some(Stance { position, is_child, is_spare, is_needed }))
             }
             9 => {
                 let id = |[high, low, id @ ..]: [u8; 18]| (u16::from_be_bytes([high, low]), id);
@@ -86,10 +87,11 @@ impl Word {
         let bytes = |words: &[u64]| Vec::from_iter(words.iter().flat_map(|it| it.to_be_bytes()));
         match self {
             Self::Stance(None) => (vec![8], Vec::new()),
-            Self::Stance(Some(Stance { position, is_child, is_spare })) => {
+            Self::Stance(Some(Stance { position, is_child, is_spare, is_needed })) => {
                 let Position { root: (planted, instance), distance } = *position;
                 let mut numbers = vec![8, planted.as_millis(), instance.into(), distance.into()];
-                numbers.extend([*is_child, *is_spare].map(u64::from));
+                numbers.push(u64::from(*is_child));
+                numbers.push(u64::from(*is_spare) | u64::from(*is_needed) << 1);
                 (numbers, Vec::new())
             }
             Self::Have(Offered { base, weight, ids }) => {
@@ -154,8 +156,13 @@ mod tests {
         let golden: [(Word, &[u8]); 7] = [
             (Word::Stance(None), b"#\x08"),
             (
-                Word::Stance(Some(Stance { position, is_child: true, is_spare: false })),
-                b"#\x08\x07\x06\x05\x01\x00",
+                Word::Stance(Some(Stance {
+                    position,
+                    is_child: true,
+                    is_spare: false,
+                    is_needed: true,
+                })),
+                b"#\x08\x07\x06\x05\x01\x02",
             ),
             (
                 Word::Have(Offered { base: 1, weight: 2, ids: vec![(3, *b"0123456789abcdef")] }),
