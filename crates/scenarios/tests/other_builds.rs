@@ -29,6 +29,6 @@ fn digests(program: &Path) -> Vec<String> {
     SCENARIOS.map(run).into()
 }
 
-/// Each protocol under faults, with its number of nodes.
+/// Each protocol under faults, with its number of nodes. Kademlia needs more nodes than copies, or none has a value to read.
 const SCENARIOS: [(&str, &str); 4] =
-    [("mesh/swarm", "3"), ("sync/swarm", "3"), ("chord/swarm", "3"), ("kad/churn", "10")];
+    [("mesh/swarm", "3"), ("sync/swarm", "3"), ("chord/swarm", "3"), ("kad/churn", "24")];
