@@ -34,7 +34,7 @@ use crate::workspace::Workspace;
 pub(crate) struct Args {
     /// Only this benchmark of benches/. With --peers: broadcasts, convergence, senders, presence, kademlia, etcd, hiqlite, scale, data or files.
     name: Option<String>,
-    /// Compare encrypted nodes with rust-libp2p's gossipsub and Kademlia, iroh-gossip, chitchat, etcd, hiqlite and croc, in place of the others.
+    /// Compare nodes with rust-libp2p's gossipsub and Kademlia, iroh-gossip, chitchat, etcd, hiqlite and croc, in place of the others.
     ///
     /// RS2P_BIN names the program to compare with etcd and croc, in place of a release build.
     #[arg(long)]

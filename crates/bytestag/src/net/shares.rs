@@ -42,7 +42,7 @@ pub struct ShareSummary {
     /// The number of files that have changed since they were shared. The node notices a change within an hour, or within
     /// about a minute after it could not serve the file.
     pub changed: usize,
-    /// The [stable link](crate::DhtNode::stable_link), if the path has been given one.
+    /// The [stable link](crate::DhtNode::stable_link), if the path has been given one and the node runs.
     pub stable: Option<Magnet>,
 }
 

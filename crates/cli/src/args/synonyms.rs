@@ -18,7 +18,7 @@ pub(super) fn suggest(mut error: Error, program: Command, words: &[OsString]) ->
 pub(super) fn name_the_time(error: Error) -> Error {
     let time = match unknown_word(&error) {
         Some("EX" | "ex" | "PX" | "px") => "10s".to_owned(),
-        Some(time) if expiry(time).is_ok() => quote(time).to_string(),
+        Some(time) if expiry(time).is_ok() => quote(time),
         _ => return error,
     };
     let tips = [
