@@ -13,7 +13,7 @@ use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::help::{self, Built};
 use rs2p_control::line::words_of;
 use rs2p_control::names::{
-    BACKUP_STREAM, CANCEL, CANDIDATES, HOLD, IDENTIFY, LOCK_ACQUIRE, RECORDS, WAIT, WATCH,
+    BACKUP_STREAM, CANCEL, CANDIDATES, HEALTH, HOLD, IDENTIFY, LOCK_ACQUIRE, RECORDS, WAIT, WATCH,
 };
 use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::parameter::Completes;
@@ -268,6 +268,10 @@ impl Client {
         if spec.is_some_and(|spec| spec.in_background) {
             self.start_in_background(name, words, line);
             return ControlFlow::Continue(());
+        }
+        if ["status", HEALTH].contains(&name.as_str()) {
+            // These report on the disk, which an earlier write may be about to find full.
+            self.finish_answers().await?;
         }
         let answer = match (name.as_str(), words) {
             (CANCEL, []) if spec.is_some() => Ok(self.cancel()),

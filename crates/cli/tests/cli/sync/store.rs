@@ -145,10 +145,9 @@ fn a_disk_that_is_full_is_told_by_writes_by_status_and_at_the_end() {
     let limited = "trap '' XFSZ; ulimit -f 4000; exec \"$0\" \"$@\"";
     let mut shell = std::process::Command::new("sh");
     shell.args(["-c", limited]);
-    let large = "x".repeat(900_000);
-    let script = format!(
-        "set a 1\nstatus\nset b {large}\nset c {large}\nset d {large}\nstatus\nhealth\nquit\n"
-    );
+    let large = "x".repeat(1_040_000);
+    // `status` arrives while the writes still wait for the disk.
+    let script = format!("set a 1\nstatus\nset b {large}\nset c {large}\nstatus\nhealth\nquit\n");
     let done = rs2p_testkit::feed(&mut rs2p_testkit::through(shell, &node), script);
     assert_eq!(done.status.code(), Some(1));
     assert!(String::from_utf8(done.stderr).unwrap().contains("is full"));
@@ -157,10 +156,10 @@ fn a_disk_that_is_full_is_told_by_writes_by_status_and_at_the_end() {
     let answers: Vec<_> = lines.filter(|line| line["event"].is_null()).collect();
     assert_eq!(answers[0]["reply"], "set");
     assert_eq!(answers[1]["sync"]["store_problem"], Value::Null);
-    let error = answers[4]["error"].as_str().unwrap();
+    let error = answers[3]["error"].as_str().unwrap();
     assert!(error.contains("is full"), "{error}");
-    let problem = answers[5]["sync"]["store_problem"].as_str().unwrap();
+    let problem = answers[4]["sync"]["store_problem"].as_str().unwrap();
     assert!(problem.contains("is full"), "{problem}");
-    assert_eq!(answers[6]["state"], "disk_failing");
+    assert_eq!(answers[5]["state"], "disk_failing");
     assert_eq!(file.node().ask("get a")["value"], "1", "what was acknowledged is there");
 }
