@@ -96,6 +96,8 @@ impl Session<'_> {
         let ready = self.host.layer.ready().with(NodeName { name: self.host.name.clone() });
         let ready = self.host.with_program(ready, None);
         self.printer.print(ready.line(entry::invitation(&self.host))).await;
+        // Scripts read the address from the first line, which the warning of a command could overtake.
+        let _ = tokio::time::timeout(FIRST_LINE, self.printer.flush()).await;
         let events = self.host.print_events(self.printer.clone(), self.settings.node.no_events);
         // Kept to the end: it restores the terminal.
         let _terminal = editor.as_ref().map(|_| Terminal::remember());
@@ -185,3 +187,6 @@ fn is_terminal() -> bool {
 
 /// How long a program may take to read the output after its `quit`.
 const LAST_ANSWERS: Duration = Duration::from_secs(30);
+
+/// How long a node waits until its first line is written.
+const FIRST_LINE: Duration = Duration::from_secs(1);

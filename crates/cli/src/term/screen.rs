@@ -40,6 +40,7 @@ fn write_all(lines: &mut mpsc::Receiver<Line>, mut above: Option<Above>) -> io::
                 }
                 write(&mut out, &data, lines.is_empty())?;
             }
+            (None, Line::Mark(done)) => out.flush().map(|()| _ = done.send(()))?,
             (None, _) => write(&mut out, &[], lines.is_empty())?,
         }
     }

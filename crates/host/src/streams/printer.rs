@@ -57,7 +57,7 @@ pub enum Line {
         _room: Option<OwnedSemaphorePermit>,
         _share: Option<Arc<dyn Reservation>>,
     },
-    /// Answered when all earlier lines are written to another process.
+    /// Answered when all earlier lines are written.
     Mark(oneshot::Sender<()>),
 }
 
@@ -241,7 +241,7 @@ impl Printer {
         let _ = self.ended.clone().wait_for(|ended| *ended).await;
     }
 
-    /// Waits until all that is queued has been written to another process; `false` if that fails.
+    /// Waits until all that is queued has been written; `false` if that fails, and above an editor.
     pub async fn flush(&self) -> bool {
         let (done, written) = oneshot::channel();
         let Some(queue) = self.queue() else { return false };
