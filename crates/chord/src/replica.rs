@@ -4,13 +4,16 @@
 //!
 //! | role | responsibility | parts |
 //! | --- | --- | --- |
-//! | `claimant` | obtains a lease | `planner`, `spread`, `stand_ins`, `footing`, `claim`, `proposer`, `quorum`, `renewals`, `doubts`, `history`, `recovery` |
+//! | `claimant` | obtains a lease | `planner`, `stand_ins`, `claim`, `proposer`, `quorum`, `doubts`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
-//! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `survey`, `orphans`, `departure` |
+//! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `disk`, `copies`, `transfer`, `survey`, `departure` |
+//!
+//! `availability` has what a consistent ring does not need.
 //!
 //! Other modules write and answer through a [`Permit`], which [`Lease::may_answer`] grants.
 
 mod acceptor;
+mod availability;
 mod backlog;
 mod claim;
 mod claimant;
@@ -20,13 +23,9 @@ mod departure;
 mod disk;
 mod dispatch;
 mod doubts;
-mod footing;
-mod history;
 mod intake;
-mod leases;
 mod message;
 mod numbers;
-mod orphans;
 mod owner;
 mod permit;
 mod planner;
@@ -35,9 +34,7 @@ mod proposer;
 mod quorum;
 mod recovery;
 mod removal;
-mod renewals;
 mod saving;
-mod spread;
 mod stand_ins;
 mod survey;
 mod transfer;
@@ -47,23 +44,23 @@ use std::mem;
 use rs2p_base::{NodeId, Time};
 
 use self::acceptor::Acceptor;
+pub(crate) use self::availability::history::History;
+use self::availability::orphans::Orphans;
+use self::availability::volatile::Volatile;
 use self::claim::Failure;
 use self::claimant::Claimant;
 use self::departure::Departure;
 pub(crate) use self::disk::DiskState;
-pub(crate) use self::history::History;
 use self::intake::Intake;
 pub(crate) use self::intake::{Notice, Written};
-use self::message::Outbox;
+use self::message::{Outbox, UNAWAITED};
 pub(crate) use self::message::{REPLICA, ReplicaMessage};
 pub(crate) use self::numbers::Epoch;
-use self::orphans::Orphans;
 use self::owner::{Answers, Owner};
 pub(crate) use self::permit::Permit;
 use self::promises::Group;
 pub use self::recovery::Recovered;
 pub(crate) use self::transfer::MAX_BYTES as PAGE_BYTES;
-use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
 use crate::marks::Mark;
@@ -263,7 +260,7 @@ impl Replica {
     }
 
     pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, peers: &Peers, calls: &mut Calls) {
-        if cx.config.partition == Partition::Availability {
+        if cx.config.partition.has_branches() {
             self.orphans(cx.id).report(cx, peers, calls);
         }
         self.store.on_heartbeat();
@@ -322,8 +319,7 @@ impl Replica {
             self.acceptor.disk.update(cx, &mut self.store, self.acceptor.promises.forgotten);
         }
         for slot in self.store.take_unreadable() {
-            // No transfer has the number 0.
-            let request = ReplicaMessage::FetchRecords { number: 0, slots: vec![slot] };
+            let request = ReplicaMessage::FetchRecords { number: UNAWAITED, slots: vec![slot] };
             let (me, group) = (cx.id, self.acceptor.promises.at(slot.point()).committed.iter());
             for id in group.flat_map(Group::ids).filter(|id| *id != me) {
                 cx.send(id, REPLICA, &request);
@@ -375,7 +371,7 @@ impl Replica {
         let is_replica = parts.iter().all(|part| part.groups.iter().any(|it| it.contains(cx.id)));
         // With consistency, an operator has decided that this is all there is.
         let is_forced = cx.counts.forced > 0
-            && cx.config.partition == Partition::Availability
+            && cx.config.partition.forces_claims()
             && !claim.terms.ends_recovery;
         self.lacks_records =
             is_forced && reports.0.len() == 1 && (self.lacks_records || !is_replica);
@@ -423,11 +419,13 @@ impl Replica {
         let later =
             store.changes_after(head).filter(|it| intake.has_legacy_peers || !it.is_spare());
         let owed = later.map(Held::slot).filter(|slot| range.contains(slot.point())).collect();
-        // With consistency, a majority has saved all records with which a lease begins.
-        let saved = self.acceptor.disk.saved();
-        let saved = saved.filter(|_| cx.config.partition == Partition::Availability);
-        let unsaved = saved.into_iter().flat_map(|it| store.changes_after(it)).map(Held::slot);
-        let volatile = unsaved.filter(|it| it.is_home() && range.contains(it.point())).collect();
+        let volatile = match self.acceptor.disk.saved() {
+            Some(saved) if cx.config.partition.has_volatile_writes() => {
+                Volatile::unsaved(store, range, saved)
+            }
+            // With consistency, a majority has saved all records with which a lease begins.
+            _ => Volatile::default(),
+        };
         let owner = Owner::new(lease, group, behind, head, owed, volatile);
         self.owner.insert(owner).replicate_owed(&self.store);
         self.claimant.is_due = true;

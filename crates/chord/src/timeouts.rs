@@ -1,7 +1,7 @@
 //! The timeouts of the consensus and of its failure detector.
 //!
 //! Most count ticks of a timer, so that neither a clock that jumps nor a pause of this node ends them early. The safety
-//! of a consistent ring depends on none of them.
+//! of a consistent ring depends on none of them. A wait that only one file needs stands there, and is derived from these.
 
 use std::time::Duration;
 
@@ -10,15 +10,16 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 
 // The failure detector
 
-/// A reply is late: the request is repeated, the peer is pinged, and a round of an available ring needs only a majority.
-/// A disk that takes twice as long is slow.
+/// A reply is late: the request is repeated, and the peer is pinged.
 pub(crate) const LATE: u32 = 2;
 /// Others act on a delay: a node tells the neighbours of a silent peer, and a step of a claim that has a quorum goes on.
 pub(crate) const GRACE: u32 = SUSPECT / 2;
-/// A peer that owes a reply is suspect, and a prefetch is worth repeating.
+/// A peer that owes a reply is suspect.
 pub(crate) const SUSPECT: u32 = 6;
-/// A dial, or a pre-vote that may need one, has failed. After as long without a quorum, restarted replicas count.
+/// A dial has failed.
 pub(crate) const UNREACHABLE: u32 = 8;
+/// A few delays of this length in a row make an operation time out.
+pub(crate) const LONG_DELAY: u32 = 10;
 /// A peer answers pings, but makes no progress with a round or a step of a claim. It is replaced.
 pub(crate) const STALLED: u32 = 4 * SUSPECT;
 /// The longest pause between two attempts of a claim, or two polls of a replica.
@@ -73,15 +74,16 @@ pub(crate) const ROUND_TIMEOUT: u32 = 16;
 
 // Sick members
 
+/// A reply has waited for the disk, which does not count as healed.
+pub(crate) const LATE_DISK: u32 = LATE;
+/// A reply has waited for the disk, which counts as slow.
+pub(crate) const SLOW_DISK: u32 = 2 * LATE_DISK;
 /// A reply has waited for the disk, which counts as failed.
 pub(crate) const HUNG_DISK: u32 = 20;
 /// A sick member probes its disk, and asks others whether they reach its missing replicas.
 pub(crate) const PROBE_EVERY: u64 = 3;
 /// A disk has worked again, and the peers are told so.
 pub(crate) const HEALED: u32 = 8;
-/// A range is not served although it has a quorum, and its member withdraws. If slow disks delay a write so long, it is not ready.
-/// A predecessor stops waiting for the claim of a new member.
-pub(crate) const STUCK: u32 = 10;
 /// The answer to an indirect probe holds.
 pub(crate) const INDIRECT_PROBE_LIFETIME: u64 = 12;
 /// A member that has withdrawn stays away after the cause is over.

@@ -2,33 +2,39 @@
 //!
 //! The ring assigns a range to every member that answers pings. One that cannot serve it becomes a client for some
 //! time, if the other replicas can do without it. It keeps its records and its promises.
+//!
+//! This file counts the ticks and gathers the facts, and `rules` decides.
+
+mod rules;
 
 use std::mem;
 
 use rs2p_base::{NodeId, Time, VecMap};
 
-use crate::config::Partition;
+use self::rules::{Cause, Others, Service, Symptoms, Votes};
 use crate::context::{Cx, Timer};
 use crate::replica::{DiskState, Epoch, Replica};
 use crate::ring::{Ballast, Peers, RING, Reach, RingMessage};
 use crate::space::{Contact, Range};
 use crate::status::NotServing;
 use crate::timeouts::{
-    FIRST_HOLD, GRACE, HEALED, INDIRECT_PROBE_LIFETIME, LATE, LONGEST_HOLD, LONGEST_OUTAGE,
-    PROBE_EVERY, RELAPSE, STALLED, STUCK, SUSPECT, TICK,
+    FIRST_HOLD, GRACE, HEALED, INDIRECT_PROBE_LIFETIME, LONG_DELAY, LONGEST_HOLD, LONGEST_OUTAGE,
+    PROBE_EVERY, RELAPSE, STALLED, SUSPECT, TICK,
 };
 
 /// Numbers are in ticks.
 #[derive(Debug, Default)]
 pub(super) struct Standing {
     ticks: u64,
-    /// When the next one is due, and how many in a row have been late. A pause or a jump of the clock delays only one.
+    /// When the next tick is due.
     due: Option<Time>,
+    /// How many ticks in a row have been late.
     late: u32,
-    /// The leases that the node had obtained at the last one.
+    /// The leases that the node had obtained at the last tick.
     leases: u64,
-    /// For how long the peers have known that the node cannot store, and for how long it has been able to again.
+    /// For how long the peers have known that the node cannot store.
     failing: u32,
+    /// For how long it has been able to store again.
     healing: u32,
     /// For how long it has held twice its limits.
     overfull: u32,
@@ -47,17 +53,10 @@ pub(super) struct Standing {
     ceded: Option<(Option<Epoch>, Time)>,
     /// The size of its groups. A small ring has fewer replicas than it is configured for.
     replicas: usize,
-    /// How long that has to last, and when the node has last returned.
+    /// For how long it has to be well before it returns.
     hold: u32,
+    /// When it has last returned.
     returned: Option<Time>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Cause {
-    Failing,
-    CutOff,
-    /// Its results were too late. It has to pass trials with this ballast.
-    Slow(Ballast),
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -71,9 +70,15 @@ enum Start {
 
 /// The groups from which a node needs a majority.
 pub(super) struct Groups {
-    /// Those of which it reaches a majority, and the others.
+    /// The groups of which it reaches a majority.
     pub(super) reached: Vec<Vec<NodeId>>,
     pub(super) blocked: Vec<Vec<NodeId>>,
+}
+
+impl Groups {
+    fn all(&self) -> impl Iterator<Item = &Vec<NodeId>> {
+        self.reached.iter().chain(&self.blocked)
+    }
 }
 
 impl Standing {
@@ -104,7 +109,7 @@ impl Standing {
 
     /// Whether the node has held twice its limits so briefly that it may still withdraw for that.
     pub(super) fn may_withdraw(&self, peers: &Peers) -> bool {
-        self.overfull < STUCK && peers.members().any(|id| peers.is_sound(id))
+        self.overfull < OVERFULL_GRACE && peers.members().any(|id| peers.is_sound(id))
     }
 
     /// Whether a node that has restarted does not know yet that its disk works. Gives the disk something to write.
@@ -113,7 +118,7 @@ impl Standing {
             self.start = Start::TestingDisk;
             replica.tick_disk(cx, true);
         }
-        if self.start == Start::New || replica.has_saved() || self.failing >= STUCK {
+        if self.start == Start::New || replica.has_saved() || self.failing >= AWAIT_FIRST_SAVE {
             self.start = Start::Done;
         }
         self.start == Start::TestingDisk
@@ -124,7 +129,7 @@ impl Standing {
         if let Some((Cause::Slow(_) | Cause::CutOff, _)) = self.withdrawn {
             self.withdrawn = Some((Cause::Slow(Ballast::Large), 0));
         }
-        mem::replace(&mut self.slow, LONGEST_OUTAGE) == 0
+        mem::replace(&mut self.slow, THIN_LINE_LASTS) == 0
     }
 
     pub(super) fn on_connected(&self, cx: &mut Cx<'_>, peers: &Peers, peer: NodeId) {
@@ -156,7 +161,7 @@ impl Standing {
 
     /// Whether the next tick is late. In an overloaded node, it can wait behind any number of messages.
     pub(super) fn is_late(&self, now: Time) -> bool {
-        self.due.is_some_and(|due| now.since(due) >= TICK * GRACE)
+        self.due.is_some_and(|due| now.since(due) >= TICK * LATE_TICK)
     }
 
     /// `groups` is `None` for a client. Returns whether the node has to withdraw now.
@@ -187,89 +192,74 @@ impl Standing {
         let is_stuck = replica.is_stuck() && !is_blocked && !has_lease;
         self.stuck = if is_stuck { self.stuck.saturating_add(1) } else { 0 };
         self.probe_indirectly(cx, peers, &groups);
-        let is_well = match self.withdrawn {
-            None => true,
-            Some((Cause::Failing, _)) => self.failing == 0,
-            Some((Cause::CutOff, _)) => self.present.is_empty(),
-            Some((Cause::Slow(ballast), _)) => peers.try_own_line(cx, ballast) && !is_late,
-        };
-
-        // On a thin line, this node suspects peers that are sound.
-        let is_thin = self.slow > 0;
-        let is_sound = |id: &NodeId| {
-            peers.is_sound(*id)
-                || self.present.contains_key(id)
-                || is_thin && peers.may_be_sound(*id)
-        };
-        let strangers = self.present.keys().copied().filter(|id| !peers.contains(*id));
-        let sound = peers.ids().chain(strangers).filter(is_sound).count();
-        let needed = |cause, replicas: usize| match (cx.config.partition, cause) {
-            (Partition::Consistency, _) | (_, Cause::CutOff) => replicas / 2 + 1,
-            (Partition::Availability, _) => 1,
-        };
-        if self.withdrawn.is_none() {
-            let largest = groups.reached.iter().chain(&groups.blocked).map(Vec::len).max();
-            // With availability, a group shrinks when replicas fail.
-            self.replicas = largest.unwrap_or(0).max(3).min(cx.config.replicas());
-        }
-        // A node that is only cut off stays a replica of its heir, and knows few of the members.
-        let has_made_way = |id: &NodeId| {
-            let votes = !is_sound(id) && peers.answers(*id) && !peers.is_failing(*id);
-            votes && replica.known_groups(Range::WHOLE).iter().any(|group| group.contains(id))
-        };
-        // No majority counts on a node that is in no group, so a single sound member can take its range.
-        let is_outsider = || !replica.known_groups(Range::WHOLE).concat().contains(&cx.id);
-        let has_others = |cause| {
-            let withdrawn = match cause {
-                Cause::CutOff => 1,
-                Cause::Failing if sound > 0 => peers.ids().filter(has_made_way).count(),
-                Cause::Failing | Cause::Slow(_) => 0,
-            };
-            (sound + withdrawn).min(self.replicas - 1) >= needed(cause, self.replicas)
-                || cause == Cause::Failing && sound > 0 && is_outsider()
-        };
         if let Some((cause, well)) = self.withdrawn {
-            let well = if is_well { well + 1 } else { 0 };
-            let is_in_vain = self.ceded.is_some_and(|(epoch, at)| {
-                cx.now.since(at) >= TICK * STUCK && replica.committed_epoch(cx.id) == epoch
-            });
-            let stays_away = has_others(cause) && well < self.hold && !is_in_vain;
-            self.withdrawn = stays_away.then_some((cause, well));
-            self.ceded = self.ceded.filter(|_| stays_away || is_in_vain);
-            if cause == Cause::Slow(Ballast::Large) {
-                self.slow = if well < self.hold { LONGEST_OUTAGE } else { 0 };
-            }
-            self.returned = Some(cx.now);
+            let is_well = match cause {
+                Cause::Failing => self.failing == 0,
+                Cause::CutOff => self.present.is_empty(),
+                Cause::Slow(ballast) => peers.try_own_line(cx, ballast) && !is_late,
+            };
+            let is_needed = !self.others(cx, peers, replica, &groups).form_a_group(cause);
+            self.review_absence(
+                cx,
+                replica,
+                (cause, if is_well { well + 1 } else { 0 }),
+                is_needed,
+            );
             return false;
         }
-        let suffice = |cause: &Cause| {
-            // Nodes that are only cut off still vote for an heir that reaches them.
-            let is_voter =
-                |id: NodeId| id == cx.id || peers.reach(id) == Reach::Live && !peers.is_failing(id);
-            let votes = |id: &&NodeId| is_sound(id) || *cause == Cause::CutOff && is_voter(**id);
-            let suffices = |group: &Vec<NodeId>| {
-                group.iter().filter(votes).count() >= needed(*cause, group.len())
-            };
-            // A node without a lease serves nothing, and the claims of others would wait for it.
-            let is_useless = *cause == Cause::Failing && replica.lease().is_none();
-            let stalls = *cause == Cause::Failing && (replica.is_stalled() || self.overfull > 0);
-            let helps = !is_blocked || stalls || groups.blocked.iter().any(suffices);
-            has_others(*cause) && (is_useless || helps && groups.reached.iter().all(suffices))
-        };
-        let Some(cause) = self.cause(cx.now, peers, replica, &groups).filter(suffice) else {
+
+        let Some(cause) = self.symptoms(cx.now, peers, replica, &groups).cause() else {
             return false;
         };
+        // With availability, a group shrinks when replicas fail.
+        self.replicas = groups.all().map(Vec::len).fold(3, usize::max).min(cx.config.replicas());
+        let service = match replica.lease() {
+            None => Service::None,
+            Some(_) if replica.is_stalled() || self.overfull > 0 => Service::Stalled,
+            Some(_) => Service::Working,
+        };
+        let withdraws = self.others(cx, peers, replica, &groups).do_better(cause, service);
+        if withdraws {
+            self.withdraw(cx, replica, &groups, cause);
+            self.check_storage(cx, peers, replica);
+        }
+        withdraws
+    }
+
+    fn withdraw(&mut self, cx: &Cx<'_>, replica: &Replica, groups: &Groups, cause: Cause) {
         let has_relapsed = self.returned.is_some_and(|at| cx.now.since(at) < RELAPSE);
-        // A node that was only cut off is sound, and the others may need it now.
-        let first = if cause == Cause::CutOff { SUSPECT } else { FIRST_HOLD };
+        let first = if cause == Cause::CutOff { HOLD_AFTER_CUT } else { FIRST_HOLD };
         self.hold = if has_relapsed { (2 * self.hold).clamp(first, LONGEST_HOLD) } else { first };
         self.withdrawn = Some((cause, 0));
         let could_serve = cause == Cause::CutOff && !groups.reached.is_empty();
         self.ceded = could_serve.then(|| (replica.committed_epoch(cx.id), cx.now));
         self.stuck = 0;
         self.blocked = 0;
-        self.check_storage(cx, peers, replica);
-        true
+    }
+
+    /// The node returns if it has been `well` for long enough, if it is needed, or if no heir has taken its range.
+    fn review_absence(
+        &mut self,
+        cx: &Cx<'_>,
+        replica: &Replica,
+        (cause, well): (Cause, u32),
+        is_needed: bool,
+    ) {
+        let is_in_vain = self.ceded.is_some_and(|(epoch, at)| {
+            cx.now.since(at) >= TICK * AWAIT_HEIR && replica.committed_epoch(cx.id) == epoch
+        });
+        if is_in_vain {
+            self.withdrawn = None;
+        } else if is_needed || well >= self.hold {
+            self.withdrawn = None;
+            self.ceded = None;
+        } else {
+            self.withdrawn = Some((cause, well));
+        }
+        if cause == Cause::Slow(Ballast::Large) {
+            self.slow = if well < self.hold { THIN_LINE_LASTS } else { 0 };
+        }
+        self.returned = Some(cx.now);
     }
 
     fn is_unwell(&self) -> bool {
@@ -281,29 +271,50 @@ impl Standing {
             || self.has_withdrawn()
     }
 
-    fn cause(&self, now: Time, peers: &Peers, replica: &Replica, groups: &Groups) -> Option<Cause> {
-        // The peers hear of a failure first, so that not all members withdraw at once.
-        let is_bad = self.overfull > 0
-            || self.start == Start::TestingDisk
-            || replica.disk() == DiskState::Failed
-            || !self.present.is_empty()
-            || replica.lacks_lease()
-            || self.stuck.max(self.blocked) >= LATE;
-        if self.failing >= LATE && self.healing == 0 && is_bad {
-            Some(Cause::Failing)
-        } else if self.slow > 0 {
-            Some(Cause::Slow(Ballast::Large))
-        } else if self.blocked >= LATE && !self.present.is_empty() {
-            // If nobody has taken over the last time, its own range gets a turn first.
-            self.ceded
-                .is_none_or(|(_, at)| now.since(at) >= TICK * STALLED)
-                .then_some(Cause::CutOff)
-        } else {
-            // If its replicas fail, the cause is probably not in this node.
-            let mut replicas = groups.reached.iter().chain(&groups.blocked).flatten();
-            let is_excused = replicas.any(|id| peers.is_failing(*id));
-            let is_slow = self.stuck >= STUCK || self.late >= LATE;
-            (is_slow && !is_excused).then_some(Cause::Slow(Ballast::Small))
+    fn symptoms(&self, now: Time, peers: &Peers, replica: &Replica, groups: &Groups) -> Symptoms {
+        Symptoms {
+            failing: if self.healing == 0 { self.failing } else { 0 },
+            is_useless: self.overfull > 0
+                || self.start == Start::TestingDisk
+                || replica.disk() == DiskState::Failed
+                || replica.lacks_lease(),
+            stuck: self.stuck,
+            blocked: self.blocked,
+            late_ticks: self.late,
+            has_thin_line: self.slow > 0,
+            is_cut_off: !self.present.is_empty(),
+            has_ceded_in_vain: self
+                .ceded
+                .is_some_and(|(_, at)| now.since(at) < TICK * CEDE_AGAIN_AFTER),
+            has_failing_replica: groups.all().flatten().any(|id| peers.is_failing(*id)),
+        }
+    }
+
+    fn others(&self, cx: &Cx<'_>, peers: &Peers, replica: &Replica, groups: &Groups) -> Others {
+        // On a thin line, this node suspects peers that are sound.
+        let is_sound = |id: NodeId| {
+            peers.is_sound(id)
+                || self.present.contains_key(&id)
+                || self.slow > 0 && peers.may_be_sound(id)
+        };
+        let runs =
+            |id: NodeId| id == cx.id || peers.reach(id) == Reach::Live && !peers.is_failing(id);
+        let votes = |group: &Vec<NodeId>| Votes {
+            all: group.len(),
+            sound: group.iter().filter(|id| is_sound(**id)).count(),
+            running: group.iter().filter(|id| is_sound(**id) || runs(**id)).count(),
+        };
+        let strangers = self.present.keys().copied().filter(|id| !peers.contains(*id));
+        let known = replica.known_groups(Range::WHOLE).concat();
+        let unsound = peers.ids().filter(|id| known.contains(id) && !is_sound(*id));
+        Others {
+            forces_claims: cx.config.partition.forces_claims(),
+            replicas: self.replicas,
+            sound: peers.ids().chain(strangers).filter(|id| is_sound(*id)).count(),
+            made_way: unsound.filter(|id| peers.answers(*id) && !peers.is_failing(*id)).count(),
+            is_outsider: !known.contains(&cx.id),
+            reached: groups.reached.iter().map(votes).collect(),
+            blocked: groups.blocked.iter().map(votes).collect(),
         }
     }
 
@@ -345,12 +356,12 @@ impl Standing {
             ticks - *since < INDIRECT_PROBE_LIFETIME && peers.want(cx, contact) != Reach::Live
         });
         let mut ids: Vec<_> = self.present.keys().copied().collect();
-        for id in groups.reached.iter().chain(&groups.blocked).flatten() {
+        for id in groups.all().flatten() {
             if *id != cx.id && peers.is_missing(*id) && !ids.contains(id) {
                 ids.push(*id);
             }
         }
-        let is_due = (1..STUCK).contains(&self.blocked) || ticks.is_multiple_of(PROBE_EVERY);
+        let is_due = (1..EAGER_PROBES).contains(&self.blocked) || ticks.is_multiple_of(PROBE_EVERY);
         if is_due && !ids.is_empty() {
             let message = RingMessage::Missing { ids };
             for id in peers.witnesses(cx.id) {
@@ -364,5 +375,24 @@ impl Standing {
 fn has_unsaved(replica: &Replica) -> bool {
     replica.store().unsaved_bytes() > 0
 }
+
+// In ticks.
+
+/// A tick has waited behind so much work that the node is overloaded.
+const LATE_TICK: u32 = GRACE;
+/// A node that has held twice its limits for longer is not going to withdraw for that.
+const OVERFULL_GRACE: u32 = LONG_DELAY;
+/// A node that has restarted stops waiting for the first write of its failing disk.
+const AWAIT_FIRST_SAVE: u32 = LONG_DELAY;
+/// A node that has just lost its majority asks for the missing replicas at each tick.
+const EAGER_PROBES: u32 = LONG_DELAY;
+/// A node that has given up a range with a majority takes it back unless an heir has claimed it.
+const AWAIT_HEIR: u32 = LONG_DELAY;
+/// That range then gets its turn before the node gives it up again.
+const CEDE_AGAIN_AFTER: u32 = STALLED;
+/// A node that was only cut off stays away briefly: it is sound, and the others may need it.
+const HOLD_AFTER_CUT: u32 = SUSPECT;
+/// A line counts as thin after a peer has said so, unless trials pass.
+const THIN_LINE_LASTS: u32 = LONGEST_OUTAGE;
 
 const MAX_PRESENT: usize = 16;

@@ -5,17 +5,16 @@ use std::cmp::Reverse;
 use bytes::Bytes;
 use rs2p_base::{NodeId, Time, VecMap};
 
+use super::availability::history::History;
+use super::availability::leases::Leases;
 use super::copies::Copies;
 use super::disk::Disk;
 use super::doubts::Doubts;
-use super::history::History;
-use super::leases::Leases;
 use super::message::{Ack, Batch, Outbox, ReplicaMessage, Report};
 use super::numbers::{Epoch, RoundNumber};
 use super::promises::{Group, Promises};
 use super::quorum::Reports;
 use super::transfer::{Transfers, fetch_records};
-use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::Peers;
 use crate::space::{Range, RingId, Slot, ceiling};
@@ -57,9 +56,10 @@ impl Acceptor {
             (Range { from: cx.id, to: cx.id }, Epoch::new(store.highest_epoch()).next());
         let replicas = vec![(cx.contact()?, self.disk.incarnation(cx))];
         let mut group = Group::new(epoch, replicas);
-        match cx.config.partition {
-            Partition::Consistency => group.doubts = Some(Doubts::default()),
-            Partition::Availability => group.history = History::created(range, ring),
+        if cx.config.partition.has_branches() {
+            group.history = History::created(range, ring);
+        } else {
+            group.doubts = Some(Doubts::default());
         }
         self.grant(cx, range, epoch);
         self.promises.propose(range, &group);
@@ -150,9 +150,7 @@ impl Acceptor {
     ) {
         let reply = fetch_records(store, number, slots);
         let mut held = slots.iter().filter_map(|slot| store.get(*slot));
-        if cx.config.partition == Partition::Availability
-            || held.all(|it| self.disk.has(it.change()))
-        {
+        if cx.config.partition.has_volatile_writes() || held.all(|it| self.disk.has(it.change())) {
             out.push_back((to, reply));
         } else if !self.disk.has_records_for(to) {
             self.disk.reply_when_saved(cx, out, store, to, reply);
@@ -252,7 +250,7 @@ impl Acceptor {
             });
         };
         self.on_commit(cx, store, range, epoch);
-        if cx.config.partition == Partition::Availability && range.from != cx.id {
+        if cx.config.partition.has_read_leases() && range.from != cx.id {
             self.leases.on_round(cx.now, range, epoch);
         }
         // A node without room still needs the deletions that follow a refused record.
@@ -262,7 +260,7 @@ impl Acceptor {
         {
             // An owner passes on the old records that it fetches. A transfer may have retired them since.
             // The new write of a legacy peer also has an old epoch.
-            let is_retired = cx.config.partition == Partition::Availability
+            let is_retired = cx.config.partition.has_branches()
                 && record.version.epoch != epoch.get()
                 && record.is_native()
                 && store.is_outdated(slot, record.rank());

@@ -16,19 +16,19 @@ use rand::{Rng as _, RngExt as _};
 use rs2p_base::NodeId;
 
 use super::acceptor::Acceptor;
-use super::message::{Outbox, ReplicaMessage};
+use super::availability::renewals::Renewals;
+use super::message::{Outbox, ReplicaMessage, UNAWAITED};
 use super::numbers::Epoch;
 use super::proposer::{Proposer, Quorum, Step};
 use super::quorum::Trust;
-use super::renewals::Renewals;
-use crate::config::Partition;
 use crate::context::Cx;
 use crate::marks::Mark;
 use crate::ring::{Peers, Reach};
 use crate::space::{Contact, FORCED_EPOCHS, Range, ceiling};
 use crate::storage::Store;
 use crate::timeouts::{
-    GRACE, IDLE_TRANSFER, LATE, LONGEST_OUTAGE, LONGEST_STEP, STALLED, STUCK, SUSPECT, UNREACHABLE,
+    GRACE, IDLE_TRANSFER, LATE, LONG_DELAY, LONGEST_OUTAGE, LONGEST_STEP, STALLED, SUSPECT,
+    UNREACHABLE,
 };
 
 #[derive(Debug)]
@@ -137,7 +137,7 @@ impl Claim {
             terms: Terms::default(),
             wait: Wait::default(),
             expiry: 0,
-            patience: STUCK,
+            patience: AWAIT_SUCCESSOR,
             renewals: Renewals::default(),
             passes: 0,
             pass_age: 0,
@@ -162,7 +162,7 @@ impl Claim {
 
     /// Whether it has its promises, and no voter is late with the rest.
     pub(super) fn awaits_acceptance(&self) -> bool {
-        self.step() > Step::Prepare && self.wait.age < LATE
+        self.step() > Step::Prepare && self.wait.age < REPEAT_AFTER
     }
 
     /// The ticks since this step began.
@@ -214,7 +214,7 @@ impl Claim {
 
     /// This node's successor is moving records.
     pub(super) fn postpone(&mut self) {
-        self.patience = STUCK;
+        self.patience = AWAIT_SUCCESSOR;
     }
 
     pub(super) fn on_tick(&mut self, out: &mut Outbox, peers: &Peers, store: &Store) {
@@ -228,13 +228,13 @@ impl Claim {
         if self.has_claimed() && !self.proposer.is_chosen() {
             self.outage += 1;
         }
-        if self.wait.age.is_multiple_of(IDLE_TRANSFER / 3) && !self.has_claimed() {
+        if self.wait.age.is_multiple_of(REMIND_EVERY) && !self.has_claimed() {
             self.remind(out, store);
         }
         self.renewals.on_tick();
         self.expiry = self.expiry.saturating_sub(1);
         self.patience = self.patience.saturating_sub(1);
-        if self.wait.ticks >= LATE {
+        if self.wait.ticks >= REPEAT_AFTER {
             self.wait.asked.clear();
         }
         if !is_pre_vote {
@@ -322,7 +322,7 @@ impl Claim {
 
     fn reach(&self, peers: &Peers, id: NodeId) -> Reach {
         // The claimant's own range is out of service too, and waits no longer for a late voter than for a dead one.
-        let is_overdue = self.has_claimed() && self.wait.ticks >= SUSPECT;
+        let is_overdue = self.has_claimed() && self.wait.ticks >= OVERDUE_VOTE;
         if self.disconnected.contains(&id) || is_overdue && self.needs_only_for_its_end(id) {
             Reach::Dead
         } else if !is_overdue && self.recalled.contains(&id) && peers.answers(id) {
@@ -358,7 +358,7 @@ impl Claim {
         // A node that cannot save does not report.
         let is_mute =
             |id| peers.is_failing(id) && !self.recalled.contains(&id) && self.wait.ticks >= GRACE;
-        if self.wait.ticks >= UNREACHABLE
+        if self.wait.ticks >= LONGEST_PRE_VOTE
             || awaited.iter().all(|id| self.reach(peers, *id) == Reach::Dead || is_mute(*id))
         {
             return false;
@@ -415,7 +415,7 @@ impl Claim {
             }
             // What has changed during a long pass would move while the range is out of service.
             Step::CatchUp
-                if self.pass_age >= SUSPECT
+                if self.pass_age >= LONG_PASS
                     && self.passes < MAX_PASSES
                     && !self.terms.is_urgent =>
             {
@@ -442,7 +442,7 @@ impl Claim {
                         horizons.close(range, (from.get(), to.get()));
                     }
                 });
-                if partition == Partition::Availability {
+                if partition.has_branches() {
                     let has_stores =
                         acceptor.disk.exists() || self.proposer.reports().await_stores(range);
                     let awaits_stores = has_stores && !self.terms.ends_recovery;
@@ -511,7 +511,10 @@ impl Claim {
             _ => self.passes > 0 && self.proposer.voters().any(|voter| voter == *id),
         };
         for id in self.proposer.group().ids().filter(has_caught_up) {
-            out.push_back((id, ReplicaMessage::Accept { number: 0, end, head, proposal: None }));
+            out.push_back((
+                id,
+                ReplicaMessage::Accept { number: UNAWAITED, end, head, proposal: None },
+            ));
         }
     }
 
@@ -576,4 +579,16 @@ fn short(ids: impl IntoIterator<Item = NodeId>) -> String {
     Vec::from_iter(ids.into_iter().map(|id| format!("{id:.8}"))).join(",")
 }
 
+/// Ticks until a request is repeated.
+const REPEAT_AFTER: u32 = LATE;
+/// Ticks for which a new successor may show no progress with its own claim.
+const AWAIT_SUCCESSOR: u32 = LONG_DELAY;
+/// Ticks after which a silent voter counts as dead, while the range is out of service.
+const OVERDUE_VOTE: u32 = SUSPECT;
+/// A pre-vote may need a dial.
+const LONGEST_PRE_VOTE: u32 = UNREACHABLE;
+/// Ticks between the reminders that keep the transfers of the replicas alive.
+const REMIND_EVERY: u32 = IDLE_TRANSFER / 3;
+/// Ticks of a pass from which another one is worth its time.
+const LONG_PASS: u32 = SUSPECT;
 const MAX_PASSES: u32 = 2;

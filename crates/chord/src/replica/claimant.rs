@@ -21,7 +21,7 @@
 //!   expired before the claimant serves: a replica of the quorum has stored the round that last
 //!   renewed the lease. Claimant and replicas count ticks of their timers, so this relies on the
 //!   rates of the clocks. A clock that jumps can take one tick off the wait, which is its margin
-//!   for drift: see [`leases`](super::leases). The clock of a suspended machine can stand still, so
+//!   for drift: see [`leases`](super::availability::leases). The clock of a suspended machine can stand still, so
 //!   `consistency` confirms each read instead.
 //!   (`a_previous_owner_answers_nothing`, `a_lease_lasts_as_long_as_a_majority_may_have_renewed_it`)
 //! - **No group is overlooked.** A group serves only after quorums of the groups before it have
@@ -166,7 +166,7 @@ impl Claimant {
                 && !it.terms.silent_owners.iter().any(|id| peers.answers(*id))
         };
         if let Some(claim) = &self.claim
-            && (self.planner.should_yield(peers) || !claim.has_claimed() && !is_current(claim))
+            && (self.planner.yielding.is_due(peers) || !claim.has_claimed() && !is_current(claim))
         {
             self.abandon(out, &Failure::Outdated);
         }

@@ -20,7 +20,7 @@ use std::mem;
 
 use rs2p_base::NodeId;
 
-use super::history::Branch;
+use super::availability::history::Branch;
 use super::owner::Owner;
 use super::{DiskState, Epoch, History, Replica};
 use crate::config::{ChordConfig, ChordOptions};

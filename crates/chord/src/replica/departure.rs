@@ -8,7 +8,6 @@ use rs2p_base::NodeId;
 use super::copies::Copies;
 use super::numbers::Epoch;
 use super::promises::Promises;
-use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::Peers;
 use crate::space::Range;
@@ -57,7 +56,7 @@ impl Departure {
         let Some((group, index)) = group.zip(index) else { return };
         let handover = self.promised.remove(index);
         // With availability, a replica whose disk fails votes without saving.
-        let is_saved = cx.config.partition == Partition::Consistency
+        let is_saved = !cx.config.partition.has_volatile_writes()
             || group.replicas.len() > 1 && !group.ids().any(|id| peers.is_failing(id));
         if is_saved && !group.contains(cx.id) {
             remember(&mut self.committed, handover);

@@ -8,12 +8,11 @@ use rs2p_base::NodeId;
 use super::message::{Ack, Outbox, ReplicaMessage};
 use super::numbers::Epoch;
 use super::promises::Incarnation;
-use crate::config::Partition;
 use crate::context::Cx;
 use crate::event::ChordEvent;
 use crate::space::wire_struct;
 use crate::storage::Store;
-use crate::timeouts::{HUNG_DISK, LATE};
+use crate::timeouts::{HUNG_DISK, LATE_DISK, SLOW_DISK};
 
 #[derive(Debug, Default)]
 pub(super) struct Disk {
@@ -152,9 +151,9 @@ impl Disk {
         let lag = waited.max(self.unsaved.front().map_or(0, |oldest| self.ticks - oldest.since));
         if lag >= HUNG_DISK.into() {
             DiskState::Failed
-        } else if lag >= (2 * LATE).into() {
+        } else if lag >= SLOW_DISK.into() {
             DiskState::Slow
-        } else if lag >= LATE.into() {
+        } else if lag >= LATE_DISK.into() {
             DiskState::Late
         } else {
             DiskState::Sound
@@ -162,7 +161,7 @@ impl Disk {
     }
 
     pub(super) fn cannot_vote(&self, cx: &Cx<'_>) -> bool {
-        cx.config.partition == Partition::Consistency && self.state() == DiskState::Failed
+        !cx.config.partition.has_volatile_writes() && self.state() == DiskState::Failed
     }
 
     pub(super) fn has_saved(&self) -> bool {
@@ -217,7 +216,7 @@ impl Disk {
             if let ReplicaMessage::Replicated { ack: Ack::Stored { is_saved, .. }, .. } = &mut reply
             {
                 *is_saved = count.is_some();
-            } else if count.is_none() && cx.config.partition == Partition::Consistency {
+            } else if count.is_none() && !cx.config.partition.has_volatile_writes() {
                 // After a restart, this node would not know the group that it has accepted.
                 continue;
             }

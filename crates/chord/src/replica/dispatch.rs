@@ -7,7 +7,6 @@ use super::message::{Ack, ReplicaMessage, Spares};
 use super::numbers::{Epoch, RoundNumber};
 use super::transfer::{self, Extent, MAX_LISTED, Page};
 use super::{DiskState, Recovered, Replica};
-use crate::config::Partition;
 use crate::context::Cx;
 use crate::marks::Mark;
 use crate::ring::Peers;
@@ -37,7 +36,7 @@ impl Replica {
                     return out.push_back((from, ReplicaMessage::Report { number, report }));
                 }
                 store.touch();
-                if acceptor.has_left || cx.config.partition == Partition::Consistency {
+                if acceptor.has_left || !cx.config.partition.has_volatile_writes() {
                     self.departure.on_promise(up_to(end), epoch, &acceptor.copies, report.head);
                 }
                 let reply = ReplicaMessage::Promise { number, report };
@@ -85,13 +84,13 @@ impl Replica {
             }
             // An owner that does not hear this node would keep its heir waiting for its lease. It polls for the round.
             ReplicaMessage::Replicate { end, epoch, .. }
-                if cx.config.partition == Partition::Availability
+                if cx.config.partition.has_read_leases()
                     && peers.is_suspect(from)
                     && acceptor.promises.granted(up_to(end), epoch).is_some() => {}
             ReplicaMessage::Replicate { number, end, epoch, batch } => {
                 // A read sends a record again to learn whether it is saved. Other changes must not fail that.
                 let is_saved = |(slot, record): &(Slot, Record)| {
-                    cx.config.partition == Partition::Availability
+                    cx.config.partition.has_volatile_writes()
                         && acceptor.disk.state() == DiskState::Failed
                         && store.get(*slot).is_some_and(|held| {
                             held.rank() == record.rank() && acceptor.disk.has(held.change())

@@ -15,6 +15,9 @@ use crate::storage::Held;
 /// The sub-flag of a [`ReplicaMessage`].
 pub(crate) const REPLICA: u64 = 0x2f;
 
+/// The number of a request whose reply advances no claim or transfer.
+pub(super) const UNAWAITED: u64 = 0;
+
 /// Messages that are about to be sent. A node is a replica of its own range, and so also a receiver.
 pub(super) type Outbox = std::collections::VecDeque<(NodeId, ReplicaMessage)>;
 
@@ -180,7 +183,7 @@ pub(crate) struct Report {
     pub(super) is_partial: bool,
     /// Whether it has left the ring on purpose.
     pub(super) has_left: bool,
-    /// See [`Leases::quiet`](super::leases::Leases::quiet).
+    /// See [`Leases::quiet`](super::availability::leases::Leases::quiet).
     pub(super) quiet: u64,
 }
 

@@ -5,26 +5,25 @@
 //!   for at most 10 ms. With `consistency`, a round goes at once to the majority that completed the
 //!   last one, and to the other replicas within 25 ms. These never receive an empty round that is
 //!   complete by then, except that of a heartbeat.
-//! - **Failing disks.** With `availability`, a round is complete also if no replica could save it.
-//!   A restart would take its writes back, so reads and watches of their keys fail until a later round has saved them.
+//! - **Failing disks.** See [`Volatile`] for a round that no replica could save.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
 
 use rs2p_base::{NodeId, Time};
 
+use super::availability::volatile::Volatile;
 use super::backlog::Backlog;
 use super::message::{Ack, Batch, Outbox};
 use super::numbers::{Epoch, RoundNumber};
 use super::promises::Group;
-use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::error::Refusal;
 use crate::ring::Peers;
 use crate::route::{Answer, Route};
-use crate::space::{Lease, Permission, Record, Slot, Table, Version};
+use crate::space::{Lease, Permission, Record, Slot, Version};
 use crate::storage::Store;
-use crate::timeouts::{COLLECT, LATE, ROUND_TIMEOUT, STUCK};
+use crate::timeouts::{COLLECT, LATE, LONG_DELAY, ROUND_TIMEOUT};
 
 /// Answers that may be sent.
 pub(super) type Answers = VecDeque<(Route, Answer)>;
@@ -51,9 +50,8 @@ pub(super) struct Owner {
     pending: BTreeSet<(u64, Option<NodeId>)>,
     /// The round with the last write of each slot, until it is complete.
     dirty: BTreeMap<Slot, RoundNumber>,
-    /// With availability: the slots whose last write may be only in memory.
-    volatile: BTreeSet<Slot>,
-    /// Replicas that are full, one bit each.
+    pub(super) volatile: Volatile,
+    /// The other replicas that are full, one bit each.
     full: u8,
 }
 
@@ -104,7 +102,7 @@ impl Owner {
         behind: impl IntoIterator<Item = NodeId>,
         first_change: u64,
         owed: Vec<Slot>,
-        volatile: BTreeSet<Slot>,
+        volatile: Volatile,
     ) -> Self {
         let mut backlog = Backlog::new(group.ids());
         for id in behind {
@@ -147,25 +145,24 @@ impl Owner {
 
     /// Whether a replica is full, and those that have room and answer are no majority.
     pub(super) fn lacks_room(&self, is_owner_full: bool) -> bool {
-        // The owner is the first replica.
-        let full = self.full & !1 | u8::from(is_owner_full);
+        let full = if is_owner_full { self.full | OWNER } else { self.full };
         let lacking = (full | self.backlog.silent()).count_ones() as usize;
         full != 0 && self.group.replicas.len() - lacking < self.group.majority()
     }
 
     /// Whether rounds are in flight, and none has been completed for some ticks.
     pub(super) fn is_stalled(&self) -> bool {
-        self.pace >= Pace::Waiting(LATE)
+        self.pace >= Pace::Waiting(STALLED_ROUND)
     }
 
     /// Whether the last write was not late.
     pub(super) fn writes_promptly(&self) -> bool {
-        self.last_write < LATE
+        self.last_write < STALLED_ROUND
     }
 
     /// Whether the last write has taken so long that a few in a row would time out.
     pub(super) fn writes_slowly(&self) -> bool {
-        self.last_write >= STUCK
+        self.last_write >= SLOW_WRITE
     }
 
     /// Whether operations fail, because rounds take too long or are not saved.
@@ -190,7 +187,7 @@ impl Owner {
 
     /// Adds a record to the next round.
     pub(super) fn replicate(&mut self, slot: Slot, record: Record) {
-        let volatile = self.volatile.get(&slot).copied();
+        let volatile = self.volatile.0.get(&slot).copied();
         let round = self.open_round(record.size());
         round.batch.records.push((slot, record));
         round.volatile.extend(volatile);
@@ -200,21 +197,9 @@ impl Owner {
     /// If the last write of a slot may be only in memory, lets the next round try to save it.
     pub(super) fn save_again(&mut self, slot: Slot, record: Option<Record>) {
         match record {
-            Some(record) if self.volatile.contains(&slot) => self.replicate(slot, record),
+            Some(record) if self.volatile.0.contains(&slot) => self.replicate(slot, record),
             Some(_) => {}
-            None => _ = self.volatile.remove(&slot),
-        }
-    }
-
-    /// The volatile slots that an answer to a watch shows.
-    pub(super) fn volatile_in(&self, answer: &Answer) -> Vec<Slot> {
-        match answer {
-            Answer::Changes { changes } if !self.volatile.is_empty() => {
-                let slots = changes.keys().map(|key| Slot::of(Table::HOME, key));
-                slots.filter(|slot| self.volatile.contains(slot)).take(MAX_ITEMS / 4).collect()
-            }
-            Answer::Incomplete { known: Some(known) } => self.volatile_in(known),
-            _ => Vec::new(),
+            None => _ = self.volatile.0.remove(&slot),
         }
     }
 
@@ -322,7 +307,7 @@ impl Owner {
             Ack::Unknown => self.backlog.leave_behind(from),
             Ack::Stored { end, is_saved, is_full } if self.backlog.contains(number) => {
                 self.lease.range = self.lease.range.before(end).unwrap_or(self.lease.range);
-                if is_full {
+                if is_full && from != cx.id {
                     self.full |= 1 << index;
                 } else {
                     self.full &= !(1 << index);
@@ -332,9 +317,8 @@ impl Owner {
                     round.stored |= 1 << index;
                     round.saved |= u8::from(is_saved) << index;
                 }
-                let has_stored = is_saved
-                    || position.is_none()
-                    || cx.config.partition == Partition::Availability;
+                let has_stored =
+                    is_saved || position.is_none() || cx.config.partition.has_volatile_writes();
                 self.backlog.on_ack(index, number, has_stored);
                 self.complete_rounds(cx, answers);
             }
@@ -391,7 +375,7 @@ impl Owner {
 
     pub(super) fn purge(&mut self, tombstones: Vec<(Slot, Version)>) {
         for tombstone in tombstones {
-            self.volatile.remove(&tombstone.0);
+            self.volatile.0.remove(&tombstone.0);
             let round = self.open_round(0);
             round.batch.purged.push(tombstone);
             round.is_urgent = true;
@@ -411,12 +395,13 @@ impl Owner {
 
     fn complete_rounds(&mut self, cx: &Cx<'_>, answers: &mut Answers) {
         let (all, majority) = (self.group.replicas.len() as u32, self.group.majority() as u32);
-        let is_complete = |round: &mut Round| match cx.config.partition {
-            // No answer may show a write that a restart could take back.
-            Partition::Consistency => round.saved.count_ones() >= majority,
-            // A write survives the failure of all replicas but one, unless they were failing already.
-            Partition::Availability => {
-                round.stored.count_ones() >= if round.ticks < LATE { all } else { majority }
+        let is_complete = |round: &mut Round| {
+            if cx.config.partition.has_volatile_writes() {
+                // A write survives the failure of all replicas but one, unless they were failing already.
+                round.stored.count_ones() >= if round.ticks < AWAIT_ALL { all } else { majority }
+            } else {
+                // No answer may show a write that a restart could take back.
+                round.saved.count_ones() >= majority
             }
         };
         while let Some(round) = self.rounds.pop_front_if(is_complete) {
@@ -425,7 +410,7 @@ impl Owner {
             );
             self.pace = self.pace.min(Pace::Waiting(0));
             self.backlog.on_complete(round.stored);
-            if cx.config.partition == Partition::Consistency {
+            if !cx.config.partition.has_volatile_writes() {
                 self.backlog.prefer(round.saved);
             }
             self.lease.until = round.sent + Lease::DURATION;
@@ -433,9 +418,11 @@ impl Owner {
             let failed = round.stored.count_ones() - saved;
             if saved == 0 {
                 // A slot that has been written again since may have been in this round, too.
-                self.volatile.extend(self.dirty.keys());
+                self.volatile.0.extend(self.dirty.keys());
             } else {
-                round.volatile.iter().for_each(|slot| _ = self.volatile.remove(slot));
+                for slot in &round.volatile {
+                    self.volatile.0.remove(slot);
+                }
             }
             self.dirty.retain(|_, number| *number >= self.backlog.incomplete());
             let has_shrunk = round.lease_end != Some(self.lease.range.to);
@@ -443,10 +430,8 @@ impl Owner {
                 self.pending.remove(&request_of(&route));
                 if matches!(answer, Answer::Written { .. }) {
                     self.last_write = round.ticks;
-                    self.unsaved = if saved < majority { 2 } else { 0 };
+                    self.unsaved = if saved < majority { UNSAVED_HEARTBEATS } else { 0 };
                 }
-                let is_volatile = read.is_some_and(|slot| self.volatile.contains(&slot))
-                    || !self.volatile_in(&answer).is_empty();
                 match &mut answer {
                     _ if !self.lease.range.contains(point) => answer = Answer::NotReady,
                     // They show a range, and the round is not valid for all of it.
@@ -467,13 +452,7 @@ impl Owner {
                         answer = Answer::NotReady;
                     }
                     Answer::Written { replicas, .. } => *replicas = saved.into(),
-                    Answer::Value { .. } | Answer::Expiring { .. } | Answer::Absent
-                        if is_volatile && saved == 0 =>
-                    {
-                        answer = Answer::Incomplete { known: Some(Box::new(answer)) };
-                    }
-                    _ if is_volatile => answer = Answer::NotReady,
-                    _ => {}
+                    _ => answer = self.volatile.qualify(answer, read, saved > 0),
                 }
                 answers.push_back((route, answer));
             }
@@ -520,6 +499,16 @@ fn request_of(route: &Route) -> (u64, Option<NodeId>) {
     (route.number, route.hops.first().copied())
 }
 
+/// The bit of the owner, which is the first replica.
+const OWNER: u8 = 1;
+/// Ticks without a complete round, from which the owner counts as stalled.
+const STALLED_ROUND: u32 = LATE;
+/// Ticks for which a round of an available ring waits for more than a majority.
+const AWAIT_ALL: u32 = LATE;
+/// Ticks of a write, from which slow disks make the owner unready.
+const SLOW_WRITE: u32 = LONG_DELAY;
+/// A write that was not saved counts for at least one whole interval between heartbeats.
+const UNSAVED_HEARTBEATS: u8 = 2;
 /// Rounds in flight.
 const WINDOW: usize = 4;
 const MAX_INCOMPLETE: usize = 64;

@@ -6,7 +6,6 @@ use rs2p_wire::RawValue;
 use super::intake::Intake;
 use super::numbers::Epoch;
 use super::owner::{Answers, Owner, Waiting};
-use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::limits;
@@ -61,7 +60,7 @@ impl Permit<'_> {
     /// The stamp of a write at this hybrid time; `None` with consistency.
     pub(crate) fn stamp(&self, cx: &Cx<'_>, time: u64) -> Option<Stamp> {
         let branch = Some(self.owner.group.history.at(self.point).name());
-        (cx.config.partition == Partition::Availability).then_some(Stamp { time, branch })
+        (cx.config.partition.has_branches()).then_some(Stamp { time, branch })
     }
 
     /// With availability: no lock of the range has had a higher token.
@@ -102,7 +101,7 @@ impl Permit<'_> {
         slot: Slot,
         mut record: Record,
     ) -> Result<(), Refusal> {
-        if cx.config.partition == Partition::Availability {
+        if cx.config.partition.has_branches() {
             self.store.note_replaced(slot, record.version.epoch, &mut record);
         }
         self.intake.absorb(cx, self.store, Some(self.owner), slot, record).map(drop)
@@ -147,9 +146,10 @@ impl Permit<'_> {
     pub(crate) fn may_write(&mut self, cx: &Cx<'_>, slot: Slot) -> bool {
         let epoch = self.store.get(slot).map_or(0, |held| held.version().epoch);
         let lease = self.owner.lease.epoch;
-        let highest = match cx.config.partition {
-            Partition::Consistency => ceiling(cx.now),
-            Partition::Availability => lease + FORCED_EPOCHS,
+        let highest = if cx.config.partition.has_branches() {
+            lease + FORCED_EPOCHS
+        } else {
+            ceiling(cx.now)
         };
         let is_superseded = slot.is_home() && lease < epoch && epoch <= highest;
         if is_superseded {
@@ -172,7 +172,7 @@ impl Permit<'_> {
 
     /// As [`answer`](Self::answer), for a watch. It waits while no replica can save one of the records.
     pub(crate) fn answer_watch(mut self, cx: &Cx<'_>, route: Route, answer: Answer) {
-        for slot in self.owner.volatile_in(&answer) {
+        for slot in self.owner.volatile.shown_by(&answer) {
             self.permission = Permission::AfterRenewal;
             if let Ok(record) = self.store.load(slot) {
                 self.owner.save_again(slot, record);
@@ -206,7 +206,7 @@ impl Permit<'_> {
     ) {
         let waiting = Waiting { point: self.point, route, answer, read: None };
         let Some(waiting) = self.owner.join_round(slot, waiting) else { return };
-        if cx.config.partition == Partition::Availability {
+        if cx.config.partition.has_volatile_writes() {
             // Its round was complete also if no replica could save it.
             self.owner.replicate(slot, record);
         }

@@ -2,53 +2,48 @@
 //! quorum. Apart from that last decision, a wrong one costs time but no data, as long as no
 //! member runs with an old store that is not declared. Against those, it prefers to hear all replicas.
 //!
+//! After a pre-vote, `shortage` gathers the facts, `reach` decides on range and quorum, and `lineup` chooses the nodes.
+//!
 //! - **Rest.** A claim takes the range out of service, so a new lease rests before its replicas
 //!   change again. The clients that have waited then get their turn.
 //! - **Failing voters.** A claim interrupts the claimant's own range, so it does not wait for a
 //!   failing voter that this range does not need. A failing replica that has withdrawn counts as
-//!   dead, until claims have lacked its vote for `STALLED` ticks.
-//! - **Withdrawn replicas.** With consistency, a replica that has withdrawn stays in its group
-//!   while it answers and can store, so that groups do not drift to sicker members. With
-//!   availability, it stays only if too few members remain.
+//!   dead, until claims have lacked its vote for [`RECALL_AFTER`] ticks.
 //! - **Failed attempts.** The next attempt avoids the voters that stalled the last one. An owner
 //!   that has promised the failed epoch serves no more, so that attempt is a takeover.
+
+mod lineup;
+mod reach;
+mod shortage;
+mod spread;
 
 use std::mem;
 use std::time::Duration;
 
 use rs2p_base::{NodeId, Time, VecMap};
 
+use self::lineup::{Candidates, Lineup};
+use self::shortage::{Attempt, Shortage};
+use super::availability::footing::Footing;
+use super::availability::renewals::silent_owners;
+use super::availability::yielding::Yielding;
 use super::claim::{Claim, Terms};
-use super::footing::Footing;
 use super::numbers::Epoch;
 use super::owner::Owner;
-use super::promises::Promises;
+use super::promises::Group;
 use super::proposer::Quorum;
-use super::quorum::{Part, Reports, Trust};
-use super::spread::spread;
+use super::quorum::{Part, Reports, Trust, groups_of};
 use super::stand_ins::StandIns;
-use crate::config::Partition;
 use crate::context::Cx;
-use crate::marks::Mark;
 use crate::ring::{Peers, Reach};
-use crate::space::{Contact, Range, distance};
-use crate::timeouts::{
-    AVOID_LATE, FORCE, FORCE_ALONE, FORCE_UNKNOWN, GRACE, LATE, LONGEST_OUTAGE, LONGEST_PAUSE,
-    STALLED, UNREACHABLE,
-};
+use crate::space::{Contact, Range};
+use crate::timeouts::{AVOID_LATE, GRACE, LATE, LONGEST_PAUSE, STALLED};
 
 #[derive(Debug, Default)]
 pub(super) struct Planner {
     /// Nodes that answer pings but have stalled a claim or a write, and until when they are avoided.
     avoided: VecMap<NodeId, Time>,
-    /// For how many ticks a part of the range has lacked a quorum.
-    blocked: Option<u32>,
-    /// For how many ticks its claims have failed, since this node last began one with a lease.
-    unleased: u32,
-    /// The groups of which no majority has reported. The node's own promises can be older.
-    blocking: Vec<Vec<NodeId>>,
-    /// The replicas of the claimed range that answer, but have not reported, because they cannot save a vote.
-    mute: Vec<NodeId>,
+    shortage: Shortage,
     /// The voters that a claim has lost while the range was out of service, and until when they count as sick.
     lost: (Vec<NodeId>, Time),
     /// Whether replicas that have withdrawn have failed to vote when they were recalled.
@@ -60,10 +55,7 @@ pub(super) struct Planner {
     /// Ticks until a working lease has served for as long as its claim has kept it out of service, and until the
     /// clients that have waited for a takeover have tried again.
     rest: u32,
-    /// Forced attempts so far.
-    forced: u32,
-    /// If one of these replicas returns, the forced claim is abandoned.
-    missing: Vec<NodeId>,
+    pub(super) yielding: Yielding,
     pub(super) footing: Footing,
     pub(super) stand_ins: StandIns,
     /// A part of this node's range that belongs to a member which only this peer can reach.
@@ -72,39 +64,21 @@ pub(super) struct Planner {
     owners: Vec<(Range, NodeId)>,
     /// The epoch of the last claim that has failed after it had asked for promises. Owners that gave one serve no more.
     spent: Epoch,
-    /// The committed epochs that earlier pre-votes have found. A group before them can still have a quorum: of old
-    /// disks, or of the replicas that a forced claim has skipped.
-    committed: Vec<(NodeId, Epoch)>,
-}
-
-/// A claim at the end of its pre-vote.
-#[derive(Clone, Copy)]
-struct Attempt {
-    wanted: Range,
-    /// The ticks that the pre-vote has taken.
-    waited: u32,
-    has_lease: bool,
-    may_force: bool,
 }
 
 impl Planner {
-    /// Whether the claim in progress is forced, and one of the replicas that it lacks is a sound member again.
-    pub(super) fn should_yield(&self, peers: &Peers) -> bool {
-        self.missing.iter().any(|id| peers.is_sound(*id))
-    }
-
     /// Whether a part of the range lacks a quorum.
     pub(super) fn is_blocked(&self) -> bool {
-        self.blocked.is_some()
+        self.shortage.blocked.is_some()
     }
 
     pub(super) fn blocking(&self) -> &[Vec<NodeId>] {
-        &self.blocking
+        &self.shortage.blocking
     }
 
     /// Whether the range lacks a quorum, and replicas of it run with failing disks.
     pub(super) fn waits_for_disks(&self) -> bool {
-        !self.blocking.is_empty() && !self.mute.is_empty()
+        !self.blocking().is_empty() && self.shortage.has_mute_replica
     }
 
     pub(super) fn needs_ticks(&self) -> bool {
@@ -130,8 +104,7 @@ impl Planner {
         self.pause = self.pause.saturating_sub(1);
         self.rest = self.rest.saturating_sub(1);
         self.footing.on_tick();
-        self.blocked = self.blocked.map(|ticks| ticks.saturating_add(1));
-        self.unleased = self.unleased.saturating_add(1);
+        self.shortage.on_tick();
     }
 
     pub(super) fn on_obtained(&mut self, cx: &Cx<'_>, claim: &Claim) {
@@ -142,9 +115,10 @@ impl Planner {
         }
         // The next claim would wait for them as well.
         self.avoid(cx, &claim.late, AVOID_LATE);
-        let outage = if claim.outage >= LATE { claim.outage.min(LONGEST_PAUSE) } else { 0 };
-        self.rest = if claim.terms.is_urgent { outage.max(GRACE) } else { outage };
-        self.committed.clear();
+        let outage =
+            if claim.outage >= NOTICED_OUTAGE { claim.outage.min(LONGEST_PAUSE) } else { 0 };
+        self.rest = if claim.terms.is_urgent { outage.max(REST_AFTER_TAKEOVER) } else { outage };
+        self.shortage.on_obtained();
     }
 
     /// The ring has assigned another range, of which the last failure says nothing. If several members withdraw in
@@ -197,63 +171,39 @@ impl Planner {
             self.avoid(cx, &failing, AVOID_LATE);
         }
         let current =
-            || owner.iter().flat_map(|owner| &owner.group.replicas).map(|(contact, _)| contact);
-        // A replica whose link was reset stays while it is dialled again.
-        let dialled: Vec<_> =
-            current().filter(|it| peers.want(cx, it) == Reach::Pending).map(|it| it.id).collect();
-        let mut width = cx.config.replicas() + self.avoided.len();
-        if peers.is_crowded(peers.members_before(cx.id).take(width)) {
-            width += ZONE_CANDIDATES;
-        }
-        let mut replicas =
-            self.choose(cx, peers, peers.members_before(cx.id).take(width).chain(dialled));
-        let is_live = |id| peers.reach(id) == Reach::Live;
-        if cx.config.partition == Partition::Consistency {
-            // Only its report shows whether a replica that is no member has left, or has restarted.
-            let stays = |id: &NodeId| !is_live(*id) || !peers.is_gone(*id);
-            fill(cx, &mut replicas, current().map(|it| it.id).filter(stays));
-        }
+            owner.iter().flat_map(|owner| &owner.group.replicas).map(|(contact, _)| contact);
+        let dialled = current.clone().filter(|contact| peers.want(cx, contact) == Reach::Pending);
+        let dialled = dialled.map(|contact| contact.id).collect();
+        let replicas =
+            self.candidates(cx, peers).expect(current.clone().map(|contact| contact.id), dialled);
         if !is_recovering
             && let Some(owner) = owner
-            && self.is_sufficient(owner, range, &replicas, is_live)
+            && self.is_sufficient(owner, range, &replicas, |id| peers.reach(id) == Reach::Live)
         {
-            self.footing.set_merging(false);
-            let (avoided, footing) = (mem::take(&mut self.avoided), mem::take(&mut self.footing));
-            self.stand_ins.on_settled(cx, peers, &owner.group);
-            let stand_ins = mem::take(&mut self.stand_ins);
-            *self = Self { avoided, footing, stand_ins, rest: self.rest, ..Self::default() };
+            self.on_settled(cx, peers, owner);
             return None;
         }
-        let was_alone = owner.is_some_and(|it| it.group.replicas.len() == 1);
-        let lacks =
-            self.footing.skipped().iter().filter(|it| peers.want(cx, it) != Reach::Live).count()
-                > 0;
-        self.footing.set_merging(was_alone && lacks && peers.members().next().is_some());
-        let serves = |it: &Owner| !was_alone && !it.is_stalled() && !range.exceeds(it.lease.range);
-        if self.pause > 0 || self.footing.is_waiting() || self.rest > 0 && owner.is_some_and(serves)
-        {
+
+        let was_alone = owner.is_some_and(|owner| owner.group.replicas.len() == 1);
+        let lacks_skipped = self.footing.dial_skipped(cx, peers);
+        self.footing.set_merging(was_alone && lacks_skipped && peers.members().next().is_some());
+        let serves = |owner: &Owner| !owner.is_stalled() && !range.exceeds(owner.lease.range);
+        let rests = self.rest > 0 && !was_alone && owner.is_some_and(serves);
+        if self.pause > 0 || self.footing.is_waiting() || rests {
             return None;
         }
+
         self.attempts = self.attempts.saturating_add(1);
-        self.missing.clear();
+        self.yielding.on_attempt();
         if owner.is_some() {
-            self.unleased = 0;
-        }
-        let width = if self.blocked.is_some() { WIDE_PROBE } else { 0 };
-        let mut further: Vec<_> = peers.members_before(cx.id).take(width).collect();
-        if self.blocked.is_some() && cx.config.replicas() == 1 {
-            // A leaving owner can be the only node that knows its group.
-            further.extend(owner.map(|owner| owner.lease.range.to));
-            further.extend(peers.former_members().filter(|id| range.contains(*id)).take(width));
+            self.shortage.unleased = 0;
         }
         // The successor knows whether there is a member before it.
-        let others = replicas
-            .into_iter()
-            .chain(further)
-            .chain([range.to])
-            .filter_map(|id| peers.contact(id));
+        let others =
+            [replicas, self.further_voters(cx, peers, range, owner), vec![range.to]].concat();
+        let others = others.into_iter().filter_map(|id| peers.contact(id));
         let mut nodes =
-            Vec::from_iter(cx.contact().into_iter().chain(others).chain(current().cloned()));
+            Vec::from_iter(cx.contact().into_iter().chain(others).chain(current.cloned()));
         if owner.is_none() {
             // The predecessor of a joining node has the records, whatever other nodes report.
             nodes.extend(predecessor.cloned());
@@ -261,21 +211,8 @@ impl Planner {
             nodes.extend_from_slice(self.footing.skipped());
         }
         let mut claim = Claim::new(cx, range, nodes);
-        // Each replica decides alone to withdraw, so a majority can do it at once. With availability, a forced claim
-        // would leave that majority unaware that it is replaced, so it is asked first.
-        let has_withdrawn = |group: &Vec<NodeId>| {
-            let is_failing = |id: &&NodeId| peers.is_failing(**id) && peers.answers(**id);
-            group.iter().filter(is_failing).count() > group.len() / 2
-        };
-        let asks_at_once = match cx.config.partition {
-            Partition::Availability => {
-                !self.has_recalled_in_vain && self.blocking.iter().any(has_withdrawn)
-            }
-            // A sick voter can delay a claim, but this one takes no range out of service.
-            Partition::Consistency => owner.is_none() && self.owners.is_empty(),
-        };
-        if asks_at_once || self.blocked >= Some(STALLED) {
-            claim.recalled = self.blocking.concat();
+        if self.recalls(cx, peers, owner.is_some()) {
+            claim.recalled = self.blocking().concat();
         }
         Some(claim)
     }
@@ -289,216 +226,178 @@ impl Planner {
         owner: Option<&Owner>,
         is_recovering: bool,
     ) -> bool {
-        let (mut all, mut wanted) = (claim.proposer.reports(), claim.range());
-        // An occupant that only former members reach serves nobody.
-        let mut others = Reports(all.0.clone());
-        others.0.retain(|(id, it)| it.occupant.is_none() || !peers.is_gone(*id));
-        if let (Some((occupant, _)), None) = (all.occupant(wanted), others.occupant(wanted))
-            && let Some(range) = others.obtainable(wanted, Trust::Runs)
-            && range.contains(occupant.id)
-        {
-            all = others;
-            wanted = range;
-        }
-        self.detour = None;
-        if let Some((occupant, peer)) = all.occupant(wanted) {
-            peers.want(cx, occupant);
-            self.detour = Some((Range { from: occupant.id, ..wanted }, peer));
-            wanted.to = occupant.id;
-        }
-        let parts = all.parts(wanted);
-        let is_gone = |id| peers.is_gone(id);
-        let served = parts
-            .iter()
-            .filter(|it| all.is_served(it, is_gone) && !all.has_yielded(it, self.spent));
-        let owners = served.filter_map(|it| Some((it.range, it.groups.first()?.ids().next()?)));
-        self.owners = owners.filter(|(_, id)| *id != cx.id).collect();
+        let (reports, wanted) = self.free_range(cx, peers, claim);
+        self.note_owners(cx, peers, &reports, wanted);
+        let reports = self.without_sick_voters(cx, peers, reports, wanted);
+        let has_lease = owner.is_some();
+        let attempt = Attempt { wanted, waited: claim.waited(), has_lease, is_recovering };
+        let facts = self.shortage.on_pre_vote(cx, peers, &reports, attempt);
+        let Some((range, quorum)) = reach::decide(facts) else { return false };
 
-        let may_force = is_recovering || cx.config.partition == Partition::Availability;
-        // A claim ends the whole lease, so a range with a sound quorum would wait for the sick voters of another.
-        let (lost, until) = &self.lost;
-        let sound = all.without(|id| {
-            peers.is_failing(id) && self.blocked < Some(STALLED)
-                || lost.contains(&id) && cx.now < *until
-        });
-        if let Some(own) = sound.obtainable(wanted, Trust::Runs)
-            && all.obtainable(wanted, Trust::Disks).is_some_and(|range| range.exceeds(own))
-        {
-            all = sound;
-        }
-        let attempt =
-            Attempt { wanted, waited: claim.waited(), has_lease: owner.is_some(), may_force };
-        let Some((range, quorum)) = self.reach(cx, peers, &all, attempt) else { return false };
-
-        let parts = all.parts(range);
-        // A replica that is only cut off from other nodes is as good as the member that would replace it. With
-        // availability, it only keeps the group from shrinking.
-        let has_made_way = |id: &NodeId| {
-            let is_intact = parts.iter().any(|part| all.is_intact_replica(part, *id));
-            let stays = all.get(*id).is_some_and(|report| !report.has_left) && !is_recovering;
-            is_intact && stays && !peers.is_failing(*id) && peers.answers(*id)
-        };
-        let reported = || all.0.iter().map(|(id, _)| *id).filter(|id| *id != cx.id);
-        let is_candidate = |id: &NodeId| !is_gone(*id) || !may_force && has_made_way(id);
-        let mut members = self.choose(cx, peers, reported().filter(is_candidate));
-        let mut replicas = members.clone();
-        if may_force {
-            fill(cx, &mut replicas, reported().filter(|id| is_gone(*id)).filter(has_made_way));
-        } else {
-            replicas = keep(cx, &all, &parts, &members);
-        }
+        let parts = reports.parts(range);
+        let candidates = self.candidates(cx, peers);
+        let lineup = candidates.choose(&reports, &parts, is_recovering);
+        let voters = candidates.voters(&reports, range, &lineup);
+        let Lineup { members, replicas } = lineup;
         let is_sound = |id: &NodeId| peers.is_sound(*id) && !self.avoided.contains_key(id);
         let are_sound = !is_recovering && replicas.iter().skip(1).all(is_sound);
-        self.stand_ins.plan(cx, peers, (&all, &parts), &replicas, are_sound);
-        let has_reported = |id| all.contains(id);
+        self.stand_ins.plan(cx, peers, (&reports, &parts), &replicas, are_sound);
         let ends_recovery = is_recovering && range == wanted;
         if !ends_recovery
-            && owner.is_some_and(|it| self.is_sufficient(it, range, &replicas, has_reported))
+            && let Some(owner) = owner
+            && self.is_sufficient(owner, range, &replicas, |id| reports.contains(id))
         {
             return false;
         }
-
-        // An owner that has withdrawn would list its whole range, which nobody serves meanwhile.
-        let vacated = parts.iter().filter(|it| all.has_owners(it) && !all.is_served(it, is_gone));
-        let owners = vacated.flat_map(|part| &part.groups).filter_map(|it| it.ids().next());
-        let withdrawn = Vec::from_iter(owners.filter(|id| is_gone(*id)));
-        let mut voters = all.without(|id| withdrawn.contains(&id));
-        voters.0.retain(|(id, report)| {
-            let is_replica =
-                parts.iter().flat_map(|part| &part.groups).any(|group| group.contains(*id));
-            members.contains(id)
-                || (is_replica || report.head > 0 || replicas.contains(id))
-                    && !self.avoided.contains_key(id)
-        });
-        let suffice = voters.obtainable(range, Trust::Runs) == Some(range)
-            && has_majority(&voters, &replicas);
-        let voters = if suffice { &voters } else { &all };
-        let voters: Vec<NodeId> = voters.0.iter().map(|(id, _)| *id).collect();
         if quorum == Quorum::Forced {
-            tracing::warn!("taking over a range without a majority of its replicas");
-            cx.counts.forced += 1;
-            let own = parts.first().into_iter().flat_map(|it| &it.groups);
-            for (contact, _) in own.flat_map(|it| &it.replicas).filter(|it| !all.contains(it.0.id))
-            {
-                self.footing.skip(contact);
-            }
-            self.forced = self.forced.saturating_add(1);
-            // A replica that comes and goes must not keep the range out of service.
-            if self.forced <= YIELDING_CLAIMS {
-                let former = parts.iter().flat_map(|part| &part.groups).flat_map(|it| it.ids());
-                let is_missing =
-                    |id: &NodeId| !all.contains(*id) && peers.reach(*id) != Reach::Live;
-                self.missing = former.filter(is_missing).collect();
-            }
+            self.on_forced(cx, peers, &reports, &parts);
         }
+
         let is_served = |part| {
-            all.is_served(part, is_gone)
-                && (owner.is_some() || self.owner_of(part.range.from).is_some())
+            reports.is_served(part, |id| peers.is_gone(id))
+                && (has_lease || self.owner_of(part.range.from).is_some())
         };
-        let is_urgent = !parts.iter().all(is_served);
+        let terms = Terms {
+            members: members.into_iter().filter(|id| !peers.is_gone(*id)).collect(),
+            stand_ins: self.stand_ins.ids().to_vec(),
+            silent_owners: silent_owners(cx, peers, &reports, &parts),
+            is_urgent: !parts.iter().all(is_served),
+            ends_recovery,
+        };
         let absent = |id| {
-            let groups = parts.iter().flat_map(|part| &part.groups).filter(|it| it.contains(id));
-            groups.max_by_key(|it| it.epoch)?.replicas.iter().find(|it| it.0.id == id).cloned()
+            let last = groups_of(&parts)
+                .filter(|group| group.contains(id))
+                .max_by_key(|group| group.epoch)?;
+            last.replicas.iter().find(|(contact, _)| contact.id == id).cloned()
         };
         let replicas =
             replicas.iter().filter_map(|id| claim.proposer.replica(*id).or_else(|| absent(*id)));
-        let replicas = replicas.collect();
-        let owners = parts.iter().flat_map(|part| &part.groups).filter_map(|it| it.ids().next());
-        let is_available = cx.config.partition == Partition::Availability;
-        let silent_owners =
-            owners.filter(|id| is_available && !all.contains(*id) && !peers.answers(*id)).collect();
-        claim.proposer.plan(range, replicas, &voters, quorum);
-        members.retain(|id| !is_gone(*id));
-        let stand_ins = self.stand_ins.ids().to_vec();
-        claim.proceed(Terms { members, stand_ins, silent_owners, is_urgent, ends_recovery });
+        claim.proposer.plan(range, replicas.collect(), &voters, quorum);
+        claim.proceed(terms);
         true
     }
 
-    /// How much of a range this node may claim, and with which quorums.
-    fn reach(
-        &mut self,
-        cx: &mut Cx<'_>,
-        peers: &Peers,
-        all: &Reports<'_>,
-        Attempt { wanted, waited, has_lease, may_force }: Attempt,
-    ) -> Option<(Range, Quorum)> {
-        // An old disk can be from the time when this node was alone. A lease in this run has shown that it is not
-        // old, but with availability the others may have forced a claim since.
-        let is_proven = cx.counts.leases > 0 && cx.config.partition == Partition::Consistency;
-        let may_be_outdated =
-            !has_lease && !is_proven && all.0.len() == 1 && cx.mesh.expects_peers();
-        self.committed.retain(|(point, epoch)| !all.know_of(*point, *epoch));
-        let missed = self.committed.iter().map(|(point, _)| *point);
-        let outdated = Vec::from_iter(missed.filter(|point| wanted.contains(*point)));
-        if !outdated.is_empty() && all.obtainable(wanted, Trust::Disks).is_some() {
-            cx.counts.marks.hit(Mark::OldQuorum);
-        }
-        // The next attempt can be for a larger range.
-        let ring = Range { to: wanted.from, ..wanted };
-        let starts = all.parts(ring).into_iter().map(|part| part.range.from);
-        self.committed.extend(starts.filter_map(|it| Some((it, all.committed(it)?))));
-        self.committed.truncate(Promises::MAX_SEGMENTS);
-        let is_current =
-            |range: &Range| !may_be_outdated && !outdated.iter().any(|it| range.contains(*it));
-        let obtainable = |trust| {
-            all.obtainable(wanted, trust).filter(is_current).map(|it| (it, Quorum::Of(trust)))
-        };
-        let is_whole = |it: &(Range, _)| it.0 == wanted;
-        let certain = obtainable(Trust::Runs);
-        // The delay of a forced claim begins only when the missing replicas are known to have failed.
-        let since = self.blocked.unwrap_or(if may_force { 0 } else { waited });
-        self.blocked = certain.filter(is_whole).is_none().then_some(since);
-        self.blocking.clear();
-        let Some(ticks) = self.blocked else { return certain };
-        let parts = all.parts(wanted);
-        let groups = parts.iter().flat_map(|part| &part.groups).map(|it| Vec::from_iter(it.ids()));
-        self.blocking.extend(groups.filter(|it| !has_majority(all, it)).take(WIDE_PROBE));
-        let mut replicas = parts.iter().flat_map(|part| &part.groups).flat_map(|it| it.ids());
-        // The less this node knows, the longer it waits.
-        let is_slow = replicas
-            .any(|id| !all.contains(id) && peers.reach(id) != Reach::Dead && !peers.is_failing(id));
-        let force_after = if is_slow {
-            LONGEST_OUTAGE
-        } else if !has_lease && parts.iter().any(|part| part.groups.is_empty()) {
-            // The predecessors may still be joining themselves.
-            FORCE_UNKNOWN
-        } else if all.0.len() == 1 {
-            // This node may be the one that is cut off.
-            FORCE_ALONE
-        } else {
-            FORCE
-        };
-        let replicas = parts.iter().flat_map(|part| &part.groups).flat_map(|it| it.ids());
-        let running =
-            Vec::from_iter(replicas.filter(|id| !all.contains(*id) && peers.answers(*id)));
-        // An operator gives up only unreachable members. A running one still has its writes.
-        let may_force =
-            may_force && (cx.config.partition == Partition::Availability || running.is_empty());
-        self.mute = running.into_iter().filter(|id| peers.is_failing(*id)).collect();
-        // Earlier claims have waited for the same replicas.
-        let outage = if has_lease { ticks } else { ticks.max(self.unleased) };
-        if may_force && ticks >= force_after {
-            obtainable(Trust::Disks).filter(is_whole).or(Some((wanted, Quorum::Forced)))
-        } else if outage >= if is_slow { LONGEST_OUTAGE } else { UNREACHABLE } {
-            obtainable(Trust::Disks)
-        } else {
-            certain
-        }
+    fn candidates<'a>(&'a self, cx: &Cx<'_>, peers: &'a Peers) -> Candidates<'a> {
+        let (count, forces_claims) = (cx.config.replicas(), cx.config.partition.forces_claims());
+        Candidates { me: cx.id, count, forces_claims, peers, avoided: &self.avoided }
     }
 
-    /// This node, and the nearest candidates before it that the zones permit: they inherit the range if it fails.
-    fn choose(
+    /// The lease is as it should be, so earlier attempts no longer matter.
+    fn on_settled(&mut self, cx: &Cx<'_>, peers: &Peers, owner: &Owner) {
+        self.footing.set_merging(false);
+        self.stand_ins.on_settled(cx, peers, &owner.group);
+        let Self { avoided, footing, stand_ins, rest, .. } = mem::take(self);
+        *self = Self { avoided, footing, stand_ins, rest, ..Self::default() };
+    }
+
+    /// Whom a pre-vote also asks if the last one has found no quorum.
+    fn further_voters(
         &self,
         cx: &Cx<'_>,
         peers: &Peers,
-        candidates: impl Iterator<Item = NodeId>,
+        range: Range,
+        owner: Option<&Owner>,
     ) -> Vec<NodeId> {
-        let mut replicas: Vec<NodeId> = candidates.chain([cx.id]).collect();
-        replicas.sort_by_cached_key(|id| (self.avoided.contains_key(id), distance(*id, cx.id)));
-        let preferred = replicas.iter().filter(|id| !self.avoided.contains_key(id)).count();
-        // A slow second replica is better than none.
-        replicas.truncate(preferred.max(2));
-        spread(&replicas, cx.config.replicas(), |id| peers.zone(cx.id, id))
+        if !self.is_blocked() {
+            return Vec::new();
+        }
+        let mut voters = Vec::from_iter(peers.members_before(cx.id).take(WIDE_PROBE));
+        if cx.config.replicas() == 1 {
+            // A leaving owner can be the only node that knows its group.
+            voters.extend(owner.map(|owner| owner.lease.range.to));
+            voters.extend(peers.former_members().filter(|id| range.contains(*id)).take(WIDE_PROBE));
+        }
+        voters
+    }
+
+    /// Whether the next claim counts on the replicas that have withdrawn.
+    fn recalls(&self, cx: &Cx<'_>, peers: &Peers, has_lease: bool) -> bool {
+        let has_withdrawn = |group: &Vec<NodeId>| {
+            let is_failing = |id: &&NodeId| peers.is_failing(**id) && peers.answers(**id);
+            group.iter().filter(is_failing).count() > group.len() / 2
+        };
+        if self.shortage.blocked >= Some(RECALL_AFTER) {
+            true
+        } else if cx.config.partition.forces_claims() {
+            // Each replica decides alone to withdraw, so a majority can do it at once. A forced claim
+            // would leave that majority unaware that it is replaced.
+            !self.has_recalled_in_vain && self.blocking().iter().any(has_withdrawn)
+        } else {
+            // A sick voter can delay a claim, but this one takes no range out of service.
+            !has_lease && self.owners.is_empty()
+        }
+    }
+
+    /// The claimed range up to the first member that a voter reaches within it, and the reports that count.
+    fn free_range<'a>(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
+        claim: &'a Claim,
+    ) -> (Reports<'a>, Range) {
+        let (reports, range) = (claim.proposer.reports(), claim.range());
+        self.detour = None;
+        let Some((occupant, peer)) = reports.occupant(range) else { return (reports, range) };
+        // An occupant that only former members reach serves nobody.
+        let mut others = claim.proposer.reports();
+        others.0.retain(|(id, report)| report.occupant.is_none() || !peers.is_gone(*id));
+        if others.occupant(range).is_none()
+            && let Some(free) = others.obtainable(range, Trust::Runs)
+            && free.contains(occupant.id)
+        {
+            return (others, free);
+        }
+        peers.want(cx, occupant);
+        self.detour = Some((Range { from: occupant.id, ..range }, peer));
+        (reports, Range { to: occupant.id, ..range })
+    }
+
+    fn note_owners(&mut self, cx: &Cx<'_>, peers: &Peers, reports: &Reports<'_>, range: Range) {
+        let served = reports.parts(range).into_iter().filter(|part| {
+            reports.is_served(part, |id| peers.is_gone(id))
+                && !reports.has_yielded(part, self.spent)
+        });
+        let owners =
+            served.filter_map(|part| Some((part.range, part.groups.first()?.ids().next()?)));
+        self.owners = owners.filter(|(_, id)| *id != cx.id).collect();
+    }
+
+    /// A claim ends the whole lease, so a part with a sound quorum would wait for the sick voters of a later part.
+    fn without_sick_voters<'a>(
+        &self,
+        cx: &Cx<'_>,
+        peers: &Peers,
+        all: Reports<'a>,
+        range: Range,
+    ) -> Reports<'a> {
+        let (lost, until) = &self.lost;
+        let sound = all.without(|id| {
+            peers.is_failing(id) && self.shortage.blocked < Some(RECALL_AFTER)
+                || lost.contains(&id) && cx.now < *until
+        });
+        match (sound.obtainable(range, Trust::Runs), all.obtainable(range, Trust::Disks)) {
+            (Some(with_sound), Some(with_all)) if with_all.exceeds(with_sound) => sound,
+            _ => all,
+        }
+    }
+
+    fn on_forced(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &Peers,
+        reports: &Reports<'_>,
+        parts: &[Part<'_>],
+    ) {
+        tracing::warn!("taking over a range without a majority of its replicas");
+        cx.counts.forced += 1;
+        let own = parts.first().into_iter().flat_map(|part| &part.groups);
+        for (contact, _) in own.flat_map(|group| &group.replicas) {
+            if !reports.contains(contact.id) {
+                self.footing.skip(contact);
+            }
+        }
+        let is_missing = |id: &NodeId| !reports.contains(*id) && peers.reach(*id) != Reach::Live;
+        self.yielding.on_forced(groups_of(parts).flat_map(Group::ids).filter(is_missing));
     }
 
     /// `answers`: whether a replica that is behind can be filled.
@@ -518,39 +417,11 @@ impl Planner {
     }
 }
 
-/// With consistency, a replica stays in its group until it leaves, or a member replaces it.
-fn keep(cx: &Cx<'_>, all: &Reports<'_>, parts: &[Part<'_>], members: &[NodeId]) -> Vec<NodeId> {
-    let mut former: Vec<_> =
-        parts.iter().flat_map(|part| &part.groups).flat_map(|group| group.ids()).collect();
-    former.sort_by_cached_key(|id| (!all.contains(*id), distance(*id, cx.id)));
-    let mut replicas = members.to_vec();
-    let stays = |id: &NodeId| all.get(*id).is_none_or(|report| !report.has_left);
-    fill(cx, &mut replicas, former.iter().copied().filter(stays));
-    // A leaving replica cannot go while the others need it for a majority.
-    if !has_majority(all, &replicas) {
-        replicas = members.to_vec();
-        fill(cx, &mut replicas, former.into_iter());
-    }
-    // The groups of several parts can have more absent replicas than any one of them.
-    while !has_majority(all, &replicas) && replicas.pop().is_some() {}
-    replicas
-}
-
-fn fill(cx: &Cx<'_>, replicas: &mut Vec<NodeId>, others: impl Iterator<Item = NodeId>) {
-    for id in others {
-        if replicas.len() < cx.config.replicas() && !replicas.contains(&id) {
-            replicas.push(id);
-        }
-    }
-}
-
-fn has_majority(reports: &Reports<'_>, replicas: &[NodeId]) -> bool {
-    replicas.iter().filter(|id| reports.contains(**id)).count() > replicas.len() / 2
-}
-
-/// Forced claims in a row that a returning replica can end.
-const YIELDING_CLAIMS: u32 = 3;
+/// Ticks without a quorum, after which claims count on failing replicas again.
+const RECALL_AFTER: u32 = STALLED;
+/// Ticks out of service, from which a range rests before its next claim.
+const NOTICED_OUTAGE: u32 = LATE;
+/// Ticks in which the clients that have waited for a takeover try again.
+const REST_AFTER_TAKEOVER: u32 = GRACE;
 /// Peers that are asked when the nearest ones yield no quorum.
 const WIDE_PROBE: usize = 8;
-/// Further peers among which a group looks for other zones.
-const ZONE_CANDIDATES: usize = 64;

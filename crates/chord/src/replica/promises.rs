@@ -6,8 +6,8 @@
 use rs2p_base::NodeId;
 use rs2p_wire::{Element, MessageWriter};
 
+use super::availability::history::History;
 use super::doubts::Doubts;
-use super::history::History;
 use super::numbers::Epoch;
 use crate::config::ChordConfig;
 use crate::space::{Contact, Range, Segments, Wire, ZERO, distance, wire_struct};

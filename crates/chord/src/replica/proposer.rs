@@ -316,7 +316,7 @@ impl Proposer {
     /// Begins phase 2. `head`: the last change of this node's store.
     pub(super) fn propose(&mut self, head: u64, partition: Partition) {
         debug_assert!(self.has_completed(Step::Fetch));
-        if partition == Partition::Consistency {
+        if !partition.has_branches() {
             let unknown = (self.quorum == Quorum::Forced).then(|| self.group.epoch.previous());
             self.group.doubts = Some(self.reports().doubts(self.range, unknown));
         }

@@ -7,18 +7,15 @@
 //! A quorum is a majority of replicas that still have the disks with which they joined the group, or
 //! else all of its replicas.
 
-use std::cmp::Reverse;
-
 use rs2p_base::NodeId;
 
+use super::availability::history::{History, closed_span};
 use super::doubts::Doubts;
-use super::history::{Branch, History};
-use super::leases::ticks_left;
 use super::message::Report;
 use super::numbers::Epoch;
 use super::promises::{Group, Incarnation, Promise};
 use crate::config::Partition;
-use crate::space::{Contact, FORCED_EPOCHS, Range, distance};
+use crate::space::{Contact, Range, distance};
 
 /// The reports that have arrived, by sender.
 pub(super) struct Reports<'a>(pub(super) Vec<(NodeId, &'a Report)>);
@@ -63,7 +60,11 @@ impl<'a> Reports<'a> {
         self.parts_with(range, [])
     }
 
-    fn parts_with(&self, range: Range, cuts: impl IntoIterator<Item = NodeId>) -> Vec<Part<'a>> {
+    pub(super) fn parts_with(
+        &self,
+        range: Range,
+        cuts: impl IntoIterator<Item = NodeId>,
+    ) -> Vec<Part<'a>> {
         let segments = self.0.iter().flat_map(|(_, report)| &report.promises);
         let bounds = segments.flat_map(|(segment, _)| [segment.from, segment.to]);
         let bounds = bounds.chain([range.from]).chain(cuts);
@@ -90,7 +91,7 @@ impl<'a> Reports<'a> {
 
     /// Whether these owners also serve it. One that `is_gone` from the ring does so only while it hands over on purpose.
     pub(super) fn is_served(&self, part: &Part<'_>, is_gone: impl Fn(NodeId) -> bool) -> bool {
-        let serves = |id| !is_gone(id) || self.get(id).is_some_and(|it| it.has_left);
+        let serves = |id| !is_gone(id) || self.has_left(id);
         self.has_owners(part) && part.all(|group| group.ids().take(1).all(serves))
     }
 
@@ -102,41 +103,6 @@ impl<'a> Reports<'a> {
             let promise = promises.find(|(range, _)| range.contains(part.range.from));
             group.epoch < epoch && promise.is_some_and(|(_, it)| it.epoch > group.epoch)
         })
-    }
-
-    /// The ticks until no owner that has not promised can have a lease in a claimed range. `left` has the ticks until
-    /// the last round that a voter has stored is as old as a lease. The lease of a group that `has_resigned` is over.
-    ///
-    /// A lease rests on a round that a majority has stored, so it lasts as long as the oldest of a majority of rounds.
-    /// A missing replica may have stored one just now. If the missing ones are a majority, no wait outlasts them.
-    /// Without any replica, the claim waits for a whole lease, in which one can still return with the records.
-    pub(super) fn lease_ticks(
-        &self,
-        claimed: Range,
-        left: impl Fn(NodeId) -> u32,
-        has_resigned: impl Fn(&Group) -> bool,
-    ) -> u32 {
-        let of_group = |group: &&Group| {
-            let (owner, others) = group.replicas.split_first()?;
-            // An owner that has restarted with its disk has lost its lease with its last run.
-            if self.of(owner, Trust::Disks).is_some() || has_resigned(group) {
-                return None;
-            }
-            let voters = others.iter().filter(|it| self.contains(it.0.id));
-            let mut waits = Vec::from_iter(voters.map(|it| match self.of(it, Trust::Disks) {
-                Some(_) => left(it.0.id),
-                None => ticks_left(0),
-            }));
-            waits.sort_unstable_by_key(|ticks| Reverse(*ticks));
-            let missing = group.replicas.len() - waits.len();
-            let deciding = waits.get((group.majority() - 1).saturating_sub(missing));
-            Some(deciding.copied().unwrap_or(ticks_left(0)))
-        };
-        let of_part = |part: &Part<'_>| match &part.groups[..] {
-            [] => Some(ticks_left(0)),
-            groups => groups.iter().filter_map(of_group).max(),
-        };
-        self.parts(claimed).iter().filter_map(of_part).max().unwrap_or(0)
     }
 
     /// Whether a node is a replica of a part other than its owner, and has reported in the run in which it became one.
@@ -164,17 +130,12 @@ impl<'a> Reports<'a> {
             let others = group.replicas.iter().filter(|it| self.of(it, Trust::Disks).is_none());
             others.count() < group.majority()
         };
-        let span = |group: &Group| match partition {
-            Partition::Consistency => (Epoch::FIRST, epoch),
-            // The other side of a partition can have any epoch that is further away.
-            Partition::Availability if group.epoch.get() < FORCED_EPOCHS => {
-                (Epoch::FIRST, epoch.min(group.epoch + FORCED_EPOCHS))
+        let span = |group: &Group| {
+            if partition.has_branches() {
+                closed_span(group.epoch, epoch)
+            } else {
+                (Epoch::FIRST, epoch)
             }
-            // Two sides that force their claims in the same second are close to each other.
-            Partition::Availability if epoch > group.epoch + NEAR => {
-                (group.epoch, group.epoch.next())
-            }
-            Partition::Availability => (group.epoch, epoch),
         };
         let parts = self.parts(range).into_iter().filter(|part| part.all(has_disks));
         parts
@@ -204,59 +165,6 @@ impl<'a> Reports<'a> {
         doubts
     }
 
-    /// Whether a group of a range waits for stores that are away.
-    pub(super) fn await_stores(&self, range: Range) -> bool {
-        self.parts(range).iter().any(|part| {
-            part.groups
-                .iter()
-                .flat_map(|it| it.history.within(part.range))
-                .any(Branch::awaits_stores)
-        })
-    }
-
-    /// The history that a group of this epoch continues. Unless it `awaits_stores`, what the voters lack counts as lost.
-    pub(super) fn history(&self, range: Range, epoch: Epoch, awaits_stores: bool) -> History {
-        let promises = self.0.iter().flat_map(|(_, report)| &report.promises);
-        let earlier =
-            Vec::from_iter(promises.flat_map(|(_, it)| it.groups()).map(|it| &it.history));
-        let mut history = History::default();
-        history.token = earlier.iter().map(|it| it.token).max().unwrap_or(0);
-        for part in self.parts_with(range, earlier.iter().flat_map(|it| it.bounds())) {
-            let mut branch = self.branch(&part, epoch, awaits_stores);
-            branch.skipped.retain(|id| !self.contains(*id));
-            history.push(part.range, branch);
-        }
-        history
-    }
-
-    fn branch(&self, part: &Part<'_>, epoch: Epoch, awaits_stores: bool) -> Branch {
-        let (point, mut branch) = (part.range.from, Branch::default());
-        for group in &part.groups {
-            branch.unite(group.history.at(point));
-        }
-        let is_forced = !self.has_quorums(part, Trust::Disks);
-        if is_forced {
-            branch.epoch = epoch;
-        }
-        if !awaits_stores {
-            return Branch { is_unknown: false, skipped: Vec::new(), ..branch };
-        }
-        for group in &part.groups {
-            let missing = Vec::from_iter(group.ids().filter(|id| !self.contains(*id)));
-            if missing.len() >= group.majority() {
-                branch.skip(&missing);
-            }
-        }
-        // A store that returns is in an earlier group than the latest.
-        let has_store = self.promises_at(point).any(|(voter, promise)| {
-            let is_behind = !branch.is_unknown && self.get(voter).is_some_and(|it| it.is_partial);
-            let mut known = promise.groups().filter(|it| !it.history.at(point).is_unknown);
-            known.any(|it| it.ids().next() == Some(voter) || it.contains(voter) && !is_behind)
-        });
-        branch.is_unknown = (branch.is_unknown || is_forced) && !has_store;
-        branch
-    }
-
     /// The epoch of the latest committed group of a point.
     pub(super) fn committed(&self, point: NodeId) -> Option<Epoch> {
         self.promises_at(point).filter_map(|(_, it)| Some(it.committed.as_ref()?.epoch)).max()
@@ -268,6 +176,19 @@ impl<'a> Reports<'a> {
             || self.promises_at(point).any(|(_, it)| it.proposed.iter().any(|it| it.epoch == epoch))
     }
 
+    pub(super) fn senders(&self) -> impl Iterator<Item = NodeId> {
+        self.0.iter().map(|(id, _)| *id)
+    }
+
+    pub(super) fn has_majority(&self, replicas: &[NodeId]) -> bool {
+        replicas.iter().filter(|id| self.contains(**id)).count() > replicas.len() / 2
+    }
+
+    /// Whether a node has reported that it has left the ring on purpose.
+    pub(super) fn has_left(&self, id: NodeId) -> bool {
+        self.get(id).is_some_and(|report| report.has_left)
+    }
+
     pub(super) fn contains(&self, id: NodeId) -> bool {
         self.get(id).is_some()
     }
@@ -276,7 +197,7 @@ impl<'a> Reports<'a> {
         self.0.iter().find(|(sender, _)| *sender == id).map(|(_, report)| *report)
     }
 
-    fn has_quorums(&self, part: &Part<'_>, trust: Trust) -> bool {
+    pub(super) fn has_quorums(&self, part: &Part<'_>, trust: Trust) -> bool {
         let promises = self.promises_at(part.range.from);
         part.all(|group| {
             let is_committed = promises.clone().any(|(_, it)| it.committed.as_ref() == Some(group));
@@ -302,14 +223,21 @@ impl<'a> Reports<'a> {
         })
     }
 
-    fn promises_at(&self, point: NodeId) -> impl Iterator<Item = (NodeId, &'a Promise)> + Clone {
+    pub(super) fn promises_at(
+        &self,
+        point: NodeId,
+    ) -> impl Iterator<Item = (NodeId, &'a Promise)> + Clone {
         self.0.iter().filter_map(move |(id, report)| {
             Some((*id, &report.promises.iter().find(|(range, _)| range.contains(point))?.1))
         })
     }
 
     /// The report of a replica, if it counts.
-    fn of(&self, (contact, joined): &(Contact, Incarnation), trust: Trust) -> Option<&'a Report> {
+    pub(super) fn of(
+        &self,
+        (contact, joined): &(Contact, Incarnation),
+        trust: Trust,
+    ) -> Option<&'a Report> {
         self.get(contact.id).filter(|report| match trust {
             Trust::Runs => report.incarnation == *joined,
             Trust::Disks => report.incarnation.disk() == joined.disk(),
@@ -340,12 +268,15 @@ impl Part<'_> {
     }
 }
 
-/// The gap between two epochs that a horizon closes with them.
-const NEAR: u64 = 16;
+/// The groups of all these parts. A group of several parts appears for each.
+pub(super) fn groups_of<'a>(parts: &[Part<'a>]) -> impl Iterator<Item = &'a Group> + Clone {
+    parts.iter().flat_map(|part| &part.groups).copied()
+}
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::replica::availability::leases::ticks_left;
 
     fn id(number: u64) -> NodeId {
         NodeId::from_words([number, 0, 0, 0, 0, 0])

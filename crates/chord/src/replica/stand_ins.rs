@@ -10,8 +10,7 @@ use std::time::Duration;
 use rs2p_base::NodeId;
 
 use super::promises::Group;
-use super::quorum::{Part, Reports};
-use crate::config::Partition;
+use super::quorum::{Part, Reports, groups_of};
 use crate::context::Cx;
 use crate::ring::Peers;
 
@@ -40,7 +39,7 @@ impl StandIns {
     /// The lease needs no claim.
     pub(super) fn on_settled(&mut self, cx: &Cx<'_>, peers: &Peers, group: &Group) {
         let may_delay = self.has_store
-            && cx.config.partition == Partition::Consistency
+            && !cx.config.partition.forces_claims()
             && !cx.options.replace_after.is_zero();
         if may_delay
             && self.wait.is_none()
@@ -59,12 +58,9 @@ impl StandIns {
         replicas: &[NodeId],
         are_sound: bool,
     ) {
-        let groups = || parts.iter().flat_map(|part| &part.groups);
         let is_dropped = |id: &NodeId| !replicas.contains(id) && !peers.is_sound(*id);
-        let dropped = Vec::from_iter(groups().flat_map(|group| group.ids()).filter(is_dropped));
-        let may_return = |id: &NodeId| {
-            !peers.is_failing(*id) && reports.get(*id).is_none_or(|report| !report.has_left)
-        };
+        let dropped = Vec::from_iter(groups_of(parts).flat_map(Group::ids).filter(is_dropped));
+        let may_return = |id: &NodeId| !peers.is_failing(*id) && !reports.has_left(*id);
         let is_second_failure = self
             .wait
             .as_ref()
@@ -78,7 +74,7 @@ impl StandIns {
         let left = cx.options.replace_after;
         let wait = self.wait.get_or_insert(Wait { absent: dropped, stand_ins: Vec::new(), left });
         for id in replicas {
-            let is_new = groups().any(|group| !group.contains(*id));
+            let is_new = groups_of(parts).any(|group| !group.contains(*id));
             if is_new && self.known.contains(id) && !wait.stand_ins.contains(id) {
                 wait.stand_ins.push(*id);
             }

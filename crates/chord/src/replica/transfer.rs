@@ -284,7 +284,7 @@ impl Transfers {
                 let is_urgent = transfer.is_last
                     && transfer.missing.len() <= FEW
                     && transfer.idle < IDLE_TRANSFER;
-                if is_urgent && ticks >= LATE || ticks > 0 && ticks.is_multiple_of(2 * LATE) {
+                if is_urgent && ticks >= LATE || ticks > 0 && ticks.is_multiple_of(REPEAT_EVERY) {
                     out.push_back((*from, transfer.request(number)));
                 }
             }
@@ -330,7 +330,7 @@ impl Transfer {
 
     fn is_outdated(&self, store: &Store, slot: Slot, rank: Rank) -> bool {
         let overrules = |list| {
-            self.partition == Partition::Consistency
+            !self.partition.has_branches()
                 && Horizons::of(self.range, list).are_later(store.horizons(), slot.point())
         };
         store.is_outdated(slot, rank) && !self.horizons.as_ref().is_some_and(overrules)
@@ -411,6 +411,8 @@ pub(super) fn fetch_records(store: &Store, number: u64, slots: &[Slot]) -> Repli
     ReplicaMessage::Records { number, records, count }
 }
 
+/// Ticks between the repetitions of a request that is not urgent.
+const REPEAT_EVERY: u32 = 2 * LATE;
 const FEW: usize = 16;
 pub(super) const MAX_LISTED: usize = 512;
 const SMALL_PAGE: usize = MAX_LISTED / 4;

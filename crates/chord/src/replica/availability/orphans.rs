@@ -8,24 +8,24 @@
 use rand::seq::SliceRandom as _;
 use rs2p_base::NodeId;
 
-use super::numbers::Epoch;
-use super::promises::{Group, Promises};
 use crate::context::Cx;
+use crate::replica::numbers::Epoch;
+use crate::replica::promises::{Group, Promises};
 use crate::ring::Peers;
 use crate::route::{Answer, Caller, Calls, Completed, Op, Reply};
 use crate::space::Range;
-use crate::timeouts::{STUCK, TICK};
+use crate::timeouts::{LONG_DELAY, TICK};
 
 /// Compares the groups that include this node with those that should.
-pub(super) struct Orphans<'a> {
-    pub(super) promises: &'a Promises,
+pub(crate) struct Orphans<'a> {
+    pub(crate) promises: &'a Promises,
     /// The range of this node, and those that it replicates for others.
-    pub(super) served: Vec<Range>,
+    pub(crate) served: Vec<Range>,
 }
 
 impl Orphans<'_> {
     /// Sends a request for each orphaned part, and for each known member within one.
-    pub(super) fn report(&self, cx: &mut Cx<'_>, peers: &Peers, calls: &mut Calls) {
+    pub(crate) fn report(&self, cx: &mut Cx<'_>, peers: &Peers, calls: &mut Calls) {
         let is_orphaned = |point: &NodeId| self.group_at(cx, *point).is_some();
         let bounds = self.promises.bounds().chain(self.served.iter().map(|range| range.to));
         let mut points: Vec<_> = bounds.filter(is_orphaned).collect();
@@ -42,16 +42,16 @@ impl Orphans<'_> {
     }
 
     /// Sends a request for a point, if its group is orphaned.
-    pub(super) fn report_at(&self, cx: &Cx<'_>, calls: &mut Calls, point: NodeId) {
+    pub(crate) fn report_at(&self, cx: &Cx<'_>, calls: &mut Calls, point: NodeId) {
         if let Some(group) = self.group_at(cx, point) {
             let op = Op::Supersede { point, epoch: epoch_to_exceed(cx, group).get() };
-            calls.start(cx, Caller::Replica, op, TICK * STUCK);
+            calls.start(cx, Caller::Replica, op, TICK * REQUEST_TIMEOUT);
         }
     }
 
     /// The range in which an answer lets this node forget the group of an epoch. Whatever the answer
     /// says, it contains no point that this node serves.
-    pub(super) fn superseded(&self, cx: &Cx<'_>, call: &Completed) -> Option<(Range, Epoch)> {
+    pub(crate) fn superseded(&self, cx: &Cx<'_>, call: &Completed) -> Option<(Range, Epoch)> {
         let (
             &Op::Supersede { point, epoch },
             &Ok(Reply { answer: Answer::Superseded { end }, .. }),
@@ -79,5 +79,7 @@ fn epoch_to_exceed(cx: &Cx<'_>, group: &Group) -> Epoch {
     if group.replicas.len() == 1 && cx.config.replicas() > 1 { Epoch::NONE } else { group.epoch }
 }
 
+/// In ticks.
+const REQUEST_TIMEOUT: u32 = LONG_DELAY;
 /// Per heartbeat.
 const MAX_REQUESTS: usize = 16;

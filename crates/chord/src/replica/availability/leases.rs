@@ -3,14 +3,14 @@
 
 use rs2p_base::{NodeId, Time, VecMap};
 
-use super::numbers::Epoch;
-use super::promises::Group;
+use crate::replica::numbers::Epoch;
+use crate::replica::promises::Group;
 use crate::space::Range;
 use crate::timeouts::{LEASE_EXPIRED, TICK};
 
 /// Each entry counts ticks, and lasts until a lease would have expired.
 #[derive(Debug, Default)]
-pub(super) struct Leases {
+pub(crate) struct Leases {
     /// The last round for each range. `None` stands for any range.
     rounds: VecMap<Option<Range>, Age>,
     /// The leases that their owners have given up.
@@ -35,17 +35,17 @@ impl Age {
 
 impl Leases {
     /// The last run of this node may have renewed any lease.
-    pub(super) fn on_restart(&mut self) {
+    pub(crate) fn on_restart(&mut self) {
         self.rounds.insert(None, Age { ticks: 0, since: None, epoch: Epoch::NONE });
     }
 
-    pub(super) fn on_round(&mut self, now: Time, range: Range, epoch: Epoch) {
+    pub(crate) fn on_round(&mut self, now: Time, range: Range, epoch: Epoch) {
         let has_room = self.rounds.len() < MAX_RANGES;
         self.rounds.insert(has_room.then_some(range), Age { ticks: 0, since: Some(now), epoch });
     }
 
     /// The heir may have no link to the owner, and then learns of this from the reports of its voters.
-    pub(super) fn on_resigned(&mut self, owner: NodeId, epoch: Epoch) {
+    pub(crate) fn on_resigned(&mut self, owner: NodeId, epoch: Epoch) {
         self.rounds
             .retain(|range, age| range.is_none_or(|it| it.from != owner) || age.epoch > epoch);
         if self.resigned.len() < MAX_RANGES {
@@ -53,15 +53,15 @@ impl Leases {
         }
     }
 
-    pub(super) fn has_resigned(&self, group: &Group) -> bool {
+    pub(crate) fn has_resigned(&self, group: &Group) -> bool {
         group.ids().next().is_some_and(|owner| self.resigned.contains_key(&(owner, group.epoch)))
     }
 
-    pub(super) fn needs_ticks(&self) -> bool {
+    pub(crate) fn needs_ticks(&self) -> bool {
         !self.rounds.is_empty() || !self.resigned.is_empty()
     }
 
-    pub(super) fn on_tick(&mut self) {
+    pub(crate) fn on_tick(&mut self) {
         let rounds = self.rounds.values_mut().map(|age| &mut age.ticks);
         for ticks in rounds.chain(self.resigned.values_mut()) {
             *ticks += 1;
@@ -71,7 +71,7 @@ impl Leases {
     }
 
     /// For how many whole ticks this node has renewed no other owner's lease for a part of a claimed range.
-    pub(super) fn quiet(&self, now: Time, claimed: Range) -> u64 {
+    pub(crate) fn quiet(&self, now: Time, claimed: Range) -> u64 {
         let competes = |range: Range| range.from != claimed.from && range.overlaps(claimed);
         let renewed = self.rounds.iter().filter(|(range, _)| range.is_none_or(competes));
         renewed.map(|(_, age)| age.whole_ticks(now)).min().unwrap_or(LEASE_EXPIRED).into()
@@ -79,7 +79,7 @@ impl Leases {
 }
 
 /// The ticks until a lease has expired, whose owner has been quiet for so many. The first can come at once.
-pub(super) fn ticks_left(quiet: u64) -> u32 {
+pub(crate) fn ticks_left(quiet: u64) -> u32 {
     u32::try_from(quiet)
         .ok()
         .filter(|it| *it < LEASE_EXPIRED)

@@ -2,9 +2,9 @@
 
 use rs2p_base::NodeId;
 
-use super::numbers::Epoch;
 use crate::config::ChordConfig;
-use crate::space::{Range, RingId, wire_struct};
+use crate::replica::numbers::Epoch;
+use crate::space::{FORCED_EPOCHS, Range, RingId, wire_struct};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct History {
@@ -22,9 +22,9 @@ pub(crate) struct Branch {
     /// Whether all stores were away at a forced claim, and none has returned. A key without a record may have a value.
     pub(crate) is_unknown: bool,
     /// The majority that a forced claim has skipped, as far as it has not voted since. It may have any older value.
-    pub(super) skipped: Vec<NodeId>,
+    pub(crate) skipped: Vec<NodeId>,
     /// A part of the id with which its ring was created, or 0. Rings that began separately have the same epochs.
-    pub(super) origin: u64,
+    pub(crate) origin: u64,
 }
 
 impl Branch {
@@ -38,14 +38,14 @@ impl Branch {
         self.is_unknown || !self.skipped.is_empty()
     }
 
-    pub(super) fn unite(&mut self, other: &Self) {
+    pub(crate) fn unite(&mut self, other: &Self) {
         self.epoch = self.epoch.max(other.epoch);
         self.origin = self.origin.max(other.origin);
         self.is_unknown |= other.is_unknown;
         self.skip(&other.skipped);
     }
 
-    pub(super) fn skip(&mut self, replicas: &[NodeId]) {
+    pub(crate) fn skip(&mut self, replicas: &[NodeId]) {
         self.skipped.extend(replicas);
         self.skipped.sort_unstable();
         self.skipped.dedup();
@@ -55,7 +55,7 @@ impl Branch {
 
 impl History {
     /// That of a new ring.
-    pub(super) fn created(range: Range, ring: RingId) -> Self {
+    pub(crate) fn created(range: Range, ring: RingId) -> Self {
         let mut history = Self::default();
         history.push(range, Branch { origin: ring.0 >> 32, ..Branch::default() });
         history
@@ -74,17 +74,17 @@ impl History {
     }
 
     /// The end of a range, or the beginning of the first unknown part within it.
-    pub(super) fn end_of_known(&self, range: Range) -> NodeId {
+    pub(crate) fn end_of_known(&self, range: Range) -> NodeId {
         let unknown = self.branches.iter().filter(|(_, branch)| branch.is_unknown);
         unknown.fold(range, |known, (part, _)| known.before(part.from).unwrap_or(known)).to
     }
 
-    pub(super) fn bounds(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn bounds(&self) -> impl Iterator<Item = NodeId> {
         self.branches.iter().flat_map(|(range, _)| [range.from, range.to])
     }
 
     /// Adds the next range. Beyond the limit, the last one grows, and more keys count as unknown than are.
-    pub(super) fn push(&mut self, range: Range, branch: Branch) {
+    pub(crate) fn push(&mut self, range: Range, branch: Branch) {
         if branch == Branch::default() {
             return;
         }
@@ -98,13 +98,28 @@ impl History {
         }
     }
 
-    pub(super) fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         self.branches.len() <= MAX_BRANCHES
             && self.branches.iter().all(|(_, it)| it.skipped.len() <= ChordConfig::MAX_REPLICAS)
+    }
+}
+
+/// The epochs that no other branch can have used, if a claim of the `next` one follows a group of the `last` one.
+pub(crate) fn closed_span(last: Epoch, next: Epoch) -> (Epoch, Epoch) {
+    if last.get() < FORCED_EPOCHS {
+        // The other side of a partition can have any epoch that is further away.
+        (Epoch::FIRST, next.min(last + FORCED_EPOCHS))
+    } else if next > last + NEAR {
+        // Two sides that force their claims in the same second are close to each other.
+        (last, last.next())
+    } else {
+        (last, next)
     }
 }
 
 wire_struct!(History { branches, token });
 wire_struct!(Branch { epoch, is_unknown, skipped; origin });
 
+/// The gap between two epochs that a horizon closes with them.
+const NEAR: u64 = 16;
 const MAX_BRANCHES: usize = 16;

@@ -1,11 +1,13 @@
 //! Whether this node's lease rests on a quorum, and whom it has to ask if not.
 
+use crate::context::Cx;
+use crate::ring::{Peers, Reach};
 use crate::space::Contact;
 use crate::timeouts::FORCE;
 
 /// `skipped`: the replicas of its own range without which it has forced claims. They may have served that range since.
 #[derive(Debug, Default)]
-pub(super) enum Footing {
+pub(crate) enum Footing {
     #[default]
     Quorum,
     Forced {
@@ -23,19 +25,19 @@ pub(super) enum Footing {
 }
 
 impl Footing {
-    pub(super) fn has_quorum(&self) -> bool {
+    pub(crate) fn has_quorum(&self) -> bool {
         matches!(self, Self::Quorum)
     }
 
-    pub(super) fn is_alone(&self) -> bool {
+    pub(crate) fn is_alone(&self) -> bool {
         matches!(self, Self::Alone { .. } | Self::Merging { .. })
     }
 
-    pub(super) fn is_waiting(&self) -> bool {
+    pub(crate) fn is_waiting(&self) -> bool {
         matches!(self, Self::Merging { ticks: 1.., .. })
     }
 
-    pub(super) fn skipped(&self) -> &[Contact] {
+    pub(crate) fn skipped(&self) -> &[Contact] {
         match self {
             Self::Quorum => &[],
             Self::Forced { skipped } | Self::Alone { skipped } | Self::Merging { skipped, .. } => {
@@ -44,8 +46,13 @@ impl Footing {
         }
     }
 
+    /// Dials all skipped replicas. Returns whether one of them is still out of reach.
+    pub(crate) fn dial_skipped(&self, cx: &mut Cx<'_>, peers: &mut Peers) -> bool {
+        self.skipped().iter().filter(|contact| peers.want(cx, contact) != Reach::Live).count() > 0
+    }
+
     /// A forced claim begins without this replica.
-    pub(super) fn skip(&mut self, replica: &Contact) {
+    pub(crate) fn skip(&mut self, replica: &Contact) {
         match self {
             Self::Quorum => *self = Self::Forced { skipped: vec![replica.clone()] },
             Self::Forced { skipped } | Self::Alone { skipped } | Self::Merging { skipped, .. } => {
@@ -57,7 +64,7 @@ impl Footing {
     }
 
     /// A claim has obtained a lease with so many replicas.
-    pub(super) fn on_obtained(&mut self, replicas: usize, is_forced: bool) {
+    pub(crate) fn on_obtained(&mut self, replicas: usize, is_forced: bool) {
         let skipped = self.skipped().to_vec();
         *self = match (replicas, is_forced) {
             (1, false) => return,
@@ -68,7 +75,7 @@ impl Footing {
     }
 
     /// Whether the node reaches members, but not all that it has skipped.
-    pub(super) fn set_merging(&mut self, is_merging: bool) {
+    pub(crate) fn set_merging(&mut self, is_merging: bool) {
         match self {
             Self::Alone { skipped } if is_merging => {
                 // The first tick can come at once.
@@ -81,14 +88,14 @@ impl Footing {
         }
     }
 
-    pub(super) fn on_tick(&mut self) {
+    pub(crate) fn on_tick(&mut self) {
         if let Self::Merging { ticks, .. } = self {
             *ticks = ticks.saturating_sub(1);
         }
     }
 
     /// A node that returns can still make a quorum of the group in which it was alone.
-    pub(super) fn after_withdrawal(&self) -> Self {
+    pub(crate) fn after_withdrawal(&self) -> Self {
         if self.is_alone() { Self::Alone { skipped: Vec::new() } } else { Self::Quorum }
     }
 }
