@@ -8,6 +8,7 @@ figures! {
     "reads", Operations, "reads", "Completed reads";
     "failed", Result, "reads", "Reads without a result";
     "pending", Result, "operations", "Operations in progress";
+    "slow", Result, "runs", "Runs in which a sound majority took over 5 s";
     "old_reads", Operations, "reads", "Completed reads of legacy peers";
     "old_ok", Result, "share", "Correct reads of legacy peers";
     "acked", Operations, "writes", "Acknowledged writes";

@@ -519,6 +519,7 @@ impl Trial for ChordLayer {
         let mut figures = self.operations.figures(self.circle.len() as f64);
         figures.insert("in_order", self.in_order(world));
         figures.insert("lost", verdict.lost.len() as f64);
+        figures.extend(self.progress.was_slow().map(|was_slow| ("slow", f64::from(was_slow))));
         figures.extend(self.destroyed.into_iter().flatten());
         figures.extend(self.current_watches(world).map(|share| ("watched", share)));
         for (name, count) in self.marks.values().flat_map(|marks| marks.all()) {

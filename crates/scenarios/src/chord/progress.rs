@@ -24,6 +24,8 @@ pub(super) struct Progress {
     demand: Option<(Duration, Duration)>,
     /// The ranges of the groups whose majority is not in the core.
     excused: Vec<Range>,
+    /// Whether an operation or a lock that had to succeed has been slow.
+    was_slow: bool,
     /// When each node last did not claim to serve.
     unready: BTreeMap<NodeIndex, Duration>,
     /// The last change that each node has saved, and since when it waits for a later one.
@@ -33,7 +35,14 @@ pub(super) struct Progress {
 impl Progress {
     /// The demand ends with its phase.
     pub(super) fn begin_phase(&mut self) {
-        (self.demand, self.excused) = (None, Vec::new());
+        self.demand = None;
+        self.excused.clear();
+        self.was_slow = false;
+    }
+
+    /// `None` in a phase without a demand.
+    pub(super) fn was_slow(&self) -> Option<bool> {
+        self.demand.map(|_| self.was_slow)
     }
 
     /// From now on, operations have to succeed within this time.
@@ -59,7 +68,7 @@ impl Progress {
 
     /// An operation has ended, perhaps with a failure.
     pub(super) fn on_ended(
-        &self,
+        &mut self,
         world: &World<Node>,
         node: NodeIndex,
         open: &Open,
@@ -68,14 +77,10 @@ impl Progress {
         let (now, home) = (world.sim.elapsed(), open.key.home());
         let took = now.saturating_sub(open.begun);
         let lease = world.machine(node).and_then(|it| it.chord()?.lease());
-        let rule = match self.demand {
-            Some((since, within))
-                if since <= open.begun
-                    && self.is_sound(home)
-                    && (failure.is_some() || took > within) =>
-            {
-                PROGRESS
-            }
+        let demand = self.demand.filter(|(since, _)| *since <= open.begun && self.is_sound(home));
+        self.was_slow |= demand.is_some() && took > SLOW;
+        let rule = match demand {
+            Some((_, within)) if failure.is_some() || took > within => PROGRESS,
             _ if failure.is_some()
                 && took >= NOTICED
                 && lease.is_some_and(|lease| lease.range.contains(home))
@@ -118,8 +123,10 @@ impl Progress {
         let Some((since, within)) = self.demand else { return Ok(()) };
         let home =
             |name: &str| Table::HOME.position(format!("rs2p:lock/{name}").as_bytes()).point();
-        let starving =
-            locks.starving(world, since, within).find(|(_, name)| self.is_sound(home(name)));
+        let [slow, starving] = [SLOW, within].map(|time| {
+            locks.starving(world, since, time).find(|(_, name)| self.is_sound(home(name)))
+        });
+        self.was_slow |= slow.is_some();
         starving.map_or(Ok(()), |(node, name)| {
             Err((
                 PROGRESS,
@@ -147,5 +154,7 @@ impl Progress {
     }
 }
 
+/// Only rare runs may have an operation that takes longer.
+const SLOW: Duration = Duration::from_secs(5);
 /// A node has to notice within this time that it cannot do its job.
 const NOTICED: Duration = Duration::from_secs(9);
