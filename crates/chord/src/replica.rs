@@ -6,7 +6,7 @@
 //! | --- | --- | --- |
 //! | `claimant` | obtains a lease | `planner`, `stand_ins`, `claim`, `proposer`, `quorum`, `doubts`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
-//! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `disk`, `copies`, `transfer`, `survey`, `departure` |
+//! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `disk`, `copies`, `transfer`, `survey`, `pacing`, `departure` |
 //!
 //! `availability` has what a consistent ring does not need.
 //!
@@ -27,6 +27,7 @@ mod intake;
 mod message;
 mod numbers;
 mod owner;
+mod pacing;
 mod permit;
 mod planner;
 mod promises;
@@ -57,6 +58,7 @@ use self::message::{Outbox, UNAWAITED};
 pub(crate) use self::message::{REPLICA, ReplicaMessage};
 pub(crate) use self::numbers::Epoch;
 use self::owner::{Answers, Owner};
+use self::pacing::Pacing;
 pub(crate) use self::permit::Permit;
 use self::promises::Group;
 pub use self::recovery::Recovered;
@@ -86,6 +88,7 @@ pub(crate) struct Replica {
     acceptor: Acceptor,
     departure: Departure,
     intake: Intake,
+    pacing: Pacing,
     outbox: Outbox,
     answers: Answers,
     /// Whether a group has changed, so that records can be misplaced.
@@ -257,6 +260,8 @@ impl Replica {
         acceptor.leases.on_tick();
         let me = claimant.claim.is_some().then_some(cx.id);
         acceptor.transfers.on_tick(out, me, |id| peers.is_transferring(cx.now, id));
+        self.pacing.on_tick();
+        self.send_paced(cx);
     }
 
     pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, peers: &Peers, calls: &mut Calls) {
@@ -298,6 +303,10 @@ impl Replica {
         self.claimant.is_due |=
             self.claimant.claim.is_none() && self.owner.as_ref().is_some_and(|it| it.is_outdated);
         self.intake.has_legacy_peers = has_legacy_peers;
+        let is_open = self.pacing.is_open(|change| self.acceptor.disk.has(change));
+        if is_open {
+            self.send_paced(cx);
+        }
         loop {
             if let Some(owner) = &mut self.owner {
                 owner.replicate_owed(&self.store);
@@ -307,6 +316,9 @@ impl Replica {
                 Some((to, message)) if to == cx.id => self.on_message(cx, peers, to, message),
                 Some((to, ReplicaMessage::Retract { .. } | ReplicaMessage::Resign { .. }))
                     if !peers.knows_branches(to) => {}
+                Some(request @ (_, ReplicaMessage::FetchRecords { .. })) if !is_open => {
+                    self.pacing.requests.push_back(request);
+                }
                 Some((to, message)) => cx.send(to, REPLICA, &message),
                 None if !mem::take(&mut self.claimant.is_due) => break,
                 None => match assigned {
@@ -349,6 +361,12 @@ impl Replica {
     /// Whether a group has changed since the last call.
     pub(crate) fn take_regrouped(&mut self) -> bool {
         mem::take(&mut self.has_regrouped)
+    }
+
+    fn send_paced(&mut self, cx: &mut Cx<'_>) {
+        for (to, request) in self.pacing.requests.drain(..) {
+            cx.send(to, REPLICA, &request);
+        }
     }
 
     /// Starts a claim if one is needed, and advances it.

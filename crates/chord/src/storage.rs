@@ -24,6 +24,7 @@ mod store;
 mod values;
 
 pub(crate) use self::cache::Unloaded;
+pub(crate) use self::capacity::Room;
 #[cfg(feature = "net")]
 pub(crate) use self::format::VALUES;
 pub(crate) use self::format::{DISK, GROUPS, MIRRORS, RING, encoded_len};

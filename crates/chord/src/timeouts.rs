@@ -47,7 +47,9 @@ pub(crate) const IDLE_TRANSFER: u32 = 40;
 pub(crate) const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Other replicas are preferred to one that has stalled a claim or a write.
 pub(crate) const AVOID_STALLED: Duration = Duration::from_secs(30);
-/// The same for one that has missed the grace period, or was unable to store.
+/// A member that lacks room for a range is not asked for it again.
+pub(crate) const AVOID_FULL: Duration = AVOID_STALLED;
+/// Other replicas are preferred to one that has missed the grace period, or was unable to store.
 pub(crate) const AVOID_LATE: Duration = Duration::from_secs(3);
 
 // Claims without a quorum

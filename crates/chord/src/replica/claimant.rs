@@ -74,8 +74,8 @@ use crate::context::Cx;
 use crate::marks::Mark;
 use crate::ring::Peers;
 use crate::space::{Contact, Range, ceiling};
-use crate::storage::Store;
-use crate::timeouts::AVOID_STALLED;
+use crate::storage::{Room, Store};
+use crate::timeouts::{AVOID_FULL, AVOID_STALLED};
 
 #[derive(Debug, Default)]
 pub(super) struct Claimant {
@@ -114,6 +114,16 @@ impl Claimant {
             self.planner.on_failed();
         }
         self.is_due = true;
+    }
+
+    /// A voter without records in the claimed range has so much room. A copy that cannot fit would make it withdraw.
+    pub(super) fn on_room(&mut self, cx: &Cx<'_>, store: &Store, from: NodeId, room: Room) {
+        if let Some(claim) = &self.claim
+            && claim.proposer.awaited().any(|voter| voter.id == from)
+            && !store.fits(claim.range(), room)
+        {
+            self.planner.avoid(cx, &[from], AVOID_FULL);
+        }
     }
 
     /// This node has granted a claim.

@@ -28,12 +28,14 @@ impl Replica {
             ReplicaMessage::PreVote { .. } if from != cx.id && acceptor.disk.cannot_vote(cx) => {}
             ReplicaMessage::PreVote { number, end } => {
                 let report = acceptor.report(cx, peers, store, is_member, up_to(end));
-                out.push_back((from, ReplicaMessage::Report { number, report }));
+                let room = (report.head == 0 && from != cx.id).then(|| store.room(cx));
+                out.push_back((from, ReplicaMessage::Report { number, report, room }));
             }
             ReplicaMessage::Prepare { number, end, epoch } => {
                 let report = acceptor.report(cx, peers, store, is_member, up_to(end));
                 if report.occupant.is_some() || !acceptor.grant(cx, up_to(end), epoch) {
-                    return out.push_back((from, ReplicaMessage::Report { number, report }));
+                    return out
+                        .push_back((from, ReplicaMessage::Report { number, report, room: None }));
                 }
                 store.touch();
                 if acceptor.has_left || !cx.config.partition.has_volatile_writes() {
@@ -44,7 +46,10 @@ impl Replica {
                 claimant.on_granted(out, cx.id, up_to(end));
                 self.hand_over(up_to(end));
             }
-            ReplicaMessage::Report { number, report } => {
+            ReplicaMessage::Report { number, report, room } => {
+                if let Some(room) = room {
+                    claimant.on_room(cx, store, from, room);
+                }
                 claimant.on_report(cx, out, from, number, report, false)
             }
             ReplicaMessage::Promise { number, report } => {
@@ -55,7 +60,7 @@ impl Replica {
                 if acceptor.promises.granted(up_to(end), group.epoch) != Some(up_to(end)) =>
             {
                 let report = acceptor.report(cx, peers, store, is_member, up_to(end));
-                out.push_back((from, ReplicaMessage::Report { number, report }));
+                out.push_back((from, ReplicaMessage::Report { number, report, room: None }));
             }
             ReplicaMessage::Accept { number, end, head, proposal } => {
                 acceptor
@@ -187,24 +192,37 @@ impl Replica {
                 self.on_page(cx, peers, (from, number), Page { listed, extent, horizons });
             }
             ReplicaMessage::Records { number, records, count } => {
-                for (slot, record) in &records {
-                    store.repair(*slot, record);
-                }
-                let Some(range) = acceptor.transfers.requested_range((from, number)) else {
-                    return;
-                };
-                cx.counts.transferred += records.len() as u64;
-                if (records.len() as u64) < count {
-                    cx.counts.marks.hit(Mark::Vanished);
-                }
-                acceptor.copies.on_mixed(range);
-                let absorb = |store: &mut Store, slot, it| {
-                    intake.absorb(cx, store, owner.as_mut(), slot, it).is_ok()
-                };
-                if acceptor.transfers.on_records(store, (from, number), records, count, absorb) {
-                    self.on_transferred(cx, from);
-                }
+                self.on_records(cx, (from, number), records, count);
             }
+        }
+    }
+
+    fn on_records(
+        &mut self,
+        cx: &mut Cx<'_>,
+        reply @ (from, _): (NodeId, u64),
+        records: Vec<(Slot, Record)>,
+        count: u64,
+    ) {
+        let Self { store, owner, acceptor, intake, pacing, .. } = self;
+        for (slot, record) in &records {
+            store.repair(*slot, record);
+        }
+        let Some(range) = acceptor.transfers.requested_range(reply) else { return };
+        cx.counts.transferred += records.len() as u64;
+        if (records.len() as u64) < count {
+            cx.counts.marks.hit(Mark::Vanished);
+        }
+        acceptor.copies.on_mixed(range);
+        let bytes = records.iter().map(|(_, record)| record.size()).sum();
+        let absorb = |store: &mut Store, slot, record| {
+            intake.absorb(cx, store, owner.as_mut(), slot, record).is_ok()
+        };
+        if acceptor.transfers.on_records(store, reply, records, count, absorb) {
+            if pacing.on_page(bytes, store.head()) {
+                acceptor.disk.request_save(cx, store);
+            }
+            self.on_transferred(cx, from);
         }
     }
 

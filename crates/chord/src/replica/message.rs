@@ -10,7 +10,7 @@ use super::survey::{Part, Query};
 use crate::space::{
     Contact, HorizonList, Range, Rank, Record, Slot, Stamp, Version, Wire, wire_enum, wire_struct,
 };
-use crate::storage::Held;
+use crate::storage::{Held, Room};
 
 /// The sub-flag of a [`ReplicaMessage`].
 pub(crate) const REPLICA: u64 = 0x2f;
@@ -62,6 +62,8 @@ pub(crate) enum ReplicaMessage {
     Report {
         number: u64,
         report: Report,
+        /// Only after a pre-vote, from a node without records in the range.
+        room: Option<Room>,
     },
     /// Phase 1 of Paxos: asks the receiver to reject all lower epochs in the range.
     Prepare {
@@ -215,7 +217,7 @@ pub(crate) enum Ack {
 
 wire_enum!(ReplicaMessage {
     0 => PreVote { number, end },
-    1 => Report { number, report },
+    1 => Report { number, report; room },
     2 => Prepare { number, end, epoch },
     3 => Promise { number, report },
     4 => Accept { number, end, head, proposal },

@@ -5,7 +5,16 @@ use super::store::{Dead, Store};
 use crate::config::{ChordConfig, ChordOptions};
 use crate::context::Cx;
 use crate::error::Refusal;
-use crate::space::{Record, Signed, Slot, ceiling};
+use crate::space::{Range, Record, Signed, Slot, ceiling, wire_struct};
+
+/// What a store can take until it is [overfull](Store::is_overfull).
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Room {
+    records: u64,
+    bytes: u64,
+}
+
+wire_struct!(Room { records, bytes });
 
 impl Store {
     /// The used share of the limit that is nearest. From 1 on, the store is full.
@@ -27,6 +36,29 @@ impl Store {
     /// A full node still has to replace failed replicas, and to store what a majority has room for. But not from here on.
     pub(crate) fn is_overfull(&self, cx: &Cx<'_>) -> bool {
         self.fill(cx.config, cx.options) >= 2.0
+    }
+
+    pub(crate) fn room(&self, cx: &Cx<'_>) -> Room {
+        let free = self.uncounted(cx.options);
+        let left = |limit: usize, used| limit.saturating_mul(2).saturating_sub(used) as u64;
+        Room {
+            records: left(self.max_records(cx.config, cx.options), self.len() - free.records),
+            bytes: left(self.max_bytes(cx.config, cx.options), self.bytes() - free.bytes),
+        }
+    }
+
+    /// Whether another store has room to replicate a range of this one.
+    pub(crate) fn fits(&self, range: Range, room: Room) -> bool {
+        let fits = |(records, bytes): (usize, usize)| {
+            records == 0 || (records as u64) < room.records && (bytes as u64) < room.bytes
+        };
+        // The whole store usually fits, which spares a scan.
+        if fits((self.len(), self.bytes())) {
+            return true;
+        }
+        let copied =
+            self.iter(range, None).filter(|(_, held)| !held.is_spare() && !held.is_tombstone());
+        fits(copied.fold((0, 0), |(records, bytes), (_, held)| (records + 1, bytes + held.size())))
     }
 
     pub(crate) fn grows_by(&self, slot: Slot, record: &Record) -> bool {

@@ -60,6 +60,43 @@ fn an_absence_of_ten_seconds_costs_a_fiftieth_of_the_members_data() {
 }
 
 #[test]
+fn a_copy_stays_a_few_megabytes_ahead_of_a_slow_disk() {
+    let (mut net, members) = ring(2, &consistency());
+    for number in 0..120 {
+        net.set(members[0], &format!("large {number}"), "x".repeat(100_000)).unwrap();
+    }
+    let new = net.join(&consistency());
+    net.disks.entry(new).or_default().write_delay = SECOND * 2 / 5;
+    let (mut held, mut largest_step) = (0, 0);
+    for _ in 0..200 {
+        net.run_for(SECOND * 3 / 10);
+        let before = std::mem::replace(&mut held, net.chord(new).status().bytes);
+        largest_step = largest_step.max(held.saturating_sub(before));
+    }
+    assert!(held > 12_000_000 && largest_step < 5_000_000, "{held} bytes, {largest_step} at once");
+}
+
+#[test]
+fn a_member_without_room_for_a_range_gets_no_copy_of_it_until_it_fits() {
+    let config = ChordConfig { max_records: 40, ..consistency() };
+    let (mut net, members) = ring(3, &config);
+    // It owns almost nothing, but is the nearest candidate for the range of the first member.
+    let mut id = [85; NodeId::BYTES];
+    id[NodeId::BYTES - 1] = 0;
+    let small = ChordConfig { max_records: 2, ..config };
+    let small = net.join_as(&small, Some(NodeId::from_bytes(id)));
+    net.run_for(60 * SECOND);
+    assert_eq!(net.chord(small).status().counts.transferred, 0);
+    assert_eq!((net.chord(small).serves(), copies(&net)), (Ok(()), [3, 3]));
+
+    for number in 0..KEYS {
+        net.delete(members[0], &format!("key {number}")).unwrap();
+    }
+    net.run_for(60 * SECOND);
+    assert!(net.chord(members[0]).group().contains(&NodeId::from_bytes(id)));
+}
+
+#[test]
 fn a_member_that_stays_away_is_replaced_after_the_delay() {
     let mut options = ChordOptions::default();
     options.replace_after = 40 * SECOND;

@@ -253,7 +253,7 @@ impl<'a, 'b> World<'a, 'b> {
         self.settle(index);
         for (from, vote) in self.votes.drain(..) {
             match vote {
-                ReplicaMessage::Report { number, report } => {
+                ReplicaMessage::Report { number, report, .. } => {
                     proposer.on_report(from, number, report, false)
                 }
                 ReplicaMessage::Promise { number, report } => {
