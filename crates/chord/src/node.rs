@@ -113,10 +113,7 @@ impl Node {
         match received.sub_flag()? {
             SubFlag::Other(RING) if is_direct => match Wire::read(packet)? {
                 RingMessage::Present { members } if self.peers.is_live_member(from) => {
-                    // Several heirs can make way in turn, and their waits would add up.
-                    if self.standing.on_present(&self.peers, members) {
-                        self.review_standing(cx);
-                    }
+                    self.standing.on_present(&self.peers, members);
                 }
                 RingMessage::Slow { id } if id == cx.id && self.peers.has_joined(from) => {
                     self.on_slow(cx)

@@ -294,7 +294,6 @@ impl Replica {
         }
         if mem::replace(&mut self.assigned, assigned) != assigned {
             self.claimant.is_due = true;
-            self.claimant.planner.on_assigned();
             if assigned.is_some() {
                 self.acceptor.has_left = false;
                 self.departure = Departure::default();

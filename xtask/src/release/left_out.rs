@@ -21,6 +21,8 @@ const COUNTED: &str = "it expects a loss to go unreported, or to be counted too 
 const FLOOD: &str = "it depends on the flood's notices or paths, which no application sees";
 const NUMBER: &str = "it counts the bytes behind a broadcast's payload, which now has a number";
 const AT_ONCE: &str = "it expects an absent member's records to be copied before `replace_after`";
+const RARE: &str =
+    "it demands the speed of a rule for several faults at once, which the ring no longer has";
 const TERMS: &str =
     "it has terms that tick once an hour, with which an earlier write beat a later one";
 
@@ -37,6 +39,10 @@ const TESTS: &[(&str, &str, &str)] = &[
     ("rs2p-mesh/mesh", "lists_of_missed_broadcasts_count", FLOOD),
     ("rs2p-mesh/mesh", "two_equal_broadcasts_within_a_second", NUMBER),
     ("rs2p-mesh/mesh", "the_size_of_a_broadcast_includes", NUMBER),
+    ("rs2p-chord/chord", "a_restarted_owner_that_has_waited_for_a_dial", RARE),
+    ("rs2p-chord/chord", "a_member_without_a_lease_asks_a_withdrawn", RARE),
+    ("rs2p-chord/chord", "a_claim_whose_future_replica_withdraws", RARE),
+    ("rs2p-chord/chord", "an_heir_serves_a_new_lease_for_the_waiting", RARE),
     ("rs2p-sync/sync", "page::every_message", TERMS),
     ("rs2p-sync/sync", "each_write_carries_its_term", TERMS),
     ("rs2p-sync/sync", "a_later_write_counts_if_the_earlier", TERMS),

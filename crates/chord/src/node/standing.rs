@@ -138,9 +138,7 @@ impl Standing {
         }
     }
 
-    /// Returns whether the node has waited for this answer to withdraw.
-    pub(super) fn on_present(&mut self, peers: &Peers, members: Vec<Contact>) -> bool {
-        let has_waited = self.blocked > 0 && self.present.is_empty();
+    pub(super) fn on_present(&mut self, peers: &Peers, members: Vec<Contact>) {
         for contact in members.into_iter().filter(|it| peers.reach(it.id) != Reach::Live) {
             let has_room =
                 self.present.len() < MAX_PRESENT || self.present.contains_key(&contact.id);
@@ -148,7 +146,6 @@ impl Standing {
                 self.present.insert(contact.id, (contact, self.ticks));
             }
         }
-        has_waited && !self.present.is_empty()
     }
 
     pub(super) fn flush(&mut self, cx: &mut Cx<'_>, replica: &Replica) {
@@ -187,8 +184,7 @@ impl Standing {
         let is_blocked = !groups.blocked.is_empty();
         let has_lease = mem::replace(&mut self.leases, cx.counts.leases) != cx.counts.leases;
         // A new lease lasts until the clients that wait for it have tried again.
-        let serves_soon = has_lease || replica.awaits_acceptance();
-        self.blocked = if is_blocked && !serves_soon { self.blocked.saturating_add(1) } else { 0 };
+        self.blocked = if is_blocked && !has_lease { self.blocked.saturating_add(1) } else { 0 };
         let is_stuck = replica.is_stuck() && !is_blocked && !has_lease;
         self.stuck = if is_stuck { self.stuck.saturating_add(1) } else { 0 };
         self.probe_indirectly(cx, peers, &groups);

@@ -160,11 +160,6 @@ impl Claim {
         self.step() == Step::PreVote && self.wait.age > 0
     }
 
-    /// Whether it has its promises, and no voter is late with the rest.
-    pub(super) fn awaits_acceptance(&self) -> bool {
-        self.step() > Step::Prepare && self.wait.age < REPEAT_AFTER
-    }
-
     /// The ticks since this step began.
     pub(super) fn waited(&self) -> u32 {
         self.wait.age

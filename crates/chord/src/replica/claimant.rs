@@ -232,8 +232,8 @@ impl Claimant {
                     self.planner.has_recalled_in_vain |=
                         voters.iter().any(|id| claim.recalled.contains(id));
                 }
-                // A claim that has waited needs no pause as well, nor does one that will have other replicas.
-                if claim.outage > 0 || matches!(cause, Failure::ReplicaLeft) {
+                // A claim that has waited needs no pause as well.
+                if claim.outage > 0 {
                     self.is_due = true;
                 } else {
                     self.planner.on_failed();

@@ -163,11 +163,6 @@ impl Replica {
         self.owner.as_ref().is_some_and(Owner::is_overdue)
     }
 
-    /// Whether a claim is one prompt round trip away from its lease.
-    pub(crate) fn awaits_acceptance(&self) -> bool {
-        self.claimant.claim.as_ref().is_some_and(|it| it.awaits_acceptance())
-    }
-
     /// Whether a round or a claim is in progress.
     pub(crate) fn is_working(&self) -> bool {
         self.claimant.needs_ticks() || self.owner.as_ref().is_some_and(Owner::has_sent_rounds)

@@ -121,12 +121,6 @@ impl Planner {
         self.shortage.on_obtained();
     }
 
-    /// The ring has assigned another range, of which the last failure says nothing. If several members withdraw in
-    /// turn, the pauses of their heirs would add up.
-    pub(super) fn on_assigned(&mut self) {
-        self.pause = 0;
-    }
-
     pub(super) fn on_withdrawn(&mut self) {
         self.stand_ins.end();
         let stand_ins = mem::take(&mut self.stand_ins);
@@ -195,9 +189,6 @@ impl Planner {
 
         self.attempts = self.attempts.saturating_add(1);
         self.yielding.on_attempt();
-        if owner.is_some() {
-            self.shortage.unleased = 0;
-        }
         // The successor knows whether there is a member before it.
         let others =
             [replicas, self.further_voters(cx, peers, range, owner), vec![range.to]].concat();
@@ -211,7 +202,7 @@ impl Planner {
             nodes.extend_from_slice(self.footing.skipped());
         }
         let mut claim = Claim::new(cx, range, nodes);
-        if self.recalls(cx, peers, owner.is_some()) {
+        if self.recalls(cx, peers) {
             claim.recalled = self.blocking().concat();
         }
         Some(claim)
@@ -311,21 +302,17 @@ impl Planner {
     }
 
     /// Whether the next claim counts on the replicas that have withdrawn.
-    fn recalls(&self, cx: &Cx<'_>, peers: &Peers, has_lease: bool) -> bool {
+    fn recalls(&self, cx: &Cx<'_>, peers: &Peers) -> bool {
         let has_withdrawn = |group: &Vec<NodeId>| {
             let is_failing = |id: &&NodeId| peers.is_failing(**id) && peers.answers(**id);
             group.iter().filter(is_failing).count() > group.len() / 2
         };
-        if self.shortage.blocked >= Some(RECALL_AFTER) {
-            true
-        } else if cx.config.partition.forces_claims() {
-            // Each replica decides alone to withdraw, so a majority can do it at once. A forced claim
-            // would leave that majority unaware that it is replaced.
-            !self.has_recalled_in_vain && self.blocking().iter().any(has_withdrawn)
-        } else {
-            // A sick voter can delay a claim, but this one takes no range out of service.
-            !has_lease && self.owners.is_empty()
-        }
+        // Each replica decides alone to withdraw, so a majority can do it at once. A forced claim
+        // would leave that majority unaware that it is replaced.
+        let would_skip_a_majority =
+            cx.config.partition.forces_claims() && self.blocking().iter().any(has_withdrawn);
+        would_skip_a_majority && !self.has_recalled_in_vain
+            || self.shortage.blocked >= Some(RECALL_AFTER)
     }
 
     /// The claimed range up to the first member that a voter reaches within it, and the reports that count.

@@ -90,7 +90,7 @@ fn a_member_without_room_for_a_range_gets_no_copy_of_it_until_it_fits() {
     assert_eq!((net.chord(small).serves(), copies(&net)), (Ok(()), [3, 3]));
 
     for number in 0..KEYS {
-        net.delete(members[0], &format!("key {number}")).unwrap();
+        net.change(members[0], |chord, cx| chord.del(cx, format!("key {number}"))).unwrap();
     }
     net.run_for(60 * SECOND);
     assert!(net.chord(members[0]).group().contains(&NodeId::from_bytes(id)));

@@ -16,8 +16,6 @@ pub(super) struct Facts {
     pub(super) silence: Silence,
     /// For how long the range has lacked a quorum.
     pub(super) blocked: u32,
-    /// For how long claims have waited for the missing replicas, including earlier ones that have failed.
-    pub(super) outage: u32,
     pub(super) may_force: bool,
 }
 
@@ -46,7 +44,7 @@ pub(super) fn decide(facts: Facts) -> Option<(Range, Quorum)> {
         Some((wanted, Quorum::Of(Trust::Runs)))
     } else if must_serve && by_disks != Some(wanted) {
         Some((wanted, Quorum::Forced))
-    } else if must_serve || facts.outage >= trust_after {
+    } else if must_serve || facts.blocked >= trust_after {
         Some((by_disks?, Quorum::Of(Trust::Disks)))
     } else {
         Some((by_runs?, Quorum::Of(Trust::Runs)))
@@ -69,7 +67,7 @@ mod tests {
         let [whole, half] = [3, 2].map(|end| Some(Range { from: id(1), to: id(end) }));
         let (runs, disks, forced) =
             (Quorum::Of(Trust::Runs), Quorum::Of(Trust::Disks), Quorum::Forced);
-        for (by_runs, by_disks, silence, ticks, may_force, range, quorum) in [
+        for (by_runs, by_disks, silence, blocked, may_force, range, quorum) in [
             (whole, whole, Failed, 999, true, whole, runs),
             (half, whole, Failed, 7, false, half, runs),
             (half, whole, Failed, 8, false, whole, disks),
@@ -85,8 +83,8 @@ mod tests {
             (None, None, NoGroup, 39, true, None, disks),
             (None, None, NoGroup, 40, true, whole, forced),
         ] {
-            let (wanted, blocked, outage) = (whole.unwrap(), ticks, ticks);
-            let facts = Facts { wanted, by_runs, by_disks, silence, blocked, outage, may_force };
+            let wanted = whole.unwrap();
+            let facts = Facts { wanted, by_runs, by_disks, silence, blocked, may_force };
             assert_eq!(decide(facts), range.map(|range| (range, quorum)), "{facts:?}");
         }
     }

@@ -15,8 +15,6 @@ use crate::space::Range;
 pub(super) struct Shortage {
     /// For how many ticks a part of the range has lacked a quorum.
     pub(super) blocked: Option<u32>,
-    /// For how many ticks claims have failed, since this node last began one with a lease.
-    pub(super) unleased: u32,
     /// The groups of which no majority has reported. The node's own promises can be older.
     pub(super) blocking: Vec<Vec<NodeId>>,
     /// Whether a replica answers, but has not reported, because it cannot save a vote.
@@ -39,7 +37,6 @@ pub(super) struct Attempt {
 impl Shortage {
     pub(super) fn on_tick(&mut self) {
         self.blocked = self.blocked.map(|ticks| ticks.saturating_add(1));
-        self.unleased = self.unleased.saturating_add(1);
     }
 
     pub(super) fn on_obtained(&mut self) {
@@ -81,10 +78,9 @@ impl Shortage {
         } else {
             Silence::Failed
         };
-        let outage = if has_lease { blocked } else { blocked.max(self.unleased) };
         // An operator gives up only unreachable members. A running one still has its writes.
         let may_force = forces || is_recovering && !silent.iter().any(|id| peers.answers(*id));
-        Facts { wanted, by_runs, by_disks, silence, blocked, outage, may_force }
+        Facts { wanted, by_runs, by_disks, silence, blocked, may_force }
     }
 
     /// What the reports permit by runs and by disks, unless they may be outdated.
