@@ -62,11 +62,11 @@ class Registration {
 
   #onClose = () => this.close();
 
-  /** @param {CallOptions} [options] */
-  #start(options) {
+  /** @param {CallOptions} [options] @param {string[]} [flags] */
+  #start(options, flags = []) {
     /** @type {Request} */
     const request = {
-      words: ["keep", this.#key, this.#value, timeWord(this.#expire)],
+      words: ["keep", this.#key, this.#value, timeWord(this.#expire), ...flags],
       isNew: true,
       stream: {
         holds: true,
@@ -105,7 +105,9 @@ class Registration {
         const found = isWanted() ? await this.#read() : undefined;
         if (isWanted() && found !== undefined && valueWord(found) !== this.#value)
           return this.#lose(new Rs2pError("conflict", "it was replaced"));
-        return isWanted() && (await this.#start());
+        // Nodes up to 0.1.2 cannot compare and write in one step.
+        const kept = isWanted() && (await this.#start({}, ["--resume"]).catch(allow("usage")));
+        return kept ?? (isWanted() && (await this.#start()));
       } catch (thrown) {
         const error = /** @type {Rs2pError} */ (thrown);
         const isGone = this.#control.isFinal && error.kind === "unreachable";

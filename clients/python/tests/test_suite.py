@@ -171,6 +171,24 @@ def test_a_client_starts_in_an_outage_and_goes_on_after_another(client, member, 
     assert is_free(node, "job")
 
 
+def test_a_registration_that_continues_overwrites_no_later_holder(client, member, relay):
+    node = member()
+    line = relay(node.url)
+    client.attach(line.url)
+    client.register("service", 1, HOUR)
+
+    def overtake(data):
+        if b'"keep"' in data:
+            node["service"] = 2
+        return data.replace(b"pgrade: websocket", b"pgrade: other")  # WebSocket masks the calls.
+
+    line.rewrite = overtake
+    line.cut()
+    line.is_down = False
+    until(lambda: not client.registered("service"))
+    assert node["service"] == 2
+
+
 def test_a_lazy_client_looks_for_a_member_beyond_its_timeout(client, member, relay):
     node = member()
     node["w/a"] = 1
@@ -224,13 +242,19 @@ def test_either_upgrade_is_enough(client, member, relay, lost):
 
 
 @pytest.mark.long
-def test_a_node_of_the_last_release_is_reached(client, member):
+def test_a_node_of_the_last_release_is_reached(client, member, relay):
     program = os.environ.get("RS2P_RELEASED") or pytest.skip("RS2P_RELEASED names no program")
     node = member(program=program)
-    client.attach(node.url)
+    line = relay(node.url)
+    client.attach(line.url)
     client.set("a", "text")
     client.release(client.lock("job", HOUR, LIMIT))
     assert (client.keys(""), client.sizes("")) == (["a"], [4])
+    client.register("service", 1, HOUR)
+    line.cut()
+    node.pop("service", None)
+    line.is_down = False
+    until(lambda: node.get("service"))
 
 
 @pytest.mark.long

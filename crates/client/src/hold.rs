@@ -7,7 +7,7 @@ use bytes::Bytes;
 use rmpv::Value;
 use rs2p_control::condition::Condition;
 use rs2p_control::key;
-use rs2p_control::names::{FORCE, HOLD, KEEP, LOCK_RELEASE, SET_IF};
+use rs2p_control::names::{FORCE, HOLD, KEEP, LOCK_RELEASE, RESUME, SET_IF};
 use rs2p_control::values::Lease;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -221,7 +221,9 @@ impl Holder {
                 Ok(_) => {}
                 Err(error) => {
                     self.resume(error).await?;
-                    patience = self.period / 5;
+                    // The stream of a lock still owes its reply.
+                    let owes_reply = matches!(self.subject, Subject::Lock(_));
+                    patience = if owes_reply { self.period / 5 } else { self.period * 2 / 5 };
                 }
             }
         }
@@ -267,6 +269,19 @@ impl Holder {
         }
         let link = route.link().await?;
         let departure = [Departure::Abandon, holding(&link)];
+        if let Subject::Key(_) = self.subject {
+            let mut stream = link.clone().open(&self.request.clone().word(RESUME), departure)?;
+            let reply = loop {
+                match timeout(self.period / 5, stream.next()).await {
+                    Ok(reply) => break reply,
+                    Err(_) => link.doubt(),
+                }
+            };
+            // Nodes up to 0.1.2 cannot compare and write in one step.
+            if allow(ErrorKind::Usage, reply)?.is_some() {
+                return Ok(Some(stream));
+            }
+        }
         link.open(&self.request, departure).map(Some)
     }
 

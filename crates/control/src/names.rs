@@ -42,6 +42,7 @@ pub const EXPORT_PAGE: &str = "export_page";
 pub const IMPORT_LINES: &str = "import_lines";
 pub const ALL: &str = "--all";
 pub const FORCE: &str = "--force";
+pub const RESUME: &str = "--resume";
 pub const DROP_EXPIRY: &str = "--drop-expiry";
 
 /// The event of a watch that has lost its source.

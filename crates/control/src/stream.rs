@@ -7,7 +7,7 @@ use rmpv::Value;
 
 use crate::error::Error;
 use crate::key::{self, parse_key};
-use crate::names::{CURRENT, HOLD, KEEP, WATCH, WATCH_MESSAGES};
+use crate::names::{CURRENT, HOLD, KEEP, RESUME, WATCH, WATCH_MESSAGES};
 use crate::parameter::{KEY, LEASE, PREFIX, TIME, VALUE, modifier, word};
 use crate::spec::CommandSpec;
 use crate::values::{Lease, expiry, lock_token};
@@ -134,7 +134,6 @@ impl Keep<String> {
     }
 }
 
-const RESUME: &str = "--resume";
 const TOKEN: &str = "--token=";
 
 const WATCHING: CommandSpec = CommandSpec::new(

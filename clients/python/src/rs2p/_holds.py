@@ -413,7 +413,7 @@ class Kept(Renewed):
                 if found not in (absent, self._value):
                     self._lose("it has another value")
                     return False
-                yield from self._ask(self._words, self._data, math.inf)
+                yield from self._resume()
                 return True
             except Error as error:
                 # A conflict is the lease of the last `sync` node, which runs out.
@@ -424,6 +424,15 @@ class Kept(Renewed):
             yield from sleep(5 * PAUSE)
         yield from self._try_release(["set_if", key, self._value, absent], True)
         return False
+
+    def _resume(self) -> Steps[None]:
+        try:
+            yield from self._ask([*self._words, "--resume"], self._data, math.inf)
+        except Error as error:
+            if error.kind != "usage":
+                raise
+            # Nodes up to 0.1.2 cannot compare and write in one step.
+            yield from self._ask(self._words, self._data, math.inf)
 
     def _lose(self, reason: str) -> None:
         if not self._is_released:
