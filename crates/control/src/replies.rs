@@ -1,7 +1,7 @@
 //! The fields of all replies and events. Other releases send and read them, too.
 //!
-//! An [`Output`](crate::output::Output) consists of one or more of these structs. The schemas in the HTTP
-//! interface's `openapi.json` describe the fields for users.
+//! An [`Output`](crate::output::Output) consists of one or more of these structs. A test in `schemas`
+//! writes those that HTTP returns into `openapi.json`.
 
 pub mod data;
 pub mod dictionary;
@@ -11,6 +11,8 @@ pub mod kad;
 pub mod mesh;
 pub mod nodes;
 pub mod ring;
+#[cfg(test)]
+mod schemas;
 pub mod status;
 
 use serde::{Deserialize, Serialize};
@@ -55,8 +57,10 @@ pub struct LockDeadline {
 
 /// Of `lock_acquire` and `lock_renew`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Renewal {
     pub token: String,
+    /// How long the lock lasts, unless it is released or overridden.
     pub left_ms: u64,
 }
 
@@ -148,6 +152,7 @@ pub struct Candidates {
 
 /// Of `health`, of the event of that name, and of `hello`.
 #[derive(Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Readiness {
     pub ready: bool,
     pub state: String,
@@ -159,16 +164,17 @@ pub struct Readiness {
     pub tolerance: Option<Tolerance>,
 }
 
-/// What a ring can bear now. Of `health` and `members`.
+/// What a ring can bear now. Other networks lack it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Tolerance {
-    /// Members that can fail at once.
+    /// Members that can fail at once, whichever they are.
     pub failures: usize,
-    /// Otherwise it covers only the range of the node that answers.
+    /// Whether that covers all ranges, or only that of this node.
     pub whole_ring: bool,
-    /// The lowest number of a range's replicas that are on a disk.
+    /// The lowest number of a range's replicas that are on a disk; `null` if unknown.
     pub durable_replicas: Option<usize>,
-    /// Zones that can fail at once, if there are several and members share one.
+    /// Zones that can fail at once. Only if there are several, and members share one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zones: Option<usize>,
 }

@@ -5,27 +5,31 @@ use serde_json::Value as Json;
 
 /// Of a write in a ring.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Replicated {
-    /// The nodes that have acknowledged the write.
+    /// In a ring: the replicas that have stored the write.
     pub replicas: usize,
 }
 
 /// Of `set_if`, also when its condition does not hold.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Tagged {
-    /// Nothing for an absent key.
+    /// `null` for an absent key.
     pub etag: Option<String>,
 }
 
 /// Of `ttl`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TimeToLive {
-    /// Nothing for a key that never expires.
+    /// `null` if the key never expires.
     pub ttl_ms: Option<u64>,
 }
 
 /// Of `clear`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Cleared {
     pub deleted: usize,
 }
@@ -38,13 +42,15 @@ pub struct Length {
 
 /// Of `ls_page` and `items_page`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NextPage {
-    /// The key that the next page follows. Nothing after the last page.
+    /// The parameter `after` of the next page; `null` after the last one.
     pub next: Option<String>,
 }
 
 /// Of `lock_holder`, as far as the node knows the holder.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockHolder {
     pub node: Option<String>,
     pub token: Option<String>,

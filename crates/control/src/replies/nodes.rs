@@ -37,28 +37,49 @@ pub struct MemberList {
     pub warnings: Vec<String>,
 }
 
+/// A node of the network. A field is null if it is unknown.
 #[derive(Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct ListedMember {
+    /// The node's id. The list is sorted by id, which is the order of a ring.
     pub id: String,
+    /// Its address.
     pub addr: Option<String>,
-    /// Only if no other member has the same.
+    /// Its `--name`, unless that begins with the kind of the node, or another member has it too.
     pub name: Option<String>,
+    /// Whether it is this node.
     #[serde(rename = "self")]
     pub is_self: bool,
+    /// Whether it is a direct peer.
     #[serde(rename = "peer")]
     pub is_peer: bool,
+    /// `member`, or `client` of a ring.
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub role: Option<MemberRole>,
+    /// The version of its program, or `py2p` or `js2p`.
     pub version: Option<String>,
+    /// The versions of its protocols.
     pub protocols: Option<BTreeMap<String, u64>>,
+    /// Its state of health; `unreachable` if it does not answer; `unknown` for a legacy peer or a
+    /// program that uses the library; `reachable` for other `kad` nodes.
     pub state: String,
+    /// The part of all keys for which it answers, from 0 to 1: its lease in a ring, 1 in a
+    /// dictionary, and for `kad` the keys to which it is nearest.
     pub share: Option<f64>,
+    /// The records that it stores, with replicas.
     pub records: Option<usize>,
+    /// The bytes of those records.
     pub bytes: Option<u64>,
+    /// Whether it reports another ring than this node. It then does not count for `tolerance`.
     pub other_ring: bool,
+    /// In a ring: its range, as in `status`.
     pub lease: Option<RingLease>,
+    /// In a ring: the ids of the nodes that store its range.
     pub replicas: Option<Vec<String>>,
+    /// In a ring: how many more replicas of its range can fail.
     pub spare_replicas: Option<usize>,
+    /// Whether it keeps its data on a disk.
     pub has_store: Option<bool>,
 }
 

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// Of `incr`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Counter {
     pub value: i64,
     pub replicas: usize,

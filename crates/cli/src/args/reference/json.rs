@@ -1,10 +1,6 @@
 //! The page on replies, events and the status, from the OpenAPI document that nodes serve.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-use std::collections::BTreeSet;
-
-use rs2p_control::replies::nodes::ListedMember;
-use rs2p_control::replies::status::{ChordStatus, KadStatus, Status, SyncStatus};
 use rs2p_control::stream;
 use rs2p_control::tables::{BUILT_IN, LAYERS, commands_of};
 use serde_json::{Value as Json, json};
@@ -48,42 +44,20 @@ fn every_command_has_a_described_reply() {
     }
 }
 
-#[test]
-fn the_described_fields_are_those_of_the_structs() {
-    let schemas = schemas();
-    // The last column has the fields that only one side has: optional ones, or those of another struct.
-    for (name, example, others) in [
-        ("Status", json!(Status::default()), "chord socket sync version"),
-        ("SyncStatus", json!(SyncStatus::default()), ""),
-        ("ChordStatus", json!(ChordStatus::default()), ""),
-        ("KadStatus", json!(KadStatus::default()), "id listen version"),
-        ("Member", json!(ListedMember::default()), ""),
-    ] {
-        let described = BTreeSet::from_iter(fields(&schemas[name]).into_iter().map(|it| it.0));
-        let mut sent = BTreeSet::new();
-        for (field, value) in example.as_object().unwrap() {
-            match value.as_object().filter(|it| !it.is_empty()) {
-                Some(inner) => sent.extend(inner.keys().map(|it| format!("{field}.{it}"))),
-                None => sent.extend([field.clone()]),
-            }
-        }
-        let differing = Vec::from_iter(described.symmetric_difference(&sent).cloned());
-        assert_eq!(differing.join(" "), others, "{name}");
-    }
-}
-
 fn schemas() -> Json {
     let mut document: Json =
         serde_json::from_str(include_str!("../../../../http/src/openapi.json")).unwrap();
     document["components"]["schemas"].take()
 }
 
-/// The fields of an object. Those of a nested one have its name and a dot in front.
+/// The fields of an object. Those of a nested one without a description have its name and a dot in front.
 fn fields(schema: &Json) -> Vec<(String, &Json)> {
     let mut all = Vec::new();
     for (name, field) in schema["properties"].as_object().into_iter().flatten() {
         match fields(field) {
-            inner if inner.is_empty() => all.push((name.clone(), field)),
+            inner if inner.is_empty() || field["description"].is_string() => {
+                all.push((name.clone(), field))
+            }
             inner => all.extend(inner.into_iter().map(|it| (format!("{name}.{}", it.0), it.1))),
         }
     }

@@ -196,7 +196,7 @@ impl Check {
         self.seen.insert(name);
     }
 
-    /// Checks the keywords `type`, `required`, `properties` and `items`.
+    /// Checks the keywords `type`, `required`, `anyOf`, `properties` and `items`.
     fn validate(&self, schema: &Value, value: &Value, name: &str) {
         let schema = self.resolve(schema);
         let kind = match value {
@@ -212,6 +212,13 @@ impl Check {
         assert!(types.is_none_or(|types| types.contains(kind)), "{name}: {value} is no {schema}");
         for field in schema["required"].as_array().into_iter().flatten() {
             assert!(value.get(field.as_str().unwrap()).is_some(), "{name}: {value} lacks {field}");
+        }
+        if let Some(forms) = schema["anyOf"].as_array() {
+            let is_complete = |form: &&Value| {
+                let mut required = self.resolve(form)["required"].as_array().into_iter().flatten();
+                required.all(|field| value.get(field.as_str().unwrap()).is_some())
+            };
+            self.validate(forms.iter().find(is_complete).expect(name), value, name);
         }
         for (field, value) in value.as_object().into_iter().flatten() {
             self.validate(&schema["properties"][field], value, name);
