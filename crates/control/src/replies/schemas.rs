@@ -1,5 +1,4 @@
 //! Generates the last schemas of `openapi.json` in `rs2p-http`. The comments of fields become their descriptions.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::{env, fs};
 

@@ -210,6 +210,9 @@ impl Check {
         };
         let types = schema.get("type").map(Value::to_string);
         assert!(types.is_none_or(|types| types.contains(kind)), "{name}: {value} is no {schema}");
+        if value.is_null() {
+            return; // `required` applies only to objects.
+        }
         for field in schema["required"].as_array().into_iter().flatten() {
             assert!(value.get(field.as_str().unwrap()).is_some(), "{name}: {value} lacks {field}");
         }
@@ -218,7 +221,7 @@ impl Check {
                 let mut required = self.resolve(form)["required"].as_array().into_iter().flatten();
                 required.all(|field| value.get(field.as_str().unwrap()).is_some())
             };
-            self.validate(forms.iter().find(is_complete).expect(name), value, name);
+            self.validate(forms.iter().find(is_complete).unwrap(), value, name);
         }
         for (field, value) in value.as_object().into_iter().flatten() {
             self.validate(&schema["properties"][field], value, name);
