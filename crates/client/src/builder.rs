@@ -6,18 +6,21 @@ use std::time::Duration;
 use std::{env, fmt, fs};
 
 use rs2p_control::error::Error as Failure;
+use rs2p_control::places::Places;
 use rs2p_control::values::{is_url, node_name};
 
 use crate::client::Client;
 use crate::error::{Error, ErrorKind};
 use crate::reach::{self, Access, Url};
-use crate::route::{Route, Target};
+use crate::route::{Purpose, Route};
+use crate::target::Target;
 
 /// The settings of a [`Client`]. Their defaults are the environment variables of the program.
 #[derive(Clone)]
 #[must_use]
 pub struct Builder {
     node: Option<String>,
+    places: Option<Places>,
     token: Token,
     ca: Option<PathBuf>,
     allow_http: bool,
@@ -37,6 +40,7 @@ impl Client {
         let path = |name| env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from);
         Builder {
             node: Some(text("RS2P_NODE")).filter(|it| !it.is_empty()),
+            places: None,
             token: path("RS2P_TOKEN_FILE").map_or(Token::Text(text("RS2P_TOKEN")), Token::File),
             ca: path("RS2P_CA"),
             allow_http: matches!(
@@ -53,6 +57,12 @@ impl Builder {
     /// the only node that runs.
     pub fn node(self, name_or_urls: impl Into<String>) -> Self {
         Self { node: Some(name_or_urls.into()), ..self }
+    }
+
+    /// For the project's tests and benchmarks: the directory with the node's socket.
+    #[doc(hidden)]
+    pub fn socket_directory(self, path: impl Into<PathBuf>) -> Self {
+        Self { places: Some(Places { data: None, runtime: path.into() }), ..self }
     }
 
     /// The token for URLs. By default that of `RS2P_TOKEN_FILE`, or else `RS2P_TOKEN`.
@@ -107,8 +117,12 @@ impl Builder {
         let target = Arc::new(self.target(is_lazy).map_err(Error::of_dial)?);
         let access = self.access();
         let for_holds = Access { is_proven: access.is_proven.clone(), ..self.access() };
-        let calls = Route::new(target.clone(), reach::dialer(access), None);
-        let holds = Route::new(target, reach::dialer(for_holds), Some(calls.clone()));
+        let calls = Route::new(target.clone(), reach::dialer(access), Purpose::Calls);
+        let holds = Route::new(
+            target,
+            reach::dialer(for_holds),
+            Purpose::Holds { lead: Some(calls.clone()) },
+        );
         Ok(Client::new(calls, holds))
     }
 
@@ -122,7 +136,7 @@ impl Builder {
             Url::parse(url)?.check_encryption(self.allow_http)?;
             self.token.read()?;
         }
-        Ok(Target { urls, name, timeout: self.timeout, is_lazy, first: Arc::default() })
+        Ok(Target { places: self.places.clone(), is_lazy, ..Target::new(urls, name, self.timeout) })
     }
 
     fn access(&self) -> Access {

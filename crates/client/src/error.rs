@@ -12,6 +12,8 @@ pub struct Error {
     pub(crate) outcome: Outcome,
     /// Whether the condition of a write did not hold. Other conflicts are leases and locks.
     pub(crate) is_mismatch: bool,
+    /// The error that this one rewords.
+    pub(crate) cause: Option<Box<Self>>,
 }
 
 /// The kinds of error of the JSON interface, and those of this client.
@@ -79,11 +81,15 @@ impl Error {
             Full | Incomplete | NoPeers | Timeout | Unreachable | Unresponsive => Outcome::NotNow,
             _ => Outcome::Refused,
         };
-        Self { kind, text: text.to_string(), outcome, is_mismatch: false }
+        Self { kind, text: text.to_string(), outcome, is_mismatch: false, cause: None }
     }
 
     pub(crate) fn with_outcome(self, outcome: Outcome) -> Self {
         Self { outcome, ..self }
+    }
+
+    pub(crate) fn with_cause(self, cause: Self) -> Self {
+        Self { cause: Some(Box::new(cause)), ..self }
     }
 
     pub(crate) fn closed() -> Self {
@@ -103,9 +109,11 @@ impl Error {
             ("--token-file FILE", "`Builder::token`"),
             ("-n NAME", "`Builder::node`"),
         ];
-        let text = SETTINGS.iter().fold(error.text, |text, (from, to)| text.replace(from, to));
-        let kind = ErrorKind::deserialize(serde_json::json!(error.kind));
-        Self::new(kind.unwrap_or(ErrorKind::Failed), text)
+        let text =
+            SETTINGS.iter().fold(error.text.clone(), |text, (from, to)| text.replace(from, to));
+        let kind =
+            ErrorKind::deserialize(serde_json::json!(error.kind)).unwrap_or(ErrorKind::Failed);
+        Self::new(kind, text).with_cause(Self::new(kind, error.text))
     }
 }
 

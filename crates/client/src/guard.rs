@@ -134,6 +134,11 @@ impl Status {
         Err(error)
     }
 
+    pub(crate) async fn changed(&self) {
+        // The sender is part of `self`.
+        let _ = self.0.subscribe().changed().await;
+    }
+
     pub(crate) async fn lost(&self) -> Error {
         let mut changes = self.0.subscribe();
         loop {

@@ -73,31 +73,42 @@ impl Client {
             tracing::warn!("a lease lasts at most one day, so that of {lease:?} is shortened");
         }
         let period = lease.clamp(Duration::from_secs(1), Lease::LONGEST);
-        let request = Request::read(HOLD).key(key).word(&seconds(period));
-        let wait = || end.map(|end| format!("{}ms", (end - Instant::now()).as_millis()));
         for _ in 0..MAX_LATE_GRANTS {
-            let waiting = || request.clone().optional(wait());
-            let (stream, grant) = self.begin(waiting, Departure::Cancel, end).await?;
-            let token = grant.token.as_ref().and_then(|token| token.parse().ok());
-            let token = token.ok_or_else(|| Error::unreadable("it has no token"))?;
-            let deadline = deadline_of(&grant, &stream.link);
-            let mut holder = Holder {
-                client: self.clone(),
-                key: Bytes::copy_from_slice(key),
-                subject: Subject::Lock(token),
-                period,
-                request: request.clone().word(&format!("--token={token}")),
-                stream,
-                status: Status::new(Some(deadline)),
-            };
-            if deadline.left() > period / 4 {
-                return Ok(LockGuard { guard: holder.spawn(), token });
+            let mut grant = self.await_grant(key, period, end).await?;
+            if grant.deadline.left() > period / 4 {
+                return Ok(grant.into_guard());
             }
             // This process was paused, or the grant was delayed. Nothing has run under it.
-            holder.stream.link.doubt();
-            holder.release().await?;
+            grant.holder.stream.link.doubt();
+            grant.holder.release().await?;
         }
         Err(lock_lost("each grant has arrived too late: choose a longer lease"))
+    }
+
+    pub(crate) async fn await_grant(
+        &self,
+        key: &[u8],
+        period: Duration,
+        end: Option<Instant>,
+    ) -> Result<Grant, Error> {
+        let request = Request::read(HOLD).key(key).word(&seconds(period));
+        // Rounded up, so that the node's message names the wait as the caller did.
+        let millis = |end: Instant| (end - Instant::now()).as_micros().div_ceil(10_000) * 10;
+        let waiting = || request.clone().optional(end.map(|end| format!("{}ms", millis(end))));
+        let (stream, reply) = self.begin(waiting, Departure::Cancel, end).await?;
+        let token = reply.token.as_ref().and_then(|token| token.parse().ok());
+        let token = token.ok_or_else(|| Error::unreadable("it has no token"))?;
+        let deadline = deadline_of(&reply, &stream.link);
+        let holder = Holder {
+            client: self.clone(),
+            key: Bytes::copy_from_slice(key),
+            subject: Subject::Lock(token),
+            period,
+            request: request.word(&format!("--token={token}")),
+            stream,
+            status: Status::new(Some(deadline)),
+        };
+        Ok(Grant { holder, token, deadline, warning: reply.warning })
     }
 
     /// Starts a stream on any member, and returns it with its reply.
@@ -150,6 +161,20 @@ impl Client {
                 }
             }
         }
+    }
+}
+
+/// A lock whose renewals nobody follows yet.
+pub(crate) struct Grant {
+    holder: Holder,
+    token: u64,
+    deadline: Deadline,
+    pub(crate) warning: Option<String>,
+}
+
+impl Grant {
+    pub(crate) fn into_guard(self) -> LockGuard {
+        LockGuard { guard: self.holder.spawn(), token: self.token }
     }
 }
 
@@ -288,7 +313,11 @@ impl Holder {
     async fn release(&mut self) -> Result<(), Error> {
         self.stream.cancel();
         let error = loop {
-            match self.stream.next().await.map(|line| (line.event, line.warning)) {
+            let Ok(line) = timeout(LATE_RELEASE, self.stream.next()).await else {
+                self.stream.link.doubt();
+                continue;
+            };
+            match line.map(|line| (line.event, line.warning)) {
                 Ok((Some(Event::End), None)) => return Ok(()),
                 Ok((Some(Event::End), Some(warning))) => {
                     break Error::new(ErrorKind::Timeout, warning);
@@ -315,7 +344,9 @@ impl Holder {
 
     fn loss(&self, cause: Error) -> Error {
         match self.subject {
-            Subject::Lock(_) if cause.kind() != ErrorKind::LockLost => lock_lost(cause),
+            Subject::Lock(_) if cause.kind() != ErrorKind::LockLost => {
+                lock_lost(&cause).with_cause(cause)
+            }
             _ => cause,
         }
     }
@@ -339,6 +370,9 @@ fn replaced() -> Error {
 
 /// After so many grants that have arrived too late to be of use, the lease counts as too short.
 const MAX_LATE_GRANTS: usize = 3;
+
+/// After so long without the confirmation of a release, the client looks for another member.
+const LATE_RELEASE: Duration = Duration::from_secs(1);
 
 /// How long a lock looks for a member, however short its wait is.
 const SHORTEST_SEARCH: Duration = Duration::from_secs(5);

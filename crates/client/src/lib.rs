@@ -32,9 +32,12 @@ mod link;
 mod listing;
 mod mutex;
 #[doc(hidden)]
+pub mod program;
+#[doc(hidden)]
 pub mod reach;
 mod request;
 mod route;
+mod target;
 mod typed;
 mod watch;
 

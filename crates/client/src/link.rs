@@ -17,8 +17,8 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::answer::{Answer, Decoder, Event};
 use crate::error::{Error, ErrorKind};
 use crate::mutex::locked;
-use crate::reach::First;
 use crate::request::Request;
+use crate::target::Target;
 
 pub(crate) struct Link {
     /// The node's name or URL.
@@ -26,7 +26,7 @@ pub(crate) struct Link {
     pub(crate) id: String,
     pub(crate) is_ring: bool,
     pub(crate) health: watch::Sender<Health>,
-    first: Arc<First>,
+    target: Arc<Target>,
     state: Mutex<State>,
     has_output: Notify,
 }
@@ -85,14 +85,15 @@ pub(crate) struct Stream {
 }
 
 impl Link {
-    pub(crate) fn start(node: Connection, first: Arc<First>, limit: Duration) -> Arc<Self> {
+    pub(crate) fn start(node: Connection, target: Arc<Target>) -> Arc<Self> {
+        let limit = target.timeout;
         let wall = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
         let link = Arc::new(Self {
             name: node.node.clone(),
             id: node.id.clone(),
             is_ring: matches!(&*node.layer, "chord" | "seed"),
             health: watch::Sender::new(Health { is_unready: !node.is_ready, ..Health::default() }),
-            first,
+            target,
             state: Mutex::new(State {
                 last: 0,
                 calls: BTreeMap::new(),
@@ -123,6 +124,10 @@ impl Link {
         let ((sender, lines), room) = (mpsc::unbounded_channel(), Semaphore::new(BACKLOG).into());
         let call = self.send(request, Caller::Stream { lines: sender, room, departure })?;
         Ok(Stream { link: self, call, lines })
+    }
+
+    pub(crate) fn has_calls(&self) -> bool {
+        !locked(&self.state).calls.is_empty()
     }
 
     pub(crate) fn doubt(&self) {
@@ -219,7 +224,7 @@ impl Link {
             if let Some(reason) = report.reason.filter(|_| !report.ready) {
                 tracing::warn!("the node {} is not ready: {reason}", self.name);
             }
-            self.first.stay_with(&Affiliation { network: None, ring: report.ring });
+            self.target.stay_with(&Affiliation { network: None, ring: report.ring });
             self.note(|health| health.is_unready = !report.ready);
         }
     }

@@ -1,10 +1,11 @@
 //! Keeps one link to a member that serves, and repeats calls where that is safe.
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rs2p_control::connection::{Connection, Dialer, Protocol};
 use rs2p_control::error::Outcome;
+use rs2p_control::places::Places;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -12,26 +13,22 @@ use crate::answer::Answer;
 use crate::error::{Error, ErrorKind};
 use crate::link::{Health, Link};
 use crate::mutex::locked;
-use crate::reach::{self, First, LOOK_EVERY};
+use crate::reach::{self, LOOK_EVERY};
 use crate::request::Request;
+use crate::target::Target;
 
-/// The nodes of a client.
-pub(crate) struct Target {
-    /// Empty for a node of this machine.
-    pub(crate) urls: Vec<String>,
-    /// The name of that node, once it is known.
-    pub(crate) name: OnceLock<String>,
-    pub(crate) timeout: Duration,
-    /// Whether a lock looks for a member during its whole wait.
-    pub(crate) is_lazy: bool,
-    pub(crate) first: Arc<First>,
+pub(crate) enum Purpose {
+    Calls,
+    /// Locks and kept keys. `lead` is the route of the other calls, if the client has one.
+    Holds {
+        lead: Option<Arc<Route>>,
+    },
 }
 
 pub(crate) struct Route {
     pub(crate) target: Arc<Target>,
     dialer: Dialer,
-    /// The route of the other calls, if this is that of locks and kept keys.
-    lead: Option<Arc<Route>>,
+    purpose: Purpose,
     latest: Mutex<Option<Arc<Link>>>,
     /// Held during a dial. The calls that have waited share its failure.
     dialling: tokio::sync::Mutex<Option<(Instant, Error)>>,
@@ -40,9 +37,16 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    pub(crate) fn new(target: Arc<Target>, dialer: Dialer, lead: Option<Arc<Self>>) -> Arc<Self> {
+    pub(crate) fn new(target: Arc<Target>, dialer: Dialer, purpose: Purpose) -> Arc<Self> {
         let places = Semaphore::new(MAX_CALLS).into();
-        Arc::new(Self { target, dialer, lead, latest: None.into(), dialling: None.into(), places })
+        Arc::new(Self {
+            target,
+            dialer,
+            purpose,
+            latest: None.into(),
+            dialling: None.into(),
+            places,
+        })
     }
 
     pub(crate) fn is_remote(&self) -> bool {
@@ -76,7 +80,10 @@ impl Route {
     /// The link for the next call. Without one, it tries each member once.
     pub(crate) async fn link(self: &Arc<Self>) -> Result<Arc<Link>, Error> {
         let link = self.own_link().await?;
-        let Some(lead) = self.lead.as_ref().filter(|_| !link.is_ring) else { return Ok(link) };
+        let lead = match &self.purpose {
+            Purpose::Holds { lead: Some(lead) } if !link.is_ring => lead,
+            _ => return Ok(link),
+        };
         // In a dictionary, only the node with the lease of a key can write it.
         let main = lead.own_link().await?;
         if main.id == link.id {
@@ -93,7 +100,7 @@ impl Route {
         }
     }
 
-    fn current(&self) -> Option<Arc<Link>> {
+    pub(crate) fn current(&self) -> Option<Arc<Link>> {
         locked(&self.latest).clone().filter(|link| !link.health.borrow().is_over)
     }
 
@@ -111,26 +118,27 @@ impl Route {
     }
 
     async fn dial(&self) -> Result<Connection, Error> {
-        let Target { urls, name, timeout, first, .. } = &*self.target;
+        let Target { urls, name, places, timeout, follows_empty, first, .. } = &*self.target;
         let latest = locked(&self.latest).clone();
         if self.is_remote() {
             let urls = reach::after(urls.clone(), latest.as_ref().map_or("", |link| &link.name));
             let node = reach::connect(&urls, &self.dialer, first, *timeout, Protocol::Calls).await;
             return node.map_err(Error::of_dial);
         }
-        let node =
-            Connection::open_with(name.get().map(String::as_str), *timeout, Protocol::Calls).await;
+        let known = name.get().map(String::as_str);
+        let places = places.clone().unwrap_or_else(|| Places::of_node(known));
+        let node = Connection::open_with(&places, known, *timeout, Protocol::Calls).await;
         let mut node = node.and_then(|node| first.admit(node)).map_err(Error::of_dial)?;
         name.get_or_init(|| node.node.clone());
-        if node.is_ready && latest.is_some_and(|link| link.id != node.id) {
+        if !follows_empty && node.is_ready && latest.is_some_and(|link| link.id != node.id) {
             require_peer(&mut node).await.map_err(Error::of_dial)?;
         }
         Ok(node)
     }
 
     fn adopt(self: &Arc<Self>, node: Connection) -> Arc<Link> {
-        self.target.first.stay_with(&node.affiliation);
-        let link = Link::start(node, self.target.first.clone(), self.target.timeout);
+        self.target.stay_with(&node.affiliation);
+        let link = Link::start(node, self.target.clone());
         let former = locked(&self.latest).replace(link.clone());
         if let Some(former) = former {
             let text = format!("the node {} does not serve", former.name);
@@ -151,7 +159,8 @@ impl Route {
             while health.wait_for(|it| *it != Health::default()).await.is_ok() {
                 let (node, now) = (self.dial().await, *health.borrow());
                 // The way to a silent member may have failed, and not the member itself.
-                let takes_same = now.is_silent || (now.is_doubted && self.lead.is_some());
+                let takes_same = now.is_silent
+                    || (now.is_doubted && matches!(self.purpose, Purpose::Holds { .. }));
                 if let Ok(node) = node
                     && node.is_ready
                     && now != Health::default()

@@ -12,6 +12,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::BytesMut;
 use futures_util::future::BoxFuture;
+use interprocess::local_socket::tokio::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
@@ -68,6 +69,17 @@ pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
+/// Prepares either end of a connection within this machine.
+#[cfg(unix)]
+pub fn adapt(Stream::UdSocket(stream): Stream) -> io::Result<impl Duplex> {
+    crate::unix::Socket::new(stream.try_into()?)
+}
+
+#[cfg(not(unix))]
+pub fn adapt(stream: Stream) -> io::Result<impl Duplex> {
+    Ok(stream)
+}
+
 /// How a connection begins.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
@@ -80,32 +92,26 @@ pub enum Protocol {
 impl Connection {
     /// Connects to the node of this name, or to the only one that runs.
     pub async fn open(name: Option<&str>, limit: Duration) -> Result<Self, Error> {
-        Self::open_with(name, limit, Protocol::Records).await
+        Self::open_with(&Places::of_node(name), name, limit, Protocol::Records).await
     }
 
     pub async fn open_with(
+        places: &Places,
         name: Option<&str>,
         limit: Duration,
         protocol: Protocol,
     ) -> Result<Self, Error> {
-        let places = Places::of_node(name);
         let node = match name {
             Some(name) => name.to_owned(),
-            None => search::only_node(&places)?,
+            None => search::only_node(places)?,
         };
-        Self::over(Box::new(search::connect(&places, &node, limit).await?), &node, limit, protocol)
-            .await
+        let stream = adapt(search::connect(places, &node, limit).await?)?;
+        Self::over(Box::new(stream), &node, limit, protocol).await
     }
 
     /// Connects to a node that has other directories than this process.
     pub async fn open_in(places: &Places, name: &str, limit: Duration) -> Result<Self, Error> {
-        Self::over(
-            Box::new(search::connect(places, name, limit).await?),
-            name,
-            limit,
-            Protocol::Records,
-        )
-        .await
+        Self::open_with(places, Some(name), limit, Protocol::Records).await
     }
 
     /// Connects to the node at a URL, which takes one command on each connection, or calls.

@@ -35,6 +35,8 @@ pub mod parameter;
 pub mod replies;
 pub mod spec;
 pub mod stream;
+#[cfg(unix)]
+mod unix;
 pub mod values;
 pub mod websocket;
 pub mod words;

@@ -18,7 +18,7 @@ pub const COMMANDS: &[CommandSpec] = &[WATCHING, MESSAGES, HOLDING, KEEPING];
 pub enum Stream {
     Watch(Subject),
     Hold(Hold),
-    Keep(Keep<Value>),
+    Keep(Keep),
 }
 
 /// What a watch reports.
@@ -49,10 +49,10 @@ pub enum Claim {
     Token(u64),
 }
 
-/// A key that a node renews for its client. A client has the value as a word.
-pub struct Keep<V> {
+/// A key that a node renews for its client.
+pub struct Keep {
     pub key: Vec<u8>,
-    pub value: V,
+    pub value: Value,
     pub ttl: Duration,
     /// Whether the client has held the key before, and so must not replace another value.
     pub resumes: bool,
@@ -120,17 +120,6 @@ impl Claim {
         let wait = humantime::parse_duration(word)
             .map_err(|_| format!("`{word:.64}` is not a duration such as 0s, 500ms or 2m"))?;
         Ok(Self::Wait(Some(wait)))
-    }
-}
-
-impl Keep<String> {
-    pub fn to_words(&self) -> Vec<String> {
-        let ttl = format!("{}s", self.ttl.as_secs());
-        let mut words = vec![KEEP.to_owned(), key::to_text(&self.key), self.value.clone(), ttl];
-        if self.resumes {
-            words.push(RESUME.to_owned());
-        }
-        words
     }
 }
 

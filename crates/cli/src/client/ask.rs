@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal as _, Write as _};
 
-use rs2p_control::connection::{Connection, Protocol};
+use rs2p_control::connection::Connection;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::output::{Output, printable};
 use rs2p_control::tables::by_url;
@@ -52,7 +52,7 @@ pub(super) async fn exchange(
         if !may_help || urls.is_empty() {
             return result;
         }
-        match target.connect_to(&urls, Protocol::Records).await {
+        match target.connect_to(&urls).await {
             Ok(next) => node = next,
             Err(_) => return result,
         }

@@ -10,7 +10,6 @@ mod ask;
 mod attach;
 mod backup;
 mod batches;
-mod call;
 mod export;
 mod files;
 mod foreign;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use rs2p_client::reach::{self, First, LOOK_EVERY};
+use rs2p_client::{Client, program};
 use rs2p_control::connection::{Connection, Dialer, Protocol};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::output::Output;
@@ -82,23 +83,26 @@ impl Target {
     }
 
     pub(super) async fn connect(&self) -> Result<Connection, Error> {
-        self.connect_to(&self.urls(), Protocol::Records).await
+        self.connect_to(&self.urls()).await
+    }
+
+    /// Connects a client that holds a lock or a key, and takes it from member to member.
+    pub(super) async fn client(&self) -> Result<Client, Error> {
+        let dialer = crate::http::dialer(self.access.clone());
+        let client = program::connect(self.node.as_deref(), dialer, self.deadline.timeout);
+        client.await.map_err(program::failure)
     }
 
     /// Connects to the first of some members that is ready, or else to any that answers. Without
     /// URLs, connects to the node of this machine.
-    pub(super) async fn connect_to(
-        &self,
-        urls: &[String],
-        protocol: Protocol,
-    ) -> Result<Connection, Error> {
+    pub(super) async fn connect_to(&self, urls: &[String]) -> Result<Connection, Error> {
         let limit = self.deadline.timeout;
         if urls.is_empty() {
-            return Connection::open_with(self.node.as_deref(), limit, protocol).await;
+            return Connection::open(self.node.as_deref(), limit).await;
         }
         let History { first, dialer } = &*self.history;
         let dialer = dialer.get_or_init(|| crate::http::dialer(self.access.clone()));
-        let node = reach::connect(urls, dialer, first, limit, protocol).await?;
+        let node = reach::connect(urls, dialer, first, limit, Protocol::Records).await?;
         self.stay_with(&node);
         Ok(node)
     }
@@ -132,14 +136,13 @@ impl Target {
 
     /// Finds a ready member with the data of a node, also behind the same URL.
     fn await_other<'a>(&'a self, node: &Connection) -> impl Future<Output = Connection> + use<'a> {
-        let (urls, id, protocol) = (self.urls_after(&node.node), node.id.clone(), node.protocol);
+        let (urls, id) = (self.urls_after(&node.node), node.id.clone());
         let same = First::default();
         same.stay_with(&node.affiliation);
         async move {
             loop {
                 sleep(LOOK_EVERY).await;
-                if let Ok(other) =
-                    self.connect_to(&urls, protocol).await.and_then(|it| same.admit(it))
+                if let Ok(other) = self.connect_to(&urls).await.and_then(|it| same.admit(it))
                     && other.is_ready
                     && (other.id != id || urls.last() != Some(&other.node))
                 {

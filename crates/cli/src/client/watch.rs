@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
-use rs2p_control::connection::{Connection, Protocol};
+use rs2p_control::connection::Connection;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::names::{CURRENT, WATCH};
 use rs2p_control::output::Output;
@@ -144,7 +144,7 @@ async fn reopen(target: &Target, last: &str) -> Result<Connection, Error> {
     let same = Target { node: Some(last.to_owned()), ..target.clone() };
     loop {
         tokio::time::sleep(RETRY).await;
-        match same.connect_to(&urls, Protocol::Records).await {
+        match same.connect_to(&urls).await {
             Err(failure) if failure.is_outage() => {}
             result => return result,
         }

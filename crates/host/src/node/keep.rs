@@ -19,13 +19,13 @@ use crate::node::render::on;
 /// A key that is set. Dropping it lets the key expire.
 pub(crate) struct Kept<'a> {
     node: &'a dyn Dictionary,
-    keep: Keep<Value>,
+    keep: Keep,
     /// When the last confirmed write was sent.
     renewed: Instant,
 }
 
 impl Host {
-    pub(crate) async fn keep(&self, keep: Keep<Value>) -> Result<Kept<'_>, Error> {
+    pub(crate) async fn keep(&self, keep: Keep) -> Result<Kept<'_>, Error> {
         let node = self.dictionary()?;
         if keep.value.is_nil() {
             return Err(Error::usage("null deletes a key: keep another value"));

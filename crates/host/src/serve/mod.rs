@@ -24,8 +24,6 @@ pub mod lines;
 pub mod server;
 pub mod session;
 pub(crate) mod socket;
-#[cfg(unix)]
-mod unix;
 
 /// Answers the commands of another process until it has no more. With a `refusal`, it can only
 /// inspect or stop the node.

@@ -1,11 +1,11 @@
 //! The node's side of the control socket.
 
-use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use interprocess::local_socket::tokio::{Listener, Stream};
+use interprocess::local_socket::tokio::Listener;
 use interprocess::local_socket::traits::tokio::Listener as _;
+use rs2p_control::connection::adapt;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::presence::Presence;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -72,16 +72,6 @@ async fn accept(
         });
     }
     std::future::pending().await
-}
-
-#[cfg(unix)]
-fn adapt(Stream::UdSocket(stream): Stream) -> io::Result<super::unix::Socket> {
-    super::unix::Socket::new(stream.try_into()?)
-}
-
-#[cfg(not(unix))]
-fn adapt(stream: Stream) -> io::Result<Stream> {
-    Ok(stream)
 }
 
 /// A connection with a `refusal` uses the reserve, and has to be quick.

@@ -1,7 +1,7 @@
 //! A Unix socket that waits for room only once it has lacked some.
 //!
-//! tokio always asks the system for both directions. Linux then wakes the node each time that a client has read a
-//! reply, which doubles the wake-ups of a client with one call at a time.
+//! tokio always asks the system for both directions. Linux then wakes each side whenever the other has read
+//! a line, which doubles the wake-ups with one call at a time.
 #![expect(
     deprecated,
     reason = "`AsyncFd::register` is unsafe. A `UnixStream` owns its descriptor, so `new` is sound"
@@ -16,7 +16,7 @@ use std::task::{Context, Poll, Waker, ready};
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 
-pub(super) struct Socket {
+pub(crate) struct Socket {
     /// Nothing if it could not be registered again.
     stream: Option<AsyncFd<UnixStream>>,
     awaits_room: bool,
@@ -26,7 +26,7 @@ pub(super) struct Socket {
 
 impl Socket {
     /// Takes a stream socket that does not block.
-    pub(super) fn new(socket: OwnedFd) -> io::Result<Self> {
+    pub(crate) fn new(socket: OwnedFd) -> io::Result<Self> {
         let stream = Some(AsyncFd::with_interest(socket.into(), Interest::READABLE)?);
         Ok(Self { stream, awaits_room: false, reader: Waker::noop().clone() })
     }

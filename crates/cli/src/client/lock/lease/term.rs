@@ -1,0 +1,113 @@
+//! How long a lock is certain to last, and when its command has to end.
+
+use std::fmt;
+use std::time::{Duration, UNIX_EPOCH};
+
+use rs2p_control::output::Output;
+use rs2p_control::replies::LockDeadline;
+use tokio::time::Instant;
+
+pub(super) struct Term {
+    length: Duration,
+    end: Deadline,
+    loss: Option<Loss>,
+}
+
+/// Why the lock cannot be relied on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Loss {
+    /// The node has reported it before the deadline.
+    Reported,
+    Disconnected,
+    /// Only the time that the command needs to end is left of the lease.
+    NotRenewed,
+}
+
+impl Term {
+    pub(super) fn new(length: Duration) -> Self {
+        Self { length, end: Deadline::now(), loss: None }
+    }
+
+    pub(super) fn length(&self) -> Duration {
+        self.length
+    }
+
+    /// Why the command has to end, if it has to. A loss is final.
+    pub(super) fn loss(&mut self) -> Option<Loss> {
+        if self.end.left() <= self.length / 4 {
+            self.loss.get_or_insert(Loss::NotRenewed);
+        }
+        self.loss
+    }
+
+    /// Whether the command has to be killed, to be gone when the lease ends.
+    pub(super) fn is_over(&self) -> bool {
+        self.end.left() <= self.length / 10
+    }
+
+    /// The loss that has been noticed so far.
+    pub(super) fn known_loss(&self) -> Option<Loss> {
+        self.loss
+    }
+
+    pub(super) fn on_renewed(&mut self, end: Deadline) {
+        self.end = end;
+    }
+
+    pub(super) fn on_disconnected(&mut self) {
+        self.loss.get_or_insert(Loss::Disconnected);
+    }
+
+    pub(super) fn on_lost(&mut self) {
+        let is_early = !self.end.left().is_zero();
+        self.loss.get_or_insert(if is_early { Loss::Reported } else { Loss::NotRenewed });
+        self.end = Deadline::now().plus(self.end.left().min(AFTER_LOSS + self.length / 10));
+    }
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Reported => "the key was released, or another node has overwritten or taken it",
+            Self::Disconnected => "the node has ended",
+            Self::NotRenewed => "the node did not renew its lease in time",
+        })
+    }
+}
+
+/// A moment by two clocks, of which the earlier one counts. The monotonic clock misses the time that
+/// a report spent on its way, and that of a suspended machine. The wall clock can be set back.
+#[derive(Clone, Copy)]
+pub(super) struct Deadline {
+    monotonic: Instant,
+    since_1970: Duration,
+}
+
+impl Deadline {
+    pub(super) fn now() -> Self {
+        Self { monotonic: Instant::now(), since_1970: wall_clock() }
+    }
+
+    pub(super) fn plus(self, time: Duration) -> Self {
+        Self { monotonic: self.monotonic + time, since_1970: self.since_1970 + time }
+    }
+
+    /// Reads the report of a node on this machine.
+    pub(super) fn of(report: &Output) -> Option<Self> {
+        let LockDeadline { left_ms, until_ms } = report.read().ok()?;
+        let monotonic = Instant::now().checked_add(Duration::from_millis(left_ms))?;
+        Some(Self { monotonic, since_1970: Duration::from_millis(until_ms) })
+    }
+
+    fn left(self) -> Duration {
+        let left = self.monotonic.saturating_duration_since(Instant::now());
+        left.min(self.since_1970.saturating_sub(wall_clock()))
+    }
+}
+
+fn wall_clock() -> Duration {
+    UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+/// How long a command may clean up when others can have the lock already.
+const AFTER_LOSS: Duration = Duration::from_secs(1);

@@ -1,0 +1,92 @@
+//! The client of the commands `keep` and `lock`, whose errors name the program's options. This is not a public API.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use rs2p_control::connection::Dialer;
+use rs2p_control::values::is_url;
+use tokio::time::{Instant, sleep};
+
+use crate::client::Client;
+use crate::error::{Error, ErrorKind};
+use crate::guard::LockGuard;
+use crate::reach;
+use crate::route::{Purpose, Route};
+use crate::target::Target;
+
+/// Tries each member once.
+pub async fn connect(
+    node: Option<&str>,
+    dialer: Dialer,
+    timeout: Duration,
+) -> Result<Client, Error> {
+    let (urls, name) = match node {
+        Some(urls) if is_url(urls) => (reach::split(urls), OnceLock::new()),
+        Some(name) => (Vec::new(), name.to_owned().into()),
+        None => (Vec::new(), OnceLock::new()),
+    };
+    let follows_empty = urls.len() <= 1;
+    let target = Target { follows_empty, ..Target::new(urls, name, timeout) };
+    let route = Route::new(Arc::new(target), dialer, Purpose::Holds { lead: None });
+    route.link().await?;
+    Ok(Client::new(route.clone(), route))
+}
+
+/// Waits for one grant, however little is left of its lease. Returns the node's warning with it.
+pub async fn lock(
+    client: &Client,
+    key: &[u8],
+    lease: Duration,
+    end: Option<Instant>,
+) -> Result<(LockGuard, Option<String>), Error> {
+    let grant = client.await_grant(key, lease, end).await?;
+    let warning = grant.warning.clone();
+    Ok((grant.into_guard(), warning))
+}
+
+/// Waits for a renewal or a loss. Cancel safe.
+pub async fn changed(lock: &LockGuard) {
+    lock.guard.status.changed().await;
+}
+
+/// How long a lock lasts without a further renewal, or the kind of the failure that has ended it.
+pub fn left(lock: &LockGuard) -> Result<Duration, ErrorKind> {
+    lock.guard.status.left().map(Option::unwrap_or_default).map_err(|error| cause(&error))
+}
+
+/// The kind of the failure behind an error. That of a lock which has merely run out is `LockLost`.
+pub fn cause(error: &Error) -> ErrorKind {
+    error.cause.as_deref().unwrap_or(error).kind()
+}
+
+/// Waits until the node has ended the calls whose futures were dropped. The caller limits the time.
+pub async fn settle(client: &Client) {
+    while client.0.holds.current().is_some_and(|link| link.has_calls()) {
+        sleep(POLL).await;
+    }
+}
+
+/// An error as the program reports it.
+pub fn failure(error: Error) -> rs2p_control::error::Error {
+    use rs2p_control::error::{Error as Failure, ErrorKind as Kind};
+    let error = error.cause.as_deref().unwrap_or(&error);
+    let kind = match error.kind() {
+        ErrorKind::Timeout => Kind::Timeout,
+        ErrorKind::NoPeers => Kind::NoPeers,
+        ErrorKind::Full => Kind::Full,
+        ErrorKind::TooLarge => Kind::TooLarge,
+        ErrorKind::NotSaved => Kind::NotSaved,
+        ErrorKind::Incomplete => Kind::Incomplete,
+        ErrorKind::Usage => Kind::Usage,
+        ErrorKind::Unsupported => Kind::Unsupported,
+        ErrorKind::Unreachable => Kind::Unreachable,
+        ErrorKind::Unresponsive => Kind::Unresponsive,
+        ErrorKind::NotFound => Kind::NotFound,
+        ErrorKind::Conflict | ErrorKind::LockLost => Kind::Conflict,
+        ErrorKind::OtherNetwork => Kind::OtherNetwork,
+        ErrorKind::Convert | ErrorKind::Failed => Kind::Failed,
+    };
+    Failure::new(kind, error)
+}
+
+const POLL: Duration = Duration::from_millis(5);

@@ -1,0 +1,37 @@
+//! The nodes of a client, and which of them it accepts.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use rs2p_control::places::Places;
+use rs2p_control::replies::Affiliation;
+
+use crate::reach::First;
+
+pub(crate) struct Target {
+    /// Empty for a node of this machine.
+    pub(crate) urls: Vec<String>,
+    /// The name of that node, once it is known.
+    pub(crate) name: OnceLock<String>,
+    /// The directories of that node, if they are not those of this process.
+    pub(crate) places: Option<Places>,
+    pub(crate) timeout: Duration,
+    /// Whether a lock looks for a member during its whole wait.
+    pub(crate) is_lazy: bool,
+    /// Whether the client goes on with a node that has restarted without its data.
+    pub(crate) follows_empty: bool,
+    pub(crate) first: First,
+}
+
+impl Target {
+    pub(crate) fn new(urls: Vec<String>, name: OnceLock<String>, timeout: Duration) -> Self {
+        let first = First::default();
+        Self { urls, name, places: None, timeout, is_lazy: false, follows_empty: false, first }
+    }
+
+    pub(crate) fn stay_with(&self, affiliation: &Affiliation) {
+        if !self.follows_empty {
+            self.first.stay_with(affiliation);
+        }
+    }
+}
