@@ -127,7 +127,7 @@ impl<'a> Editor<'a> {
         let (first, second) =
             if other.start < place.start { (&other, place) } else { (place, &other) };
         self.index.remove(second.start.as_slice())?;
-        self.pages.remove(place.run, old.len())?;
+        self.pages.remove(place.run)?;
         self.write(&first.start, second.end.as_deref(), &mut joined, Some((other.run, &bytes)))?;
         Ok(old.len() + bytes.len())
     }

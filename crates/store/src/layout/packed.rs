@@ -146,14 +146,14 @@ impl Editor<'_> {
         if size < old.len() && bucket::is_small(size, entries.len()) {
             self.index.remove(start.as_slice())?;
             if let Some(run) = run.take() {
-                self.pages.remove(run, old.len())?;
+                self.pages.remove(run)?;
             }
             if entries.is_empty() {
                 return Ok(());
             }
             if let Some(place) = find(&self.index, &start)?.or(self.after(&start)?) {
                 self.pages.read(place.1, &mut neighbour)?;
-                self.pages.remove(place.1, neighbour.len())?;
+                self.pages.remove(place.1)?;
                 self.index.remove(place.0.as_slice())?;
                 entries.extend(bucket::decode(&neighbour)?);
                 start = start.min(place.0);
@@ -174,7 +174,7 @@ impl Editor<'_> {
             let Some((_, run)) = self.index.pop_first()?.map(place) else { break };
             let mut bytes = Vec::new();
             self.pages.read(run, &mut bytes)?;
-            self.pages.remove(run, bytes.len())?;
+            self.pages.remove(run)?;
             for entry in bucket::decode(&bytes)? {
                 self.pages.free(entry.value)?;
             }

@@ -3,7 +3,7 @@
 //! The database rounds a larger entry up to a power of two, and leaves pages of smaller ones half
 //! empty. Pieces of one size waste nothing, and each fits into any page that has become free.
 
-use std::ops::RangeInclusive;
+use std::ops::{Bound, RangeInclusive};
 
 use redb::{ReadableTable, Table, TableDefinition, WriteTransaction};
 
@@ -60,7 +60,12 @@ impl<'a> Pages<'a> {
 
     pub(crate) fn add(&mut self, bytes: &[u8]) -> Result<Run, redb::Error> {
         self.last += 1;
-        self.replace(self.last, &[], bytes)?;
+        // A cursor rebuilds the branches once, and not for each piece.
+        let mut end = self.table.upper_bound_mut(Bound::<u64>::Unbounded)?;
+        for (key, piece) in keys(self.last).zip(bytes.chunks(PIECE)) {
+            end.insert_before(key, piece)?;
+        }
+        end.close()?;
         Ok(self.last)
     }
 
@@ -112,15 +117,11 @@ impl<'a> Pages<'a> {
     }
 
     pub(crate) fn free(&mut self, value: Value<'_>) -> Result<(), redb::Error> {
-        value.run.map_or(Ok(()), |run| self.remove(run, value.length - value.tail.len()))
+        value.run.map_or(Ok(()), |run| self.remove(run))
     }
 
-    /// Removes a run of `length` bytes.
-    pub(crate) fn remove(&mut self, run: Run, length: usize) -> Result<(), redb::Error> {
-        for key in keys(run).take(length.div_ceil(PIECE)) {
-            self.table.remove(key)?;
-        }
-        Ok(())
+    pub(crate) fn remove(&mut self, run: Run) -> Result<(), redb::Error> {
+        Ok(self.table.retain_in(keys(run), |_, _| false)?)
     }
 }
 
