@@ -116,7 +116,7 @@ impl Claimant {
         self.is_due = true;
     }
 
-    /// A voter without records in the claimed range has so much room. A copy that cannot fit would make it withdraw.
+    /// A voter that lacks records of the claimed range has so much room for it. A copy that cannot fit would make it withdraw.
     pub(super) fn on_room(&mut self, cx: &Cx<'_>, store: &Store, from: NodeId, room: Room) {
         if let Some(claim) = &self.claim
             && claim.proposer.awaited().any(|voter| voter.id == from)

@@ -28,7 +28,8 @@ impl Replica {
             ReplicaMessage::PreVote { .. } if from != cx.id && acceptor.disk.cannot_vote(cx) => {}
             ReplicaMessage::PreVote { number, end } => {
                 let report = acceptor.report(cx, peers, store, is_member, up_to(end));
-                let room = (report.head == 0 && from != cx.id).then(|| store.room(cx));
+                let lacks_records = from != cx.id && (report.head == 0 || report.is_partial);
+                let room = lacks_records.then(|| store.room(cx, up_to(end))).flatten();
                 out.push_back((from, ReplicaMessage::Report { number, report, room }));
             }
             ReplicaMessage::Prepare { number, end, epoch } => {

@@ -62,7 +62,7 @@ pub(crate) enum ReplicaMessage {
     Report {
         number: u64,
         report: Report,
-        /// Only after a pre-vote, from a node without records in the range.
+        /// Only after a pre-vote, from a node that lacks records of the range.
         room: Option<Room>,
     },
     /// Phase 1 of Paxos: asks the receiver to reject all lower epochs in the range.

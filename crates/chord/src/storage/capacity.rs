@@ -7,7 +7,7 @@ use crate::context::Cx;
 use crate::error::Refusal;
 use crate::space::{Range, Record, Signed, Slot, ceiling, wire_struct};
 
-/// What a store can take until it is [overfull](Store::is_overfull).
+/// What a store can hold of a range until it is [overfull](Store::is_overfull).
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Room {
     records: u64,
@@ -38,13 +38,20 @@ impl Store {
         self.fill(cx.config, cx.options) >= 2.0
     }
 
-    pub(crate) fn room(&self, cx: &Cx<'_>) -> Room {
+    /// `None` if it has so many records of the range that counting them would delay a claim.
+    pub(crate) fn room(&self, cx: &Cx<'_>, range: Range) -> Option<Room> {
+        if self.iter(range, None).nth(MAX_COUNTED).is_some() {
+            return None;
+        }
+        let (records, bytes) = self.copied(range);
         let free = self.uncounted(cx.options);
         let left = |limit: usize, used| limit.saturating_mul(2).saturating_sub(used) as u64;
-        Room {
-            records: left(self.max_records(cx.config, cx.options), self.len() - free.records),
-            bytes: left(self.max_bytes(cx.config, cx.options), self.bytes() - free.bytes),
-        }
+        Some(Room {
+            records: left(self.max_records(cx.config, cx.options), self.len() - free.records)
+                .saturating_add(records as u64),
+            bytes: left(self.max_bytes(cx.config, cx.options), self.bytes() - free.bytes)
+                .saturating_add(bytes as u64),
+        })
     }
 
     /// Whether another store has room to replicate a range of this one.
@@ -53,12 +60,14 @@ impl Store {
             records == 0 || (records as u64) < room.records && (bytes as u64) < room.bytes
         };
         // The whole store usually fits, which spares a scan.
-        if fits((self.len(), self.bytes())) {
-            return true;
-        }
+        fits((self.len(), self.bytes())) || fits(self.copied(range))
+    }
+
+    /// The records and bytes of a range that a new replica has to store.
+    fn copied(&self, range: Range) -> (usize, usize) {
         let copied =
             self.iter(range, None).filter(|(_, held)| !held.is_spare() && !held.is_tombstone());
-        fits(copied.fold((0, 0), |(records, bytes), (_, held)| (records + 1, bytes + held.size())))
+        copied.fold((0, 0), |(records, bytes), (_, held)| (records + 1, bytes + held.size()))
     }
 
     pub(crate) fn grows_by(&self, slot: Slot, record: &Record) -> bool {
@@ -120,6 +129,7 @@ impl Store {
     }
 }
 
+const MAX_COUNTED: usize = 1 << 16;
 /// The index numbers its entries with 32 bits.
 const MAX_RECORDS: usize = 1 << 30;
 /// Bytes of keys and small values for each of `max_records`.
@@ -131,3 +141,31 @@ const AROUND_VALUE: usize = 300;
 /// Tombstones that do not count, and the bytes of their keys.
 const MAX_DEAD: usize = 1 << 20;
 const MAX_DEAD_BYTES: usize = 128 << 20;
+
+#[cfg(test)]
+mod tests {
+    use rs2p_wire::RawValue;
+
+    use super::*;
+    use crate::context::with_cx;
+    use crate::space::{Table, UNLIMITED};
+
+    fn store(keys: u8) -> Store {
+        let mut store = Store::default();
+        for key in 0..keys {
+            let value = RawValue::from_bytes(&[1], &UNLIMITED).ok();
+            let record = Record { key: Some(vec![key].into()), value, ..Record::default() };
+            store.insert(Slot::of(Table::HOME, &[key]), None, record);
+        }
+        store
+    }
+
+    #[test]
+    fn the_records_that_a_replica_has_need_no_further_room() {
+        with_cx(|cx| {
+            let config = &ChordConfig { max_records: 10, ..cx.config.clone() };
+            let room = store(8).room(&Cx { config, ..cx }, Range::WHOLE).unwrap();
+            assert_eq!([19, 20].map(|keys| store(keys).fits(Range::WHOLE, room)), [true, false]);
+        });
+    }
+}
