@@ -11,6 +11,7 @@
 
 mod cache;
 mod capacity;
+mod digest;
 mod entries;
 mod format;
 mod held;

@@ -12,6 +12,7 @@ use crate::node::Chord;
 use crate::storage::{GROUPS, Storage, VALUES};
 
 impl Durable for Chord {
+    /// Later formats need no copy of the file, and have their number in an entry.
     const FORMAT: u8 = 4;
     const LOADS_IN_PARTS: bool = true;
     const PAGED: Option<&'static [u8]> = Some(&[VALUES]);

@@ -1,5 +1,7 @@
 //! What a node stores in a slot.
 
+use std::num::NonZeroU64;
+
 use bytes::Bytes;
 use rs2p_base::Time;
 use rs2p_wire::{Element, MessageWriter, RawValue};
@@ -143,6 +145,12 @@ impl Record {
         !slot.is_home()
             && self.is_native()
             && self.key.as_ref().is_some_and(|key| !Signed::is_key(key))
+    }
+
+    /// The same for the copies of one write in all positions of its key. `None` without a key.
+    pub(crate) fn write_mark(&self) -> Option<NonZeroU64> {
+        self.key.as_ref()?;
+        NonZeroU64::new(self.version.counter.rotate_left(32) ^ (self.tie % AMENDMENT))
     }
 
     pub(crate) fn rank(&self) -> Rank {

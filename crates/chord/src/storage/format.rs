@@ -3,7 +3,7 @@
 //! | name | content | written by |
 //! | --- | --- | --- |
 //! | a slot | its record | a node with all values in memory, and format 2 |
-//! | `0x10`, id | the SHA-256 of a large value, and the value | a node with values on disk |
+//! | `0x10`, id | the [digest](super::digest) of a large value, and the value | a node with values on disk |
 //! | `0x11`, row | slot, record, id of its large value? | a node with values on disk |
 //! | one of [`STATES`] | what another module keeps | all |
 //!
@@ -18,12 +18,15 @@
 //! Floors of writers, and the count of changes of the replicas, are optional fields at the end of
 //! their arrays in format 4, which a reader that does not know them skips.
 //!
+//! Format 5 has a faster digest for new values. All entries of format 4 are valid in it, so the file keeps its
+//! label, and is not copied. The entry `format` comes with the first new value, and makes earlier releases refuse the store.
+//!
 //! A start reads the whole file, a few entries at a time.
 
 use bytes::Bytes;
-use rs2p_wire::Sha256;
 use rs2p_wire::{Frame, IdEncoding, MainFlag, Message, MessageWriter, RawValue};
 
+use super::digest::{self, Digest};
 use super::held::Held;
 use super::migration::read_format_1;
 use crate::space::{Record, Slot, UNLIMITED, Wire};
@@ -38,13 +41,14 @@ pub(crate) const RING: &[u8] = b"ring";
 pub(crate) const MIRRORS: &[u8] = b"mirrors";
 /// The name of the entry with the horizons.
 pub(super) const HORIZONS: &[u8] = b"horizons";
+/// The name of the entry with the number of the format, from 5 on.
+pub(super) const FORMAT: &[u8] = b"format";
+pub(super) const CURRENT: u64 = 5;
 /// The names for [`Store::set_state`](super::Store::set_state).
-const STATES: &[&[u8]] = &[RING, GROUPS, DISK, MIRRORS, HORIZONS];
+const STATES: &[&[u8]] = &[RING, GROUPS, DISK, MIRRORS, HORIZONS, FORMAT];
 /// The first byte of the names of large values.
 pub(crate) const VALUES: u8 = 0x10;
 const ROWS: u8 = 0x11;
-
-pub(super) type Digest = [u8; 32];
 
 /// An entry that has been decoded.
 pub(super) enum Decoded<'a> {
@@ -129,11 +133,7 @@ pub(super) fn split_value(entry: &[u8]) -> Option<(&Digest, &[u8])> {
 }
 
 pub(super) fn verify_value(expected: &Digest, bytes: &[u8]) -> Option<RawValue> {
-    RawValue::from_bytes(bytes, &UNLIMITED).ok().filter(|value| digest(value) == *expected)
-}
-
-pub(super) fn digest(value: &RawValue) -> Digest {
-    Sha256::digest(value.as_bytes())
+    RawValue::from_bytes(bytes, &UNLIMITED).ok().filter(|value| digest::fits(expected, value))
 }
 
 pub(super) fn encode(value: &impl Wire) -> Option<Vec<u8>> {

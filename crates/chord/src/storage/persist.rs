@@ -176,6 +176,9 @@ impl Store {
 
     /// The entries that have changed since the last call, or `all` but the saved values on the disk.
     pub(crate) fn take_changes(&mut self, all: bool) -> StorageChanges {
+        if self.unsaved_bytes() > 0 && !self.states.contains_key(format::FORMAT) {
+            self.set_state(format::FORMAT, &format::CURRENT);
+        }
         let Unsaved { mut slots, mut states, removed } =
             self.unsaved.replace(Unsaved::default()).unwrap_or_default();
         if all {
@@ -201,6 +204,9 @@ impl Store {
     ///
     /// With values on disk, the entries can come in several calls, in the order of their names.
     pub(crate) fn restore(&mut self, entries: &[(Bytes, Vec<u8>)]) -> Result<(), RestoreError> {
+        if find_state::<u64>(entries, format::FORMAT)? > Some(format::CURRENT) {
+            return Err(RestoreError { name: Bytes::from_static(format::FORMAT) });
+        }
         let (is_paged, horizons) = (self.disk.is_some(), find_state(entries, format::HORIZONS)?);
         let (mut decoded, mut values) = (Vec::new(), BTreeMap::new());
         for (name, entry) in entries {
@@ -236,8 +242,7 @@ impl Store {
                 }
                 Decoded::Value { .. } => unsaved.removed.push(name.clone()),
                 Decoded::Row { row, slot, record, value } if is_paged => {
-                    let key = record.key.as_deref().unwrap_or_default();
-                    let large = value.map(|id| self.values.restore_user(key, id));
+                    let large = value.map(|id| self.values.restore_user(&record, id));
                     self.insert_row(slot, row, &record, large);
                 }
                 Decoded::Row { slot, mut record, value, .. } => {

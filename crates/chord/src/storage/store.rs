@@ -328,7 +328,7 @@ impl Store {
     pub(super) fn insert(&mut self, slot: Slot, row: Option<u64>, mut record: Record) {
         let large = record.value.take_if(|value| value.len() >= LARGE).map(|value| {
             let key = record.key.as_ref();
-            let (id, value) = self.values.add(key.map_or(&[], |key| key), value, self.head + 1);
+            let (id, value) = self.values.add(&record, value, self.head + 1);
             let large = Large { id, length: value.len() };
             record.value = placeholder(key, &value).or(Some(value));
             large
@@ -340,8 +340,7 @@ impl Store {
     fn date_after(&mut self, slot: Slot, time: u64) {
         let Some(held) = self.get(slot) else { return };
         let (mut record, row, large) = (held.indexed(), held.row(), held.large());
-        let key = record.key.as_deref().unwrap_or_default();
-        let large = large.map(|it| self.values.restore_user(key, it.id));
+        let large = large.map(|it| self.values.restore_user(&record, it.id));
         record.date_after(time);
         self.insert_row(slot, row, &record, large);
         self.note_unsaved(slot);
@@ -352,8 +351,7 @@ impl Store {
         let Some((record, large)) = self.get(from).map(|it| (it.indexed(), it.large())) else {
             return;
         };
-        let key = record.key.as_deref().unwrap_or_default();
-        let large = large.map(|it| self.values.restore_user(key, it.id));
+        let large = large.map(|it| self.values.restore_user(&record, it.id));
         self.remove(from);
         self.insert_row(to, self.last_row + 1, &record, large);
         self.note_unsaved(to);

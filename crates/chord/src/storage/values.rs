@@ -2,16 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
+use std::num::NonZeroU64;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rs2p_wire::RawValue;
 use sha2::{Digest as _, Sha256};
 
 use super::cache::{Cache, Unloaded};
-use super::format::{self, Digest};
+use super::digest::{self, Digest};
+use super::format;
 use super::held::Large;
 use super::persist::StorageChanges;
-use crate::space::{Slot, Table};
+use crate::space::{Record, Slot, Table};
 
 /// Values by their ids, which rise in the order of writing.
 #[derive(Debug, Default)]
@@ -38,6 +40,8 @@ pub(super) struct Values {
 struct Shared {
     digest: Digest,
     tag: u64,
+    /// The [mark](Record::write_mark) of the last write that is known to have this value.
+    write: Option<NonZeroU64>,
     length: usize,
     users: usize,
 }
@@ -65,22 +69,24 @@ impl Values {
     }
 
     /// Adds a user of a value. Returns its id, and the copy to keep.
-    pub(super) fn add(&mut self, key: &[u8], value: RawValue, change: u64) -> (u64, RawValue) {
-        let digest = format::digest(&value);
-        let tag = tag(key, &digest);
+    pub(super) fn add(&mut self, record: &Record, value: RawValue, change: u64) -> (u64, RawValue) {
+        let digest = digest::of(&value);
+        let (tag, write) = (tag(record, &digest), record.write_mark());
         // Records without keys would otherwise share without bound, and evade the limit of bytes.
         if let Some(&id) = self.by_tag.get(&tag)
+            && let in_memory = self.peek(id)
             && let Some(shared) = self.all.get_mut(&id)
             && shared.digest == digest
             && shared.users < Table::ALL.len()
+            && in_memory.map_or(write.is_some() && shared.write == write, |known| known == value)
         {
-            shared.users += 1;
+            (shared.users, shared.write) = (shared.users + 1, write);
             self.repair(id, &value, change);
             let pinned = self.pinned.get(&id).map(|(value, _)| value.clone());
             return (id, pinned.unwrap_or(value));
         }
         self.last += 1;
-        self.all.insert(self.last, Shared { digest, tag, length: value.len(), users: 1 });
+        self.all.insert(self.last, Shared { digest, tag, write, length: value.len(), users: 1 });
         self.by_tag.insert(tag, self.last);
         self.bytes += value.len();
         self.pinned_bytes += value.len();
@@ -90,7 +96,7 @@ impl Values {
 
     /// Replaces a value that cannot be read, if `copy` has its digest. Returns whether it did.
     pub(super) fn repair(&mut self, id: u64, copy: &RawValue, change: u64) -> bool {
-        let is_same = |shared: &Shared| shared.digest == format::digest(copy);
+        let is_same = |shared: &Shared| digest::fits(&shared.digest, copy);
         if !self.cache().is_damaged(id)
             || self.pinned.contains_key(&id)
             || !self.all.get(&id).is_some_and(is_same)
@@ -125,14 +131,14 @@ impl Values {
         self.last = self.last.max(id);
         self.collected = self.collected.max(id);
         self.bytes += length;
-        self.all.insert(id, Shared { digest, tag: 0, length, users: 0 });
+        self.all.insert(id, Shared { digest, tag: 0, write: None, length, users: 0 });
     }
 
     /// Adds a user of a restored value.
-    pub(super) fn restore_user(&mut self, key: &[u8], id: u64) -> Large {
+    pub(super) fn restore_user(&mut self, record: &Record, id: u64) -> Large {
         let Some(shared) = self.all.get_mut(&id) else { return Large { id, length: 0 } };
         if shared.users == 0 {
-            shared.tag = tag(key, &shared.digest);
+            (shared.tag, shared.write) = (tag(record, &shared.digest), record.write_mark());
             self.by_tag.insert(shared.tag, id);
         }
         shared.users += 1;
@@ -205,7 +211,36 @@ impl Values {
 }
 
 /// The same for the positions of a key that have the same value.
-fn tag(key: &[u8], digest: &Digest) -> u64 {
+fn tag(record: &Record, digest: &Digest) -> u64 {
+    let key = record.key.as_deref().unwrap_or_default();
     let hash = Sha256::new().chain_update(digest).chain_update(key).finalize();
     u64::from_le_bytes(std::array::from_fn(|at| hash[at]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::space::{UNLIMITED, Version};
+
+    #[test]
+    fn another_write_with_the_digest_of_a_value_does_not_get_that_value() {
+        let [first, second] =
+            [b"\xa1a", b"\xa1b"].map(|bytes| RawValue::from_bytes(bytes, &UNLIMITED).unwrap());
+        let write = |counter| Record {
+            key: Some("key".into()),
+            version: Version { epoch: 1, counter },
+            ..Record::default()
+        };
+        for (is_in_memory, counter, is_shared) in
+            [(true, 2, false), (false, 2, false), (false, 1, true)]
+        {
+            let mut values = Values::default();
+            values.restore(1, digest::of(&second), first.len());
+            values.restore_user(&write(1), 1);
+            if is_in_memory {
+                values.cache().insert(1, first.clone());
+            }
+            assert_eq!(values.add(&write(counter), second.clone(), 1).0 == 1, is_shared);
+        }
+    }
 }

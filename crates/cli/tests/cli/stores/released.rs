@@ -267,6 +267,11 @@ fn a_chord_store_of_format_4_opens_with_its_id_and_all_data() {
 }
 
 #[test]
+fn a_chord_store_of_format_5_opens_with_the_values_of_both_formats() {
+    every_store_opens_twice("chord-5", 1);
+}
+
+#[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_store_keeps_its_id_and_all_data_when_it_becomes_a_shared_one() {
     #[tokio::main(flavor = "current_thread")]
