@@ -249,6 +249,7 @@ impl Check {
                 step("cargo fmt --manifest-path benches/etcd/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/hiqlite/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/peers/Cargo.toml --check"),
+                step("cargo fmt --manifest-path benches/redis/Cargo.toml --check"),
             ],
             Self::Lints => {
                 vec![step(&format!("cargo clippy {EVERYTHING} --all-targets -- -D warnings"))]

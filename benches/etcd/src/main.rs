@@ -3,7 +3,7 @@
 //!
 //! The clients differ, so the CPU time of the servers is the main figure. It comes from `/proc`.
 //!
-//! Clients are spread over the members, and use the control socket or gRPC. The two clusters take
+//! Clients are spread over the members, and use `rs2p-client` or gRPC, both with binary values. The two clusters take
 //! turns three times. Each turn adds 50,000 keys, and the other workloads have 500 to 15,000
 //! operations. Each write has a new value. An expiring key has its own lease in etcd, and does not expire during the run.
 //!

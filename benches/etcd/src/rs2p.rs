@@ -1,12 +1,12 @@
-//! Members of `rs2p chord` with a key, stores and consistency, and clients of their control sockets.
+//! Members of `rs2p chord` with a key, stores and consistency, and `rs2p-client` as their client.
 
 use std::net::SocketAddr;
 use std::process::Command;
+use std::time::Duration;
 use std::{env, path};
 
+use rs2p_client::WriteOptions;
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::UnixStream;
 
 use crate::Result;
 use crate::load::{Client, Store};
@@ -16,7 +16,7 @@ use crate::values::Values;
 /// The addresses are those of the members, and of one more.
 pub(crate) struct Rs2p(Servers, Vec<SocketAddr>, Values);
 
-pub(crate) struct Control(BufReader<UnixStream>);
+pub(crate) struct Control(rs2p_client::Client);
 
 impl Rs2p {
     /// Returns when every range has three replicas.
@@ -54,7 +54,7 @@ impl Rs2p {
     }
 
     pub(crate) async fn unjoin_last(&mut self) -> Result<()> {
-        self.connect(self.0.len() - 1).await?.ask(&["unjoin"]).await?;
+        self.ask(self.0.len() - 1, "unjoin").await?;
         self.0.stop_last().await;
         self.0.wait_for(async || self.probe().await).await
     }
@@ -63,7 +63,7 @@ impl Rs2p {
     pub(crate) async fn sent(&self) -> Result<u64> {
         let mut total = 0;
         for member in 0..self.0.len() {
-            let status = self.connect(member).await?.ask(&["status"]).await?;
+            let status = self.ask(member, "status").await?;
             total += status
                 .pointer("/traffic/bytes_sent")
                 .and_then(Value::as_u64)
@@ -78,10 +78,21 @@ impl Rs2p {
         Ok(rs2p_testkit::rs2p(&program, self.0.directory(), &[]))
     }
 
+    /// Runs a command for operators, while the clients go on.
+    async fn ask(&self, member: usize, verb: &str) -> Result<Value> {
+        let mut command = self.command()?;
+        command.args([verb, "--json", &format!("--node=m{member}")]);
+        let output = tokio::task::spawn_blocking(move || command.output()).await??;
+        if !output.status.success() {
+            return Err(format!("rs2p {verb}: {output:?}").into());
+        }
+        let text = String::from_utf8(output.stdout)?;
+        Ok(serde_json::from_str(text.lines().last().unwrap_or_default())?)
+    }
+
     async fn probe(&self) -> Result<()> {
         for member in 0..self.0.len() {
-            let mut client = self.connect(member).await?;
-            let status = client.ask(&["status"]).await?["chord"].take();
+            let status = self.ask(member, "status").await?["chord"].take();
             if status["replicas"]
                 .as_array()
                 .is_none_or(|replicas| replicas.len() < MEMBERS.min(self.0.len()))
@@ -105,63 +116,47 @@ impl Store for Rs2p {
     }
 
     async fn connect(&self, member: usize) -> Result<Control> {
-        let path = self.0.directory().join(format!("rs2p/m{member}.sock"));
-        Ok(Control(BufReader::new(UnixStream::connect(path).await?)))
-    }
-}
-
-impl Control {
-    async fn ask(&mut self, words: &[&str]) -> Result<Value> {
-        let mut line = serde_json::to_vec(words)?;
-        line.push(b'\n');
-        self.0.write_all(&line).await?;
-        self.receive().await
-    }
-
-    async fn receive(&mut self) -> Result<Value> {
-        let mut line = Vec::new();
-        if self.0.read_until(b'\n', &mut line).await? == 0 {
-            return Err("a member of rs2p has ended".into());
-        }
-        let reply: Value = serde_json::from_slice(&line)?;
-        match reply["error"].as_str() {
-            Some(error) => Err(format!("rs2p: {error}").into()),
-            None => Ok(reply),
-        }
+        let builder = rs2p_client::Client::builder().node(format!("m{member}"));
+        Ok(Control(builder.socket_directory(self.0.directory().join("rs2p")).connect().await?))
     }
 }
 
 impl Client for Control {
     async fn set(&mut self, key: &str, value: &str) -> Result<()> {
-        self.ask(&["set", key, value]).await.map(drop)
+        Ok(self.0.set(key, value.as_bytes()).await?)
     }
 
     async fn get(&mut self, key: &str) -> Result<Option<String>> {
-        Ok(self.ask(&["get", key]).await?["value"].as_str().map(Into::into))
+        let Some(value) = self.0.get(key).await? else { return Ok(None) };
+        Ok(Some(str::from_utf8(value.as_slice().ok_or("a value has another type")?)?.to_owned()))
     }
 
     async fn set_expiring(&mut self, key: &str, value: &str) -> Result<()> {
-        self.ask(&["set", key, value, "--expire=1h"]).await.map(drop)
+        let options = WriteOptions::new().expire_after(Duration::from_secs(3_600));
+        Ok(self.0.set_with(key, value.as_bytes(), options).await?)
     }
 
     async fn swap(&mut self, key: &str, expected: &str, value: &str) -> Result<()> {
-        self.ask(&["cas", key, expected, value]).await.map(drop)
+        let [expected, value] = [expected, value].map(|text| Some(text.as_bytes().into()));
+        let is_set = self.0.compare_and_set(key, expected, value).await?;
+        if is_set { Ok(()) } else { Err(format!("{key} has another value").into()) }
     }
 
     async fn delete(&mut self, key: &str) -> Result<()> {
-        self.ask(&["del", key]).await.map(drop)
+        if self.0.del(key).await? { Ok(()) } else { Err(format!("{key} is absent").into()) }
     }
 
     async fn list(&mut self, prefix: &str) -> Result<usize> {
-        Ok(self.ask(&["ls", prefix]).await?["keys"].as_array().map_or(0, Vec::len))
+        let (mut keys, mut count) = (self.0.keys_with(prefix), 0);
+        while keys.next().await.transpose()?.is_some() {
+            count += 1;
+        }
+        Ok(count)
     }
 
-    async fn watch(mut self, prefix: &str) -> Result<impl AsyncFnMut() -> Result<()>> {
-        self.ask(&["watch", prefix]).await?;
-        Ok(async move || {
-            while self.receive().await?["event"] != "update" {}
-            Ok(())
-        })
+    async fn watch(self, prefix: &str) -> Result<impl AsyncFnMut() -> Result<()>> {
+        let mut watch = self.0.watch_changes(prefix).await?;
+        Ok(async move || Ok(watch.recv().await.map(drop)?))
     }
 }
 

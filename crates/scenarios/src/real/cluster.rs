@@ -40,9 +40,16 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The path of a member's control socket.
-    pub(crate) fn socket(&self, member: usize) -> PathBuf {
-        self.directory.path().join(format!("rs2p/m{member}.sock"))
+    /// The directory of the members' control sockets.
+    pub(crate) fn sockets(&self) -> PathBuf {
+        self.directory.path().join("rs2p")
+    }
+
+    /// Runs a command for operators on a member.
+    pub(crate) fn ask(&self, member: usize, verb: &str) -> Result<serde_json::Value, String> {
+        let node = format!("--node=m{member}");
+        let output = self.command(member).args([verb, "--json", &node]).output().unwrap();
+        serde_json::from_slice(&output.stdout).map_err(|_| format!("{output:?}"))
     }
 
     /// Starts a member, with the store that it had before. All members have the same seeds.

@@ -128,16 +128,12 @@ impl Test {
             }
             Narrow => {
                 self.cluster.narrow(victim);
-                let (mut writer, mut sick) = (self.client(others[0]), self.client(victim));
+                let mut writer = self.client(others[0]);
                 let mut rng = self.rng.clone();
                 self.wait("the withdrawal", || {
                     let key = format!("large {}", rng.random_range(0..32));
-                    writer.ask(&[
-                        "set".into(),
-                        key,
-                        Alphanumeric.sample_string(&mut rng, 100_000),
-                    ])?;
-                    let health = sick.ask(&["health".into()])?.to_string();
+                    writer.set(&key, Alphanumeric.sample_string(&mut rng, 100_000))?;
+                    let health = self.cluster.ask(victim, "health")?.to_string();
                     health.contains("far slower").then_some(()).ok_or(health)
                 });
                 self.await_service(others);
@@ -191,9 +187,8 @@ impl Test {
     /// A range survives a fault only when it has three replicas.
     fn await_replicas(&self) {
         for member in &self.members {
-            let mut client = self.client(*member);
             self.wait("three replicas", || {
-                let status = client.ask(&["status".to_owned()])?["chord"].take();
+                let status = self.cluster.ask(*member, "status")?["chord"].take();
                 let replicas = status["replicas"].as_array().map_or(0, Vec::len);
                 (replicas == 3).then_some(()).ok_or_else(|| status.to_string())
             });
@@ -204,17 +199,14 @@ impl Test {
         if let Err(error) = poll(attempt) {
             self.journal.assert_linearizable();
             for member in &self.members {
-                eprintln!(
-                    "member {member}: {:?}",
-                    self.client(*member).ask(&["status".to_owned()])
-                );
+                eprintln!("member {member}: {:?}", self.cluster.ask(*member, "status"));
             }
             panic!("waited {DEADLINE:?} for {what}: {error}");
         }
     }
 
     fn client(&self, member: usize) -> Client {
-        Client::new(member, self.cluster.socket(member), self.journal.clone())
+        Client::new(member, self.cluster.sockets(), self.journal.clone())
     }
 }
 

@@ -1,8 +1,6 @@
-//! Clients of the members' control sockets, and the journal of their operations.
+//! Clients of the members, and the journal of their operations.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize};
@@ -12,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
+use rs2p_client::{Error, ErrorKind, Value};
 use rs2p_simnet::NodeIndex;
-use serde_json::{Value, json};
+use tokio::runtime::{self, Runtime};
 
 use super::PROBES;
 use crate::chord::history::{Call, Entry, History, Outcome};
@@ -114,14 +113,20 @@ impl Journal {
 /// Sends one command at a time to one member, and reconnects after its restart.
 pub(super) struct Client {
     member: NodeIndex,
-    socket: PathBuf,
-    stream: Option<BufReader<UnixStream>>,
+    builder: rs2p_client::Builder,
+    ring: Option<rs2p_client::Client>,
+    runtime: Runtime,
     journal: Arc<Journal>,
 }
 
 impl Client {
-    pub(super) fn new(member: usize, socket: PathBuf, journal: Arc<Journal>) -> Self {
-        Self { member: NodeIndex(member as u32), socket, stream: None, journal }
+    pub(super) fn new(member: usize, sockets: PathBuf, journal: Arc<Journal>) -> Self {
+        let builder = rs2p_client::Client::builder()
+            .node(format!("m{member}"))
+            .socket_directory(sockets)
+            .timeout(Duration::from_secs(30));
+        let runtime = runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        Self { member: NodeIndex(member as u32), builder, ring: None, runtime, journal }
     }
 
     /// Runs random operations until the journal is closed. All clients contend for a few keys, which
@@ -157,44 +162,31 @@ impl Client {
 
     /// Runs an operation, and records it unless the member is down.
     pub(super) fn call(&mut self, key: Key, call: Call) -> Result<Outcome, String> {
-        self.connect().map_err(|error| error.to_string())?;
-        let word = |value: Option<WriteId>| format!("json:{}", json!(value));
-        let mut words = vec![verb(call).to_owned(), key.text()];
-        match call {
-            Call::Get | Call::Pop | Call::Delete => {}
-            Call::Set(value) => words.push(word(Some(value))),
-            Call::Swap { expected, value } => words.extend([word(expected), word(Some(value))]),
-            Call::Delta(value) => words.push(json!({ value.to_string(): value }).to_string()),
-        }
+        let ring = self.connect()?;
         let index = self.journal.begin(key, self.member, call);
-        let outcome = self.ask(&words).and_then(|reply| outcome(call, &reply));
+        let outcome = self.runtime.block_on(execute(&ring, &key.text(), call));
         self.journal.end(index, outcome.clone().unwrap_or(Outcome::Unknown));
-        outcome.map_err(|error| format!("{words:?} at {}: {error}", self.member))
-    }
-
-    pub(super) fn ask(&mut self, words: &[String]) -> Result<Value, String> {
-        let reply = self.connect().and_then(|stream| {
-            stream.get_mut().write_all(format!("{}\n", json!(words)).as_bytes())?;
-            let mut line = String::new();
-            stream.read_line(&mut line)?;
-            Ok(serde_json::from_str(&line)?)
-        });
-        reply.map_err(|error| {
-            self.stream = None;
-            error.to_string()
+        outcome.map_err(|error| {
+            self.ring.take_if(|_| error.kind() == ErrorKind::Unreachable);
+            format!("{} {} at {}: {error}", verb(call), key.text(), self.member)
         })
     }
 
-    fn connect(&mut self) -> io::Result<&mut BufReader<UnixStream>> {
-        let stream = match self.stream.take() {
-            Some(stream) => stream,
-            None => {
-                let stream = UnixStream::connect(&self.socket)?;
-                stream.set_read_timeout(Some(Duration::from_secs(30)))?;
-                BufReader::new(stream)
-            }
+    /// Writes a key that is not in the journal.
+    pub(super) fn set(&mut self, key: &str, value: String) -> Result<(), String> {
+        let ring = self.connect()?;
+        self.runtime.block_on(ring.set(key, value)).map_err(|error| error.to_string())
+    }
+
+    fn connect(&mut self) -> Result<rs2p_client::Client, String> {
+        let ring = match self.ring.take() {
+            Some(ring) => ring,
+            None => self
+                .runtime
+                .block_on(self.builder.clone().connect())
+                .map_err(|error| error.to_string())?,
         };
-        Ok(self.stream.insert(stream))
+        Ok(self.ring.insert(ring).clone())
     }
 }
 
@@ -209,20 +201,27 @@ fn verb(call: Call) -> &'static str {
     }
 }
 
-fn outcome(call: Call, reply: &Value) -> Result<Outcome, String> {
-    match (call, reply["kind"].as_str()) {
-        (Call::Swap { .. }, Some("conflict")) | (Call::Pop | Call::Delete, Some("not_found")) => {
-            return Ok(Outcome::Rejected);
+async fn execute(ring: &rs2p_client::Client, key: &str, call: Call) -> Result<Outcome, Error> {
+    let (is_done, value) = match call {
+        Call::Get => (true, ring.get(key).await?),
+        Call::Set(value) => ring.set(key, value).await.map(|()| (true, None))?,
+        Call::Delete => (ring.del(key).await?, None),
+        Call::Pop => ring.pop(key).await.map(|value| (value.is_some(), value))?,
+        Call::Swap { expected, value } => {
+            (ring.compare_and_set(key, expected.map(Value::from), Some(value.into())).await?, None)
         }
-        _ if reply["reply"] != verb(call) || !reply["error"].is_null() => {
-            return Err(reply.to_string());
+        Call::Delta(value) => {
+            let delta = Value::Map(vec![(value.to_string().into(), value.into())]);
+            (true, Some(ring.apply_delta(key, delta).await?))
         }
-        _ => {}
+    };
+    if !is_done {
+        return Ok(Outcome::Rejected);
     }
-    let values = match &reply["value"] {
-        Value::Null => Vec::new(),
-        Value::Object(map) => map.values().collect(),
-        value => vec![value],
+    let values = match &value {
+        None => Vec::new(),
+        Some(Value::Map(map)) => map.iter().map(|(_, value)| value).collect(),
+        Some(value) => vec![value],
     };
     // No write has the highest number.
     let number = |value: &Value| value.as_u64().map_or(WriteId::MAX, |it| it as WriteId);
