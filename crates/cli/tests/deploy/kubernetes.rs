@@ -86,6 +86,11 @@ fn the_ring_grows_shrinks_and_refills_a_pod_that_has_lost_its_volume() {
     writers.await_progress();
 
     cluster.scale_up(0..replicas + 1);
+    // The new pod shares its machine with the first.
+    until("a ring that bears the loss of a machine", || {
+        let health = exec(&cluster, 1, "health --json")?;
+        health.contains(r#""zones":1"#).then_some(()).ok_or(health)
+    });
     // The last of these commands removes the new member.
     for command in commands_of_manual("kubectl exec rs2p-") {
         let pod = cluster.pod(command[0].parse().unwrap());

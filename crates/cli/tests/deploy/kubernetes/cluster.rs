@@ -104,7 +104,7 @@ impl Cluster {
         for variable in items(&self.container()["env"]) {
             let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
                 Some("metadata.name") => format!("rs2p-{ordinal}"),
-                Some("spec.nodeName") => format!("machine-{ordinal}"),
+                Some("spec.nodeName") => format!("machine-{}", ordinal % self.replicas()),
                 Some("metadata.namespace") => NAMESPACE.to_owned(),
                 _ => expand(text(&variable["value"]), &variables),
             };
