@@ -2,10 +2,13 @@
 #![cfg(feature = "net")]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use rs2p_base::net::sim;
 use rs2p_base::{Identity, NetworkKey};
-use rs2p_chord::{ChordBuilder, ChordSocket};
+use rs2p_chord::{ChordBuilder, ChordOptions, ChordSocket};
+use tokio::time::{sleep, timeout};
 
 /// The share of the fullest member, with three replicas, divided by the mean.
 fn imbalance(members: &[ChordSocket]) -> f64 {
@@ -36,6 +39,31 @@ fn members_that_start_in_turn_or_together_share_the_ring_evenly() {
             members.extend(started.into_iter().map(Result::unwrap));
         }
         assert!(imbalance(&members) < 1.5, "{}", imbalance(&members));
+    });
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn members_of_three_zones_are_ready_at_once_and_hold_similar_shares() {
+    const KEYS: usize = 600;
+    let in_zone = |builder: ChordBuilder, index: usize| {
+        let mut options = ChordOptions::default();
+        options.zone = Some((index % 3).to_string());
+        builder.chord_options(options).mirrors(false).start()
+    };
+    sim::run(1, async |_| {
+        let key = NetworkKey::generate().unwrap();
+        let mut members = vec![in_zone(ChordSocket::builder().key(key.clone()), 0).await.unwrap()];
+        members[0].ready().await.unwrap();
+        for index in 1..9 {
+            members.push(in_zone(beside(&members[0], &key), index).await.unwrap());
+            timeout(Duration::from_secs(5), members[index].caught_up()).await.unwrap().unwrap();
+            sleep(Duration::from_secs(10)).await;
+        }
+        members[0].update((0..KEYS).map(|number| (number.to_string(), 1))).await.unwrap();
+        let held = Vec::from_iter(members.iter().map(|member| member.status().unwrap().records));
+        assert_eq!(held.iter().sum::<usize>(), 3 * KEYS);
+        assert!(held.iter().all(|records| *records < KEYS / 3 * 17 / 10), "{held:?}");
     });
 }
 

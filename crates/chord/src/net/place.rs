@@ -1,6 +1,7 @@
 //! Gives a new member an id at a good place of the ring.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use rs2p_base::{Endpoint, Identity};
@@ -28,11 +29,21 @@ impl ChordConfig {
             return mesh;
         }
         let config = Self { joins: false, creates: Some(false), ..self.clone() };
-        let client = Chord::with_options(config, options.clone());
-        mesh.choose_identity(Box::new(|visitor, seeds, address| {
+        let mut options = options.clone();
+        mesh.choose_identity(Box::new(move |visitor, seeds, address| {
+            // The temporary node has no address, so it names the zone that the member's will have.
+            options.zone = options.zone.or_else(|| address.as_ref().and_then(machine));
+            let client = Chord::with_options(config, options);
             Box::pin(identity(visitor, client, advisers.unwrap_or(seeds), address))
         }))
     }
+}
+
+/// The host of an address, unless a member would advertise another one.
+fn machine(address: &Endpoint) -> Option<String> {
+    let host = address.host();
+    let is_vague = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+    (!is_vague).then_some(host)
 }
 
 /// Asks the seeds through `client`, a temporary node. `None` if there is nothing to go by.

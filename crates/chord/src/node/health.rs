@@ -61,10 +61,18 @@ impl Chord {
     /// Whether this node has the records of the successors whose replica it should be.
     #[cfg(feature = "plain")]
     pub(crate) fn replicates_successors(&self) -> bool {
-        let successors = self.ring().map_or(&[][..], |ring| ring.successors());
-        let others = successors.iter().filter(|id| self.node.id != Some(**id));
-        let count = self.ring_settings().replicas.saturating_sub(1);
-        others.take(count).all(|id| self.node.replica.replicates(*id))
+        let (Some(ring), Some(me)) = (self.ring(), self.node.id) else { return true };
+        let (peers, count) = (&self.node.peers, self.ring_settings().replicas);
+        let mut candidates = Vec::from_iter([me].into_iter().chain(peers.members_before(me)));
+        for owner in ring.successors().iter().filter(|id| **id != me) {
+            candidates.retain(|id| id != owner);
+            candidates.insert(0, *owner);
+            let group = crate::space::spread(&candidates, count, |id| peers.zone(me, id));
+            if group.contains(&me) && !self.node.replica.replicates(*owner) {
+                return false;
+            }
+        }
+        true
     }
 }
 

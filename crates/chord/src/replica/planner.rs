@@ -15,7 +15,6 @@
 mod lineup;
 mod reach;
 mod shortage;
-mod spread;
 
 use std::mem;
 use std::time::Duration;

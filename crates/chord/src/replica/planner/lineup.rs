@@ -5,11 +5,10 @@
 
 use rs2p_base::{NodeId, Time, VecMap};
 
-use super::spread::spread;
 use crate::replica::promises::Group;
 use crate::replica::quorum::{Part, Reports, Trust, groups_of};
 use crate::ring::{Peers, Reach};
-use crate::space::{Range, distance};
+use crate::space::{Range, distance, spread};
 
 /// What this node knows about the candidates.
 pub(super) struct Candidates<'a> {

@@ -27,7 +27,7 @@ impl Zone {
         Self::configured(cx).or_else(|| cx.mesh.local().advertised().map(Self::of_host))
     }
 
-    fn named(name: &str) -> Self {
+    pub(crate) fn named(name: &str) -> Self {
         let digest = Sha256::digest(name.as_bytes());
         Self { hash: u64::from_be_bytes(std::array::from_fn(|index| digest[index])) }
     }

@@ -2,7 +2,7 @@
 
 /// The first `count` candidates among which each zone is a minority, or else has as few as possible. Candidates stay
 /// in their order. One whose zone is unknown shares it with no other.
-pub(super) fn spread<T: Copy, Z: PartialEq>(
+pub(crate) fn spread<T: Copy, Z: PartialEq>(
     candidates: &[T],
     count: usize,
     zone: impl Fn(T) -> Option<Z>,
