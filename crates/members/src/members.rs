@@ -95,6 +95,9 @@ pub struct MemberInfo {
     /// Whether other nodes should list it as [absent](Members::absent) when it stops.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_expected: bool,
+    /// Whether it has been told to hand over its records.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_leaving: bool,
     /// Whether its range has keys whose stores are all away.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_unknown_keys: bool,

@@ -1,4 +1,4 @@
-//! What follows from the places of a ring's replicas: the zones that can fail, and the room for a member that leaves.
+//! What follows from the places of a ring's replicas: the zones that can fail, and the room for a change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,36 +29,22 @@ impl Members {
         Some(tolerated)
     }
 
-    /// A member that would exceed its limits if the node that has made the survey left the ring. This is an estimate,
-    /// for records that are spread evenly.
+    /// A member that would grow beyond its limits if each range had `count` replicas, and the
+    /// [leaving](crate::MemberInfo::is_leaving) members were gone. This is an estimate, for records that are spread evenly.
     #[must_use]
-    pub fn heir_without_room(&self) -> Option<&Member> {
+    pub fn member_without_room(&self, count: usize) -> Option<&Member> {
         let owners = Vec::from_iter(self.owners());
-        let leaving = owners.iter().find(|owner| owner.is_self)?;
         let share = |owner: &Member| owner.description.share.unwrap_or(0.0);
-        let mut gains = BTreeMap::<_, f64>::new();
+        let mut loads = vec![0.0; owners.len()];
         for (index, owner) in owners.iter().enumerate() {
-            let group = replicas(owner);
-            let staying =
-                Vec::from_iter(owners.iter().filter(|it| !it.is_self && group.contains(&it.id)));
-            let in_zone = |heir: &Member| {
-                staying.iter().filter(|it| it.description.zone == heir.description.zone).count()
-            };
-            let minority = (group.len().saturating_sub(1) / 2).max(1);
-            let before = (0..index).rev().chain((index..owners.len()).rev());
-            let candidates = before.filter(|heir| !group.contains(&owners[*heir].id));
-            if group.contains(&leaving.id)
-                && let Some(heir) =
-                    candidates.min_by_key(|heir| in_zone(owners[*heir]).max(minority - 1))
-            {
-                *gains.entry(heir).or_default() += share(owner);
+            for replica in future_group(&owners, index, count) {
+                loads[replica] += share(owner);
             }
         }
-        gains.into_iter().find_map(|(index, gain)| {
-            let heir = owners[index];
+        owners.into_iter().zip(loads).find_map(|(member, load)| {
             let held: f64 =
-                self.owners().filter(|owner| replicas(owner).contains(&heir.id)).map(share).sum();
-            (heir.description.fill? * (held + gain) > held).then_some(heir)
+                self.owners().filter(|owner| replicas(owner).contains(&member.id)).map(share).sum();
+            (load > held && member.description.fill? * load > held).then_some(member)
         })
     }
 
@@ -67,6 +53,20 @@ impl Members {
             .iter()
             .filter(|it| it.description.lease.is_some() && !self.is_in_other_ring(it))
     }
+}
+
+/// The nearest members up to an owner that stay, as far as each zone remains a minority.
+fn future_group(owners: &[&Member], owner: usize, count: usize) -> Vec<usize> {
+    let before = (0..=owner).rev().chain((owner + 1..owners.len()).rev());
+    let (minority, mut sizes) = ((count.saturating_sub(1) / 2).max(1), BTreeMap::new());
+    let mut ranked = Vec::new();
+    for index in before.filter(|index| !owners[*index].description.is_leaving) {
+        let size = sizes.entry(&owners[index].description.zone).or_insert(0);
+        *size += 1;
+        ranked.push((minority.max(*size), index));
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, index)| index).take(count).collect()
 }
 
 fn replicas(owner: &Member) -> &[String] {
@@ -109,13 +109,21 @@ mod tests {
 
     #[test]
     fn only_a_member_that_gains_a_range_needs_room() {
-        for (zones, fill, lacks_room) in [
-            ("abcde", 0.7, false),
-            ("abcde", 0.8, true),
-            ("abc", 1.5, false),
-            ("abcabc", 0.6, true),
+        for (zones, fill, leaving, count, lacks_room) in [
+            ("abcde", 0.7, 1, 3, false),
+            ("abcde", 0.8, 1, 3, true),
+            ("abcde", 0.7, 2, 3, true),
+            ("abc", 1.5, 1, 3, false),
+            ("abcabc", 0.6, 1, 3, true),
+            ("abcde", 0.5, 0, 5, false),
+            ("abcde", 0.7, 0, 5, true),
+            ("abcde", 1.9, 0, 2, false),
         ] {
-            assert_eq!(ring(zones, fill).heir_without_room().is_some(), lacks_room, "{zones}");
+            let mut ring = ring(zones, fill);
+            for member in &mut ring.members[..leaving] {
+                member.description.is_leaving = true;
+            }
+            assert_eq!(ring.member_without_room(count).is_some(), lacks_room, "{zones} {fill}");
         }
     }
 }

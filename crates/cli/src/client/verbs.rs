@@ -173,7 +173,8 @@ majority; 3 no node runs.")]
     /// Set a key that exists as long as this process runs (`rs2p sync`, `rs2p chord`).
     #[command(after_help = "\
 Renews the key until SIGTERM or Ctrl-C, and then deletes it. After a crash, the key expires. If its node
-ends, the command waits for it, or continues on another one of the URLs.
+ends, the command waits for it, or continues on another one of the URLs, and sets the key again if it
+is absent. Holders with the same key and value count as one, so give each its own key.
 
 Example:
   rs2p keep services/web/a 10.0.0.7:80 --expire 10s &

@@ -81,6 +81,12 @@ pub struct ListedMember {
     pub spare_replicas: Option<usize>,
     /// Whether it keeps its data on a disk.
     pub has_store: Option<bool>,
+    /// In a ring: its `--zone`, or else its host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// In a ring: the used share of its nearest limit. From 1 on, it is full.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fill: Option<f64>,
 }
 
 /// A node that has been part of the network.

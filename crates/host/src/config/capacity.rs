@@ -28,8 +28,13 @@ pub(crate) struct ChordCapacity {
     pub(crate) zone: Option<String>,
 
     /// With consistency: how long a member can be absent before its records are copied to another [default: 5m]
-    #[arg(long, env = "RS2P_REPLACE_AFTER", value_name = "DURATION", value_parser = humantime::parse_duration, help_heading = "Ring")]
+    #[arg(long, env = "RS2P_REPLACE_AFTER", value_name = "DURATION", value_parser = delay, help_heading = "Ring")]
     pub(crate) replace_after: Option<Duration>,
+}
+
+fn delay(text: &str) -> Result<Duration, String> {
+    humantime::parse_duration(text)
+        .map_err(|_| format!("`{text}` is not a duration such as 0s, 5m or 30days"))
 }
 
 impl ChordCapacity {

@@ -319,7 +319,7 @@ pub struct ChordOptions {
     #[arg(long, env = "RS2P_NO_MIRRORS", help_heading = "Ring")]
     pub(crate) no_mirrors: bool,
 
-    /// Members that store each range of keys, from 1 to 8; the same on all members
+    /// Members that store each range of keys, from 1 to 8; the same on all members, until `rs2p replicas` changes it
     #[arg(
         long,
         env = "RS2P_REPLICAS",

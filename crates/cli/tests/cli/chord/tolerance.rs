@@ -133,6 +133,7 @@ fn health_counts_zones_and_follows_the_number_of_replicas() {
     says(&first, &["health"], &["1 failure now, but not", "add members in another zone"]);
     let _third_zone = join("c");
     says(&first, &["health"], &["1 failure now, or the loss of 1 zone"]);
+    says(&first, &["members"], &["zone a", "zone b", "zone c"]);
     assert_eq!(first.ask("replicas 9")["kind"], "usage");
     first.ask_until("replicas 5", |it| it["replicas"] == 5);
     says(&first, &["health"], &["2 failures now, or the loss of 1 zone"]);
@@ -150,6 +151,7 @@ fn a_member_stays_if_the_others_lack_room_for_its_records() {
     for number in 0..60 {
         ring[0].ask(&format!("set key{number} 1"));
     }
+    assert_eq!(ring[1].ask("replicas 2")["kind"], "full");
     assert_eq!(ring[1].ask("unjoin")["kind"], "full");
     assert_eq!(ring[1].ask("ring")["membership"], "joined");
 }

@@ -16,7 +16,7 @@ use rs2p_control::condition::Condition;
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::names::INCR;
 use rs2p_control::operation::Decision;
-use rs2p_control::output::{Answer, Output, Style, name};
+use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::replies::ring::{Counter, ReplicaCount, Sequence, Unjoined};
 use rs2p_control::tables::RING_SET;
 use rs2p_wire::Value;
@@ -29,6 +29,7 @@ use crate::classify::classify;
 use crate::cost;
 use crate::node::dictionary::{Conditional, Dictionary, Item, Reply, SharedLocks};
 use crate::node::monitor::Monitored as _;
+use crate::node::monitor::ring::of_member;
 use crate::node::render::{Replicas, absent, duration, on, read, written};
 use crate::node::withheld;
 
@@ -77,7 +78,10 @@ impl ChordNode {
         Ok(Output::reply("join").line([done("this node stores for the network")]))
     }
 
-    pub(super) fn set_replicas(&self, replicas: usize) -> Answer {
+    pub(super) async fn set_replicas(&self, replicas: usize) -> Answer {
+        if replicas > self.socket.status().map_err(classify)?.ring.replicas {
+            self.require_room(replicas, "the ring keeps its number of replicas").await?;
+        }
         self.socket
             .set_replicas(replicas)
             .map_err(|error| classify(error).with_outcome(Outcome::Refused))?;
@@ -85,17 +89,27 @@ impl ChordNode {
         Ok(output.line([done("the members adapt their copies: `health` shows when they are done")]))
     }
 
-    pub(super) async fn unjoin(&self) -> Answer {
+    async fn require_room(&self, replicas: usize, otherwise: &str) -> Result<(), Error> {
         if self.is_in_small_ring()
             && let Ok(Ok(listing)) = timeout(ASKING_FOR_ROOM, self.members(self.describe())).await
-            && let Some(heir) = listing.heir_without_room()
+            && let Some(member) = listing.member_without_room(replicas)
         {
             let text = format!(
-                "this node stays a member, because {} lacks room for its records: add a member, delete \
-                 keys, or raise --max-bytes and --max-records",
-                name(&heir.id).1
+                "{otherwise}, because {} lacks room for the records that it would get: add a member, \
+                 delete keys, or raise --max-bytes and --max-records",
+                of_member(member)
             );
             return Err(Error::new(ErrorKind::Full, text));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn unjoin(&self) -> Answer {
+        // It is announced before the check, so that of two members that leave at once, one sees the other.
+        let _announced = self.unjoins.clone();
+        let status = self.socket.status().map_err(classify)?;
+        if status.lease.is_some() {
+            self.require_room(status.ring.replicas, "this node stays a member").await?;
         }
         let lost = self.socket.unjoin().await.map_err(classify)?;
         let output = Output::reply("unjoin").with(Unjoined { lost });

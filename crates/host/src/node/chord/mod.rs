@@ -54,6 +54,8 @@ pub(crate) struct ChordNode {
     is_member: AtomicBool,
     /// Whether an `unjoin` has failed since it last joined.
     has_unjoin_failed: AtomicBool,
+    /// Each running `unjoin` holds a clone.
+    unjoins: Arc<()>,
     /// Whether `--create` lets it begin a consistent ring, because its store has none.
     creates_anew: bool,
     /// The takeovers without a majority that an operator has accepted with `recover`.
@@ -125,6 +127,7 @@ impl ChordNode {
             zone: options.capacity.zone.clone(),
             joins: !no_join,
             is_member: AtomicBool::new(!no_join),
+            unjoins: Arc::default(),
             has_unjoin_failed: AtomicBool::new(false),
             creates_anew: is_risky && status.ring.id.is_none(),
             accepted: AtomicU64::new(0),
@@ -235,7 +238,7 @@ impl Layer for ChordNode {
                 }
                 RingOperation::Join => self.join().await,
                 RingOperation::Unjoin => self.unjoin().await,
-                RingOperation::Replicas(count) => self.set_replicas(count),
+                RingOperation::Replicas(count) => self.set_replicas(count).await,
                 RingOperation::Recover { accepts_loss } => self.recover(accepts_loss).await,
                 RingOperation::Explain(key) => self.explain(&key).await,
                 RingOperation::Position => self.ring(),

@@ -1,5 +1,6 @@
 //! The health and the metrics of a node of a ring.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
@@ -119,6 +120,7 @@ impl Monitored for ChordNode {
             .zone
             .clone()
             .or_else(|| Some(info.addr.as_ref()?.parse::<rs2p_base::Endpoint>().ok()?.host()));
+        info.is_leaving = Arc::strong_count(&self.unjoins) > 1;
         info.fill = Some(status.fill);
         info.spare_replicas = self.spare_replicas();
         info.has_unknown_keys = status.has_unknown_keys;

@@ -1,5 +1,6 @@
 //! The reply of `members`, for every kind of network.
 
+use rs2p_base::Endpoint;
 use rs2p_control::output::{Output, Style, name};
 use rs2p_control::replies::nodes::{self, ListedMember, MemberList};
 use rs2p_control::replies::status::RingLease;
@@ -43,10 +44,12 @@ pub(crate) fn to_output(listing: &Members) -> Output {
             "unknown" => Style::Plain,
             _ => Style::Bad,
         };
+        let zone =
+            named_zone(member).map(|zone| (Style::Plain, format!("  zone {zone:.MAX_CELL$}")));
         let own = member.is_self.then(|| (Style::Plain, "  this node".to_owned()));
         let foreign =
             listing.is_in_other_ring(member).then(|| (Style::Bad, "  other ring".to_owned()));
-        output = output.line(line(cells, styles).into_iter().chain(own).chain(foreign));
+        output = output.line(line(cells, styles).into_iter().chain(zone).chain(own).chain(foreign));
     }
     output = tolerance.into_iter().fold(output, ring::with_tolerance);
     output = warnings.into_iter().fold(output, |output, it| output.line([(Style::Faint, it)]));
@@ -57,6 +60,12 @@ pub(crate) fn to_output(listing: &Members) -> Output {
     output.incomplete(&format!(
         "the network may have more members: the search ends at {most}, or after {seconds} s"
     ))
+}
+
+/// The zone of a member, unless its address shows that.
+fn named_zone(member: &Member) -> Option<&String> {
+    let address = member.description.addr.as_ref().and_then(|text| text.parse::<Endpoint>().ok());
+    member.description.zone.as_ref().filter(|zone| address.is_none_or(|it| it.host() != **zone))
 }
 
 fn listed_as_absent(AbsentMember { id, addr, name, .. }: AbsentMember) -> nodes::AbsentMember {
@@ -99,6 +108,8 @@ fn listed(member: &Member, all: &Members) -> ListedMember {
         replicas: it.replicas.clone(),
         spare_replicas: it.spare_replicas,
         has_store: it.has_store,
+        zone: it.zone.clone(),
+        fill: it.fill,
     }
 }
 

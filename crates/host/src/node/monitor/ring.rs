@@ -82,7 +82,7 @@ pub(super) fn warnings(listing: &Members) -> Vec<String> {
     let groups = [
         rings(listing),
         (listing.tolerated_zones() == Some(0) && listing.tolerated_failures() > Some(0)).then(|| {
-            "one machine or zone has too many replicas of a range: add members in another zone"
+            "one machine or zone has too many replicas of a range: add members in another zone. `rs2p members` shows the zones"
                 .to_owned()
         }),
         names(down).map(|it| format!("down or unreachable: {it}")),
@@ -192,7 +192,7 @@ fn names(mut labels: impl Iterator<Item = String>) -> Option<String> {
     })
 }
 
-fn of_member(member: &Member) -> String {
+pub(crate) fn of_member(member: &Member) -> String {
     label(&member.id, member.description.name.as_deref(), member.description.addr.as_deref())
 }
 
