@@ -22,13 +22,20 @@ pub(crate) struct Socket {
     awaits_room: bool,
     /// A new registration does not know who waits to read.
     reader: Waker,
+    /// A buffer has to be zeroed before each read, so its size follows the last reads.
+    read_size: usize,
 }
 
 impl Socket {
     /// Takes a stream socket that does not block.
     pub(crate) fn new(socket: OwnedFd) -> io::Result<Self> {
         let stream = Some(AsyncFd::with_interest(socket.into(), Interest::READABLE)?);
-        Ok(Self { stream, awaits_room: false, reader: Waker::noop().clone() })
+        Ok(Self {
+            stream,
+            awaits_room: false,
+            reader: Waker::noop().clone(),
+            read_size: SMALLEST_READ,
+        })
     }
 
     fn stream(&self) -> io::Result<&AsyncFd<UnixStream>> {
@@ -52,7 +59,7 @@ impl AsyncRead for Socket {
         self.reader.clone_from(cx.waker());
         loop {
             let mut readiness = ready!(self.stream()?.poll_read_ready(cx))?;
-            let room = buffer.initialize_unfilled_to(buffer.remaining().min(LARGEST_READ));
+            let room = buffer.initialize_unfilled_to(buffer.remaining().min(self.read_size));
             let Ok(count) = readiness.try_io(|it| it.get_ref().read(room)) else { continue };
             let count = count?;
             // The socket is empty, so another read would be in vain. tokio's own sockets rely on that, too.
@@ -60,6 +67,7 @@ impl AsyncRead for Socket {
                 readiness.clear_ready();
             }
             buffer.advance(count);
+            self.read_size = (4 * count).max(self.read_size / 2).clamp(SMALLEST_READ, LARGEST_READ);
             return Poll::Ready(Ok(()));
         }
     }
@@ -95,7 +103,7 @@ impl AsyncWrite for Socket {
     }
 }
 
-/// A buffer has to be zeroed before each read.
+const SMALLEST_READ: usize = 2 << 10;
 const LARGEST_READ: usize = 256 << 10;
 
 #[cfg(test)]
