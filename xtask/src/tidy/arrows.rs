@@ -156,7 +156,8 @@ fn broken(package: &Package) -> Vec<(&str, String)> {
         // simulator or with testkit. The simulator's own tests run rs2p's links; those of
         // the facade are the tests of several crates together.
         let simulated = ["rs2p-simnet", "rs2p-testkit"].contains(&to) || name == "rs2p-simnet";
-        let tests = dependency.dev && (to == name || simulated || name == "rs2p");
+        let drives_program = (name, to) == ("rs2p-scenarios", "rs2p-client");
+        let tests = dependency.dev && (to == name || simulated || drives_program || name == "rs2p");
         if dependency.local && !allowed.contains(&to) && !tests {
             let what = format!(
                 "{name} must not depend on {to}: move the code to the layer it belongs to \

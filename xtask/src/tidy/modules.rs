@@ -97,16 +97,17 @@ const CLI_CLIENT: Layers = &[
     &["verbs"],
     &["backup"],
     &["export", "files", "health", "import", "keep", "lock", "prompt", "watch"],
-    &["ask", "attach", "call", "invocation", "temporary"],
+    &["ask", "attach", "invocation", "temporary"],
     &["batches", "foreign", "pipes", "progress", "target", "value"],
 ];
 
 const CLIENT: Layers = &[
-    &["builder", "hold", "typed", "watch"],
+    &["builder", "hold", "program", "typed", "watch"],
     &["listing"],
     &["client"],
     &["route"],
     &["link"],
+    &["target"],
     &["answer", "guard", "reach", "request"],
     &["error", "mutex"],
 ];
@@ -122,7 +123,7 @@ const CONTROL: Layers = &[
     &["arguments", "replies"],
     &["calls", "key", "search"],
     &["condition", "places", "words"],
-    &["error", "fields", "json", "names", "parameter", "presence", "values", "websocket"],
+    &["error", "fields", "json", "names", "parameter", "presence", "unix", "values", "websocket"],
 ];
 
 const HOST: Layers =
