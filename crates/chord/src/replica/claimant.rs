@@ -65,10 +65,11 @@ use rs2p_base::NodeId;
 
 use super::acceptor::Acceptor;
 use super::claim::{Claim, Failure, Outcome};
-use super::message::{Outbox, ReplicaMessage, Report};
+use super::message::{Outbox, ReplicaMessage, Report, UNAWAITED};
 use super::owner::Owner;
 use super::planner::Planner;
 use super::promises::Promises;
+use super::proposer::Step;
 use super::recovery::Recovery;
 use crate::context::Cx;
 use crate::marks::Mark;
@@ -107,6 +108,13 @@ impl Claimant {
                 .all(|(_, it)| it.is_valid() && it.epoch.get() <= ceiling(cx.now))
         {
             cx.counts.malformed += 1;
+        } else if number == UNAWAITED {
+            if report.occupant.is_none()
+                && self.aging_detour().is_some_and(|(_, peer)| peer == from)
+            {
+                self.planner.detour = None;
+                self.abandon(out, &Failure::Outdated);
+            }
         } else if let Some(claim) = &mut self.claim
             && !claim.proposer.on_report(from, number, report, is_promise)
         {
@@ -156,7 +164,21 @@ impl Claimant {
         if let Some(claim) = &mut self.claim {
             claim.on_tick(out, peers, store);
         }
+        if let Some((range, peer)) = self.aging_detour() {
+            out.push_back((peer, ReplicaMessage::PreVote { number: UNAWAITED, end: range.to }));
+        }
         self.planner.on_tick();
+    }
+
+    /// The detour, while a claim copies records and so no pre-vote confirms it. If its member fails meanwhile, the
+    /// takeover must not wait for that copy.
+    fn aging_detour(&self) -> Option<(Range, NodeId)> {
+        let claim = self.claim.as_ref()?;
+        if claim.proposer.step() == Step::PreVote || claim.has_claimed() {
+            None
+        } else {
+            self.planner.detour
+        }
     }
 
     /// Starts a claim of the assigned range, if one is needed.

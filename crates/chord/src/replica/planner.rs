@@ -58,7 +58,7 @@ pub(super) struct Planner {
     pub(super) footing: Footing,
     pub(super) stand_ins: StandIns,
     /// A part of this node's range that belongs to a member which only this peer can reach.
-    detour: Option<(Range, NodeId)>,
+    pub(super) detour: Option<(Range, NodeId)>,
     /// The owners that the last pre-vote has found.
     owners: Vec<(Range, NodeId)>,
     /// The epoch of the last claim that has failed after it had asked for promises. Owners that gave one serve no more.

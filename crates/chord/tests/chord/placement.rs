@@ -2,7 +2,7 @@
 
 use rs2p_base::NodeId;
 use rs2p_chord::{ChordConfig, ChordOptions, ReplicasError, Table};
-use rs2p_simnet::{Crash, NodeIndex};
+use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
 
 use crate::chord::bench::Bench;
 use crate::chord::majorities::consistency;
@@ -190,6 +190,31 @@ fn each_zone_has_one_copy_and_any_zone_or_member_can_fail() {
             assert!(net.ring().iter().all(|node| net.chord(*node).status().counts.forced == 0));
         }
     }
+}
+
+#[test]
+fn a_takeover_does_not_wait_for_a_copy_that_began_while_others_still_reached_the_owner() {
+    let (mut net, members) = ring(5, &consistency());
+    let [new_replica, witness, _, heir, owner] = members[..] else { unreachable!() };
+    let keys_of = |net: &Net, member| {
+        let range = net.chord(member).lease().unwrap().range;
+        let keys = (0..1_000).map(|number| format!("other {number}"));
+        keys.filter(move |key| range.contains(Table::HOME.position(key.as_bytes()).point()))
+    };
+    let key = keys_of(&net, owner).next().unwrap();
+    for large in keys_of(&net, heir).take(100) {
+        net.set(heir, &large, "x".repeat(100_000)).unwrap();
+    }
+    let _cut = net.sim.partition_between(&[owner], &[heir]);
+    net.run_for(20 * SECOND);
+    let (from, to) = (NodeSet::from_iter([heir]), NodeSet::from_iter([new_replica]));
+    net.sim.add_rule(Rule { from, to, effect: Effect::Bandwidth(300_000) });
+    set_replicas(&mut net, witness, 4);
+    net.run_for(5 * SECOND);
+    assert!((200_000..5_000_000).contains(&net.chord(new_replica).status().bytes));
+
+    net.sim.crash(owner, Crash::Process);
+    net.set(witness, &key, 1).unwrap();
 }
 
 fn set_replicas(net: &mut Net, node: NodeIndex, replicas: usize) {
