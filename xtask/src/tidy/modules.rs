@@ -336,7 +336,7 @@ mod tests {
     #[test]
     fn the_client_of_the_program_has_layers_of_its_own() {
         let text = "use super::ask::finish;\nuse super::{batches, value};\nuse crate::client::{pipes, verbs};";
-        let findings = check("crates/cli/src/client/call.rs", text);
+        let findings = check("crates/cli/src/client/attach.rs", text);
         assert_eq!(findings.iter().map(|finding| finding.line).collect::<Vec<_>>(), [1, 3]);
     }
 
