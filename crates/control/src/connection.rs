@@ -47,7 +47,7 @@ pub struct Connection {
     pub layer: String,
     /// The node's name or URL.
     pub node: String,
-    pub protocol: Protocol,
+    protocol: Protocol,
     /// Whether the node could serve when it last reported that.
     pub is_ready: bool,
     pub affiliation: Affiliation,

@@ -147,7 +147,7 @@ impl Record {
             && self.key.as_ref().is_some_and(|key| !Signed::is_key(key))
     }
 
-    /// The same for the copies of one write in all positions of its key. `None` without a key.
+    /// A number that the copies of one write share in all positions of its key. `None` without a key.
     pub(crate) fn write_mark(&self) -> Option<NonZeroU64> {
         self.key.as_ref()?;
         NonZeroU64::new(self.version.counter.rotate_left(32) ^ (self.tie % AMENDMENT))

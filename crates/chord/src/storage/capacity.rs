@@ -38,7 +38,7 @@ impl Store {
         self.fill(cx.config, cx.options) >= 2.0
     }
 
-    /// `None` if it has so many records of the range that counting them would delay a claim.
+    /// The room for a range. `None` if the store has so many records of the range that counting them would delay a claim.
     pub(crate) fn room(&self, cx: &Cx<'_>, range: Range) -> Option<Room> {
         if self.iter(range, None).nth(MAX_COUNTED).is_some() {
             return None;
@@ -129,6 +129,7 @@ impl Store {
     }
 }
 
+/// The most records of a range that a pre-vote counts.
 const MAX_COUNTED: usize = 1 << 16;
 /// The index numbers its entries with 32 bits.
 const MAX_RECORDS: usize = 1 << 30;

@@ -210,7 +210,7 @@ impl Values {
     }
 }
 
-/// The same for the positions of a key that have the same value.
+/// A number that the positions of a key share if their values have the same digest.
 fn tag(record: &Record, digest: &Digest) -> u64 {
     let key = record.key.as_deref().unwrap_or_default();
     let hash = Sha256::new().chain_update(digest).chain_update(key).finalize();

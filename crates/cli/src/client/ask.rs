@@ -19,10 +19,7 @@ pub(super) async fn ask(target: &Target, words: &[String]) -> Result<(), Error> 
 }
 
 /// As [`answer_of`], on one member after the other as long as that is safe and may help.
-pub(super) async fn exchange(
-    target: &Target,
-    words: &[String],
-) -> Result<(Output, Result<(), Error>), Error> {
+async fn exchange(target: &Target, words: &[String]) -> Result<(Output, Result<(), Error>), Error> {
     let spec = words.first().and_then(|name| by_url(name));
     if spec.is_none() {
         target.require_local()?;

@@ -105,7 +105,7 @@ impl ChordNode {
     }
 
     pub(super) async fn unjoin(&self) -> Answer {
-        // It is announced before the check, so that of two members that leave at once, one sees the other.
+        // The departure is announced before the check, so that of two members that leave at once, one sees the other.
         let _announced = self.unjoins.clone();
         let status = self.socket.status().map_err(classify)?;
         if status.lease.is_some() {
