@@ -52,7 +52,8 @@ class View {
   /** @param {Answer} event */
   #onChange(event) {
     const id = keyId(event);
-    this.#unconfirmed?.delete(id);
+    // A node that is still catching up reports the values that it fetches as changes.
+    const isListed = this.#unconfirmed?.delete(id) || event.current;
     if (event.event === "delete") {
       this.#known.delete(id);
       return [event];
@@ -60,7 +61,7 @@ class View {
     const { current, ...change } = event;
     const [before, digest] = [this.#known.get(id)?.digest, digestOf(event)];
     this.#known.set(id, { key: event.key, digest });
-    if (current && (this.isQuiet || before === digest)) return [];
+    if ((current && this.isQuiet) || (isListed && before === digest)) return [];
     return [this.#wantsListing ? event : change];
   }
 

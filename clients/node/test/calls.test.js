@@ -272,6 +272,19 @@ describe("readers", suite, () => {
     ])
       assert.deepEqual((await watch.next()).value, event);
   });
+
+  it("a watch omits a known value that a restarted node fetches, but no later write", async (t) => {
+    const [node, client] = await ScriptedNode.local(t);
+    const update = { event: "update", key: "a", value: 1 };
+    const [reply, end] = [{ reply: "watch" }, { event: "caught_up" }];
+    const opening = client.watch("", { reconnect: true });
+    (await node.call(0)).send(reply, { ...update, current: true }, end);
+    const watch = await opening;
+    node.disconnect();
+    (await node.call(1)).send(reply, update, end, update);
+    for (const event of ["stale", "resumed", "update"])
+      assert.equal((await watch.next()).value.event, event);
+  });
 });
 
 it("lines and raw values are read however they are split", () => {

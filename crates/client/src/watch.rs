@@ -196,19 +196,19 @@ impl View {
 
     fn on_change(&mut self, mut line: Answer) -> Result<(), Error> {
         let change = Change { key: key_of(&line.key)?, value: line.take_value()? };
-        if let Some(keys) = &mut self.unconfirmed {
-            keys.remove(&change.key);
-        }
+        // A node that is still catching up reports the values that it fetches as changes.
+        let is_awaited = self.unconfirmed.as_mut().is_some_and(|keys| keys.remove(&change.key));
         let digest = change.value.as_ref().map(digest);
         let before = match digest {
             Some(digest) => self.known.insert(change.key.clone(), digest),
             None => self.known.remove(&change.key),
         };
-        match line.current {
-            true if before == digest => {}
-            true if !self.has_caught_up => self.events.push_back(WatchEvent::Current(change)),
-            _ => self.events.push_back(WatchEvent::Changed(change)),
+        if (line.current || is_awaited) && before == digest {
+            return Ok(());
         }
+        let is_current = line.current && !self.has_caught_up;
+        let event = if is_current { WatchEvent::Current } else { WatchEvent::Changed };
+        self.events.push_back(event(change));
         Ok(())
     }
 
@@ -235,4 +235,27 @@ fn digest(value: &Value) -> [u8; 32] {
     // A vector takes all bytes.
     let _ = rmpv::encode::write_value(&mut bytes, value);
     Sha256::digest(bytes).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_known_value_that_a_restarted_node_fetches_is_no_change_but_a_later_write_is() {
+        let (update, end) =
+            (r#"{"event":"update","key":"a","value":1}"#, r#"{"event":"caught_up"}"#);
+        let apply = |view: &mut View, lines: &[&str]| {
+            for line in lines {
+                view.apply(serde_json::from_str(line).unwrap()).unwrap();
+            }
+        };
+        let mut view = View::default();
+        apply(&mut view, &[end, update]);
+        view.interrupt("it has ended".into());
+        view.events.clear();
+        apply(&mut view, &[update, end, update]);
+        let change = Change { key: "a".into(), value: Some(1.into()) };
+        assert_eq!(view.events, [WatchEvent::Resumed, WatchEvent::Changed(change)]);
+    }
 }

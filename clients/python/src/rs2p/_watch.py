@@ -218,13 +218,15 @@ class LastingChanges(Changes):
 
     def _is_news(self, event: Object) -> bool:
         key = key_of(event["key"])
+        # A node that is still catching up reports the values that it fetches as changes.
+        is_listed = event.get("current") or key in (self._unconfirmed or ())
         if self._unconfirmed:
             self._unconfirmed.discard(key)
         before = self._digests.pop(key, None)
         if event["event"] == "update":
             value = repr(event.get("exact") or event["value"]).encode()
             self._digests[key] = hashlib.blake2b(value, digest_size=16).digest()
-        if not event.get("current"):
+        if not is_listed:
             return True
         return not self._hides_listing and before != self._digests.get(key)
 
