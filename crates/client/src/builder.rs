@@ -13,7 +13,7 @@ use crate::client::Client;
 use crate::error::{Error, ErrorKind};
 use crate::reach::{self, Access, Url};
 use crate::route::{Purpose, Route};
-use crate::target::Target;
+use crate::target::{Search, Target};
 
 /// The settings of a [`Client`]. Their defaults are the environment variables of the program.
 #[derive(Clone)]
@@ -136,7 +136,8 @@ impl Builder {
             Url::parse(url)?.check_encryption(self.allow_http)?;
             self.token.read()?;
         }
-        Ok(Target { places: self.places.clone(), is_lazy, ..Target::new(urls, name, self.timeout) })
+        let search = if is_lazy { Search::WholeWait } else { Search::Timeout };
+        Ok(Target { places: self.places.clone(), search, ..Target::new(urls, name, self.timeout) })
     }
 
     fn access(&self) -> Access {

@@ -1,6 +1,7 @@
 //! Locks and kept keys, which a node renews, and which the client takes to another member.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,6 +20,7 @@ use crate::guard::{Deadline, Guard, KeyGuard, LockGuard, Status, lock_lost};
 use crate::link::{Departure, Link, Stream};
 use crate::request::{Request, seconds};
 use crate::route::PAUSE;
+use crate::target::Search;
 
 impl Client {
     /// Waits for a lock, which outlasts a crashed holder by up to `lease`: whole seconds, at most one day. It is not
@@ -118,7 +120,11 @@ impl Client {
         waiting: Departure,
         end: Option<Instant>,
     ) -> Result<(Stream, Box<Answer>), Error> {
-        let persists = self.0.holds.target.is_lazy && matches!(waiting, Departure::Cancel);
+        let persists = match self.0.holds.target.search {
+            Search::OneRound => return self.begin_in_one_round(request, waiting, end).await,
+            Search::Timeout => false,
+            Search::WholeWait => matches!(waiting, Departure::Cancel),
+        };
         let search = || {
             let mut attempts = self.0.holds.attempts();
             if let Some(end) = end {
@@ -134,22 +140,7 @@ impl Client {
         let mut attempts = search();
         loop {
             let (link, sent) = (attempts.link().await?, Instant::now());
-            let begun = async {
-                let mut stream = link.clone().open(&request(), [waiting, holding(&link)])?;
-                let reply = stream.next().await?;
-                if let Some(warning) = &reply.warning {
-                    tracing::warn!("{warning}");
-                }
-                Ok((stream, reply))
-            };
-            let mut closing = self.0.closing.subscribe();
-            let begun = tokio::select! {
-                biased;
-                // A waiter must not get the lock that its closing client releases.
-                _ = closing.wait_for(|is_closing| *is_closing) => return Err(Error::closed()),
-                begun = begun => begun,
-            };
-            match begun {
+            match self.begin_on(&link, &request(), waiting).await {
                 Ok(begun) => return Ok(begun),
                 Err(error) => {
                     // The time in the queue of a member that has then failed does not count.
@@ -160,6 +151,57 @@ impl Client {
                     attempts.on_failure(&link, error).await?;
                 }
             }
+        }
+    }
+
+    async fn begin_in_one_round(
+        &self,
+        request: impl Fn() -> Request,
+        waiting: Departure,
+        end: Option<Instant>,
+    ) -> Result<(Stream, Box<Answer>), Error> {
+        let route = &self.0.holds;
+        let end = end.map(|end| end.max(Instant::now() + SHORTEST_ROUND));
+        let mut refusals = 0;
+        loop {
+            let link = route.link().await?;
+            let error = match self.begin_on(&link, &request(), waiting).await {
+                Err(error) if error.is_transient() && route.is_remote() => error,
+                result => return result,
+            };
+            // A member that has failed has not refused.
+            if link.health.borrow().is_over {
+                sleep(PAUSE).await;
+                continue;
+            }
+            refusals += 1;
+            if refusals >= route.target.urls.len() || end.is_some_and(|end| Instant::now() > end) {
+                return Err(error);
+            }
+            link.retire(&error);
+        }
+    }
+
+    async fn begin_on(
+        &self,
+        link: &Arc<Link>,
+        request: &Request,
+        waiting: Departure,
+    ) -> Result<(Stream, Box<Answer>), Error> {
+        let begun = async {
+            let mut stream = link.clone().open(request, [waiting, holding(link)])?;
+            let reply = stream.next().await?;
+            if let Some(warning) = &reply.warning {
+                tracing::warn!("{warning}");
+            }
+            Ok((stream, reply))
+        };
+        let mut closing = self.0.closing.subscribe();
+        tokio::select! {
+            biased;
+            // A waiter must not get the lock that its closing client releases.
+            _ = closing.wait_for(|is_closing| *is_closing) => Err(Error::closed()),
+            begun = begun => begun,
         }
     }
 }
@@ -376,6 +418,9 @@ const LATE_RELEASE: Duration = Duration::from_secs(1);
 
 /// How long a lock looks for a member, however short its wait is.
 const SHORTEST_SEARCH: Duration = Duration::from_secs(5);
+
+/// Even a lock that does not wait passes over members that refuse within this time.
+const SHORTEST_ROUND: Duration = Duration::from_millis(1_500);
 
 /// Stands for a wait without a limit.
 const LONGEST_SEARCH: Duration = Duration::from_secs(365 * 86_400);

@@ -12,7 +12,7 @@ use crate::error::{Error, ErrorKind};
 use crate::guard::LockGuard;
 use crate::reach;
 use crate::route::{Purpose, Route};
-use crate::target::Target;
+use crate::target::{Search, Target};
 
 /// Tries each member once.
 pub async fn connect(
@@ -26,7 +26,8 @@ pub async fn connect(
         None => (Vec::new(), OnceLock::new()),
     };
     let follows_empty = urls.len() <= 1;
-    let target = Target { follows_empty, ..Target::new(urls, name, timeout) };
+    let target =
+        Target { follows_empty, search: Search::OneRound, ..Target::new(urls, name, timeout) };
     let route = Route::new(Arc::new(target), dialer, Purpose::Holds { lead: None });
     route.link().await?;
     Ok(Client::new(route.clone(), route))

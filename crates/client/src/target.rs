@@ -16,17 +16,35 @@ pub(crate) struct Target {
     /// The directories of that node, if they are not those of this process.
     pub(crate) places: Option<Places>,
     pub(crate) timeout: Duration,
-    /// Whether a lock looks for a member during its whole wait.
-    pub(crate) is_lazy: bool,
+    pub(crate) search: Search,
     /// Whether the client goes on with a node that has restarted without its data.
     pub(crate) follows_empty: bool,
     pub(crate) first: First,
 }
 
+/// How long a new lock or kept key looks for a member that takes it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Search {
+    /// Until each URL has refused it, or none answers. Scripts expect that of the program.
+    OneRound,
+    /// For the client's timeout.
+    Timeout,
+    /// Likewise, but a lock uses its whole wait.
+    WholeWait,
+}
+
 impl Target {
     pub(crate) fn new(urls: Vec<String>, name: OnceLock<String>, timeout: Duration) -> Self {
         let first = First::default();
-        Self { urls, name, places: None, timeout, is_lazy: false, follows_empty: false, first }
+        Self {
+            urls,
+            name,
+            places: None,
+            timeout,
+            search: Search::Timeout,
+            follows_empty: false,
+            first,
+        }
     }
 
     pub(crate) fn stay_with(&self, affiliation: &Affiliation) {

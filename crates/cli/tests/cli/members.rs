@@ -6,7 +6,7 @@ use std::process::Command;
 
 use nix::sys::signal::Signal;
 use rs2p_testkit::{Process, until};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::node::{Node, reserved_address, rs2p};
@@ -52,6 +52,11 @@ fn url(node: &Node) -> &str {
 
 /// The URL of a member that dies when it has received a command.
 fn dying(is_ready: bool) -> String {
+    serving(format!(r#"{{"reply":"records","layer":"chord","ready":{is_ready}}}"#), |_| None)
+}
+
+/// The URL of a member that serves one connection, until it has no answer.
+fn serving(greeting: String, answer: impl Fn(&str) -> Option<Value> + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
@@ -62,10 +67,43 @@ fn dying(is_ready: bool) -> String {
             "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: rs2p-control";
         write!(&stream, "{head}\r\n\r\n").unwrap();
         lines.next();
-        writeln!(&stream, r#"{{"reply":"records","layer":"chord","ready":{is_ready}}}"#).unwrap();
-        lines.next();
+        writeln!(&stream, "{greeting}").unwrap();
+        for answer in lines.filter(|line| !line.is_empty()).map_while(|line| answer(&line)) {
+            writeln!(&stream, "{answer}").unwrap();
+        }
     });
     url
+}
+
+/// The URL of a member for one connection. It refuses each call for now, or dies at the first.
+fn refusing(dies: bool) -> String {
+    let hello = json!({
+        "reply": "hello", "id": "a", "listen": "127.0.0.1:1", "layer": "chord", "version": "0.1.2",
+        "now_ms": 1, "ready": true, "state": "serving",
+    });
+    serving(hello.to_string(), move |request| {
+        let call = &serde_json::from_str::<Value>(request).unwrap()["call"];
+        let refusal = json!({
+            "call": call, "error": "not now", "kind": "no_peers", "outcome": "none", "retry": true,
+        });
+        (!dies).then_some(refusal)
+    })
+}
+
+#[test]
+fn a_lock_and_a_kept_key_try_each_member_once() {
+    let network = Network::new();
+    for line in ["lock job --timeout 1h -- true", "keep a 1 --timeout 1h"] {
+        let end = |urls: &[&str]| Process::start(&mut network.command(urls, line)).end();
+        let (status, _, errors) = end(&[&refusing(false), &refusing(false)]);
+        assert!(status != Some(0) && errors.contains("not now"), "{line}: {errors}");
+        let gone = refusing(true);
+        let (status, _, errors) = end(&[&gone]);
+        assert!(status != Some(0) && errors.contains(&gone), "{line}: {errors}");
+    }
+    let ring = network.ring(1, &["--memory"]);
+    let urls = [&refusing(false), &refusing(true), url(&ring[0])];
+    assert_eq!(network.run(&urls, "lock job -- echo held"), (Some(0), "held\n".into()));
 }
 
 #[test]
