@@ -106,8 +106,11 @@ impl Node {
         let packet = received.message().elements(&cx.limits()).ok()?.nth(1)?;
         let is_broadcast = received.kind() == MainFlag::Broadcast;
         let is_from_peer = !is_broadcast && is_from_peer(cx, received);
-        if is_from_peer && self.peers.on_link_used(from, received.link()) {
-            self.on_slow(cx);
+        if is_from_peer {
+            self.peers.update_addresses(cx, from, received.link());
+            if self.peers.on_link_used(from, received.link()) {
+                self.on_slow(cx);
+            }
         }
         let is_direct = is_from_peer && self.peers.on_heard(cx, from, received.message().time());
         match received.sub_flag()? {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rs2p_wire::{IdEncoding, Message, SubFlag};
 
-use super::{Link, LinkOutput};
+use super::{Link, LinkOutput, LocalNode};
 use crate::link::handshake::{Capability, Handshake};
 use crate::link::key_kind::KeyKind;
 use crate::link::version::{VersionMismatch, announces_versions};
@@ -18,6 +18,21 @@ impl Link {
     pub fn omits_digests(&self) -> bool {
         self.local.can(Capability::NO_DIGEST)
             && self.peer.as_ref().is_some_and(|peer| peer.can(Capability::NO_DIGEST))
+    }
+
+    /// Sends this node's handshake with what has changed in it.
+    pub(crate) fn introduce_again(&mut self, now: Time, local: Arc<LocalNode>) {
+        self.local = local;
+        self.has_moved = self.peer.is_none();
+        self.repeat_handshake(now);
+    }
+
+    /// Sends this node's handshake again. js2p forgets a peer when one of two links to it closes,
+    /// until it receives a handshake on the other. It has no effect before the peer's handshake.
+    pub fn repeat_handshake(&mut self, now: Time) {
+        if self.peer.is_some() && !self.closing {
+            self.greet(now, self.encoding);
+        }
     }
 
     pub(super) fn on_handshake(&mut self, now: Time, message: &Message) {
@@ -79,8 +94,9 @@ impl Link {
             );
         }
         let opened_to_rs2p = self.origin().is_outgoing() && handshake.can(Capability::RS2P);
-        if !self.greeted {
-            if opened_to_rs2p {
+        let is_outdated = std::mem::take(&mut self.has_moved) && handshake.can(Capability::RS2P);
+        if !self.greeted || is_outdated {
+            if opened_to_rs2p && !is_outdated {
                 self.greeted = true;
             } else {
                 self.greet(now, handshake.encoding);

@@ -50,6 +50,8 @@ pub struct Link {
     queued: usize,
     /// Whether the peer has been sent a handshake that it understands, whatever it is.
     greeted: bool,
+    /// Whether this node's address has changed while the link waited for the peer's handshake.
+    has_moved: bool,
     closing: bool,
     /// Whether the peer has announced that it is an rs2p node.
     is_rs2p: bool,
@@ -168,6 +170,7 @@ impl Link {
             peer: None,
             queued: 0,
             greeted: false,
+            has_moved: false,
             closing: false,
             is_rs2p: false,
             compression: None,
@@ -339,20 +342,6 @@ impl Link {
         let frame = fanout.into_frame(self.compression);
         self.queue(now, frame.weight());
         Some(frame)
-    }
-
-    /// Sends this node's handshake with what has changed in it.
-    pub(crate) fn introduce_again(&mut self, now: Time, local: Arc<LocalNode>) {
-        self.local = local;
-        self.repeat_handshake(now);
-    }
-
-    /// Sends this node's handshake again. js2p forgets a peer when one of two links to it closes,
-    /// until it receives a handshake on the other. It has no effect before the peer's handshake.
-    pub fn repeat_handshake(&mut self, now: Time) {
-        if self.peer.is_some() && !self.closing {
-            self.greet(now, self.encoding);
-        }
     }
 
     /// When the peer was pinged, if it has sent nothing since.

@@ -48,6 +48,8 @@ pub(crate) struct Peers {
     has_changed: bool,
     trials: Trials,
     runs: Runs,
+    /// The address that this node announces.
+    address: Option<Endpoint>,
     /// The zone of this node.
     zone: Option<Zone>,
     /// The number of peers at which the mesh rejects further ones.

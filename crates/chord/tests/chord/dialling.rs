@@ -1,8 +1,10 @@
-//! Links to the next members of the ring, when these fail or refuse them.
+//! Links to the next members of the ring, when these fail, refuse them, or announce another address.
 
+use rs2p_base::Endpoint;
 use rs2p_chord::ChordConfig;
 use rs2p_simnet::{Crash, NodeIndex};
 
+use crate::chord::majorities::consistency;
 use crate::chord::network::{ChordNet as _, Net, SECOND};
 
 const GONE: usize = 10;
@@ -43,6 +45,32 @@ fn a_member_dials_further_successors_while_dials_of_failed_ones_hang() {
             let dialling = net.sim.machine(node).unwrap().mesh().status(net.sim.now()).dialling;
             assert!(dialling <= AT_ONCE + LINKS, "{dialling} dials at a time, seed {seed}");
         }
+    }
+}
+
+fn announce(net: &mut Net, node: NodeIndex, address: Option<Endpoint>) {
+    net.call(node, |_, cx| {
+        let now = cx.now();
+        cx.mesh().set_advertised(now, address);
+    });
+}
+
+#[test]
+fn a_member_that_gets_its_address_during_or_after_a_handshake_becomes_a_replica() {
+    for awaits_peer in [false, true] {
+        let mut net = Net::settled(2, 1, &consistency());
+        let new = net.join(&consistency());
+        announce(&mut net, new, None);
+        let has_link = (0..10_000).any(|_| {
+            net.run_for(SECOND / 10_000);
+            let mesh = net.sim.machine(new).unwrap().mesh();
+            if awaits_peer { mesh.peer_count() > 0 } else { mesh.status(net.sim.now()).opening > 0 }
+        });
+        assert!(has_link);
+        announce(&mut net, new, Some(new.address()));
+        net.run_for(10 * SECOND);
+        assert!(net.is_one_ring(), "{awaits_peer}");
+        assert!(net.sim.all(|chord| chord.spare_replicas() == Some(1)), "{awaits_peer}");
     }
 }
 

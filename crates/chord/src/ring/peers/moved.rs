@@ -1,16 +1,37 @@
-//! Finds a member whose name still leads to its former address, as the cache of a name server can after a restart.
+//! Follows a node to its new address.
 //!
-//! Other members that are connected to it see its IP address. The dial checks the id, so a wrong answer costs one dial.
+//! A peer announces that by another handshake. After a restart, the cache of a name server can still lead to a member's
+//! former address. Other members that are connected to it see its IP address. The dial checks the id, so a wrong answer
+//! costs one dial.
 
 use std::net::SocketAddr;
 
-use rs2p_base::{Endpoint, NodeId};
+use rs2p_base::{Endpoint, LinkId, NodeId};
 
-use super::{Peers, Reach, Revision};
+use super::{Peers, Reach, Revision, Zone};
 use crate::context::Cx;
 use crate::ring::message::{RING, RingMessage};
 
 impl Peers {
+    /// Adopts the addresses that both ends of a link announce now. A peer without one cannot be a neighbour.
+    pub(crate) fn update_addresses(&mut self, cx: &Cx<'_>, id: NodeId, link: LinkId) {
+        let own = cx.mesh.local().advertised();
+        if self.address.as_ref() != own {
+            (self.address, self.zone) = (own.cloned(), Zone::own(cx));
+        }
+        if let Some(address) = cx.mesh.link(link).and_then(|link| link.peer()?.address.as_ref())
+            && let Some(peer) = self.peers.get_mut(&id)
+            && peer.address.as_ref() != Some(address)
+        {
+            // A zone from the peer's options stays.
+            if peer.zone == peer.address.as_ref().map(Zone::of_host) {
+                peer.zone = Some(Zone::of_host(address));
+            }
+            peer.address = Some(address.clone());
+            self.has_changed = true;
+        }
+    }
+
     /// Asks the witnesses for a node that an earlier dial has not reached by its name.
     pub(super) fn seek(&mut self, cx: &mut Cx<'_>, id: NodeId) {
         self.sought.retain(|id| self.unreachable.contains_key(id));
