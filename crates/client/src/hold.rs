@@ -162,15 +162,20 @@ impl Client {
     ) -> Result<(Stream, Box<Answer>), Error> {
         let route = &self.0.holds;
         let end = end.map(|end| end.max(Instant::now() + SHORTEST_ROUND));
-        let mut refusals = 0;
+        let (mut refusals, mut drops) = (0, 0);
         loop {
-            let link = route.link().await?;
+            let (link, sent) = (route.link().await?, Instant::now());
             let error = match self.begin_on(&link, &request(), waiting).await {
                 Err(error) if error.is_transient() && route.is_remote() => error,
                 result => return result,
             };
             // A member that has failed has not refused.
             if link.health.borrow().is_over {
+                // A call that has waited in a queue was taken, so it begins a new search.
+                drops = if sent.elapsed() < SHORTEST_ROUND { drops + 1 } else { 0 };
+                if PAUSE * drops > route.target.timeout.max(SHORTEST_ROUND) {
+                    return Err(error);
+                }
                 sleep(PAUSE).await;
                 continue;
             }

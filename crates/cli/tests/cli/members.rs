@@ -52,36 +52,45 @@ fn url(node: &Node) -> &str {
 
 /// The URL of a member that dies when it has received a command.
 fn dying(is_ready: bool) -> String {
-    serving(format!(r#"{{"reply":"records","layer":"chord","ready":{is_ready}}}"#), |_| None)
+    serving(1, format!(r#"{{"reply":"records","layer":"chord","ready":{is_ready}}}"#), |_| None)
 }
 
-/// The URL of a member that serves one connection, until it has no answer.
-fn serving(greeting: String, answer: impl Fn(&str) -> Option<Value> + Send + 'static) -> String {
+/// The URL of a member that serves so many connections, each until it has no answer.
+fn serving(
+    connections: usize,
+    greeting: String,
+    answer: impl Fn(&str) -> Option<Value> + Send + 'static,
+) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
-        let stream = listener.accept().unwrap().0;
-        let mut lines = BufReader::new(&stream).lines().map_while(Result::ok);
-        lines.find(String::is_empty);
-        let head =
-            "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: rs2p-control";
-        write!(&stream, "{head}\r\n\r\n").unwrap();
-        lines.next();
-        writeln!(&stream, "{greeting}").unwrap();
-        for answer in lines.filter(|line| !line.is_empty()).map_while(|line| answer(&line)) {
-            writeln!(&stream, "{answer}").unwrap();
+        for stream in listener.incoming().take(connections).map(Result::unwrap) {
+            let mut lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            lines.find(String::is_empty);
+            let head =
+                "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: rs2p-control";
+            write!(&stream, "{head}\r\n\r\n").unwrap();
+            lines.next();
+            writeln!(&stream, "{greeting}").unwrap();
+            for answer in lines.filter(|line| !line.is_empty()).map_while(|line| answer(&line)) {
+                writeln!(&stream, "{answer}").unwrap();
+            }
         }
     });
     url
 }
 
-/// The URL of a member for one connection. It refuses each call for now, or dies at the first.
-fn refusing(dies: bool) -> String {
+fn ready_greeting() -> String {
     let hello = json!({
         "reply": "hello", "id": "a", "listen": "127.0.0.1:1", "layer": "chord", "version": "0.1.2",
         "now_ms": 1, "ready": true, "state": "serving",
     });
-    serving(hello.to_string(), move |request| {
+    hello.to_string()
+}
+
+/// The URL of a member for one connection. It refuses each call for now, or dies at the first.
+fn refusing(dies: bool) -> String {
+    serving(1, ready_greeting(), move |request| {
         let call = &serde_json::from_str::<Value>(request).unwrap()["call"];
         let refusal = json!({
             "call": call, "error": "not now", "kind": "no_peers", "outcome": "none", "retry": true,
@@ -104,6 +113,16 @@ fn a_lock_and_a_kept_key_try_each_member_once() {
     let ring = network.ring(1, &["--memory"]);
     let urls = [&refusing(false), &refusing(true), url(&ring[0])];
     assert_eq!(network.run(&urls, "lock job -- echo held"), (Some(0), "held\n".into()));
+}
+
+#[test]
+fn a_lock_and_a_kept_key_give_up_on_a_member_that_drops_each_call() {
+    let network = Network::new();
+    for line in ["lock job --timeout 2s -- true", "keep a 1 --timeout 2s"] {
+        let dropping = serving(10_000, ready_greeting(), |_| None);
+        let (status, _, errors) = Process::start(&mut network.command(&[&dropping], line)).end();
+        assert!(status != Some(0) && errors.contains(&dropping), "{line}: {errors}");
+    }
 }
 
 #[test]
