@@ -27,6 +27,7 @@ pub struct Request {
 /// The reply to `hello`, besides the node's [`Readiness`](super::replies::Readiness) and
 /// [`Affiliation`](super::replies::Affiliation).
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Hello {
     pub id: String,
     pub listen: String,
@@ -63,6 +64,7 @@ impl From<Outcome> for Failure {
 
 /// Of the event `end`.
 #[derive(Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct End {
     /// Why the stream has ended, unless its client has cancelled it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -92,6 +94,7 @@ pub struct Attachment {
 
 /// Of the event `progress`, in place of `bytes`, which would announce an [`Attachment`].
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Total {
     pub bytes_total: u64,
 }

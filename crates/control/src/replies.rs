@@ -1,7 +1,7 @@
 //! The fields of all replies and events. Other releases send and read them, too.
 //!
 //! An [`Output`](crate::output::Output) consists of one or more of these structs. A test in `schemas`
-//! writes those that HTTP returns into `openapi.json`.
+//! writes them into `openapi.json`.
 
 pub mod data;
 pub mod dictionary;
@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 /// Of `export_page`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ExportPage {
     pub lines: Vec<String>,
     pub total: Option<u64>,
@@ -30,6 +31,7 @@ pub struct ExportPage {
 
 /// Of `import_lines`, also when it fails.
 #[derive(Clone, Copy, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct ImportCounts {
     /// The record that was refused.
@@ -42,6 +44,7 @@ pub struct ImportCounts {
 
 /// Of `hold`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Grant {
     /// As text: not every reader of JSON has integers of this size.
     pub token: String,
@@ -50,6 +53,7 @@ pub struct Grant {
 
 /// Of `hold` and `lock_renewed`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockDeadline {
     pub left_ms: u64,
     pub until_ms: u64,
@@ -74,6 +78,7 @@ pub struct Records {
 
 /// Of `records`, `hello` and the event `health`: whose data the node has. Earlier releases lack it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Affiliation {
     /// Equal on all nodes of a network.
     pub network: Option<String>,
@@ -117,12 +122,14 @@ pub enum WatchedKind {
 
 /// Of `id`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OwnId {
     pub id: String,
 }
 
 /// Of `recover`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Recovery {
     pub members: u64,
     /// Ranges that had no majority.
@@ -134,6 +141,7 @@ pub struct Recovery {
 
 /// Of `put`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Published {
     pub key: String,
     pub index: String,
@@ -181,12 +189,14 @@ pub struct Tolerance {
 
 /// Of `help`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Help {
     pub commands: Vec<CommandHelp>,
 }
 
 /// One command in `help`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CommandHelp {
     pub command: String,
     pub usage: String,
@@ -195,12 +205,14 @@ pub struct CommandHelp {
 
 /// Of `cancel`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Cancelled {
     pub cancelled: usize,
 }
 
 /// Of `backup`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Backup {
     pub path: String,
     pub size: u64,
@@ -208,6 +220,7 @@ pub struct Backup {
 
 /// Of any reply or event that needs one.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Warning {
     pub warning: String,
 }

@@ -36,6 +36,7 @@ pub struct Cleared {
 
 /// Of `len`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Length {
     pub len: usize,
 }
@@ -58,6 +59,7 @@ pub struct LockHolder {
 
 /// Of `entry`. Times are in seconds since 1970.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Metadata {
     pub owner: Option<String>,
     pub timestamp: Option<u64>,
@@ -67,6 +69,7 @@ pub struct Metadata {
 
 /// Of `entries`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Entries {
     pub entries: Vec<Preview>,
     pub more: bool,
@@ -76,6 +79,7 @@ pub struct Entries {
 
 /// One key in `entries`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Preview {
     #[serde(flatten)]
     pub origin: Origin,
@@ -87,6 +91,7 @@ pub struct Preview {
 
 /// What each kind of dictionary adds to a [`Preview`].
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Origin {
     Replica { owner: String, lease_end: Option<u64> },
@@ -95,6 +100,7 @@ pub enum Origin {
 
 /// Of `withheld drop` and `withheld offer`: the number of keys.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Decided {
     Dropped(usize),

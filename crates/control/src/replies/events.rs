@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// Of `ready`. Only a node over a mesh has the last two fields.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Ready {
     pub id: String,
     pub listen: String,
@@ -15,18 +16,21 @@ pub struct Ready {
 
 /// Of `ready`: the name by which other processes find the node.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeName {
     pub name: String,
 }
 
 /// Of the events that report a failure or an end.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Reason {
     pub reason: String,
 }
 
 /// Of `missed`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Missed {
     /// 0 if the number is unknown.
     pub count: u64,
@@ -39,6 +43,7 @@ pub struct Missed {
 
 /// Of `unreachable`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Unreachable {
     /// The option that names the nodes.
     pub command: String,
@@ -47,12 +52,14 @@ pub struct Unreachable {
 
 /// Of `duplicate_id`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DuplicateId {
     pub addr: Option<String>,
 }
 
 /// Of `store`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StoreState {
     /// Nothing once all data is saved again.
     pub problem: Option<String>,
@@ -60,6 +67,7 @@ pub struct StoreState {
 
 /// Of `network`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NetworkState {
     pub fault: String,
     /// The name that does not resolve.
@@ -70,6 +78,7 @@ pub struct NetworkState {
 
 /// Of `update`, if its author is known.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Writer {
     pub owner: String,
     pub timestamp: u64,
@@ -77,18 +86,21 @@ pub struct Writer {
 
 /// Of an `update` that reports a value from before the watch.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Current {
     pub current: bool,
 }
 
 /// Of each reply or event that may lack a part of its data.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Gap {
     pub incomplete: String,
 }
 
 /// Of `conflict`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Winner {
     pub winner: String,
     pub certain: bool,
@@ -96,6 +108,7 @@ pub struct Winner {
 
 /// Of `withheld`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WithheldCount {
     pub keys: usize,
 }

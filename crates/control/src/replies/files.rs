@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// Of a private `share`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PrivateShare {
     pub link: String,
     pub path: String,
@@ -18,6 +19,7 @@ pub struct PrivateShare {
 
 /// Of `share` and of the event `shared`, on a `kad` node.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PublicShare {
     pub magnet: String,
     pub path: String,
@@ -27,6 +29,7 @@ pub struct PublicShare {
 
 /// Of `fetch`. An incomplete copy has only its path.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FetchedCopy {
     pub path: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,6 +40,7 @@ pub struct FetchedCopy {
 
 /// Of `share` and `fetch`: likely mistakes.
 #[derive(Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Mistakes {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
@@ -44,6 +48,7 @@ pub struct Mistakes {
 
 /// Of `shared`, besides its files.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SharedPaths {
     pub paths: Vec<String>,
 }
@@ -57,6 +62,7 @@ pub struct Identity {
 
 /// Of the event `progress`. It counts either bytes or values.
 #[derive(Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Advance {
     pub command: String,
@@ -80,12 +86,14 @@ pub struct Advance {
 
 /// Of `shared`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SharedFiles {
     pub files: Vec<SharedFile>,
 }
 
 /// One entry of `shared`. A private one has `files` and `link`, a public one `magnet`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SharedFile {
     pub path: String,
     pub size: u64,
@@ -99,6 +107,7 @@ pub struct SharedFile {
 
 /// Of `unshare`, and of the events `sent` and `withdrawn`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OfPath {
     pub path: String,
 }
@@ -112,12 +121,14 @@ pub struct Audience {
 
 /// Of a private `share`: the first entries that it leaves out.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SkippedPaths {
     pub skipped_paths: Vec<String>,
 }
 
 /// Of `share`, and of the event `sharing`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SkippedCounts {
     pub skipped: u64,
     /// The count for each kind of reason.
@@ -126,6 +137,7 @@ pub struct SkippedCounts {
 
 /// Of a private `fetch`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Arrival {
     pub received: u64,
     pub renamed: u64,
@@ -133,6 +145,7 @@ pub struct Arrival {
 
 /// Of `fetch` and of the event `sent`: a number of entries, and the first of them.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Noted {
     Replaced { replaced: u64, replaced_paths: Vec<String> },

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// Of `ping`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Pong {
     pub id: String,
     pub ms: f64,
@@ -13,12 +14,14 @@ pub struct Pong {
 
 /// Of `join`, and of the event `joined`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Joined {
     pub contacts: usize,
 }
 
 /// A node in `find` and `table`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct KnownNode {
     pub id: String,
     pub addr: String,
@@ -26,18 +29,21 @@ pub struct KnownNode {
 
 /// Of `find`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Nearest {
     pub nodes: Vec<KnownNode>,
 }
 
 /// Of `table`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RoutingTable {
     pub buckets: Vec<Bucket>,
 }
 
 /// The nodes whose ids share so many bits with that of this node.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Bucket {
     pub bucket: usize,
     pub nodes: Vec<KnownNode>,
@@ -45,6 +51,7 @@ pub struct Bucket {
 
 /// Of each reply and event about one value.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OfValue {
     pub key: String,
     pub index: String,
@@ -52,12 +59,14 @@ pub struct OfValue {
 
 /// Of `get`, and of the event `stored`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ValueSize {
     pub size: u64,
 }
 
 /// Of `values KEY`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FoundValues {
     pub key: String,
     pub values: Vec<FoundValue>,
@@ -65,6 +74,7 @@ pub struct FoundValues {
 
 /// A value that other nodes have listed.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FoundValue {
     pub index: String,
     pub size: Option<i64>,
@@ -73,6 +83,7 @@ pub struct FoundValue {
 
 /// Of `values` without a key.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StoredValues {
     pub values: Vec<OfValue>,
     /// Values that are not listed.
@@ -81,6 +92,7 @@ pub struct StoredValues {
 
 /// Of the event `published`: how many nodes have given each answer.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Publication {
     pub stored: usize,
     pub had: usize,
@@ -90,12 +102,14 @@ pub struct Publication {
 
 /// Of the event `isolated`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Isolated {
     pub tried: usize,
 }
 
 /// Of the event `address_changed`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AddressChange {
     pub before: String,
     pub addr: String,
@@ -103,6 +117,7 @@ pub struct AddressChange {
 
 /// Of the event `forwarded`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Forwarded {
     pub port: u16,
     pub external: Option<String>,
@@ -110,6 +125,7 @@ pub struct Forwarded {
 
 /// Of the event `ready`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PublicNode {
     pub public: bool,
     pub notice: String,
@@ -118,6 +134,7 @@ pub struct PublicNode {
 
 /// A path that is still shared from an earlier run.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct EarlierShare {
     pub path: String,
     pub files: usize,
@@ -129,6 +146,7 @@ pub struct EarlierShare {
 
 /// Of the event `sharing`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UpcomingShare {
     pub path: String,
     pub files: u64,
@@ -140,6 +158,7 @@ pub struct UpcomingShare {
 
 /// Of `share`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Unpublished {
     /// Values that no other node has taken.
     pub unpublished: usize,
@@ -148,6 +167,7 @@ pub struct Unpublished {
 
 /// Of `share`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Confirmed {
     /// Of the value that has fewest.
     pub copies: usize,
@@ -157,6 +177,7 @@ pub struct Confirmed {
 
 /// Of `shared`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StableLinks {
     /// By the shared path.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -165,6 +186,7 @@ pub struct StableLinks {
 
 /// Of `set_record` and `remove_record`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordSet {
     pub author: String,
     pub sequence: u64,
@@ -176,12 +198,14 @@ pub struct RecordSet {
 
 /// Of `get_records`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Records {
     pub records: Vec<Record>,
     pub too_few_nodes: bool,
 }
 
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Record {
     pub author: String,
     pub sequence: u64,

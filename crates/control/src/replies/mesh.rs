@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// Of `send`, `whisper`, `reply` and `send_to`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Sent {
     /// The id of the message.
     pub id: String,
@@ -11,12 +12,14 @@ pub struct Sent {
 
 /// Of the replies and events `connect` and `disconnect`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OfPeer {
     pub peer: String,
 }
 
 /// Of `bootstrap`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Bootstrapped {
     pub found: usize,
     pub connected: usize,
@@ -24,6 +27,7 @@ pub struct Bootstrapped {
 
 /// Of the event `reconnected`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Reconnected {
     /// Seconds without a peer.
     pub after: u64,
@@ -31,6 +35,7 @@ pub struct Reconnected {
 
 /// Of the event `message`, before its packets.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MessageSender {
     pub sender: String,
     pub time: u64,
@@ -38,6 +43,7 @@ pub struct MessageSender {
 
 /// Of the event `message`, after its packets.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MessageRoute {
     pub id: String,
     pub flag: Option<u64>,

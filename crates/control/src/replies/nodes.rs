@@ -9,12 +9,14 @@ use crate::replies::status::{RingLease, Versions};
 
 /// Of `peers`.
 #[derive(Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct PeerList {
     pub peers: Vec<Peer>,
 }
 
 #[derive(Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Peer {
     pub id: String,
@@ -26,6 +28,7 @@ pub struct Peer {
 
 /// Of `members`.
 #[derive(Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct MemberList {
     /// In the order of the ring, if there is one.
@@ -91,6 +94,7 @@ pub struct ListedMember {
 
 /// A node that has been part of the network.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AbsentMember {
     pub id: String,
     pub addr: Option<String>,

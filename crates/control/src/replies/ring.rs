@@ -12,12 +12,14 @@ pub struct Counter {
 
 /// Of `get_signed`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Sequence {
     pub sequence: Option<u64>,
 }
 
 /// Of `unjoin`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Unjoined {
     /// Records that no other member has taken.
     pub lost: usize,
@@ -25,18 +27,21 @@ pub struct Unjoined {
 
 /// Of `replicas`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ReplicaCount {
     pub replicas: usize,
 }
 
 /// Of `explain`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Routes {
     pub paths: Vec<Route>,
 }
 
 /// The way to one position of a key.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Route {
     pub table: String,
     pub position: String,
@@ -47,6 +52,7 @@ pub struct Route {
 
 /// Of `ring`.
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Position {
     pub position: String,
     pub membership: String,

@@ -1,4 +1,6 @@
-//! Generates the last schemas of `openapi.json` in `rs2p-http`. The comments of fields become their descriptions.
+//! Generates the schemas of `openapi.json` in `rs2p-http`. The comments of fields become their descriptions.
+
+mod forms;
 
 use std::{env, fs};
 
@@ -18,7 +20,8 @@ fn the_openapi_document_has_the_schemas_of_the_structs() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../http/src/openapi.json");
     let document = fs::read_to_string(path).unwrap();
     let all = schemas();
-    let (written, _) = document.split_once(&format!("      \"{}\": {{\n", all[0].0)).unwrap();
+    let with_fields = forms::with_fields(&document);
+    let (written, _) = with_fields.split_once(&format!("      \"{}\": {{\n", all[0].0)).unwrap();
     let generated = Vec::from_iter(all.into_iter().map(|(name, schema)| entry(name, &schema, 6)));
     let current = format!("{written}{}\n    }}\n  }}\n}}\n", generated.join(",\n"));
     if env::var_os("RS2P_WRITE_REFERENCE").is_some() {
@@ -32,12 +35,7 @@ fn the_openapi_document_has_the_schemas_of_the_structs() {
 }
 
 fn schemas() -> Vec<(&'static str, Json)> {
-    // Keys and values are not converted by serde: see `data`.
     let reply = || field("reply", json!({ "type": "string" }));
-    let key = || field("key", reference("Key"));
-    let keys = field("keys", json!({ "type": "array", "items": reference("Key") }));
-    let pair = json!({ "description": "A key and its value.", "type": "array", "items": {} });
-    let items = || field("items", json!({ "type": "array", "items": pair }));
     let layers = [field("sync", reference("SyncStatus")), field("chord", reference("ChordStatus"))];
     vec![
         ("Tolerance", of::<Tolerance>()),
@@ -51,7 +49,7 @@ fn schemas() -> Vec<(&'static str, Json)> {
         ("KadStatus", joined([of::<KadStatus>(), of::<Program>()], [])),
         ("Member", of::<ListedMember>()),
         ("Written", joined([reply(), key()], [of::<Replicated>(), of::<Tagged>()])),
-        ("Page", joined([reply(), of::<NextPage>()], [keys, items()])),
+        ("Page", joined([reply(), of::<NextPage>()], [keys(), items()])),
         ("Items", joined([reply(), items()], [])),
         ("Counter", joined([reply(), key(), of::<Counter>()], [])),
         ("TimeToLive", joined([reply(), key(), of::<TimeToLive>()], [])),
@@ -79,6 +77,20 @@ fn of<T: JsonSchema>() -> Json {
     let mut settings = SchemaSettings::draft2020_12().for_serialize().with_transform(simplify);
     settings.inline_subschemas = true;
     settings.into_generator().into_root_schema_for::<T>().to_value()
+}
+
+/// Keys and values are not converted by serde: see `data`.
+fn key() -> Json {
+    field("key", reference("Key"))
+}
+
+fn keys() -> Json {
+    field("keys", json!({ "type": "array", "items": reference("Key") }))
+}
+
+fn items() -> Json {
+    let pair = json!({ "description": "A key and its value.", "type": "array", "items": {} });
+    field("items", json!({ "type": "array", "items": pair }))
 }
 
 fn field(name: &str, schema: Json) -> Json {
