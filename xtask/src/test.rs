@@ -70,10 +70,14 @@ impl Report {
 
     /// Runs tests. One that cannot run here writes a line that begins with `skipped` to standard error.
     pub(crate) fn run(&mut self, step: &Step, root: &Path) {
-        let mut quoted = 0;
+        let (mut quoted, mut has_failed) = (0, false);
         let result = step.run_reading(root, |line| {
             // A long log may be cut, so the summary repeats how each failed test begins its report.
-            quoted = if line.starts_with("---- ") { QUOTED_LINES } else { quoted.max(1) - 1 };
+            // It also repeats each panic, which can follow much output.
+            let is_heading = line.starts_with("---- ");
+            has_failed |= is_heading;
+            let begins_quote = is_heading || (has_failed && line.contains(" panicked at "));
+            quoted = if begins_quote { QUOTED_LINES } else { quoted.max(1) - 1 };
             if quoted > 0 {
                 self.quotes.push(line.chars().take(400).collect());
             }
@@ -151,6 +155,13 @@ mod tests {
         assert_eq!(report.quotes, ["---- it stdout ----", "why"]);
         assert_eq!(report.notes, BTreeSet::from(["skipped: needs root".to_owned()]));
         assert!(report.finish().unwrap_err().to_string().contains("step `one` failed"));
+    }
+
+    #[test]
+    fn a_panic_after_much_output_is_quoted() {
+        let script = "echo '---- it stdout ----'; seq 50; echo 'it panicked at a.rs:'; echo why";
+        let report = Report::of(&[Step::new("one", "sh -c").arg(script)], Path::new("."));
+        assert_eq!(report.quotes[QUOTED_LINES..], ["it panicked at a.rs:", "why"]);
     }
 
     #[test]
