@@ -288,12 +288,12 @@ def test_a_watch_delivers_what_has_changed_while_it_was_away(ways, attach, curre
 def test_a_watch_omits_a_known_value_that_a_restarted_node_fetches_but_no_later_write():
     feed = rs2p._watch.LastingChanges(None, "", wants_current=False)
     update, end = {"event": "update", "key": "a", "value": 1}, {"event": "caught_up"}
-    stale = {"event": "stale"}
-    for lines in [[{**update, "current": True}, end], [stale, update, end, update]]:
+    stale, resumed = {"event": "stale"}, {"event": "resumed"}
+    for lines in [[{**update, "current": True}, end], [stale, update, end, resumed, update]]:
         request = feed._new_request()
         for line in lines:
             request.sink(line, 0)
-    assert [event for event, _ in feed.queue.items] == [stale, update]
+    assert [event for event, _ in feed.queue.items] == [stale, resumed, update]
 
 
 def test_a_lock_and_a_registration_outlive_their_member(serve, attach):
