@@ -81,8 +81,9 @@ class SyncSocket extends compat.SyncSocket {
 
   /** @protected @param {Dictionary} node @param {{ key: Key, owner?: string }} change */
   async observe(node, change) {
-    if (change.owner && change.owner !== this.id) await this.#readLease(node, keyWord(change.key));
-    else this.#leases.delete(keyWord(change.key));
+    const word = keyWord(change.key);
+    const isForeign = change.owner && change.owner !== this.id;
+    this.#noteLease(word, isForeign ? await this.#readLease(node, word) : null);
     await super.observe(node, change);
   }
 
@@ -90,8 +91,21 @@ class SyncSocket extends compat.SyncSocket {
   async #readLease(node, word) {
     const reply = node["control"].ask({ words: ["entry", word] });
     const entry = await reply.catch(allow("not_found")).catch(allow("incomplete"));
-    if (entry?.lease_end && entry.owner !== this.id) this.#leases.set(word, entry.lease_end);
+    return entry && entry.owner !== this.id ? entry.lease_end : null;
+  }
+
+  /** @param {string} word @param {number | null} end */
+  #noteLease(word, end) {
+    if (end) this.#leases.set(word, end);
     else this.#leases.delete(word);
+  }
+
+  /** @param {Dictionary} node @param {string} word */
+  async #refreshLease(node, word) {
+    const known = this.#leases.get(word);
+    const end = await this.#readLease(node, word);
+    // A change that was observed meanwhile can be newer than this answer.
+    if (known && this.#leases.get(word) === known) this.#noteLease(word, end);
   }
 
   /** @param {Key} given */
@@ -100,7 +114,7 @@ class SyncSocket extends compat.SyncSocket {
     const end = 1000 * (this.#leases.get(keyWord(key)) ?? 0);
     if (end <= Date.now()) return key;
     // No event reports a lease that its node gives up early. A failed node is an `error` event.
-    this.run((node) => this.#readLease(node, keyWord(key))).catch(() => {});
+    this.run((node) => this.#refreshLease(node, keyWord(key))).catch(() => {});
     const until = new Date(end).toISOString();
     throw new Rs2pError("conflict", `another node has the lease of this key until ${until}`);
   }

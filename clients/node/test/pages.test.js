@@ -100,3 +100,19 @@ test("a write of a leased key throws, and leaves the value", async (t) => {
   await Promise.all([once(two, "delete"), one.del("k")]);
   await two.set("k", 2);
 });
+
+test("a late answer about a lease does not bring it back after a deletion", async (t) => {
+  const [one, two] = [open(t, js2p.SyncSocket), open(t, js2p.SyncSocket)];
+  await one.ready;
+  await two.connect(...one.addr);
+  await Promise.all([once(two, "update"), one.set("k", 1)]);
+  const control = await two.run((node) => node.control);
+  const leased = await control.ask({ words: ["entry", "k"] });
+  const deleted = once(two, "delete");
+  const ask = t.mock.method(control, "ask", () => deleted.then(() => leased), { times: 1 });
+  assert.throws(() => two.set("k", 2), { kind: "conflict" });
+  await Promise.all([deleted, one.del("k")]);
+  await new Promise(setImmediate);
+  assert.equal(ask.mock.calls[0].arguments[0].words[0], "entry");
+  await two.set("k", 2);
+});
