@@ -23,6 +23,8 @@ use std::borrow::Cow;
 use std::mem;
 use std::time::Duration;
 
+use rs2p_base::NodeId;
+
 use self::filling::Filling;
 pub(crate) use self::losses::LossMessage;
 use self::losses::{Loss, Losses};
@@ -48,6 +50,8 @@ pub(crate) struct Mirrors {
     lost: Losses<8_192>,
     /// Ranges whose owner has failed, and with it their single copies.
     vacated: Losses<1_024>,
+    /// The next member, to which this node has sent those losses.
+    informed: Option<NodeId>,
     scan: Scan,
     recoveries: Recoveries,
     filling: Option<Filling>,
@@ -151,6 +155,22 @@ impl Mirrors {
             self.recoveries.on_completed(call.number, call.result.ok().map(|reply| reply.answer))
         {
             cx.counts.transferred += u64::from(replica.absorb(cx, home, record));
+        }
+    }
+
+    /// Only the chain of next members is certain to reach all. The failures that cause losses also break it, so a new
+    /// next member gets the recent ones.
+    pub(crate) fn on_peers_changed(&mut self, cx: &mut Cx<'_>, peers: &Peers) {
+        let next = peers.member_after(cx.id);
+        if mem::replace(&mut self.informed, next) != next
+            && let Some(next) = next
+        {
+            for losses in self.lost.recent(cx.now) {
+                cx.send(next, REPLICA, &LossMessage::Lost { losses });
+            }
+            for losses in self.vacated.recent(cx.now) {
+                cx.send(next, REPLICA, &LossMessage::Vacated { losses });
+            }
         }
     }
 

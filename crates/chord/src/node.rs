@@ -416,6 +416,7 @@ impl Node {
                 self.member.review(cx, &mut self.peers);
                 self.locator.review(cx, &self.member, &self.peers, &mut self.calls);
                 self.replica.on_peers_changed();
+                self.mirrors.on_peers_changed(cx, &self.peers);
                 self.calls.on_peers_changed(cx, &self.peers);
             } else {
                 self.lifecycle.awaits_disk = self.standing.awaits_disk(cx, &mut self.replica);

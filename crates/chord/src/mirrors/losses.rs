@@ -117,6 +117,14 @@ impl<const LIMIT: usize> Losses<LIMIT> {
         Some(std::mem::replace(&mut self.news, later)).filter(|news| !news.is_empty())
     }
 
+    /// The recent losses, in portions for one message each.
+    pub(super) fn recent(&self, now: Time) -> Vec<Vec<Loss>> {
+        let is_recent = |since| u64::from(second(now).wrapping_sub(since)) < RECENT.as_secs();
+        let recent = self.known.iter().filter(|(_, since)| is_recent(*since));
+        let recent = Vec::from_iter(recent.map(|(loss, _)| *loss));
+        recent.chunks(PER_MESSAGE).map(<[Loss]>::to_vec).collect()
+    }
+
     pub(super) fn expire(&mut self, now: Time) {
         self.known
             .retain(|(_, since)| u64::from(second(now).wrapping_sub(*since)) < KEPT.as_secs());
@@ -178,6 +186,8 @@ fn second(time: Time) -> u32 {
 }
 
 const KEPT: Duration = Duration::from_secs(60);
+/// Well below [`KEPT`]: a member that has forgotten a loss would spread it again.
+const RECENT: Duration = Duration::from_secs(20);
 const PER_MESSAGE: usize = 1_024;
 
 #[cfg(test)]
