@@ -402,6 +402,12 @@ impl Trial for SyncLayer {
                 let record = world.machine(node).and_then(|sync| sync.record(Truth::name(key)));
                 if let Some(record) = record.as_deref().and_then(Record::read) {
                     let id = self.truth.note(key, world.sim.elapsed(), node, &record, over);
+                    if self.truth.write(id).is_patch
+                        && let Some(map) =
+                            world.machine(node).and_then(|it| it.get(Truth::name(key)))
+                    {
+                        self.truth.note_result(id, &map);
+                    }
                     self.expected.note(world, plan, id, seen);
                     self.progress.on_written(key, id);
                     if term.is_some_and(|term| record.term > term) && self.byzantine.is_empty() {

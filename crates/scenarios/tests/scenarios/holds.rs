@@ -52,7 +52,7 @@ scenarios! {
     sync_byzantine: "sync/byzantine", 4 => 1..11, 8 => 1..6;
     sync_filled: "sync/filled", 4 => 1..4;
     sync_full: "sync/full", 4 => 2..3;
-    sync_forgery: "sync/forgery", 4 => 1..11, 8 => 1..6;
+    sync_forgery: "sync/forgery", 4 => 1..11, 8 => 1..6, 16 => [123_602_827_842];
     sync_no_leases: "sync/no-leases", 6 => 1..11;
     sync_old_disks: "sync/old-disks", 4 => 1..11;
     sync_locks: "sync/locks", 4 => 1..6;
@@ -65,7 +65,7 @@ scenarios! {
     chord_growth: "chord/growth", 4 => 1..3, 10 => [12_240_001];
     chord_join: "chord/join", 40 => 1..3, 20 => 1..6;
     chord_churn: "chord/churn", 12 => 1..2;
-    chord_crash: "chord/crash", 12 => 1..3;
+    chord_crash: "chord/crash", 12 => 1..3, 100 => [123_602_827_842];
     chord_partition: "chord/partition", 8 => 1..2;
     chord_loss: "chord/loss", 8 => 1..2;
     chord_mixed: "chord/mixed", 15 => 1..2;
