@@ -2,6 +2,8 @@
 //!
 //! The group changes at once, so that it keeps its votes. But the new replica is only a *stand-in*: the claim leaves it
 //! behind, so it stores new writes and no old records. If the absent member returns in time, nothing was copied.
+//! A group has at most one stand-in. The number of absent members does not matter: when a zone fails, an heir misses
+//! one member for each range that it has, and still lacks only one copy of each record.
 //!
 //! Safety does not depend on this file. The proposer leaves replicas behind only if a majority has the records.
 
@@ -18,12 +20,12 @@ use crate::ring::Peers;
 pub(super) struct StandIns {
     /// Whether this node has a store. It assumes that the others have one too, and so return with their records.
     pub(super) has_store: bool,
-    /// The members when the group was last whole. One that has joined since is meant to replace the absent one.
+    /// The members that were seen while the group was whole. One that has joined since is meant to replace the absent one.
     known: Vec<NodeId>,
     wait: Option<Wait>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Wait {
     absent: Vec<NodeId>,
     stand_ins: Vec<NodeId>,
@@ -45,7 +47,10 @@ impl StandIns {
             && self.wait.is_none()
             && group.ids().skip(1).all(|id| peers.is_live_member(id))
         {
-            self.known = peers.members_before(cx.id).take(MAX_KNOWN).collect();
+            let present = Vec::from_iter(peers.members_before(cx.id).take(MAX_KNOWN));
+            self.known.retain(|id| !present.contains(id));
+            self.known.splice(..0, present);
+            self.known.truncate(MAX_KNOWN);
         }
     }
 
@@ -61,23 +66,28 @@ impl StandIns {
         let is_dropped = |id: &NodeId| !replicas.contains(id) && !peers.is_sound(*id);
         let dropped = Vec::from_iter(groups_of(parts).flat_map(Group::ids).filter(is_dropped));
         let may_return = |id: &NodeId| !peers.is_failing(*id) && !reports.has_left(*id);
-        let is_second_failure = self
-            .wait
-            .as_ref()
-            .is_some_and(|wait| dropped.iter().any(|id| !wait.absent.contains(id)));
-        if !are_sound || is_second_failure || !dropped.iter().all(may_return) {
+        if !are_sound || !dropped.iter().all(may_return) {
             return self.end();
         }
-        if dropped.is_empty() || self.known.is_empty() {
-            return;
+        if self.wait.is_none() && !dropped.is_empty() && !self.known.is_empty() {
+            self.wait = Some(Wait { left: cx.options.replace_after, ..Wait::default() });
         }
-        let left = cx.options.replace_after;
-        let wait = self.wait.get_or_insert(Wait { absent: dropped, stand_ins: Vec::new(), left });
+        let Some(wait) = &mut self.wait else { return };
+        for id in groups_of(parts).flat_map(Group::ids) {
+            // The pre-vote can miss a member before its link fails.
+            let is_absent = dropped.contains(&id) || !reports.contains(id);
+            if is_absent && !wait.absent.contains(&id) {
+                wait.absent.push(id);
+            }
+        }
         for id in replicas {
             let is_new = groups_of(parts).any(|group| !group.contains(*id));
             if is_new && self.known.contains(id) && !wait.stand_ins.contains(id) {
                 wait.stand_ins.push(*id);
             }
+        }
+        if replicas.iter().filter(|id| wait.stand_ins.contains(id)).count() > 1 {
+            self.end();
         }
     }
 

@@ -28,6 +28,12 @@ fn ring(members: usize, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
     ring_with(config, vec![ChordOptions::default(); members])
 }
 
+fn in_zone(zone: &str) -> ChordOptions {
+    let mut options = ChordOptions::default();
+    options.zone = Some(zone.to_owned());
+    options
+}
+
 /// The fewest and the most running members that have a key.
 fn copies(net: &Net) -> [usize; 2] {
     let counts = (0..KEYS).map(|number| net.holders(Table::HOME, &format!("key {number}")).len());
@@ -170,11 +176,7 @@ fn a_ring_grows_from_three_to_nine_members_and_back_without_a_failed_write() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn each_zone_has_one_copy_and_any_zone_or_member_can_fail() {
     let zones = ["a", "a", "a", "a", "b", "b", "c"];
-    let options = zones.map(|zone| {
-        let mut options = ChordOptions::default();
-        options.zone = Some(zone.to_owned());
-        options
-    });
+    let options = zones.map(in_zone);
     for config in both_modes() {
         for failing in [0..4, 4..6, 6..7, 2..3] {
             let (mut net, members) = ring_with(&config, options.to_vec());
@@ -188,6 +190,35 @@ fn each_zone_has_one_copy_and_any_zone_or_member_can_fail() {
             members[failing].iter().for_each(|node| net.sim.crash(*node, Crash::Host));
             net.read_all(&net.ring(), KEYS, 0);
             assert!(net.ring().iter().all(|node| net.chord(*node).status().counts.forced == 0));
+        }
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn the_reboot_of_a_zone_copies_no_old_records() {
+    let copied = |net: &Net| -> u64 {
+        net.ring().iter().map(|node| net.chord(*node).status().counts.transferred).sum()
+    };
+    for (layout, zone) in [("a b a c b c", "a"), ("a b c a c b", "b"), ("a b c a b c a b c", "a")] {
+        for (crash, gap) in [(Crash::Process, 0), (Crash::Host, 0), (Crash::Process, 10)] {
+            let case = format!("{layout}: {crash:?}, {gap} s apart");
+            let options = Vec::from_iter(layout.split(' ').map(in_zone));
+            let (mut net, mut members) = ring_with(&consistency(), options.clone());
+            members.retain(|node| options[node.0 as usize].zone.as_deref() == Some(zone));
+            for node in &members {
+                net.sim.crash(*node, crash);
+                net.run_for(gap * SECOND);
+            }
+            net.run_for(30 * SECOND);
+            assert_eq!((copies(&net), copied(&net)), ([2, 2], 0), "{case}");
+
+            net.paged = Some(in_zone(zone));
+            for node in members {
+                restart(&mut net, node, &consistency());
+            }
+            assert_eq!((copies(&net), copied(&net)), ([3, 3], 0), "{case}");
+            assert!(net.sim.all(|chord| chord.spare_replicas() == Some(1)), "{case}");
         }
     }
 }
