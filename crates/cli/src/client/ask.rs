@@ -25,6 +25,7 @@ async fn exchange(target: &Target, words: &[String]) -> Result<(Output, Result<(
         target.require_local()?;
     }
     let is_repeatable = spec.is_some_and(|spec| spec.is_repeatable);
+    let is_write = spec.is_some() && !is_repeatable;
     let mut urls = target.urls();
     let has_several = urls.len() > 1;
     let mut node = target.connect().await?;
@@ -36,12 +37,14 @@ async fn exchange(target: &Target, words: &[String]) -> Result<(Output, Result<(
                 Some(ErrorKind::Timeout | ErrorKind::Incomplete | ErrorKind::Full) => is_repeatable,
                 _ => false,
             },
-            Err(error) if has_several && !is_repeatable && error.kind == ErrorKind::Unreachable => {
+            Err(error) if is_write && error.kind == ErrorKind::Unreachable => {
                 let text = format!(
                     "{}. The command may have taken effect, so it was not repeated",
                     error.text
                 );
-                return Err(Error::new(ErrorKind::Unresponsive, text));
+                // Scripts for a single node expect `unreachable` when it ends.
+                let kind = if has_several { ErrorKind::Unresponsive } else { error.kind };
+                return Err(Error::new(kind, text));
             }
             Err(error) => is_repeatable && error.is_outage(),
         };

@@ -150,6 +150,23 @@ fn a_read_is_repeated_on_another_member_and_a_write_is_not() {
 }
 
 #[test]
+fn only_a_write_that_reached_its_single_node_may_have_taken_effect() {
+    let network = Network::new();
+    for (url, line, is_unknown) in [
+        (dying(true), "incr n", true),
+        (dying(true), "get n", false),
+        (format!("http://{}", reserved_address()), "incr n", false),
+    ] {
+        let (status, errors) = network.run(&[&url], line);
+        assert_eq!(
+            (status, errors.contains("may have taken effect")),
+            (Some(3), is_unknown),
+            "{errors}"
+        );
+    }
+}
+
+#[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_lock_a_kept_key_and_a_watch_outlive_their_member() {
     for signal in [Signal::SIGKILL, Signal::SIGSTOP] {
