@@ -445,7 +445,7 @@ pub struct KadOptions {
     #[arg(long, env = "RS2P_SHARE_HIDDEN", help_heading = "Kademlia")]
     pub(crate) share_hidden: bool,
 
-    /// Start although a key, a subnet or an encrypted transport is set for other nodes, by a variable
+    /// Start although a key or an encrypted transport is set for other nodes, by a variable
     /// or at the top of the configuration file. This node is public in any case
     #[arg(long, env = "RS2P_PUBLIC", help_heading = "Kademlia")]
     pub(crate) public: bool,
