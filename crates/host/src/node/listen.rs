@@ -2,19 +2,19 @@
 //!
 //! Peers remember a node's address. After a restart of all nodes, they only meet again if those addresses still work.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
+mod announcer;
+
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use std::{fs, io};
 
-use futures_util::future::join_all;
 use rs2p_base::Endpoint;
 use rs2p_base::net::resolve;
 use rs2p_control::error::Error;
 use rs2p_control::places::Places;
 use rs2p_mesh::MeshSocket;
-use tokio::time::timeout;
 
+use self::announcer::{Announcer, Remote, machine_address};
 use crate::classify::classify;
 use crate::config::home::update;
 use crate::config::options::{MeshOptions, default_listen};
@@ -23,8 +23,10 @@ use crate::config::options::{MeshOptions, default_listen};
 pub(crate) struct Listening {
     pub address: Endpoint,
     port: KeptPort,
-    /// What to announce in place of the address of the default route.
-    announced: Option<IpAddr>,
+    /// `None` if the library or the options decide what the node announces.
+    announcer: Option<Announcer>,
+    /// Whether the announcer goes on after the start. It must not replace the address of a forwarded port.
+    follows_machine: bool,
 }
 
 impl Listening {
@@ -40,38 +42,44 @@ impl Listening {
         }
         // Peers dial its public key.
         if options.transport == crate::config::options::TransportName::Iroh {
-            return Self { address, port: KeptPort::default(), announced: None };
+            return Self {
+                address,
+                port: KeptPort::default(),
+                announcer: None,
+                follows_machine: false,
+            };
         }
         warn_of_a_local_name(&address).await;
-        let is_on_all = matches!(address, Endpoint::Socket(it) if it.ip().is_unspecified());
         let may_widen = options.key.is_some() && !options.node.is_listen_given && !is_client;
         let nodes = [&*options.connect, &*options.bootstrap].concat();
-        let mut announced = None;
-        if is_on_all {
-            announced = outward(&address, &Remote::of(&nodes).await);
+        let mut announcer = None;
+        if let Endpoint::Socket(listen) = address
+            && listen.ip().is_unspecified()
+        {
+            announcer = Some(Announcer::new(Remote::of(&nodes).await, Some(listen)));
         } else if may_widen {
             let remote = Remote::of(&nodes).await;
             if let Some(any) = remote.unspecified() {
                 address = SocketAddr::new(any, 0).into();
-                announced = remote.source().or_else(machine_address);
+                announcer = Some(Announcer::new(remote, None));
             }
         }
         if options.advertise.is_none() && !is_client {
             warn_if_hidden(&address, nodes, HIDDEN);
         }
         let port = KeptPort::restore(store, &mut address, TcpListener::bind).await;
-        Self { address, port, announced: announced.filter(|_| options.advertise.is_none()) }
+        let announcer = announcer.filter(|_| options.advertise.is_none());
+        Self { address, port, announcer, follows_machine: !options.port_forwarding }
     }
 
     /// Call it when the node listens, before it dials the nodes of its options.
     pub(crate) fn settle(self, socket: &MeshSocket) -> Result<(), Error> {
         let Some(bound) = socket.address() else { return Ok(()) };
-        if let Some(ip) = self.announced {
-            let address = Some(SocketAddr::new(ip, bound.port()).into());
-            socket
-                .node()
-                .call(|node, now| node.with_mesh(now, |mesh| mesh.set_advertised(now, address)))
-                .map_err(classify)?;
+        if let Some(announcer) = self.announcer {
+            announcer.announce(socket.node(), bound.port()).map_err(classify)?;
+            if self.follows_machine {
+                tokio::spawn(announcer.follow(socket.node().downgrade(), bound.port()));
+            }
         }
         let node = socket.node().clone();
         self.port.save(bound.port(), async move {
@@ -188,56 +196,6 @@ impl KeptPort {
     }
 }
 
-/// The nodes of `--connect` and `--bootstrap` beyond loopback.
-struct Remote {
-    /// Those of IPv4 first.
-    addresses: Vec<SocketAddr>,
-    /// Names of nodes that are down often have no address.
-    has_unresolved: bool,
-}
-
-impl Remote {
-    async fn of(nodes: &[Endpoint]) -> Self {
-        let nodes = nodes.iter().filter(|it| !is_loopback(it));
-        let found =
-            join_all(nodes.map(async |it| timeout(RESOLVING, resolve(it)).await.ok()?.ok())).await;
-        let has_unresolved = found.contains(&None);
-        let mut addresses: Vec<_> = found.into_iter().flatten().flatten().collect();
-        addresses.retain(|it| !is_loopback(&(*it).into()) && !it.ip().is_unspecified());
-        addresses.sort_by_key(SocketAddr::is_ipv6);
-        Self { addresses, has_unresolved }
-    }
-
-    /// Where to listen for them. `::` includes IPv4.
-    fn unspecified(&self) -> Option<IpAddr> {
-        if self.has_unresolved || self.addresses.iter().any(SocketAddr::is_ipv6) {
-            return Some(Ipv6Addr::UNSPECIFIED.into());
-        }
-        self.addresses.first().map(|_| Ipv4Addr::UNSPECIFIED.into())
-    }
-
-    /// The address from which this machine reaches them.
-    fn source(&self) -> Option<IpAddr> {
-        self.addresses.iter().copied().find_map(source)
-    }
-}
-
-/// What a node announces that was told to listen on all addresses: its own entry in the list of nodes. Otherwise the
-/// library follows the default route, if there is one.
-fn outward(listen: &Endpoint, remote: &Remote) -> Option<IpAddr> {
-    let has_v6 = matches!(listen, Endpoint::Socket(SocketAddr::V6(_)));
-    let usable = || remote.addresses.iter().copied().filter(|it| has_v6 || it.is_ipv4());
-    if let Some(own) =
-        usable().find(|it| it.port() == listen.port() && source(*it) == Some(it.ip()))
-    {
-        return Some(own.ip());
-    }
-    if source(FAR_V4).is_some() || has_v6 && source(FAR_V6).is_some() {
-        return None;
-    }
-    usable().find_map(source).or_else(machine_address)
-}
-
 /// The address to dial for a node that listens on `listen`.
 pub(crate) fn dialable(listen: SocketAddr) -> SocketAddr {
     if !listen.ip().is_unspecified() {
@@ -268,32 +226,6 @@ pub(crate) fn undialable(announced: &Endpoint) -> Option<String> {
     })
 }
 
-/// The IPv4 address of the default route, or else of the first interface that is up.
-fn machine_address() -> Option<IpAddr> {
-    source(FAR_V4).or_else(|| {
-        let all = if_addrs::get_if_addrs().ok()?.into_iter();
-        let usable = all.filter(|it| !it.is_loopback() && it.ip().is_ipv4());
-        usable.min_by_key(|it| !it.is_oper_up()).map(|it| it.ip())
-    })
-}
-
-/// The address from which packets to `to` would leave. Connecting a UDP socket sends nothing.
-fn source(to: SocketAddr) -> Option<IpAddr> {
-    let any: IpAddr =
-        if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect(to).ok()?;
-    Some(socket.local_addr().ok()?.ip()).filter(|ip| !ip.is_unspecified())
-}
-
 /// The warning for a node that [`is_hidden`].
 pub(crate) const HIDDEN: &str = "this node announces a loopback address, so it is unreachable for nodes on other \
     machines, and can be cut off when its peer ends: start it with --listen 0.0.0.0:PORT, or with --advertise";
-
-/// Addresses for documentation, to which only a default route leads.
-const FAR_V4: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
-const FAR_V6: SocketAddr =
-    SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)), 9);
-
-/// How long name servers can delay the start.
-const RESOLVING: Duration = Duration::from_secs(2);

@@ -44,6 +44,40 @@ fn a_member_announces_the_network_of_its_peers_and_not_that_of_its_default_route
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn members_that_start_before_their_network_serve_when_it_is_up() {
+    const MEMBER: &str = "rs2p chord --name ring --key friends.key --partition consistency --listen [::]:4446 \
+        --connect 10.0.0.11:4446,10.0.0.12:4446,10.0.0.13:4446";
+    let Some((_switch, mut all)) = machines() else { return };
+    for machine in &mut all {
+        machine.start(MEMBER);
+    }
+    all.iter().for_each(|machine| machine.await_failures(1));
+    all[0].succeeds("set colour green");
+
+    for machine in &mut all {
+        machine.node = None;
+        machine.network.run("ip address flush dev eth0").unwrap();
+    }
+    // The last machine has another interface, such as the bridge of Docker.
+    all[2].network.run(Namespace::ONE_ADDRESS).unwrap();
+    for machine in &mut all {
+        machine.start(MEMBER);
+    }
+    all[0].await_answer("health", |it| it["warnings"].to_string().contains("has no address"));
+    for (machine, host) in all.iter().zip(11..) {
+        machine.network.run(&format!("ip address add 10.0.0.{host}/24 dev eth0")).unwrap();
+    }
+    for (machine, host) in all.iter().zip(11..) {
+        machine.await_answer("status", |it| it["advertised"] == format!("10.0.0.{host}:4446"));
+    }
+    for machine in &all {
+        machine.await_failures(1);
+        assert_eq!(machine.succeeds("get colour"), "green");
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_that_cannot_reach_each_other_are_named() {
     let Some((_switch, [mut first, mut others @ ..])) = machines() else { return };
     let line = first.start(&format!("{FIRST} --key friends.key --partition consistency --create"));

@@ -29,7 +29,7 @@ use rs2p_control::replies::Warning;
 use rs2p_mesh::Handle;
 use rs2p_store::StoreError;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::classify::classify;
 use crate::config::options::ChordOptions;
@@ -51,7 +51,7 @@ pub(crate) struct ChordNode {
     /// Whether it stores from the start.
     joins: bool,
     /// Whether it is meant to store now, even if it has withdrawn or still joins.
-    is_member: AtomicBool,
+    is_member: Arc<AtomicBool>,
     /// Whether an `unjoin` has failed since it last joined.
     has_unjoin_failed: AtomicBool,
     /// Each running `unjoin` holds a clone.
@@ -126,7 +126,7 @@ impl ChordNode {
             ring_flags: ring_flags(*partition, options.replicas, options.no_mirrors),
             zone: options.capacity.zone.clone(),
             joins: !no_join,
-            is_member: AtomicBool::new(!no_join),
+            is_member: Arc::new(AtomicBool::new(!no_join)),
             unjoins: Arc::default(),
             has_unjoin_failed: AtomicBool::new(false),
             creates_anew: is_risky && status.ring.id.is_none(),
@@ -198,15 +198,13 @@ impl Layer for ChordNode {
             tracing::warn!("no node of --connect is reachable, and {SECOND_RING}");
         }
         if self.joins {
-            // The session reports a node that has stopped.
-            let joining = self.chord().map(|chord| chord.with(|chord, cx| chord.join(cx)));
-            if let Some(Ok(Err(error))) = joining {
-                tracing::warn!("{error}");
-            } else {
-                tokio::spawn(explain_delay(self.socket.clone()));
-            }
             let (socket, is_caught_up) = (self.socket.clone(), self.is_caught_up.clone());
+            let (waits, is_member) = (!begin_join(&socket), self.is_member.clone());
             tokio::spawn(async move {
+                if waits {
+                    join_with_first_address(&socket, &is_member).await;
+                }
+                tokio::spawn(explain_delay(socket.clone()));
                 is_caught_up.store(socket.caught_up().await.is_ok(), Ordering::Relaxed);
             });
         }
@@ -345,6 +343,22 @@ async fn explain_delay(socket: ChordSocket) {
     }
 }
 
+/// Returns `false` if the node has no address to announce.
+fn begin_join(socket: &ChordSocket) -> bool {
+    let chord = socket.mesh().protocol::<Chord>();
+    // The session reports a node that has stopped.
+    !matches!(chord.map(|chord| chord.with(Chord::join)), Some(Ok(Err(_))))
+}
+
+/// Lets a member that has started before its network join later, unless it has left meanwhile.
+async fn join_with_first_address(socket: &ChordSocket, is_member: &AtomicBool) {
+    tracing::warn!("{NO_ADDRESS}");
+    // A new address causes no event.
+    while is_member.load(Ordering::Relaxed) && !begin_join(socket) {
+        sleep(AWAITING_ADDRESS).await;
+    }
+}
+
 fn failure(error: ChordStartError) -> Error {
     match error {
         ChordStartError::Start(error) => start_failure(&error),
@@ -356,6 +370,11 @@ fn failure(error: ChordStartError) -> Error {
 const SECOND_RING: &str = "--create begins an empty ring unless this node finds one at once. If the network has \
     had a ring, that is a second ring, and the two never merge: use --create only for the very first start";
 
+const NO_ADDRESS: &str = "this machine has no address that other members can dial, so this node joins its ring \
+    only when it has one: bring up the network, or set --advertise";
+
+/// How often a member without an address looks for one.
+const AWAITING_ADDRESS: Duration = Duration::from_secs(1);
 /// How long the end may wait for others to take what the node has.
 const HANDING_OVER: Duration = Duration::from_secs(10);
 /// Longer than a node listens before it creates a consistent ring.

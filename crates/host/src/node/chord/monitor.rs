@@ -59,6 +59,9 @@ impl Monitored for ChordNode {
             if is_hidden(self.socket.mesh()) {
                 health.warn(HIDDEN);
             }
+            if matches!(self.socket.mesh().advertised(), Ok(None)) {
+                health.warn(super::NO_ADDRESS);
+            }
         }
         if let Some(gap) = self.gap_of(&status) {
             health.warn(gap);
