@@ -18,6 +18,8 @@ fn the_folder_has_the_shipped_files_and_keeps_each_secret_from_those_who_do_not_
     assert_eq!(read("member/rs2p.service").unwrap(), unit);
     let scrapes = include_str!("../../../../deploy/prometheus/prometheus.yml");
     assert_eq!(read("prometheus.yml").unwrap(), scrapes);
+    let alerts = include_str!("../../../../deploy/prometheus/alerts.yml");
+    assert_eq!(read("alerts.yml").unwrap(), alerts);
     let page = include_str!("../../../../docs/operations/deploy.md");
     assert!(page.contains(&read("member/ring.conf").unwrap()));
     assert!(read("network.key.admin").is_ok() && read("member/network.key.admin").is_err());
@@ -33,10 +35,21 @@ fn the_folder_has_the_shipped_files_and_keeps_each_secret_from_those_who_do_not_
 #[test]
 fn hosts_are_names_or_addresses_and_a_wrong_list_writes_nothing() {
     let home = TempDir::new().unwrap();
-    for hosts in ["a,b", "a,b,A", "a,b,c:4446", "a,b,$(id)", "a,b,0.0.0.0", "a,b,10.0.0.256"] {
-        let done = feed(&mut rs2p(&home, &["network", "ring", "ring", hosts]), "");
+    let refusal = |folder, hosts: &str| {
+        let done = feed(&mut rs2p(&home, &["network", "ring", folder, hosts]), "");
         assert_eq!(done.status.code(), Some(2), "{hosts}");
+        String::from_utf8(done.stderr).unwrap()
+    };
+    let malformed = ["c:4446", "$(id)", "10.0.0.256", "10.0.0.1O", "10.O.0.1", "0x0a.0.0.1", "7"];
+    let not_of_a_machine = ["0.0.0.0", "224.0.0.1", "255.255.255.255", "fe80::1"];
+    for host in malformed.into_iter().chain(not_of_a_machine) {
+        assert!(refusal("ring", &format!("a,b,{host}")).contains(host), "{host}");
     }
+    assert!(refusal("ring", "a,b").contains("three"));
+    assert!(refusal("ring", "a,b,A").contains("a is listed twice"));
+    assert!(refusal("ring", "a,10.0.0.1,::ffff:10.0.0.1").contains("10.0.0.1 is listed twice"));
+    assert!(refusal("10.0.0.1", "a,b,c").contains("name the folder"));
+    run(&mut rs2p(&home, &["network", "ring", "names", "1a,1.test,10.0.0.1.example.org"]));
     run(&mut rs2p(&home, &["network", "ring", "ring", "a.test", "fd00::1", "[fd00::2]"]));
     for file in ["client.sh", "prometheus.yml", "member/ring.conf"] {
         let text = fs::read_to_string(home.path().join("ring").join(file)).unwrap();

@@ -22,9 +22,19 @@ pub(crate) struct RingArgs {
 }
 
 pub(super) fn run(RingArgs { folder, hosts }: &RingArgs) -> Result<String, Error> {
-    if hosts.len() < 3 || BTreeSet::from_iter(hosts).len() < hosts.len() {
+    if folder.to_str().is_some_and(|name| name.parse::<IpAddr>().is_ok()) {
+        return Err(Error::usage(format!(
+            "{} is an address: name the folder to create first, and then the hosts",
+            folder.display()
+        )));
+    }
+    let mut seen = BTreeSet::new();
+    if let Some(host) = hosts.iter().find(|host| !seen.insert(*host)) {
+        return Err(Error::usage(format!("{host} is listed twice: name each machine once")));
+    }
+    if hosts.len() < 3 {
         return Err(Error::usage(
-            "a ring needs three machines to survive a failure: name the folder, and then three or more different hosts",
+            "a ring needs three machines to survive a failure: name the folder, and then three or more hosts",
         ));
     }
     let is_local = |host: &&String| {
@@ -77,6 +87,7 @@ fn fill(folder: &Path, hosts: &[String]) -> Result<(), Error> {
 
     private_folder(&folder.join("member"))?;
     for (file, text) in [
+        ("alerts.yml", include_str!("ring/alerts.yml")),
         ("client.sh", &*client),
         ("http.token", &writer),
         ("read-only.token", &reader),
@@ -127,13 +138,30 @@ fn host(text: &str) -> Result<String, &'static str> {
         !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
     };
     match text.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
-        Ok(ip) if ip.is_unspecified() => Err("no machine is reached there: give its own address"),
-        Ok(ip) => Ok(ip.to_string()),
-        Err(_) if text.split('.').all(is_label) && text.contains(char::is_alphabetic) => {
-            Ok(text.to_ascii_lowercase())
+        Ok(ip) if is_of_one_machine(ip.to_canonical()) => Ok(ip.to_canonical().to_string()),
+        Ok(_) => Err("no single machine is reached there: give its own address"),
+        Err(_) if is_mistyped_address(text) => {
+            Err("this is neither an IP address nor a host name: check its digits")
         }
+        Err(_) if text.split('.').all(is_label) => Ok(text.to_ascii_lowercase()),
         Err(_) => Err("expected an IP address or a host name, without a port or a final dot"),
     }
+}
+
+/// An IPv6 address of the local link would also need the name of an interface, which differs between machines.
+fn is_of_one_machine(ip: IpAddr) -> bool {
+    let is_special = match ip {
+        IpAddr::V4(ip) => ip.is_broadcast(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    };
+    !(is_special || ip.is_unspecified() || ip.is_multicast())
+}
+
+/// Whether a name ends with a number, or is three numbers and one more part, as `10.0.0.1O` does.
+fn is_mistyped_address(name: &str) -> bool {
+    let is_number = |label: &str| !label.is_empty() && label.bytes().all(|it| it.is_ascii_digit());
+    let numbers = Vec::from_iter(name.split('.').map(is_number));
+    matches!(numbers[..], [.., true] | [true, true, true, _])
 }
 
 fn private_folder(path: &Path) -> io::Result<()> {

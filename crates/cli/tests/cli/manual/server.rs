@@ -40,12 +40,21 @@ impl Server {
         match command.trim_start_matches("sudo ") {
             "sh member/install.sh" => {
                 let script = fs::read_to_string(self.root.join("member/install.sh")).unwrap();
-                let script = format!("systemctl() {{ echo \"$*\"; }}; cd member\n{script}");
-                assert!(run(&mut self.shell(&script)).contains("enable --now --no-block rs2p"));
+                let with =
+                    |systemctl| format!("systemctl() {{ {systemctl}; }}; cd member\n{script}");
+                // The second run completes an installation whose last step has failed.
+                try_run(&mut self.shell(&with("false"))).unwrap_err();
+                let resumed = run(&mut self.shell(&with(r#"[ "$1" != is-enabled ] && echo "$*""#)));
+                assert!(resumed.contains("enable --now --no-block rs2p"));
                 assert!(!self.root.join("member/network.key").exists());
-                let again =
-                    try_run(&mut self.shell(&format!("touch member/network.key\n{script}")));
-                assert!(again.unwrap_err().contains("replace single files"));
+                // It changes neither an enabled service, nor a machine with another key.
+                for (key, systemctl) in
+                    [("cp /etc/rs2p/network.key", "true"), ("echo other >", "false")]
+                {
+                    let again = format!("{key} member/network.key\n{}", with(systemctl));
+                    let error = try_run(&mut self.shell(&again)).unwrap_err();
+                    assert!(error.contains("replace single files"), "{error}");
+                }
                 self.run("systemctl start rs2p");
             }
             "systemctl start rs2p" => {
