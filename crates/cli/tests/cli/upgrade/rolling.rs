@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rs2p_testkit::until;
+use serde_json::json;
 use tempfile::TempDir;
 
 use super::Version::{Current, Released};
@@ -28,6 +29,42 @@ fn an_available_ring_is_upgraded_under_load() {
 #[ignore = "needs the released program: cargo xtask ci release runs it"]
 fn a_consistent_ring_is_upgraded_under_load() {
     upgrade_dictionary(&["chord", "--partition", "consistency"], 4);
+}
+
+#[test]
+#[ignore = "needs the released program: cargo xtask ci release runs it"]
+fn a_network_goes_back_one_node_at_a_time_and_keeps_the_writes_since_its_backups() {
+    for args in [&["sync"][..], &["chord"], &["chord", "--partition", "consistency"]] {
+        let mut machines = Machine::network(args, &[Released; 3]);
+        let await_all = |all: &[Machine]| all.iter().for_each(|it| it.await_ready(all.len()));
+        machines[0].ask(&["set", "earlier", "1"]);
+        for index in 0..machines.len() {
+            machines[index].ask(&["backup", "backup"]);
+            machines[index].stop();
+            machines[index].start(Current, &[]);
+            await_all(&machines);
+        }
+        // The release cannot open the store of a ring that has such a value.
+        let large = "x".repeat(1_000);
+        machines[0].ask(&["set", "later", &large]);
+        let await_values = |machine: &Machine| {
+            until("both keys", || {
+                let found = ask(&machine.socket(), &["copy"])?["copy"].take();
+                let is_whole = found == json!({ "earlier": "1", "later": large });
+                is_whole.then_some(()).ok_or(found.to_string())
+            });
+        };
+        machines.iter().for_each(await_values);
+        for index in 0..machines.len() {
+            let machine = &mut machines[index];
+            machine.stop();
+            let store = machine.home().join(format!("rs2p/{0}/{0}", machine.kind()));
+            fs::copy(machine.home().join("backup"), store).unwrap();
+            machine.start(Released, &[]);
+            await_all(&machines);
+            machines.iter().for_each(await_values);
+        }
+    }
 }
 
 #[test]
