@@ -56,17 +56,19 @@ pub(crate) fn start(node: &MeshSocket, labels: Vec<String>) -> io::Result<()> {
 
 /// The addresses of the nodes that share a label, beginning with the one that has run longest.
 ///
-/// Without an answer, it ends after one to two seconds. Of nodes that start together, one thus goes first.
+/// Without an answer, it ends after about two seconds. Of nodes that start together, one thus goes first.
 pub(crate) async fn find(labels: Vec<String>) -> io::Result<Vec<Endpoint>> {
     /// A responder waits up to 120 ms (RFC 6762, 6).
     const OTHERS: Duration = Duration::from_millis(300);
+    /// A responder that has just answered another node keeps silent for a second (RFC 6762, 6), and so answers only the second query.
+    const LEAST: Duration = Duration::from_secs(1).saturating_add(OTHERS);
     const MAX_FOUND: usize = 256;
     if System::current().is_simulated() {
         return Ok(Vec::new());
     }
     let mut random = [0];
     System::current().fill_random(&mut random)?;
-    let mut end = Instant::now() + Duration::from_millis(1_000 + 4 * u64::from(random[0]));
+    let mut end = Instant::now() + LEAST + Duration::from_millis(4 * u64::from(random[0]));
     let (search, mut found) = (Search::begin(labels).map_err(io::Error::other)?, Vec::new());
     while found.len() < MAX_FOUND
         && Instant::now() < end
