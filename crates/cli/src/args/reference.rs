@@ -18,7 +18,7 @@ fn the_pages_of_the_reference_are_up_to_date() {
     let pages = [
         ("options.md", options::page(&program)),
         ("commands.md", commands::page(&program)),
-        ("json.md", json::page()),
+        ("replies.md", json::page()),
     ];
     for (name, text) in pages {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference").join(name);
