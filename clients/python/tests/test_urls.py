@@ -126,6 +126,12 @@ def test_a_wrong_token_is_refused_and_never_shown(serve, attach):
     with pytest.raises(rs2p.Usage, match="does not accept the token") as caught:
         attach(serve(), token="secret" * 4, token_file=None)
     assert "secret" not in str(caught.value)
+    assert "use the http.token of that ring" in str(caught.value)
+
+
+def test_a_bare_address_gets_the_form_of_a_url():
+    with pytest.raises(rs2p.Unreachable, match=r"such as https://127\.0\.0\.1:PORT"):
+        rs2p.attach("127.0.0.1")
 
 
 def test_wrong_arguments_are_refused_before_any_connection(monkeypatch):

@@ -7,7 +7,7 @@ use std::{env, fmt, fs};
 
 use rs2p_control::error::Error as Failure;
 use rs2p_control::places::Places;
-use rs2p_control::values::{is_url, node_name};
+use rs2p_control::values::{is_url, sought_name};
 
 use crate::client::Client;
 use crate::error::{Error, ErrorKind};
@@ -129,7 +129,7 @@ impl Builder {
     fn target(&self, is_lazy: bool) -> Result<Target, Failure> {
         let (urls, name) = match &self.node {
             Some(urls) if is_url(urls) => (reach::split(urls), OnceLock::new()),
-            Some(name) => (Vec::new(), node_name(name).map_err(Failure::usage)?.into()),
+            Some(name) => (Vec::new(), sought_name(name).map_err(Failure::usage)?.into()),
             None => (Vec::new(), OnceLock::new()),
         };
         for url in &urls {

@@ -101,10 +101,18 @@ fn not_running(name: &str, running: &[String]) -> Error {
         [] => String::new(),
         names => format!(" (running: {})", names.join(", ")),
     };
-    Error::unreachable(format!(
-        "no node named `{name}` is running here{others}. Start it with its former command, or a new \
-         one with, for example: rs2p sync --name {name}"
-    ))
+    // An IPv4 address and a domain name are valid names of nodes, too.
+    let remedy = if name.contains('.') {
+        format!(
+            "If that is a machine, give the URL of its node's --http, such as https://{name}:PORT. \
+             Otherwise, start the node"
+        )
+    } else {
+        format!(
+            "Start it with its former command, or a new one with, for example: rs2p sync --name {name}"
+        )
+    };
+    Error::unreachable(format!("no node named `{name}` is running here{others}. {remedy}"))
 }
 
 /// How often a client checks whether a node has opened its socket, or has ended.

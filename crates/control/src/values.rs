@@ -12,6 +12,16 @@ pub fn node_name(text: &str) -> Result<String, &'static str> {
     Ok(text.to_owned())
 }
 
+/// The name of the node that a client is to reach, in a place that also takes a URL.
+pub fn sought_name(text: &str) -> Result<String, String> {
+    if text.contains(':') {
+        let remedy = "an address needs https:// in front, or http:// if the node has no \
+                      --http-cert. The port is that of the node's --http";
+        return Err(remedy.to_owned());
+    }
+    node_name(text).map_err(|rule| format!("{rule}; a URL begins with http:// or https://"))
+}
+
 /// How long a write locks its key for other nodes: whole seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lease(pub Duration);

@@ -69,10 +69,7 @@ class Named:
         deadline = time.monotonic() + timeout
         while not (wire := self.try_open(timeout)):
             if not self.is_running():
-                raise Unreachable(
-                    f"no node named {self} is running here. Start it with, for example: "
-                    f"rs2p sync --name {self.name}"
-                )
+                raise Unreachable(f"no node named {self} is running here. {self._remedy()}")
             if time.monotonic() >= deadline:
                 raise Unresponsive(f"the node {self} has accepted no connection for {timeout:g} s")
             time.sleep(POLL)
@@ -93,6 +90,15 @@ class Named:
 
     def is_running(self) -> bool:
         return any(_is_locked(directory / f"{self.name}.lock") for directory in self.directories)
+
+    def _remedy(self) -> str:
+        # An IPv4 address and a domain name are valid names of nodes, too.
+        if "." in self.name:
+            return (
+                "If that is a machine, give the URL of its node's --http, such as "
+                f"https://{self.name}:PORT. Otherwise, start the node"
+            )
+        return f"Start it with, for example: rs2p sync --name {self.name}"
 
     def _only_name(self) -> str:
         for directory in self.directories:

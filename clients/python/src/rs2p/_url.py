@@ -232,7 +232,10 @@ class Url:
     def _read_error(self, head: bytes, wire: Wire) -> Error:
         status = head[9:12].decode(errors="replace")
         if status == "401":
-            return Usage(f"{self} does not accept the token: `rs2p status` there shows its file")
+            return Usage(
+                f"{self} does not accept the token. If `rs2p network ring` has set it up, use the "
+                "http.token of that ring. Otherwise, `rs2p status` on its machine shows the file"
+            )
         reason = "the request has reached no member"
         if length := re.search(rb"(?im)^content-length: *(\d{1,9})", head):
             with suppress(KeyError, OSError, TypeError, ValueError):

@@ -111,8 +111,10 @@ fn a_mistake_gets_its_remedy_and_never_shows_the_token() {
     let get = |url: &str| at(&directory, url, "get a");
     assert_fails(get(url(&node)).env_remove("RS2P_TOKEN"), 2, "--token-file");
     assert_fails(&mut get(url(&node)), 2, "does not accept the token");
+    assert_fails(&mut get(url(&node)), 2, "use the http.token of that ring");
     assert_fails(&mut get(&format!("{}/#token={TOKEN}", url(&node))), 2, "RS2P_TOKEN");
-    assert_fails(&mut get(&url(&node).replace("http://", "")), 2, "http://");
+    assert_fails(&mut get(&url(&node).replace("http://", "")), 2, "needs https:// in front");
+    assert_fails(&mut get("127.0.0.1"), 3, "such as https://127.0.0.1:PORT");
     assert_fails(&mut get(&format!("http://{}", reserved_address())), 3, "--http");
     for line in ["stop", "attach", "send a", "withheld", "share a", "fetch a"] {
         assert_fails(&mut by_url(&node, line), 2, "does not work by URL");

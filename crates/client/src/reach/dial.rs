@@ -163,7 +163,8 @@ impl Dial {
         let reason = response.reason().await;
         let text = match (status, reason) {
             (StatusCode::UNAUTHORIZED, _) => format!(
-                "{url} does not accept the token: use the file that `rs2p status` shows on its machine"
+                "{url} does not accept the token. If `rs2p network ring` has set it up, use the \
+                 http.token of that ring. Otherwise, `rs2p status` on its machine shows the file"
             ),
             (_, Some(reason)) => format!("{url} answers {status}: {reason}"),
             (_, None) if self.is_proven || status.is_server_error() => {

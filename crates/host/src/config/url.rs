@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Command};
-use rs2p_control::values::{is_url, node_name};
+use rs2p_control::values::{is_url, sought_name};
 
 // No doc comment: clap would show it as the description of each command.
 #[derive(Args, Clone, Debug)]
@@ -39,7 +39,7 @@ pub fn name_or_url(text: &str) -> Result<String, String> {
     if is_url(text) {
         return Ok(text.to_owned());
     }
-    node_name(text).map_err(|rule| format!("{rule}; a URL begins with http:// or https://"))
+    sought_name(text)
 }
 
 /// Why a command is refused by URL.
