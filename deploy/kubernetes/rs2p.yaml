@@ -102,7 +102,7 @@ spec:
       containers:
         - name: rs2p
           # Build deploy/docker/Dockerfile, and name it in your registry.
-          image: registry.example.org/rs2p:0.1.3
+          image: registry.example.org/rs2p:0.1.4
           env:
             - name: POD
               valueFrom:
