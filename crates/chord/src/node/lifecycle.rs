@@ -87,7 +87,11 @@ impl Lifecycle {
     }
 
     pub(super) fn check(&self, saved: &Saved) -> Result<(), OtherSettings> {
-        let (stored, configured) = (saved.settings, self.admission.settings());
+        let (stored, mut configured) = (saved.settings, self.admission.settings());
+        // A store loads in parts, so its groups can come first. That id was only a guess then.
+        if self.is_migrating {
+            configured.id = None;
+        }
         if stored.is_like(&configured) || stored.supersedes(&configured) {
             Ok(())
         } else {

@@ -65,6 +65,9 @@ impl Chord {
     /// Loads what an earlier run has saved, in any format. Call it before the node starts. The node answers from
     /// these records only after it has obtained a new lease.
     ///
+    /// It can be called several times, with the entries in the order of their names. The result does not depend on
+    /// how they are divided.
+    ///
     /// # Errors
     /// An entry is corrupt, or belongs to a ring with another mode or number of replicas. Nothing was restored then.
     pub fn restore(
@@ -154,8 +157,7 @@ impl Chord {
     /// [cache](crate::ChordOptions::cache_bytes). [`Unread`](crate::ChordEvent::Unread) reports that the node needs
     /// some of them again.
     ///
-    /// Call it before [`restore`](Self::restore), which can then be called several times, with the entries in the order
-    /// of their names. It has no effect on a node that has records.
+    /// Call it before [`restore`](Self::restore). It has no effect on a node that has records.
     pub fn keep_values_on_disk(&mut self) {
         self.store_mut().keep_values_on_disk();
     }
