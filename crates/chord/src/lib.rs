@@ -157,6 +157,9 @@ pub use net::{
 pub use node::{Chord, ChordNode};
 pub use options::WriteOptions;
 pub use replica::Recovered;
+#[cfg(feature = "net")]
+#[doc(hidden)]
+pub use replica::{Coverage, coverage};
 pub use ring::{Ring, Step, View, between};
 pub use space::{
     Contact, Lease, OtherRing, OtherSettings, Position, Range, RingId, RingSettings, Signed, Table,

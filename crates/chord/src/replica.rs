@@ -8,7 +8,7 @@
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
 //! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `disk`, `copies`, `transfer`, `survey`, `pacing`, `departure` |
 //!
-//! `availability` has what a consistent ring does not need.
+//! `availability` has what a consistent ring does not need. `coverage` reads the groups in backups.
 //!
 //! Other modules write and answer through a [`Permit`], which [`Lease::may_answer`] grants.
 
@@ -19,6 +19,8 @@ mod claim;
 mod claimant;
 mod condition;
 mod copies;
+#[cfg(feature = "net")]
+mod coverage;
 mod departure;
 mod disk;
 mod dispatch;
@@ -50,6 +52,8 @@ use self::availability::orphans::Orphans;
 use self::availability::volatile::Volatile;
 use self::claim::Failure;
 use self::claimant::Claimant;
+#[cfg(feature = "net")]
+pub use self::coverage::{Coverage, coverage};
 use self::departure::Departure;
 pub(crate) use self::disk::DiskState;
 use self::intake::Intake;

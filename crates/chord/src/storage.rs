@@ -34,4 +34,6 @@ pub use self::persist::{MemoryStorage, RestoreError, Storage, StorageChanges};
 pub(crate) use self::persist::{ReadEntry, find_state};
 #[cfg(feature = "net")]
 pub use self::salvage::salvage;
+#[cfg(feature = "net")]
+pub(crate) use self::salvage::salvaged_state;
 pub(crate) use self::store::Store;

@@ -98,7 +98,7 @@ const CLI_CLIENT: Layers = &[
     &["backup"],
     &["export", "files", "health", "import", "keep", "lock", "prompt", "watch"],
     &["ask", "attach", "invocation", "temporary"],
-    &["batches", "foreign", "pipes", "progress", "target", "value"],
+    &["batches", "foreign", "pipes", "progress", "stores", "target", "value"],
 ];
 
 const CLIENT: Layers = &[

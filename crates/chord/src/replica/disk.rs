@@ -64,7 +64,7 @@ pub(crate) enum DiskState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Label {
     /// `None` if the store can lack something that the node has sent.
-    disk: Option<u64>,
+    pub(super) disk: Option<u64>,
     backup: u64,
     forgotten: Epoch,
 }

@@ -1,4 +1,4 @@
-//! The records that are left in a damaged store.
+//! The records of stores that no node has open: backups, or what is left in a damaged one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,51 +8,39 @@ use rs2p_store::{Omitted, Salvage};
 use rs2p_wire::{RawValue, Value};
 
 use super::format::{self, Decoded};
-use crate::space::{Expiry, Rank, Record, Stamp};
+use crate::space::{Expiry, Horizons, Range, Rank, Record, Slot, Stamp, Table, Wire};
 
-/// A record in one of the positions of its key.
-struct Candidate {
-    record: Record,
-    large: Option<u64>,
-    is_confirmed: bool,
-    is_home: bool,
-}
-
-/// Passes on each key with the value and the expiry of its highest record, and whether that is confirmed to be the
-/// latest in the store. Like a node, it keeps all but the large values in memory.
+/// Passes on each key with the value and the expiry of its highest record in the stores of a ring, and whether that is
+/// confirmed to be the latest in its store. Like a node, it keeps all but the large values in memory.
 ///
 /// # Errors
 /// The first one of `emit`.
 pub fn salvage<E>(
-    store: &Salvage,
+    stores: &[Salvage],
     now: Time,
     mut emit: impl FnMut(&[u8], Value, Option<Time>, bool) -> Result<(), E>,
 ) -> Result<Omitted, E> {
     let mut found = Found::default();
-    for name in store.keys().filter(|name| format::value_id(name).is_none()) {
-        let entries = store.values(name);
-        let decoded: Vec<_> = entries.iter().filter_map(|it| Decoded::new(name, it)).collect();
-        if decoded.is_empty() {
-            found.unreadable += 1;
-        }
-        decoded.into_iter().for_each(|it| found.add(it, store.is_confirmed(name)));
-    }
+    let sources: Vec<_> =
+        stores.iter().enumerate().map(|(index, store)| found.read(index, store)).collect();
     let mut omitted = Omitted::default();
     omitted.unreadable = found.unreadable;
     omitted.withheld = found.withheld.len() as u64;
-    for (key, Candidate { record, large, is_confirmed, is_home }) in found.highest {
+    for (key, Candidate { source, record, large, is_confirmed, is_home }) in found.highest {
         let expiry = record.expiry();
         let is_withheld = found.withheld.get(&key).is_some_and(|rank| *rank >= record.rank());
         if record.is_tombstone()
             || expiry.is_some_and(|it| it == Expiry::LOCK || it.has_passed(now))
             || is_withheld && !(is_confirmed && is_home)
+            || was_purged(&sources, &key, record.rank())
         {
             continue;
         }
+        let store = &stores[source];
         let is_confirmed =
             is_confirmed && large.is_none_or(|id| store.is_confirmed(&format::value_name(id)));
         let value = match large {
-            Some(id) if !is_confirmed && found.reused.contains(&id) => None,
+            Some(id) if !is_confirmed && sources[source].reused.contains(&id) => None,
             Some(id) => large_value(store, id),
             None => record.value,
         };
@@ -66,28 +54,89 @@ pub fn salvage<E>(
     Ok(omitted)
 }
 
+/// Decodes what [`Store::set_state`](super::Store::set_state) has saved under a name.
+pub(crate) fn salvaged_state<T: Wire>(store: &Salvage, name: &[u8]) -> Option<T> {
+    format::decode(store.values(name).first()?)
+}
+
+/// Whether the ring has deleted a record, and purged its tombstone. A member that was away still has the record.
+fn was_purged(sources: &[Source], key: &[u8], rank: Rank) -> bool {
+    if rank.is_signed() {
+        return false;
+    }
+    let point = Slot::of(Table::HOME, key).point();
+    let holders = || sources.iter().filter(|source| source.homes.contains(key));
+    sources.iter().any(|source| {
+        source.horizons.cover(point, rank.version.epoch)
+            && !source.homes.contains(key)
+            && !holders().any(|holder| holder.horizons.are_later(&source.horizons, point))
+    })
+}
+
+/// A record in one of the positions of its key.
+struct Candidate {
+    /// The index of its store.
+    source: usize,
+    record: Record,
+    large: Option<u64>,
+    is_confirmed: bool,
+    is_home: bool,
+}
+
+/// What applies to only one of the stores.
 #[derive(Default)]
-struct Found {
-    highest: BTreeMap<Bytes, Candidate>,
-    withheld: BTreeMap<Bytes, Rank>,
+struct Source {
+    /// None if it is damaged, because a missing record proves nothing then.
+    horizons: Horizons,
+    /// The keys whose homes it has, if a write has given them an epoch.
+    homes: BTreeSet<Bytes>,
     /// The first key that refers to each large value.
     users: BTreeMap<u64, Option<Bytes>>,
     /// Ids to which several keys refer. After a restart, a node reuses the highest ones that it had freed.
     reused: BTreeSet<u64>,
+}
+
+#[derive(Default)]
+struct Found {
+    highest: BTreeMap<Bytes, Candidate>,
+    withheld: BTreeMap<Bytes, Rank>,
     unreadable: u64,
 }
 
 impl Found {
-    fn add(&mut self, entry: Decoded<'_>, is_confirmed: bool) {
+    fn read(&mut self, index: usize, store: &Salvage) -> Source {
+        let mut source = Source::default();
+        if store.is_whole()
+            && let Some(list) = salvaged_state(store, format::HORIZONS)
+        {
+            source.horizons = Horizons::of(Range::WHOLE, &list);
+        }
+        if salvaged_state::<u64>(store, format::FORMAT) > Some(format::CURRENT) {
+            self.unreadable += 1;
+        }
+        for name in store.keys().filter(|name| format::value_id(name).is_none()) {
+            let entries = store.values(name);
+            let decoded: Vec<_> = entries.iter().filter_map(|it| Decoded::new(name, it)).collect();
+            if decoded.is_empty() {
+                self.unreadable += 1;
+            }
+            for entry in decoded {
+                self.add(index, &mut source, entry, store.is_confirmed(name));
+            }
+        }
+        source
+    }
+
+    fn add(&mut self, index: usize, source: &mut Source, entry: Decoded<'_>, is_confirmed: bool) {
         let (slot, record, large) = match entry {
             Decoded::Row { slot, record, value, .. } => (slot, record, value),
             Decoded::Whole { slot, record, .. } => (slot, record, None),
             Decoded::State(_) | Decoded::Value { .. } => return,
         };
         if let Some(id) = large
-            && *self.users.entry(id).or_insert_with(|| record.key.clone()) != record.key
+            && *source.users.entry(id).or_insert_with(|| record.key.clone()) != record.key
         {
-            self.reused.insert(id);
+            source.reused.insert(id);
         }
         let Some(key) = record.key.clone() else { return };
         if slot.is_withheld() {
@@ -95,7 +144,11 @@ impl Found {
             *rank = record.rank().max(*rank);
             return;
         }
-        let new = Candidate { record, large, is_confirmed, is_home: slot.is_home() };
+        // A write whose condition has failed can leave a tombstone without an epoch.
+        if slot.is_home() && record.version.epoch > 0 {
+            source.homes.insert(key.clone());
+        }
+        let new = Candidate { source: index, record, large, is_confirmed, is_home: slot.is_home() };
         let order = |it: &Candidate| (it.record.rank(), it.is_confirmed, it.is_home);
         let is_earlier = |old: &Candidate| {
             let by_time = Stamp::compare(old.record.stamp, new.record.stamp);

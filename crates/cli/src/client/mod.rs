@@ -21,6 +21,7 @@ mod lock;
 mod pipes;
 mod progress;
 pub(crate) mod prompt;
+pub(crate) mod stores;
 pub(crate) mod target;
 mod temporary;
 mod value;

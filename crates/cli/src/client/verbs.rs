@@ -21,7 +21,8 @@ pub(crate) enum Verb {
     /// Write all keys and values as JSON Lines (`rs2p sync`, `rs2p chord`).
     #[command(after_help = "\
 Types and expiry are kept. FILE is replaced only by a complete export. Keys that are written
-meanwhile may have their old or their new value.
+meanwhile may have their old or their new value. An export without keys keeps a FILE that has some
+as FILE.kept-N.
 
 Examples:
   rs2p export data.jsonl
@@ -37,21 +38,26 @@ Exit status: 0 complete, 1 incomplete, 3 no node runs, or it ended.")]
         #[command(flatten)]
         target: Target,
     },
-    /// Set the keys of a file that `rs2p export` wrote (`rs2p sync`, `rs2p chord`).
+    /// Set the keys of a file that `rs2p export` or `rs2p backup` wrote (`rs2p sync`, `rs2p chord`).
     #[command(after_help = "\
 Each line is a record such as {\"key\":\"colour\",\"value\":\"green\"}. Other keys stay as they are. The
 import stops at the first error, and can be repeated. The output of `etcdctl get --prefix -w json` and
 of `consul kv export` is read as well, and so are pages of etcd that follow each other.
 
+The backup of a ring's member has only that member's share. Name the backups of all members in one
+command: the latest record of each key wins.
+
 Examples:
   rs2p import data.jsonl
+  rs2p import a.backup b.backup c.backup
   jq -c 'to_entries[]' settings.json | rs2p import -
 
 Exit status: 0 imported, 1 the file is invalid or truncated, or a record was refused, 3 no node
 runs, or it ended, 7 another node has the lease of a key.")]
     Import {
-        /// The file to read; - for standard input
-        file: PathBuf,
+        /// The file to read, or several backups of one ring; - for standard input
+        #[arg(required = true, value_name = "FILE")]
+        files: Vec<PathBuf>,
         #[command(flatten)]
         options: import::Options,
         #[command(flatten)]
@@ -60,7 +66,7 @@ runs, or it ended, 7 another node has the lease of a key.")]
     /// Copy the store of a running node, as it is at one moment.
     #[command(after_help = "\
 The copy contains the node's secret identity. To restore it, stop the node, put the file in place of
-its store (`rs2p status` shows the path), and start the node.
+its store (`rs2p status` shows the path), and start the node. `rs2p import` reads its keys.
 
 Example:
   rs2p backup node.backup")]
@@ -276,7 +282,7 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
             ask::ask(&target, &invocation.into_words()?).await
         }
         Verb::Export { file, force, target } => export::run(&target, file.as_deref(), force).await,
-        Verb::Import { file, options, target } => import::run(&target, &file, options).await,
+        Verb::Import { files, options, target } => import::run(&target, &files, options).await,
         Verb::Backup { file, target } => backup::run(&target, &file).await,
         Verb::Watch { prefix, options, target } => watch::run(&target, &prefix, options).await,
         Verb::Health { options, target } => health::run(&target, options).await,
