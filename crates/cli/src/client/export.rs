@@ -2,13 +2,13 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, IsTerminal as _, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rs2p_control::connection::Connection;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::export::Line;
 use rs2p_control::names::{EXPORT_PAGE, FORCE};
-use rs2p_control::output::{Output, printable, printable_json};
+use rs2p_control::output::{Output, printable_json};
 use rs2p_control::replies::ExportPage;
 use rs2p_host::config::secret::{Secret, is_in_use};
 use rs2p_host::node::render::{count_of_keys, remark};
@@ -16,8 +16,10 @@ use rs2p_host::streams::signals::Signals;
 use serde::Serialize;
 
 use super::ask::report;
+use super::batches::Batches;
 use super::progress::meter;
 use super::target::Target;
+use crate::term::stdout::warn;
 
 pub(super) async fn run(target: &Target, path: Option<&Path>, force: bool) -> Result<(), Error> {
     let mut node = target.connect().await?;
@@ -74,6 +76,11 @@ impl Export {
             _ = signals.next() => return Err(Error::interrupted("")),
         };
         partial.as_file().sync_all().map_err(failed)?;
+        if count == 0 && has_records(&path) {
+            let kept = keep(&path).map_err(failed)?;
+            let kept = kept.display();
+            warn(&format!("the export has no keys, so the previous {name} is kept as {kept}"));
+        }
         partial.persist(&path).map_err(|error| failed(error.error))?;
         sync_directory(directory).map_err(failed)?;
         Ok(count)
@@ -113,8 +120,7 @@ impl Export {
         out.flush().map_err(|error| unwritable(name, &error))?;
         drop(bar);
         if let Some(warning) = warning {
-            // Nobody may read remarks.
-            let _ = writeln!(io::stderr(), "warning: {}", printable(&warning));
+            warn(&warning);
         }
         Ok(count)
     }
@@ -124,6 +130,26 @@ impl Export {
         let page = self.node.ask_again(&Vec::from_iter(words.into_iter().flatten())).await?;
         page.check()?.read()
     }
+}
+
+fn has_records(path: &Path) -> bool {
+    let Ok(file) = File::open(path) else { return false };
+    Batches::new(file).flatten().any(|batch| !batch.records.is_empty())
+}
+
+/// Gives the last export a second name, because a network that has lost its data looks like one that was emptied.
+fn keep(path: &Path) -> io::Result<PathBuf> {
+    for number in 1..=u32::MAX {
+        let mut name = path.as_os_str().to_owned();
+        name.push(format!(".kept-{number}"));
+        if fs::symlink_metadata(&name).is_ok() {
+            continue;
+        }
+        // Some file systems have no links.
+        fs::hard_link(path, &name).or_else(|_| fs::rename(path, &name))?;
+        return Ok(name.into());
+    }
+    Err(io::ErrorKind::AlreadyExists.into())
 }
 
 pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
