@@ -202,7 +202,7 @@ impl Store {
 
     /// Adds entries of any format, or none of them. Those that this node would write differently become changes.
     ///
-    /// With values on disk, the entries can come in several calls, in the order of their names.
+    /// The entries can come in several calls, in the order of their names.
     pub(crate) fn restore(&mut self, entries: &[(Bytes, Vec<u8>)]) -> Result<(), RestoreError> {
         if find_state::<u64>(entries, format::FORMAT)? > Some(format::CURRENT) {
             return Err(RestoreError { name: Bytes::from_static(format::FORMAT) });
@@ -222,18 +222,26 @@ impl Store {
         }
         for (name, _, it) in &decoded {
             if let Decoded::Row { value: Some(id), .. } = it
-                && !(values.contains_key(id) || is_paged && self.values.contains(*id))
+                && !(values.contains_key(id) || self.has_restored_value(*id))
             {
                 return Err(RestoreError { name: (*name).clone() });
             }
         }
-        // New ids and rows have to lie above the restored ones.
+        self.restored_values
+            .extend(values.into_iter().filter_map(|(id, value)| Some((id, value?))));
+        let mut unsaved = self.unsaved.take().unwrap_or_default();
+        // New ids and rows have to lie above the restored ones. That includes those which whole records of an earlier
+        // part have received.
         decoded.sort_by_key(|(.., it)| match it {
             Decoded::State(_) | Decoded::Value { .. } => 0,
             Decoded::Row { .. } => 1,
             Decoded::Whole { .. } => 2,
         });
-        let mut unsaved = self.unsaved.take().unwrap_or_default();
+        let has_numbers = decoded
+            .iter()
+            .any(|(.., it)| matches!(it, Decoded::Value { .. } | Decoded::Row { .. }));
+        let migrated =
+            if is_paged && has_numbers { self.take_out(&unsaved.slots) } else { Vec::new() };
         for (name, entry, it) in decoded {
             match it {
                 Decoded::State(name) => drop(self.states.insert(name, entry.clone())),
@@ -246,7 +254,9 @@ impl Store {
                     self.insert_row(slot, row, &record, large);
                 }
                 Decoded::Row { slot, mut record, value, .. } => {
-                    record.value = value.and_then(|id| values.get(&id)?.clone()).or(record.value);
+                    if let Some(id) = value {
+                        record.value = self.restored_values.get(&id).cloned();
+                    }
                     self.insert(slot, None, record);
                     unsaved.replace(name, slot);
                 }
@@ -258,6 +268,9 @@ impl Store {
                 }
             }
         }
+        for (slot, record) in migrated {
+            self.insert(slot, None, record);
+        }
         self.unsaved = Some(unsaved);
         horizons.iter().for_each(|list| self.outdated.horizons = Horizons::of(Range::WHOLE, list));
         // Claimants fetch nothing from a store whose head is 0.
@@ -265,6 +278,23 @@ impl Store {
             self.touch();
         }
         Ok(())
+    }
+
+    fn has_restored_value(&self, id: u64) -> bool {
+        match self.disk {
+            Some(_) => self.values.contains(id),
+            None => self.restored_values.contains_key(&id),
+        }
+    }
+
+    /// Removes and returns records that are not saved yet, and so are whole in memory.
+    fn take_out(&mut self, slots: &BTreeSet<Slot>) -> Vec<(Slot, Record)> {
+        let take = |slot: &Slot| {
+            let record = self.load(*slot).ok()??;
+            self.remove(*slot);
+            Some((*slot, record))
+        };
+        slots.iter().filter_map(take).collect()
     }
 
     pub(super) fn note_unsaved(&mut self, slot: Slot) {
@@ -368,6 +398,7 @@ impl Store {
     /// Signals work to the driver, and shrinks the cache. Until then, each value that was read is in memory.
     pub(crate) fn flush(&mut self, cx: &mut Cx<'_>) {
         self.lent = Lent::default();
+        self.restored_values.clear();
         // No reply waits for the records of a transfer, and other work waits while they are encoded.
         let has_many = |it: &Unsaved| it.slots.len() + it.removed.len() >= BATCH;
         let is_unsaved = self.unsaved_bytes() > 0 || self.unsaved.as_ref().is_some_and(has_many);

@@ -40,6 +40,9 @@ pub(crate) struct Store {
     highest_token: u64,
     last_row: u64,
     pub(super) values: Values,
+    /// Restored values by their ids, for rows that a later part of the storage may bring. Only a node that keeps all
+    /// values in memory has any, until it runs.
+    pub(super) restored_values: BTreeMap<u64, RawValue>,
     /// What other modules keep with the records, encoded.
     pub(super) states: BTreeMap<&'static [u8], Vec<u8>>,
     /// `None` without a storage.

@@ -182,7 +182,10 @@ pub(crate) impl Net {
         if self.paged.is_some() {
             chord.keep_values_on_disk();
         }
-        chord.restore(disk.records().unwrap()).unwrap();
+        // A file loads in parts, which can end after any entry.
+        for entry in disk.records().unwrap() {
+            chord.restore([entry]).unwrap();
+        }
         if self.paged.is_some() {
             chord.acknowledge_saved();
         }

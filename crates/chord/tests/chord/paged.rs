@@ -363,5 +363,36 @@ fn a_storage_moves_between_nodes_with_values_on_disk_and_in_memory() {
     assert_eq!(chord.status().records, 0);
 }
 
+#[test]
+fn whole_records_and_rows_in_one_storage_keep_their_values_if_it_loads_entry_by_entry() {
+    let mut storage = MemoryStorage::default();
+    for (number, paged) in [Some(ChordOptions::default()), None].into_iter().enumerate() {
+        let mut net = Net::new(7);
+        net.paged = paged;
+        let node = net.join(&ChordConfig::default());
+        net.call(node, |chord, _| chord.acknowledge_saved()).unwrap();
+        net.wait_for_ring();
+        net.set(node, &format!("key {number}"), value(number, SIZE)).unwrap();
+        net.run_for(15 * SECOND);
+        let entries = net.disks[&node].saved.records().unwrap();
+        storage.write(entries.into_iter().map(|(name, it)| (name, Some(it))).collect()).unwrap();
+    }
+    let mut migrating = Chord::new(ChordConfig::default());
+    migrating.keep_values_on_disk();
+    for entry in storage.records().unwrap() {
+        migrating.restore([entry]).unwrap();
+    }
+    storage.write(migrating.take_changes()).unwrap();
+
+    let mut chord = Chord::new(ChordConfig::default());
+    chord.restore(storage.records().unwrap()).unwrap();
+    for number in 0..2 {
+        for table in Table::ALL {
+            let record = chord.record(table, format!("key {number}")).unwrap();
+            assert!(record.value.as_ref().unwrap().to_value() == value(number, SIZE), "{number}");
+        }
+    }
+}
+
 const KEYS: usize = 24;
 const SIZE: usize = 2_000;

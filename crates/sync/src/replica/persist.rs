@@ -125,6 +125,8 @@ impl Replica {
     /// or an earlier format. To be called before the node starts. If the node signs, it signs unsigned records
     /// as its own.
     ///
+    /// It can be called several times, each with some of the records. Pass the `memory` to the last call.
+    ///
     /// # Errors
     /// A record cannot be read. Nothing was restored then.
     pub fn restore(
