@@ -2,6 +2,7 @@
 
 mod keys;
 mod machine;
+mod parts;
 mod procedures;
 mod released;
 mod salvage;

@@ -124,14 +124,14 @@ impl Sample {
     }
 }
 
-fn unzip(name: &str, extension: &str) -> Vec<u8> {
+pub(super) fn unzip(name: &str, extension: &str) -> Vec<u8> {
     let file = File::open(samples().join(name).with_extension(extension)).unwrap();
     let mut bytes = Vec::new();
     GzDecoder::new(file).read_to_end(&mut bytes).unwrap();
     bytes
 }
 
-fn samples() -> PathBuf {
+pub(super) fn samples() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stores")
 }
 
@@ -199,6 +199,13 @@ fn every_store_of_cc0d9c19_opens_with_its_id_and_all_data() {
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn every_store_of_7d46decf_opens_with_its_id_and_all_data() {
+    every_store_opens_twice("7d46decf", 5);
+    author_serves_its_record("7d46decf/kad-record", "service", "here");
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_ring_of_0f8103c7_starts_from_its_three_stores_and_takes_writes() {
     ring_starts_twice("0f8103c7/chord-ring");
 }
@@ -219,6 +226,12 @@ fn a_killed_ring_of_2763b6d5_starts_with_the_writes_in_its_logs() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_killed_ring_of_cc0d9c19_starts_with_the_writes_in_its_logs() {
     ring_starts_twice("cc0d9c19/chord-ring-killed");
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_killed_ring_of_7d46decf_starts_with_the_writes_in_its_logs() {
+    ring_starts_twice("7d46decf/chord-ring-killed");
 }
 
 fn ring_starts_twice(name: &str) {
@@ -249,11 +262,21 @@ fn ring_starts_twice(name: &str) {
 
 #[test]
 fn stores_with_patches_floors_a_changed_number_of_replicas_and_signed_records_open() {
-    every_store_opens_twice("0.1.3", 3);
-    // The record has expired, and its author renews it when it has a peer.
-    let (sample, mut peer) = (Sample::unpack("0.1.3/kad"), Node::start_as("kad", &[]));
-    let _author = sample.open(&["--join", &peer.address]);
-    peer.ask_until("get_records home", |reply| reply["records"][0]["value"] == "green");
+    every_store_opens_twice("37d9c93b", 3);
+    author_serves_its_record("37d9c93b/kad", "home", "green");
+}
+
+/// The record has expired, and its author renews it when it has a peer.
+fn author_serves_its_record(sample: &str, name: &str, value: &str) {
+    let (sample, mut peer) = (Sample::unpack(sample), Node::start_as("kad", &[]));
+    let mut author = sample.open(&["--join", &peer.address]);
+    let signer = author.ask("status")["author"].take();
+    if let Some(record) = sample.expected.get("record") {
+        assert_eq!(signer, record["author"]);
+    }
+    peer.ask_until(&format!("get_records {name}"), |reply| {
+        reply["records"][0]["value"] == value && reply["records"][0]["author"] == signer
+    });
 }
 
 #[test]
