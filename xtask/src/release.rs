@@ -14,7 +14,7 @@ use crate::tools;
 use crate::workspace::Workspace;
 
 /// The newest release.
-const COMMIT: &str = "cc0d9c19";
+const COMMIT: &str = "7d46decf";
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 

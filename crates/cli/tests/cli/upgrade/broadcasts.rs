@@ -1,4 +1,4 @@
-//! Nodes that flood and nodes with a tree form one mesh.
+//! Nodes of both versions form one mesh.
 
 use super::Version::{Current, Released};
 use super::machine::Machine;

@@ -1,4 +1,4 @@
-//! Nodes that merge whole maps and nodes that keep histories change one map.
+//! Nodes of both versions change one map.
 
 use std::thread;
 
@@ -18,7 +18,7 @@ fn simultaneous_deltas_all_count_in_each_stage_of_an_upgrade() {
         let mut expected = json!({});
         for stage in 0..COUNT {
             machines[stage].stop();
-            // In the last stage, the others keep a history meanwhile, which the old program then has to receive.
+            // The released program has to fetch a delta that it has missed.
             let other = &machines[(stage + 1) % COUNT];
             other.ask(&["delta", "map", &json!({"away": stage}).to_string()]);
             expected["away"] = stage.into();

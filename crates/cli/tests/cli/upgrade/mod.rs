@@ -7,6 +7,7 @@ mod holders;
 mod increments;
 mod load;
 mod machine;
+mod replicas;
 mod rolling;
 
 use std::env;

@@ -44,7 +44,7 @@ fn a_network_goes_back_one_node_at_a_time_and_keeps_the_writes_since_its_backups
             machines[index].start(Current, &[]);
             await_all(&machines);
         }
-        // The release cannot open the store of a ring that has such a value.
+        // A ring keeps such a value in an entry of its own.
         let large = "x".repeat(1_000);
         machines[0].ask(&["set", "later", &large]);
         let await_values = |machine: &Machine| {
