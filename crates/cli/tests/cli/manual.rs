@@ -78,6 +78,11 @@ fn placement() {
 }
 
 #[test]
+fn backup_and_restore() {
+    run("docs/operations/backup.md");
+}
+
+#[test]
 fn recovery() {
     run("docs/operations/recovery.md");
 }
@@ -105,6 +110,7 @@ fn every_operations_page_has_a_test() {
     assert_eq!(
         names,
         [
+            "backup.md",
             "cli.md",
             "dashboard.md",
             "deploy.md",

@@ -64,6 +64,7 @@ impl Section {
             ("film.mkv", "film"),
             ("photo.jpg", "photo"),
             ("photos/one.jpg", "photo"),
+            ("ring.jsonl", r#"{"key":"colour","value":"green"}"#),
             ("settings.json", r#"{"size": 3}"#),
         ] {
             let path = home.path().join(name);
@@ -103,6 +104,10 @@ impl Section {
                 let other_machine = TempDir::new().unwrap();
                 shell(&other_machine, &command.replace(LINK, &self.link), step.fails);
                 assert_eq!(fs::read_dir(&other_machine).unwrap().count(), 1);
+            }
+            (_, ["rs2p", "init", ..]) if self.nodes.is_empty() => {
+                self.start(&["chord", "--partition", "consistency", "--await-init"]);
+                shell(&self.home, &command, step.fails);
             }
             (_, ["rs2p", "watch", prefix, ..]) => self.watch(&command, prefix),
             _ => {
