@@ -150,6 +150,7 @@ impl Mesh {
             limits: self.cx.limits.current(now),
             counts: self.cx.counts,
             recent_errors: self.cx.problems.list(),
+            unresolved_errors: self.cx.problems.unresolved(now),
             link_errors: self.cx.problems.link_errors(),
         }
     }

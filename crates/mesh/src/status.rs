@@ -54,6 +54,12 @@ pub struct MeshStatus {
     pub counts: MeshCounts,
     /// Recent errors, oldest first, followed by the current problems; at most 16 in total.
     pub recent_errors: Vec<(Time, String)>,
+    /// Those of the recent errors that still matter, each text once. A healthy node has none.
+    ///
+    /// The error of a connection is resolved when this node is connected to that node or address
+    /// again, or after 15 minutes. A dial of this node's own address is not a failure, nor is a
+    /// connection that a peer has closed in order.
+    pub unresolved_errors: Vec<(Time, String)>,
     /// Those of the recent errors that a running network also has, by their text.
     #[doc(hidden)]
     pub link_errors: BTreeMap<String, LinkError>,
@@ -111,8 +117,27 @@ pub struct MeshCounts {
 /// The last few things that went wrong, and conditions that last.
 #[derive(Debug, Default)]
 pub(crate) struct Problems {
-    recent: VecDeque<((Time, String), Option<LinkError>)>,
+    recent: VecDeque<Problem>,
     lasting: BTreeMap<Condition, (Time, String)>,
+}
+
+#[derive(Debug)]
+struct Problem {
+    time: Time,
+    text: String,
+    link_error: Option<LinkError>,
+    resolution: Resolution,
+}
+
+/// What resolves an error.
+#[derive(Debug)]
+pub(crate) enum Resolution {
+    /// It is resolved, or has never been a failure.
+    Resolved,
+    /// A connection to this node, or to this address. Time resolves it too.
+    Connection(Option<NodeId>, Option<Endpoint>),
+    /// This node cannot know.
+    Unknown,
 }
 
 /// A problem that lasts until it is over.
@@ -128,16 +153,40 @@ pub(crate) enum Condition {
 
 impl Problems {
     const KEPT: usize = 16;
+    /// A node that still needs an address dials it again within this time.
+    const UNRESOLVED_FOR: Duration = Duration::from_secs(900);
 
     pub(crate) fn note(&mut self, now: Time, problem: impl ToString) {
-        self.note_link(now, problem, None);
+        self.note_link(now, problem, None, Resolution::Unknown);
     }
 
-    pub(crate) fn note_link(&mut self, now: Time, problem: impl ToString, is: Option<LinkError>) {
+    pub(crate) fn note_link(
+        &mut self,
+        now: Time,
+        problem: impl ToString,
+        link_error: Option<LinkError>,
+        resolution: Resolution,
+    ) {
         if self.recent.len() == Self::KEPT {
             self.recent.pop_front();
         }
-        self.recent.push_back(((now, problem.to_string()), is));
+        self.recent.push_back(Problem {
+            time: now,
+            text: problem.to_string(),
+            link_error,
+            resolution,
+        });
+    }
+
+    /// This node is connected to a peer, which has this address.
+    pub(crate) fn resolve(&mut self, peer: NodeId, address: Option<&Endpoint>) {
+        for problem in &mut self.recent {
+            if let Resolution::Connection(node, at) = &problem.resolution
+                && (*node == Some(peer) || at.is_some() && at.as_ref() == address)
+            {
+                problem.resolution = Resolution::Resolved;
+            }
+        }
     }
 
     /// A condition begins. `false` if it was there already.
@@ -161,12 +210,32 @@ impl Problems {
 
     pub(crate) fn list(&self) -> Vec<(Time, String)> {
         let older = (self.recent.len() + self.lasting.len()).saturating_sub(Self::KEPT);
-        let recent = self.recent.iter().skip(older).map(|(problem, _)| problem);
-        recent.chain(self.lasting.values()).cloned().collect()
+        let recent = self.recent.iter().skip(older).map(|it| (it.time, it.text.clone()));
+        recent.chain(self.lasting.values().cloned()).collect()
+    }
+
+    pub(crate) fn unresolved(&self, now: Time) -> Vec<(Time, String)> {
+        let mut unresolved: Vec<(Time, String)> = Vec::new();
+        for problem in &self.recent {
+            let matters = match problem.resolution {
+                Resolution::Resolved => false,
+                Resolution::Connection(..) => now.since(problem.time) < Self::UNRESOLVED_FOR,
+                Resolution::Unknown => true,
+            };
+            if matters {
+                unresolved.retain(|(_, text)| *text != problem.text);
+                unresolved.push((problem.time, problem.text.clone()));
+            }
+        }
+        unresolved.extend(self.lasting.values().cloned());
+        unresolved.split_off(unresolved.len().saturating_sub(Self::KEPT))
     }
 
     pub(crate) fn link_errors(&self) -> BTreeMap<String, LinkError> {
-        self.recent.iter().filter_map(|((_, text), is)| Some((text.clone(), is.clone()?))).collect()
+        self.recent
+            .iter()
+            .filter_map(|it| Some((it.text.clone(), it.link_error.clone()?)))
+            .collect()
     }
 }
 

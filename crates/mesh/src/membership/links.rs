@@ -3,7 +3,9 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use rs2p_base::{CloseReason, Endpoint, Fanout, Link, LinkEvent, LinkId, NodeId, Origin, Time};
+use rs2p_base::{
+    CloseReason, Endpoint, Fanout, Handshake, Link, LinkEvent, LinkId, NodeId, Origin, Time,
+};
 use rs2p_wire::{MainFlag, Value};
 
 use super::has_failed;
@@ -13,7 +15,7 @@ use crate::context::{Cx, Timer};
 use crate::error::ConnectError;
 use crate::event::{MeshEvent, PeerKind};
 use crate::scope::{Group, is_credible};
-use crate::status::LinkError;
+use crate::status::{LinkError, Resolution};
 
 /// A lost peer gets a successor if its link has lasted so long. Full nodes that list each other would
 /// otherwise be dialled in turn, without backoff.
@@ -44,6 +46,7 @@ impl Membership {
             return None;
         }
         self.forget_incompatible(Some(id), handshake.address.as_ref());
+        cx.problems.resolve(id, handshake.address.as_ref());
         let calls = self.take_opening(cx, now, link, link);
         let is_full = self.peers.len() >= cx.bounds.max_peers && !self.peers.contains_key(&id);
         if is_full && !origin.is_outgoing() {
@@ -132,6 +135,7 @@ impl Membership {
         self.book.met(now, &to, id, kind);
         self.successors.on_reached(now, dial);
         self.forget_lost(cx, &to);
+        cx.problems.resolve(id, Some(&to));
         self.forget_incompatible(None, Some(&to));
         if calls.iter().any(|call| call.node.is_none()) {
             self.book.open(&to);
@@ -254,7 +258,8 @@ impl Membership {
                     && peer.as_ref().is_some_and(|it| it.address.is_none());
                 if !is_expected(&reason) && !has_client_left {
                     let is = link_error(&remote, &reason, peer.is_some());
-                    cx.problems.note_link(now, format_args!("{remote}: {reason}"), is);
+                    let resolution = self.resolution(link, origin, peer.as_deref(), &reason);
+                    cx.problems.note_link(now, format_args!("{remote}: {reason}"), is, resolution);
                 }
                 self.forget_link(cx, now, link, origin, peer.map(|peer| peer.id), reason);
             }
@@ -265,6 +270,7 @@ impl Membership {
                         now,
                         &error,
                         Some(LinkError::Unreachable(error.to.clone())),
+                        Resolution::Connection(None, Some(error.to.clone())),
                     );
                 }
                 let Some(opening) = self.opening.remove(&dial) else { return };
@@ -281,6 +287,34 @@ impl Membership {
                 self.dial_more(cx, now);
             }
             _ => {}
+        }
+    }
+
+    /// What resolves the unexpected end of a link.
+    fn resolution(
+        &self,
+        link: LinkId,
+        origin: Origin,
+        peer: Option<&Handshake>,
+        reason: &CloseReason,
+    ) -> Resolution {
+        let opening = match origin {
+            Origin::Dialled(dial) => self.opening.get(&dial),
+            Origin::Accepted => None,
+        };
+        let has_other_link =
+            peer.and_then(|peer| self.peers.get(&peer.id)).is_some_and(|peer| peer.link != link);
+        match reason {
+            // All nodes can have the same list of seeds.
+            CloseReason::Itself => Resolution::Resolved,
+            // Peers close links that they do not need. If this node needs it, its next dial fails.
+            CloseReason::PeerClosed if opening.is_none() => Resolution::Resolved,
+            CloseReason::PeerClosed | CloseReason::Io(_) if has_other_link => Resolution::Resolved,
+            _ => {
+                let dialled = opening.map(|opening| opening.to.clone());
+                let address = dialled.or_else(|| peer?.address.clone());
+                Resolution::Connection(peer.map(|peer| peer.id), address)
+            }
         }
     }
 

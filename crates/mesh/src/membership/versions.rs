@@ -5,6 +5,7 @@ use rs2p_base::{Endpoint, NodeId, Origin, Time, VersionMismatch};
 use super::Membership;
 use crate::context::Cx;
 use crate::event::MeshEvent;
+use crate::status::Resolution;
 use crate::versions::IncompatibleNode;
 
 impl Membership {
@@ -52,7 +53,8 @@ impl Membership {
             if !is_quiet {
                 tracing::warn!("refused a node of another version: {mismatch}");
             }
-            cx.problems.note(now, &mismatch);
+            let upgraded = Resolution::Connection(Some(mismatch.node), mismatch.address.clone());
+            cx.problems.note_link(now, &mismatch, None, upgraded);
             cx.emit(MeshEvent::Incompatible(Box::new(mismatch)));
         }
     }
