@@ -36,6 +36,13 @@ impl Change {
         new.map(|new| *held = new).is_some()
     }
 
+    /// The number that text or bytes spell. As in Redis, only its shortest form counts: there is no
+    /// `+`, leading zero or white space.
+    pub(crate) fn decimal(bytes: &[u8]) -> Option<i64> {
+        let text = str::from_utf8(bytes).ok()?;
+        text.parse().ok().filter(|number: &i64| number.to_string() == text)
+    }
+
     /// The value of a counter before it rose by `rest` to this `sum`.
     pub(crate) fn sum_before(sum: &RawValue, rest: &RawValue, limits: &Limits) -> Option<RawValue> {
         add(Some(sum), i64::try_from(-integer(rest)?).ok()?, limits)
@@ -50,8 +57,13 @@ impl Change {
             Self::Swap { .. } | Self::Replace { .. } | Self::Expire { .. } => {
                 Some(WriteError::Conflict)
             }
-            Self::Add { .. } if returned.and_then(integer).is_some() => Some(WriteError::Overflow),
-            Self::Add { .. } => Some(WriteError::NoInteger),
+            Self::Add { amount, .. } => match returned.and_then(integer) {
+                Some(held) if i64::try_from(held + i128::from(*amount)).is_err() => {
+                    Some(WriteError::Overflow)
+                }
+                // An owner of 0.1.3 or earlier also refuses decimal text.
+                _ => Some(WriteError::NoInteger),
+            },
         }
     }
 
@@ -277,8 +289,10 @@ fn integer(value: &RawValue) -> Option<i128> {
     let element = value.element();
     if let Element::Negative(number) = element {
         Some(number.into())
+    } else if let Some(number) = element.as_u64() {
+        Some(number.into())
     } else {
-        element.as_u64().map(i128::from)
+        Change::decimal(element.text_bytes()?).map(i128::from)
     }
 }
 

@@ -38,7 +38,7 @@ fn request(writer: u64, amount: i64) -> Value {
 }
 
 #[test]
-fn only_integers_count_and_a_failure_leaves_the_value() {
+fn only_integers_and_their_decimal_text_count_and_a_failure_leaves_the_value() {
     let mut bench = Bench::new(ChordConfig::default());
     assert_eq!(add(&mut bench, i64::MIN, WriteOptions::new()), Ok(i64::MIN));
     for (held, amount, expected) in [
@@ -47,7 +47,12 @@ fn only_integers_count_and_a_failure_leaves_the_value() {
         (i64::MAX.into(), 1, Err(WriteError::Overflow)),
         (i64::MIN.into(), -1, Err(WriteError::Overflow)),
         (u64::MAX.into(), 0, Err(WriteError::Overflow)),
-        ("1".into(), 1, Err(WriteError::NoInteger)),
+        ("5".into(), 1, Ok(6)),
+        ("0".into(), -1, Ok(-1)),
+        (b"-5"[..].into(), 0, Ok(-5)),
+        (i64::MIN.to_string().into(), 1, Ok(i64::MIN + 1)),
+        (i64::MAX.to_string().into(), 1, Err(WriteError::Overflow)),
+        ("9223372036854775808".into(), -1, Err(WriteError::NoInteger)),
         (1.0.into(), 1, Err(WriteError::NoInteger)),
         (true.into(), 1, Err(WriteError::NoInteger)),
     ] {
@@ -55,6 +60,10 @@ fn only_integers_count_and_a_failure_leaves_the_value() {
         assert_eq!(add(&mut bench, amount, WriteOptions::new()), expected);
         let read = bench.get("key");
         assert_eq!(bench.read_of(read), Some(Ok(Some(expected.map_or(held, Value::from)))));
+    }
+    for text in ["", "-", "-0", "05", "+5", " 5", "5\n", "5.0", "1e3", "0x5", "\u{665}"] {
+        bench.set("key", text);
+        assert_eq!(add(&mut bench, 1, WriteOptions::new()), Err(WriteError::NoInteger), "{text}");
     }
     for key in [b"rs2p:lock/a".to_vec(), Signed::key(id(1), "a").to_vec()] {
         let refused = bench.call(|chord, cx| chord.increment(cx, &key, 1, WriteOptions::new()));
