@@ -1,5 +1,7 @@
 //! Whether a node can serve now, and if not, why.
 
+use std::time::Duration;
+
 use rs2p_base::NodeId;
 use rs2p_mesh::Context;
 
@@ -36,6 +38,24 @@ impl Chord {
         };
         let sound = node.replica.replicas().into_iter().filter(|id| node.stores(*id));
         Some(sound.count().saturating_sub(needed))
+    }
+
+    /// Whether the records of this node's range are being copied, to this node or to a replica.
+    #[must_use]
+    pub fn is_copying(&self) -> bool {
+        self.node.replica.is_copying()
+    }
+
+    /// If a running replica of this node's range lacks records, and no copy runs: the rest of
+    /// [`replace_after`](crate::ChordOptions::replace_after). It is zero if the copy waits for
+    /// another attempt.
+    #[must_use]
+    pub fn copy_delay(&self) -> Option<Duration> {
+        if self.is_copying() {
+            return None;
+        }
+        let delayed = self.node.replica.delayed_copies().filter(|(id, _)| self.node.stores(*id));
+        delayed.map(|(_, delay)| delay).max()
     }
 
     /// All replicas of this node's lease. Unlike `status`, it includes those that answer but are behind.

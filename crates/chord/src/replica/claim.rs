@@ -170,6 +170,11 @@ impl Claim {
         self.step() >= Step::Prepare
     }
 
+    /// Whether records have been moving for at least a tick.
+    pub(super) fn is_copying(&self) -> bool {
+        matches!(self.step(), Step::Prefetch | Step::CatchUp) && self.pass_age + self.passes > 0
+    }
+
     pub(super) fn is_forced(&self) -> bool {
         self.proposer.quorum() == Quorum::Forced
     }

@@ -17,6 +17,7 @@
 //! something.
 
 use std::mem;
+use std::time::Duration;
 
 use rs2p_base::NodeId;
 
@@ -52,6 +53,17 @@ impl Replica {
             let mut branches = promise.committed.iter().flat_map(|it| it.history.within(*range));
             branches.any(Branch::awaits_stores)
         })
+    }
+
+    /// See [`Chord::is_copying`](crate::Chord::is_copying).
+    pub(crate) fn is_copying(&self) -> bool {
+        self.claimant.claim.as_ref().is_some_and(|claim| claim.is_copying())
+    }
+
+    /// The replicas that lack records, each with the time for which its copy is delayed.
+    pub(crate) fn delayed_copies(&self) -> impl Iterator<Item = (NodeId, Duration)> {
+        let behind = self.owner.iter().flat_map(Owner::behind);
+        behind.map(|id| (id, self.claimant.planner.stand_ins.delay(id).unwrap_or_default()))
     }
 
     /// Whether the ring assigns a range to this node.

@@ -38,6 +38,11 @@ impl StandIns {
         self.wait.as_ref().map_or(&[], |wait| &wait.stand_ins)
     }
 
+    /// The time until a replica gets the records, if it is a stand-in.
+    pub(super) fn delay(&self, id: NodeId) -> Option<Duration> {
+        self.wait.as_ref().filter(|wait| wait.stand_ins.contains(&id)).map(|wait| wait.left)
+    }
+
     /// The lease needs no claim.
     pub(super) fn on_settled(&mut self, cx: &Cx<'_>, peers: &Peers, group: &Group) {
         let may_delay = self.has_store
