@@ -90,9 +90,10 @@ pub enum WriteError {
     /// Too many operations are in progress.
     #[error(transparent)]
     Busy(#[from] TooManyOperations),
-    /// An increment has found a value that is not an integer.
+    /// An increment has found a value that is neither an integer nor the decimal text of an `i64`.
     #[error(
-        "the value is not an integer, so nothing can be added to it: set or delete the key first"
+        "the value is not an integer of 64 bits, so nothing can be added to it: set the key to a \
+         plain number such as 0 or -5, or delete it"
     )]
     NoInteger,
     /// The sum of an increment does not fit an `i64`.
@@ -220,8 +221,8 @@ pub enum Refusal {
     /// No majority of the replicas has room: they have reached [`max_records`](crate::ChordConfig::max_records) or
     /// [`max_bytes`](crate::ChordConfig::max_bytes), or their disks are full.
     #[error(
-        "a replica of the key is full: add members, make room on its disk, or raise --max-bytes and \
-         --max-records"
+        "a replica of the key is full: add members, make room on its disk, or raise \
+         `ChordBuilder::max_bytes` and `ChordBuilder::max_records`"
     )]
     Full,
     /// The key or the resulting value exceeds a limit of the owner.
@@ -251,7 +252,7 @@ pub enum RecoverError {
     /// that waits for stores.
     #[error(
         "a ring with availability continues without its lost members by itself; if they have only just failed, and \
-         keys become unknown, repeat the command in some seconds"
+         keys become unknown, try again in some seconds"
     )]
     NotNeeded,
     /// Replicas that this node lacks are running, but cannot write to their disks. They have writes that a recovery

@@ -11,8 +11,8 @@ pub(crate) const SIZE: PeerLimit = PeerLimit::new(
 pub(crate) const FULL: PeerLimit = PeerLimit::new(
     "chord.full",
     "refused a record, because this node or one of its replicas is full",
-    "add nodes, delete keys, make room on the disk, or raise --max-records and --max-bytes (in \
-     Rust: `ChordConfig::max_records`, `ChordConfig::max_bytes`)",
+    "add nodes, delete keys, make room on the disk, or raise `ChordBuilder::max_records` and \
+     `ChordBuilder::max_bytes`",
 );
 
 pub(crate) const LOCKS: PeerLimit = PeerLimit::new(
@@ -30,13 +30,13 @@ pub(crate) const KEYS: PeerLimit = PeerLimit::new(
 pub(crate) const WATCHES: PeerLimit = PeerLimit::new(
     "chord.watches",
     "let a subscriber poll, because too many wait for changes at this node",
-    "use fewer watches, and start nodes with -q unless their events are read",
+    "use fewer watches, and drop the streams of events on nodes where nobody reads them",
 );
 
 pub(crate) const WATCHED_KEYS: PeerLimit = PeerLimit::new(
     "chord.watched_keys",
     "ended a watch, or the events `add` and `delete`, because there are too many keys to follow",
-    "watch a longer prefix, and start the node with -q (in Rust: `ChordConfig::max_keys`)",
+    "watch a longer prefix, and drop the streams of events (in Rust: `ChordConfig::max_keys`)",
 );
 
 pub(crate) const LEGACY_WRITES: PeerLimit = PeerLimit::new(
@@ -48,5 +48,5 @@ pub(crate) const LEGACY_WRITES: PeerLimit = PeerLimit::new(
 pub(crate) const PEERS: PeerLimit = PeerLimit::new(
     "chord.peers",
     "disconnected a distant member, to keep room for neighbours",
-    "raise --max-peers (in Rust: `MeshConfig::max_peers`)",
+    "raise `MeshConfig::max_peers`",
 );

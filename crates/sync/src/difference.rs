@@ -79,8 +79,9 @@ impl DifferenceCause {
             (Some(limit), _) => limit.remedy,
             (None, Self::Unsigned) => "start all nodes with the same key file",
             (None, Self::Withheld) => {
-                "on the node that withholds them, `rs2p withheld` lists them; `rs2p withheld drop` \
-                 deletes them there, and `rs2p withheld offer` sends them to all nodes"
+                "on the node that withholds them, `SyncSocket::withheld` lists them; \
+                 `SyncSocket::drop_withheld` deletes them there, and `SyncSocket::offer_withheld` \
+                 sends them to all nodes"
             }
             (None, _) => "read the peer's log, and use the same version and limits on all nodes",
         }

@@ -45,8 +45,8 @@ pub enum WriteError {
     },
     /// The value is too large.
     #[error(
-        "the value takes {length} bytes, the limit is {limit}: split it, or raise --max-value on all \
-         nodes, at most to the size of a frame"
+        "the value takes {length} bytes, the limit is {limit}: split it, or raise \
+         `SyncConfig::max_value` on all nodes, at most to the size of a frame"
     )]
     ValueTooLarge {
         /// How many bytes it takes.
@@ -64,7 +64,9 @@ pub enum WriteError {
         limit: u32,
     },
     /// There are as many keys as are allowed.
-    #[error("there are {limit} keys already: delete some, or raise --max-keys on all nodes")]
+    #[error(
+        "there are {limit} keys already: delete some, or raise `SyncBuilder::max_keys` on all nodes"
+    )]
     TooManyKeys {
         /// How many there may be.
         limit: usize,
@@ -72,7 +74,7 @@ pub enum WriteError {
     /// All keys and values together would be too large.
     #[error(
         "the dictionary would take {length} bytes, the limit is {limit}: delete some, or raise \
-         --max-bytes on all nodes"
+         `SyncBuilder::max_bytes` on all nodes"
     )]
     Full {
         /// How many bytes they would take.

@@ -11,19 +11,19 @@ pub(crate) const KEY: PeerLimit = PeerLimit::new(
 pub(crate) const VALUE: PeerLimit = PeerLimit::new(
     "sync.max_value",
     "dropped a write whose value is too large",
-    "use the same --max-value on all nodes (in Rust: `SyncConfig::max_value`)",
+    "use the same `SyncConfig::max_value` on all nodes",
 );
 
 pub(crate) const KEYS: PeerLimit = PeerLimit::new(
     "sync.max_keys",
     "dropped a write, because the dictionary has too many keys",
-    "delete keys, or raise --max-keys on all nodes (in Rust: `SyncConfig::max_keys`)",
+    "delete keys, or raise `SyncBuilder::max_keys` on all nodes",
 );
 
 pub(crate) const BYTES: PeerLimit = PeerLimit::new(
     "sync.max_bytes",
     "dropped a write, because the dictionary is full",
-    "delete keys, or raise --max-bytes on all nodes (in Rust: `SyncConfig::max_bytes`)",
+    "delete keys, or raise `SyncBuilder::max_bytes` on all nodes",
 );
 
 pub(crate) const FORGOTTEN: PeerLimit = PeerLimit::new(

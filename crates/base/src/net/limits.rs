@@ -71,14 +71,13 @@ pub(super) struct Exceeded {
 pub(super) const LINKS: PeerLimit = PeerLimit::new(
     "max_links",
     "refused a connection, because this node has too many",
-    "raise --max-peers (in Rust: `NetConfig::max_links`)",
+    "raise `NetConfig::max_links`",
 );
 
 pub(super) const LINKS_PER_ADDRESS: PeerLimit = PeerLimit::new(
     "max_links_per_address",
     "refused a connection, because its address has too many that have not proved a network key",
-    "if that is a proxy or a router, raise --max-links-per-address (in Rust: \
-     `NetConfig::max_links_per_address`)",
+    "if that is a proxy or a router, raise `NetConfig::max_links_per_address`",
 );
 
 pub(super) const LINKS_WITHOUT_HANDSHAKE: PeerLimit = PeerLimit::new(
@@ -90,7 +89,7 @@ pub(super) const LINKS_WITHOUT_HANDSHAKE: PeerLimit = PeerLimit::new(
 pub(super) const HANDSHAKE_TIMEOUT: PeerLimit = PeerLimit::new(
     "handshake_timeout",
     "closed a connection that sent no handshake in time",
-    "if it is a node, check it with `rs2p doctor ADDRESS`; port scans cause this, too",
+    "if it is a node, check the connection to it; port scans cause this, too",
 );
 
 #[cfg(feature = "websocket")]
@@ -103,7 +102,7 @@ pub(super) const HTTP_HEADER: PeerLimit = PeerLimit::new(
 const PEERS: PeerLimit = PeerLimit::new(
     "max_peers",
     "referred a node to other peers, because this node has too many",
-    "raise --max-peers (in Rust: `MeshConfig::max_peers`)",
+    "raise `MeshConfig::max_peers`",
 );
 
 const EARLY_DATA: PeerLimit = PeerLimit::new(

@@ -87,7 +87,7 @@ async fn a_foreign_page_is_refused_with_the_reason_and_reported() {
             assert!(head.starts_with("HTTP/1.1 403 "), "{head}");
             let mut reason = String::new();
             timeout(SOON, page.0.reader.read_to_string(&mut reason)).await.unwrap().unwrap();
-            assert!(reason.contains(origin) && reason.contains("--allow-origin"), "{reason}");
+            assert!(reason.contains(origin) && reason.contains("allow_origins"), "{reason}");
             timeout(SOON, problems.changed()).await.unwrap().unwrap();
             let [problem] = &problems.borrow_and_update().clone()[..] else { panic!() };
             assert_eq!(

@@ -48,7 +48,7 @@ pub(crate) const INCOMING: PeerLimit = PeerLimit::new(
 pub(crate) const CAPACITY: PeerLimit = PeerLimit::new(
     "capacity",
     "refused a value, because the room for values of other nodes is full",
-    "raise --capacity (in Rust: `DhtConfig::capacity`)",
+    "raise `DhtNodeBuilder::capacity`",
 );
 
 pub(crate) const VALUES: PeerLimit = PeerLimit::new(

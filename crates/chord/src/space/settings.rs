@@ -46,9 +46,9 @@ pub struct OtherRing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error(
     "the store belongs to {stored}, but the node is started with {configured}: start it with \
-     --partition {} --replicas {}. To \
+     `ChordBuilder::partition` {}, `ChordConfig::replicas` {}. To \
      change the mode, export the data and import it into a new ring with empty stores. \
-     `rs2p replicas` changes the number in a running ring",
+     `ChordSocket::set_replicas` changes the number in a running ring",
     .stored.mode(), .stored.replicas
 )]
 #[non_exhaustive]
@@ -115,10 +115,10 @@ impl OtherRing {
         if self.ours.is_like(&self.theirs) {
             "consistent rings never merge, and the one that is ready may be a new, empty one. Back up the \
              members of both, and keep the ring that has your records. Export what you need from the other, \
-             start its members with empty stores and without --create, and restart its clients"
+             start its members with empty stores and without `ChordBuilder::creates`, and restart its clients"
         } else {
-            "use the same --partition and --replicas on all nodes. A member with the wrong ones needs an \
-             empty store, so export its data first"
+            "use the same `ChordBuilder::partition` and `ChordConfig::replicas` on all nodes. A \
+             member with the wrong ones needs an empty store, so export its data first"
         }
     }
 }

@@ -218,7 +218,7 @@ impl Reporter {
         if self.known.len() >= MANY_KEYS && !mem::replace(&mut self.has_warned, true) {
             tracing::warn!(
                 "this node holds over {MANY_KEYS} keys in memory, only to report new and deleted ones. If nobody \
-                 reads these events, start the program with --no-events, or drop the stream of events"
+                 reads these events, drop the streams of events"
             );
         }
     }

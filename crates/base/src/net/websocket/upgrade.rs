@@ -15,7 +15,7 @@ use crate::endpoint::Endpoint;
 
 /// Why a listener has refused a web page, and the remedy. It is the cause of an [`io::Error`].
 #[derive(Debug, thiserror::Error)]
-#[error("{0}. If the page is yours, allow it with --allow-origin")]
+#[error("{0}. If the page is yours, allow it with `WebSocket::allow_origins`")]
 pub(in crate::net) struct RefusedPage(ForeignOrigin);
 
 /// Asks the node at `to` for a WebSocket. Returns the stream of its frames.
