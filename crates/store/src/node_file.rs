@@ -32,6 +32,8 @@ pub struct NodeFile {
     fingerprints: (Vec<u8>, Vec<u8>),
     /// [`id`](Self::id), as the file has it.
     saved_id: Option<NodeId>,
+    /// Whether the file has [`known_peers`](Self::known_peers).
+    has_saved_peers: bool,
     /// Whether the records were left in the file.
     is_streamed: bool,
     /// Keys and their records, in the order of the keys.
@@ -43,7 +45,7 @@ pub struct NodeFile {
     /// An id that is not derived from a secret key, as in files of format 1. Set it to `None` if
     /// the node starts with another id.
     pub id: Option<NodeId>,
-    /// The stored peers: see [`Persistent::known_peers`].
+    /// The stored peers: see [`Persistent::known_peers`]. Set it to `None` to erase them.
     pub known_peers: Option<Vec<u8>>,
     /// See [`Persistent::revocations`]; empty if there are none.
     pub revocations: Bytes,
@@ -175,8 +177,13 @@ impl NodeFile {
         // One entry for each key is as much as the machine holds itself.
         let config = WriterConfig { queue_bytes: usize::MAX, ..WriterConfig::default() };
         let writer = Writer::start(store, config).map_err(Arc::new)?;
-        if has_changed {
-            let number = writer.write(label.clone()).map_err(|_| Stopped)?;
+        let forgets_peers = self.has_saved_peers && known_peers.is_none();
+        if has_changed || forgets_peers {
+            let mut changes = label.clone();
+            if forgets_peers {
+                changes.set_meta(PEERS, Vec::new());
+            }
+            let number = writer.write(changes).map_err(|_| Stopped)?;
             // A node that is killed next must not come back as another one.
             let _ = writer.saved(number).await;
         }
@@ -197,8 +204,10 @@ impl NodeFile {
         let secret = meta(SECRET)?.and_then(|secret| secret.try_into().ok());
         let id = meta(ID)?.filter(|id| !id.is_empty()).and_then(|id| NodeId::from_text(&id).ok());
         let fingerprints = meta(FINGERPRINTS)?.unwrap_or_default();
+        let known_peers = meta(PEERS)?.filter(|peers| !peers.is_empty());
         Ok(Self {
             new_kind: None,
+            has_saved_peers: known_peers.is_some(),
             carried: Vec::new(),
             fingerprints: (fingerprints.clone(), fingerprints),
             saved_id: id,
@@ -207,7 +216,7 @@ impl NodeFile {
             memory: meta(MEMORY)?,
             identity: secret.map(Identity::from_secret),
             id,
-            known_peers: meta(PEERS)?,
+            known_peers,
             revocations: meta(REVOCATIONS)?.unwrap_or_default().into(),
             backup: meta(BACKUP)?.and_then(|it| it.try_into().ok()).map_or(0, u64::from_be_bytes),
             follows_damage: crate::opening::has_damaged_sibling(store.path()),

@@ -25,6 +25,8 @@ pub(crate) trait Pending: Send {
     fn part(&self) -> Option<Box<dyn Part>>;
     #[cfg(feature = "store")]
     fn load(&mut self, stored: Stored) -> Result<(), LoadError>;
+    #[cfg(feature = "store")]
+    fn forgets_peers(&self) -> bool;
 }
 
 impl<P: Protocol> Pending for P {
@@ -52,6 +54,11 @@ impl<P: Protocol> Pending for P {
     #[cfg(feature = "store")]
     fn load(&mut self, stored: Stored) -> Result<(), LoadError> {
         P::DURABILITY.map_or(Ok(()), |durability| (durability.load)(self, stored))
+    }
+
+    #[cfg(feature = "store")]
+    fn forgets_peers(&self) -> bool {
+        P::DURABILITY.is_some_and(|durability| (durability.forgets_peers)(self))
     }
 }
 

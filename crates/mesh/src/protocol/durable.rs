@@ -83,6 +83,12 @@ pub trait Durable: Protocol {
         true
     }
 
+    /// Whether the loaded file is a copy that must not reach the peers of its original. The node then erases them.
+    #[doc(hidden)]
+    fn forgets_peers(&self) -> bool {
+        false
+    }
+
     /// A number that rises with each change, for protocols that wait for single changes.
     #[doc(hidden)]
     fn changes(&self) -> u64 {
@@ -136,6 +142,7 @@ pub struct Durability<P: Protocol> {
     pub(crate) take_reads: fn(&mut P) -> Vec<Bytes>,
     pub(crate) on_file: fn(&mut P, &mut Context<'_, P>, FileEvent),
     pub(crate) load: fn(&mut P, Stored) -> Result<(), LoadError>,
+    pub(crate) forgets_peers: fn(&P) -> bool,
     pub(crate) collect: fn(&mut P, &mut Changeset),
     pub(crate) signals_change: fn(&P::Event) -> bool,
     pub(crate) changes: fn(&P) -> u64,
@@ -158,6 +165,7 @@ impl<P: Durable> Durability<P> {
             take_reads: P::take_reads,
             on_file: P::on_file,
             load: P::load,
+            forgets_peers: P::forgets_peers,
             collect: P::collect,
             signals_change: P::signals_change,
             changes: P::changes,

@@ -32,10 +32,13 @@ impl MeshBuilder {
         self.keep_revocations(&file.revocations, adopts)?;
         let has_lost_id = file.id.take_if(|id| !self.keep_id(*id)).is_some();
         self.identity = self.identity.take().or_else(|| file.identity.clone());
-        // The node can do without a list of another version.
-        let known_peers = file.known_peers.as_deref().map(KnownPeer::decode);
-        startup.known_peers = known_peers.and_then(Result::ok).unwrap_or_default();
         opened.load(&mut self.protocols, has_lost_id)?;
+        if self.protocols.iter().any(|protocol| protocol.forgets_peers()) {
+            opened.file.known_peers = None;
+        }
+        // The node can do without a list of another version.
+        let known_peers = opened.file.known_peers.as_deref().map(KnownPeer::decode);
+        startup.known_peers = known_peers.and_then(Result::ok).unwrap_or_default();
         Ok(Some(opened))
     }
 
