@@ -39,14 +39,20 @@ fn explain(error: clap::Error, words: &[OsString]) -> clap::Error {
         ErrorKind::DisplayHelp if has("-h") => {
             overview::short(command()).mut_subcommands(node_overview::short)
         }
+        ErrorKind::DisplayHelp if has("help") => overview::complete(command()),
         // Scripts read the whole list of commands from `--help`.
-        ErrorKind::DisplayHelp if has("help") || !stdout().is_terminal() => {
-            overview::complete(command())
+        ErrorKind::DisplayHelp if !stdout().is_terminal() => {
+            overview::complete(command()).mut_subcommands(node_overview::options)
         }
         ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            overview::short(command())
+            overview::short(command()).mut_subcommands(node_overview::options)
         }
         ErrorKind::InvalidSubcommand => return synonyms::suggest(error, command(), words),
+        ErrorKind::UnknownArgument
+            if let Some(tip) = synonyms::option_meant(&error, &command(), words) =>
+        {
+            return synonyms::with_tips(error, [tip]);
+        }
         ErrorKind::UnknownArgument if has("set") => return synonyms::name_the_time(error),
         ErrorKind::UnknownArgument => return synonyms::name_the_prefix_command(error, has),
         _ => return error,
@@ -345,6 +351,41 @@ mod tests {
         for node in ["sync", "chord", "kad", "mesh", "seed"] {
             check(&format!("rs2p {node} -h"), &format!("rs2p {node} --help"), "RS2P_FAIL_FAST");
         }
+    }
+
+    #[test]
+    fn the_help_of_a_node_has_a_line_for_each_option_and_leads_to_the_reference() {
+        let program = command();
+        for node in ["sync", "chord", "kad", "mesh", "seed"] {
+            let help = printed(&format!("rs2p {node} --help"));
+            let reference = printed(&format!("rs2p help {node}"));
+            assert!(
+                help.lines().count() <= 80 && help.contains(&format!("`rs2p help {node}`")),
+                "{help}"
+            );
+            assert!(reference.contains("Exit status") && !help.contains("Exit status"), "{node}");
+            let options = program.find_subcommand(node).unwrap().get_arguments();
+            for flag in options.filter(|it| !it.is_hide_set()).filter_map(|it| it.get_long()) {
+                assert!(help.contains(&format!(" --{flag}")), "{flag}: {help}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_option_of_another_command_or_program_leads_to_the_one_that_was_meant() {
+        for (line, tip) in [
+            ("rs2p get k --name a", "`-n NAME`"),
+            ("rs2p --name=a status", "`-n NAME`"),
+            ("rs2p set k v --ttl 10s", "`--expire TIME`"),
+            ("rs2p -n lock incr k --ttl=5", "`--expire TIME`"),
+            ("rs2p keep k v --ttl 5s", "`--expire TIME`"),
+            ("rs2p lock k --ttl 5s -- true", "`--lease TIME`"),
+            ("rs2p get k --ttl", "`rs2p ttl KEY`"),
+            ("rs2p chord --node a", "`--name NAME`"),
+        ] {
+            assert!(printed(line).contains(tip), "{}", printed(line));
+        }
+        assert!(!printed("rs2p completions bash --name a").contains("-n NAME"));
     }
 
     #[test]

@@ -1,12 +1,13 @@
-//! The help that `-h` prints for a kind of node: its first examples, and its common options.
+//! The short forms of a node's help: `-h` has the common options, and `--help` a line for each.
+//! `rs2p help NODE` has everything.
 
-use clap::Command;
+use clap::{Arg, ArgAction, Command};
 
 use super::overview::{heading, section};
 
 /// Limits the help of a node to one screen. Other commands keep theirs.
 pub(super) fn short(command: Command) -> Command {
-    if !command.get_arguments().any(|arg| arg.get_id() == "config") {
+    if !is_node(&command) {
         return command;
     }
     let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
@@ -20,6 +21,39 @@ pub(super) fn short(command: Command) -> Command {
         "{template}\nThe node reads commands from standard input, where `help` lists them.\n\
          `rs2p {name} --help` has all options, with their variables and defaults."
     ))
+}
+
+/// Limits the help of a node to its examples, and one line for each option.
+pub(super) fn options(command: Command) -> Command {
+    if !is_node(&command) {
+        return command;
+    }
+    let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let examples = text.split("\n\n").find(|it| it.starts_with("Examples:")).unwrap_or_default();
+    let name = command.get_name().to_owned();
+    let help = Arg::new("help").short('h').long("help").action(ArgAction::HelpShort);
+    command
+        .mut_args(|arg| match arg.get_help().map(ToString::to_string) {
+            Some(text) => arg.help(first_clause(&text)),
+            None => arg,
+        })
+        .disable_help_flag(true)
+        .arg(help.help("Print help; -h has only the common options").help_heading(None))
+        .after_help(format!(
+            "{examples}\n\n`rs2p help {name}` has the details of each option, the node's commands, \
+             and the configuration file."
+        ))
+}
+
+fn is_node(command: &Command) -> bool {
+    command.get_arguments().any(|arg| arg.get_id() == "config")
+}
+
+/// The beginning of a description, and the default at its end.
+fn first_clause(text: &str) -> String {
+    let (text, default) = text.split_at(text.find(" [default: ").unwrap_or(text.len()));
+    let end = ["; ", ". "].iter().filter_map(|mark| text.find(mark)).min();
+    format!("{}{default}", &text[..end.unwrap_or(text.len())])
 }
 
 /// An option as it is typed, if this kind of node has it.

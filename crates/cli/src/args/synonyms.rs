@@ -38,6 +38,26 @@ pub(super) fn name_the_prefix_command(error: Error, has: impl Fn(&str) -> bool) 
     }
 }
 
+/// The tip for an option that another command has, or that etcdctl and Consul have.
+pub(super) fn option_meant(error: &Error, program: &Command, words: &[OsString]) -> Option<String> {
+    // The word after `-n` is the name of a node, even if a command has it too.
+    let is_node = |word: &OsString| ["-n", "--node", "--url"].iter().any(|flag| word == flag);
+    let mut candidates = words.windows(2).filter(|pair| !is_node(&pair[0]));
+    let command = candidates.find_map(|pair| program.find_subcommand(&pair[1])).unwrap_or(program);
+    let has = |flag| command.get_arguments().any(|arg| arg.get_long() == Some(flag));
+    let tip = match unknown_word(error)? {
+        "--name" if has("node") => "`-n NAME` selects the running node that has this name",
+        "--node" | "-n" if has("name") => "`--name NAME` names the node that this command starts",
+        "--ttl" if has("expire") => "`--expire TIME` deletes the value after that time",
+        "--ttl" if has("lease") => "`--lease TIME` sets how long the key stays locked",
+        "--ttl" if has("node") => {
+            "`rs2p ttl KEY` prints a key's time to live, and `rs2p expire KEY TIME` sets it"
+        }
+        _ => return None,
+    };
+    Some(tip.to_owned())
+}
+
 fn unknown_word(error: &Error) -> Option<&str> {
     match error.get(ContextKind::InvalidArg)? {
         ContextValue::String(word) => Some(word),
@@ -45,7 +65,7 @@ fn unknown_word(error: &Error) -> Option<&str> {
     }
 }
 
-fn with_tips<const N: usize>(mut error: Error, tips: [String; N]) -> Error {
+pub(super) fn with_tips<const N: usize>(mut error: Error, tips: [String; N]) -> Error {
     error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips.map(Into::into).into()));
     error
 }
