@@ -89,6 +89,12 @@ pub struct MemberInfo {
     /// How many more replicas of its range can fail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spare_replicas: Option<usize>,
+    /// Whether the records of its range are being copied.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_copying: bool,
+    /// The seconds until a replica of its range gets the records that it lacks; 0 if that is open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copy_delay: Option<u64>,
     /// Whether it keeps its data on a disk.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_store: Option<bool>,

@@ -1,6 +1,8 @@
 //! What the descriptions of its members say about a ring as a whole.
 
-use crate::members::{Member, Members};
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::members::{Member, MemberInfo, Members};
 
 impl Members {
     /// Whether a node reports another ring than the one that has made the survey. It then counts for no figure.
@@ -14,29 +16,64 @@ impl Members {
     /// last replica. `None` if the network is no ring, or if some owners do not report their replicas.
     #[must_use]
     pub fn tolerated_failures(&self) -> Option<usize> {
-        let all = || {
-            self.members.iter().filter(|it| !self.is_in_other_ring(it)).map(|it| &it.description)
-        };
-        if self.is_truncated || all().all(|it| it.replicas.is_none()) {
-            return None;
-        }
-        let owners = || all().filter(|it| it.lease.is_some());
-        let leased: f64 = owners().filter_map(|it| it.share).sum();
-        if (leased - 1.0).abs() > ROUNDING {
-            // The rest can belong to nodes that answer no survey.
-            return all().all(|it| it.state != "unknown").then_some(0);
+        if self.unserved_share()? > 0.0 || self.leased_share() > 1.0 + ROUNDING {
+            return Some(0);
         }
         if !self.unlinked_neighbours().is_empty() {
             return Some(0);
         }
-        let silent: Vec<_> =
-            self.members.iter().filter(|it| it.description.state == "unreachable").collect();
-        let is_silent = |id: &&String| silent.iter().any(|member| member.id == **id);
-        let spare = owners().map(|owner| {
+        let found = self.members.iter().filter(|it| it.description.state != "unreachable");
+        let found: BTreeSet<_> = found.map(|member| &member.id).collect();
+        let is_silent = |id: &&String| !found.contains(id);
+        let spare = self.own_ring().filter(|it| it.lease.is_some()).map(|owner| {
             let unnoticed = owner.replicas.iter().flatten().filter(is_silent).count();
             Some(owner.spare_replicas?.saturating_sub(unnoticed))
         });
         spare.collect::<Option<Vec<_>>>()?.into_iter().min()
+    }
+
+    /// The part of all keys, from 0 to 1, for which no member has a lease. Reads and writes of those
+    /// keys fail. `None` if the network is no ring, or if the survey may have missed an owner.
+    #[must_use]
+    pub fn unserved_share(&self) -> Option<f64> {
+        if self.is_truncated || self.own_ring().all(|it| it.replicas.is_none()) {
+            return None;
+        }
+        let unserved = 1.0 - self.leased_share();
+        if unserved.abs() <= ROUNDING {
+            return Some(0.0);
+        }
+        // The rest can belong to nodes that answer no survey.
+        self.own_ring().all(|it| it.state != "unknown").then_some(unserved.max(0.0))
+    }
+
+    /// The lowest number of complete copies that any key has on the disks of running members.
+    /// `None` unless each key has exactly one owner, which knows all its keys and replicas.
+    #[must_use]
+    pub fn durable_replicas(&self) -> Option<usize> {
+        if self.is_truncated || (self.leased_share() - 1.0).abs() > ROUNDING {
+            return None;
+        }
+        let found: BTreeMap<_, _> =
+            self.members.iter().map(|it| (&it.id, &it.description)).collect();
+        let mut lowest = usize::MAX;
+        for owner in self.own_ring().filter(|it| it.lease.is_some()) {
+            if owner.has_unknown_keys {
+                return None;
+            }
+            let mut disks = 0;
+            for id in owner.replicas.as_ref()? {
+                // An owner notices a failure only with its next write or heartbeat.
+                if let Some(replica) = found.get(id)
+                    && !matches!(&*replica.state, "unreachable" | "disk_failing")
+                    && replica.has_store?
+                {
+                    disks += 1;
+                }
+            }
+            lowest = lowest.min(disks);
+        }
+        Some(lowest)
     }
 
     /// The neighbours in a ring that both run, but have no connection to each other.
@@ -63,6 +100,14 @@ impl Members {
             .map(|pair| pair.map(|index| &self.members[index]))
             .collect()
     }
+
+    fn own_ring(&self) -> impl Iterator<Item = &MemberInfo> {
+        self.members.iter().filter(|it| !self.is_in_other_ring(it)).map(|it| &it.description)
+    }
+
+    fn leased_share(&self) -> f64 {
+        self.own_ring().filter(|it| it.lease.is_some()).filter_map(|it| it.share).sum()
+    }
 }
 
 /// The error in the sum of all shares.
@@ -71,7 +116,7 @@ const ROUNDING: f64 = 1e-9;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::members::{MemberInfo, MemberRange};
+    use crate::members::MemberRange;
 
     fn ring(spare: [Option<usize>; 3]) -> Members {
         let members = spare.map(|spare_replicas| Member {
@@ -103,6 +148,32 @@ mod tests {
                 MemberInfo { state: state.to_owned(), ..MemberInfo::default() };
             assert_eq!(ring.tolerated_failures(), expected);
         }
+    }
+
+    #[test]
+    fn only_complete_copies_on_working_disks_count_and_only_if_all_keys_are_served() {
+        let after = |fault: fn(&mut Vec<Member>)| {
+            let mut ring = ring([Some(1); 3]);
+            let ids = ["a", "b", "c"].map(str::to_owned);
+            for (member, id) in ring.members.iter_mut().zip(&ids) {
+                member.id.clone_from(id);
+                member.description.replicas = Some(ids.to_vec());
+                member.description.has_store = Some(true);
+            }
+            fault(&mut ring.members);
+            let percent = ring.unserved_share().map(|share| format!("{:.0}", share * 100.0));
+            (ring.durable_replicas(), ring.tolerated_failures().unwrap(), percent.unwrap())
+        };
+        let served = || "0".to_owned();
+        assert_eq!(after(|_| {}), (Some(3), 1, served()));
+        assert_eq!(after(|all| all[0].description.has_store = Some(false)).0, Some(2));
+        assert_eq!(after(|all| all[0].description.has_store = None).0, None);
+        assert_eq!(after(|all| all[0].description.state = "disk_failing".into()).0, Some(2));
+        assert_eq!(after(|all| all[0].description.has_unknown_keys = true).0, None);
+        // The others still count a member that the survey has not found.
+        assert_eq!(after(|all| all[0].id = "new".into()), (Some(2), 0, served()));
+        assert_eq!(after(|all| all[0].description.lease = None), (None, 0, "33".into()));
+        assert_eq!(after(|all| all[0].description.share = Some(0.5)), (None, 0, served()));
     }
 
     #[test]
