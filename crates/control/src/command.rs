@@ -6,7 +6,7 @@ use std::time::Duration;
 use rmpv::Value;
 
 use crate::arguments::Arguments;
-use crate::condition::Condition;
+use crate::condition::{Condition, Expected};
 use crate::error::Error;
 use crate::export::{Line, Record};
 use crate::key::parse_key;
@@ -28,7 +28,7 @@ pub enum Command {
     SetIf(Key, Condition, Value, Write),
     Cas {
         key: Key,
-        old: Option<Value>,
+        old: Expected,
         new: Option<Value>,
     },
     SetDefault(Key, Value),
@@ -130,7 +130,12 @@ impl Command {
 
     pub fn parse_cas(given: Arguments<'_>) -> Result<Self, Error> {
         let optional = |index| given.value(index).map(|it| Some(it).filter(|it| !it.is_nil()));
-        Ok(Self::Cas { key: given.key()?, old: optional(1)?, new: optional(2)? })
+        let (key, value) = (given.key()?, optional(1)?);
+        let old = match given.word(1) {
+            typed if typed.starts_with(words::JSON) => Expected::Value(value),
+            printed => Expected::Printed(printed.to_owned()),
+        };
+        Ok(Self::Cas { key, old, new: optional(2)? })
     }
 
     /// Only a word without a partner can be the option, because any word can be a key or a value.
@@ -283,6 +288,12 @@ impl Write {
             } else if let (Some(time), "set" | "update" | INCR) = (EXPIRY.value_in(word), name) {
                 options.expiry =
                     Some(expiry(time).map_err(|it| Error::usage(format!("--expire: {it}")))?);
+            } else if word == "--ttl" || word.starts_with("--ttl=") {
+                let advice = match name {
+                    "set" | "update" | INCR => "write --expire=TIME",
+                    _ => "`expire KEY TIME` gives a key a time to live",
+                };
+                return Err(Error::usage(format!("--ttl is not an option of `{name}`: {advice}")));
             } else if name == "set" && options.lease.is_none() {
                 options.lease = Some(lease(word).map_err(|error| {
                     error.map_text(|it| format!("{it}: set KEY VALUE [OPTION ...]"))

@@ -38,6 +38,26 @@ pub enum Condition {
     NoneMatch(Tags),
 }
 
+/// What `cas` expects of a key.
+#[derive(Debug, PartialEq)]
+pub enum Expected {
+    /// Exactly this value, or an absent key.
+    Value(Option<Value>),
+    /// A value of any type that [is printed so](is_printed_as).
+    Printed(String),
+}
+
+/// Whether `get` prints a value as this text: in a pipe, or for other values than text at a terminal.
+pub fn is_printed_as(value: &Value, text: &str) -> bool {
+    let json = json::from_value(value);
+    let printed = json::to_bytes(&json);
+    // A shell's `$(..)` removes the newlines at the end.
+    let is_piped = printed.strip_prefix(text.as_bytes()).is_some_and(|rest| {
+        rest.is_empty() || !text.ends_with('\n') && rest.iter().all(|byte| *byte == b'\n')
+    });
+    is_piped || value.is_bin() && serde_json::to_string(&json).is_ok_and(|shown| shown == text)
+}
+
 #[derive(Debug, PartialEq)]
 pub enum Tags {
     Any,

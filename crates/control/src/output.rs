@@ -344,7 +344,7 @@ impl Output {
                 Some("share" | "fetch") => true,
                 // Scripts compare the verdict, and count the rows.
                 Some("health" | "members") => self.lines.len() > 1,
-                Some("unshare") => self.lines.len() > 1,
+                Some("unshare" | "replicas") => self.lines.len() > 1,
                 Some("recover") => {
                     !matches!(self.read(), Ok(Recovery { forced: 0, emptied: None, .. }))
                 }

@@ -32,6 +32,8 @@ pub enum Source {
     AsTyped,
     /// `@FILE` and `-` stand for their contents.
     Value,
+    /// As `Value`, but the contents are what `get` has printed, and not a value of a certain type.
+    Printed,
     /// A prefix of keys, which the node must not take for an option.
     Prefix,
     Path,
@@ -121,7 +123,7 @@ impl Parameter {
         self.repetition == Repetition::List
     }
 
-    const fn read_as(self, source: Source) -> Self {
+    pub(crate) const fn read_as(self, source: Source) -> Self {
         Self { source, ..self }
     }
 

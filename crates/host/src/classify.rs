@@ -10,6 +10,8 @@ use rs2p_files::ManifestError;
 use rs2p_mesh::{MeshError, SendError};
 use rs2p_sync::SyncError;
 
+use crate::flags;
+
 /// An error of a library that a command can fail with.
 pub(crate) trait Classify: Display {
     fn kind(&self) -> ErrorKind {
@@ -32,7 +34,7 @@ fn outcome_of(error: &impl Retryable) -> Outcome {
 
 /// The error of a command that has failed with that of a library.
 pub(crate) fn classify(error: impl Classify) -> Error {
-    Error::new(error.kind(), &error).with_outcome(error.outcome())
+    Error::new(error.kind(), flags::translate(&error)).with_outcome(error.outcome())
 }
 
 impl Classify for rs2p_mesh::Stopped {}

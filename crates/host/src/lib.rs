@@ -14,6 +14,7 @@ pub mod budget;
 mod classify;
 pub mod config;
 pub mod cost;
+pub mod flags;
 pub mod node;
 pub mod serve;
 pub mod start;

@@ -5,7 +5,7 @@ use rs2p_control::key;
 use rs2p_control::parameter::{Parameter, Source};
 use rs2p_control::tables::forms_of;
 
-use super::value::{path_word, value_word};
+use super::value::{path_word, printed_word, value_word};
 
 /// A command with its arguments in the order of its row.
 ///
@@ -51,6 +51,7 @@ impl Invocation {
 fn resolve(parameter: &Parameter, argument: String) -> Result<String, Error> {
     match (parameter.source, argument.strip_prefix('@')) {
         (Source::Value, _) => value_word(argument),
+        (Source::Printed, _) => printed_word(argument),
         (Source::Prefix, _) if argument.starts_with("--") => Ok(key::to_hex(argument.as_bytes())),
         (Source::Path, _) => path_word(argument.as_ref()),
         (Source::TextOrFile, Some(path)) if !path.starts_with('@') => {

@@ -79,7 +79,9 @@ fn with_page(name: &'static str, page: Page) -> Command {
         let arg = Arg::new(parameter.name).help(parameter.meaning).required(!parameter.is_optional);
         match parameter.is_list() {
             true => arg.num_args(1..).trailing_var_arg(true).allow_hyphen_values(true),
-            false => arg.allow_hyphen_values(parameter.source == Source::Value),
+            false => {
+                arg.allow_hyphen_values(matches!(parameter.source, Source::Value | Source::Printed))
+            }
         }
     };
     let raw = Arg::new(RAW)

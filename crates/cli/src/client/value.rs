@@ -7,6 +7,7 @@ use std::path::Path;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::json::MAX_VALUE;
 use rs2p_control::line::MAX_LINE;
+use rs2p_control::words::JSON;
 
 /// A value as the node reads it: what a file or standard input holds, byte by byte.
 pub(super) fn value_word(word: String) -> Result<String, Error> {
@@ -20,6 +21,16 @@ pub(super) fn value_word(word: String) -> Result<String, Error> {
         let kind = if is_large { ErrorKind::TooLarge } else { ErrorKind::Failed };
         Error::new(kind, format!("cannot read {name}: {error}"))
     })
+}
+
+/// As [`value_word`], but text from a file stands for any value that `get` prints so.
+pub(super) fn printed_word(word: String) -> Result<String, Error> {
+    let is_read = word == "-" || word.starts_with('@');
+    let word = value_word(word)?;
+    match word.strip_prefix(JSON).map(serde_json::from_str::<String>) {
+        Some(Ok(text)) if is_read && !text.starts_with(JSON) => Ok(text),
+        _ => Ok(word),
+    }
 }
 
 /// A path as another process finds it.

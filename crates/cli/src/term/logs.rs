@@ -2,6 +2,7 @@
 
 use std::io;
 
+use rs2p_host::flags;
 use rs2p_host::streams::printer::Printer;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
@@ -16,7 +17,7 @@ pub(crate) fn start(level: LevelFilter, above: Option<Printer>) {
         Some(printer) => {
             builder.with_ansi(shows_colours(&io::stdout())).with_writer(Above(printer)).try_init()
         }
-        None => builder.with_ansi(shows_colours(&io::stderr())).with_writer(io::stderr).try_init(),
+        None => builder.with_ansi(shows_colours(&io::stderr())).with_writer(|| Stderr).try_init(),
     };
     // Set already: only within a test of this program.
     drop(result);
@@ -25,11 +26,25 @@ pub(crate) fn start(level: LevelFilter, above: Option<Printer>) {
 /// Logs the warnings of a temporary node, for which it is normal to be without peers.
 pub(crate) fn start_for_temporary_node() {
     let builder = tracing_subscriber::fmt().with_max_level(LevelFilter::WARN).with_target(false);
-    let log = builder.with_ansi(shows_colours(&io::stderr())).with_writer(io::stderr).finish();
+    let log = builder.with_ansi(shows_colours(&io::stderr())).with_writer(|| Stderr).finish();
     let targets = Targets::new().with_default(LevelFilter::WARN);
     let targets = targets.with_target("rs2p_mesh::membership::isolation", LevelFilter::OFF);
     // As above.
     let _ = tracing::subscriber::set_global_default(log.with(targets));
+}
+
+/// Writes each line of the log to standard error. The subscriber passes a line as a whole.
+struct Stderr;
+
+impl io::Write for Stderr {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        io::stderr().write_all(flags::translate(String::from_utf8_lossy(bytes)).as_bytes())?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
 }
 
 /// Writes each line of the log above the editor's.
@@ -45,7 +60,7 @@ impl<'a> MakeWriter<'a> for Above {
 
 impl io::Write for &Above {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.log(&String::from_utf8_lossy(bytes));
+        self.0.log(&flags::translate(String::from_utf8_lossy(bytes)));
         Ok(bytes.len())
     }
 

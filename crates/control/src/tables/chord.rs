@@ -4,7 +4,7 @@ use crate::command::Command;
 use crate::key::parse_key;
 use crate::names::INCR;
 use crate::operation::RingOperation;
-use crate::parameter::{AMOUNT, EXPIRY, KEY, NODE, VALUE, switch, word};
+use crate::parameter::{AMOUNT, EXPIRY, KEY, NODE, Source, VALUE, switch, word};
 use crate::spec::CommandSpec;
 use crate::tables::dictionary::{WITHHELD, on_key};
 
@@ -27,8 +27,9 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         "cas",
         &[
             KEY,
-            VALUE.named("OLD").meaning(
-                "The expected value, in the same forms as for `set`; json:null for an absent key",
+            VALUE.named("OLD").read_as(Source::Printed).meaning(
+                "The expected value as `get` prints it, also from @FILE or -; json:VALUE for exactly \
+                 that type, and json:null for an absent key",
             ),
             VALUE.named("NEW").meaning("The new value; json:null deletes the key"),
         ],
@@ -42,6 +43,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
 Examples:
   rs2p cas leader json:null ada       # only if the key is absent
   rs2p cas leader ada json:null       # delete it only if it is still ada
+  rs2p cas visits \"$(rs2p get visits)\" 0
 
 Exit status: 0 set, 3 no node runs, 7 the key has another value.",
     ),

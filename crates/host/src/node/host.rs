@@ -235,8 +235,9 @@ impl Host {
                 self.publish(output.line([(Style::Good, text)]), printer).await;
             }
             for new in now.iter().filter(|it| !has(&before, it.fault.clone())) {
-                let output = network_event(&new.fault, Some(new.to_string()));
-                self.publish(output.line([(Style::Bad, new.to_string())]), printer).await;
+                let text = crate::flags::translate(new);
+                let output = network_event(&new.fault, Some(text.clone()));
+                self.publish(output.line([(Style::Bad, text)]), printer).await;
             }
             before = now;
             if problems.changed().await.is_err() {

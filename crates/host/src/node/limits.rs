@@ -3,6 +3,8 @@
 use rs2p_base::LimitReport;
 use rs2p_control::replies::status::Limit;
 
+use crate::flags;
+
 /// The field `limits`. The text of each report is also one of the node's problems.
 pub(crate) fn listed(reports: &[LimitReport]) -> Vec<Limit> {
     let one = |report: &LimitReport| Limit {
@@ -10,7 +12,7 @@ pub(crate) fn listed(reports: &[LimitReport]) -> Vec<Limit> {
         addr: report.peer.as_ref().map(ToString::to_string),
         count: report.count,
         time: report.last.as_secs(),
-        what: report.to_string(),
+        what: flags::translate(report),
     };
     reports.iter().map(one).collect()
 }

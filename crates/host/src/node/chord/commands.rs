@@ -8,11 +8,11 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use rs2p_base::NodeId;
 use rs2p_chord::{
-    ChordError, ChordSocket, ChordStatus, LockError, NotServing, Partition, ReadError, Unavailable,
-    WriteError, WriteOptions,
+    Acknowledgement, ChordError, ChordSocket, ChordStatus, LockError, NotServing, Partition,
+    ReadError, RingSettings, Unavailable, WriteError, WriteOptions,
 };
 use rs2p_control::command::{Command, Range, Write};
-use rs2p_control::condition::Condition;
+use rs2p_control::condition::{Condition, Expected, is_printed_as};
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::names::INCR;
 use rs2p_control::operation::Decision;
@@ -26,12 +26,12 @@ use super::ChordNode;
 use super::place::standing;
 use crate::budget::Share;
 use crate::classify::classify;
-use crate::cost;
 use crate::node::dictionary::{Conditional, Dictionary, Item, Reply, SharedLocks};
 use crate::node::monitor::Monitored as _;
 use crate::node::monitor::ring::of_member;
 use crate::node::render::{Replicas, absent, duration, on, read, written};
 use crate::node::withheld;
+use crate::{cost, flags};
 
 impl ChordNode {
     /// `withheld [drop|offer]`
@@ -79,14 +79,22 @@ impl ChordNode {
     }
 
     pub(super) async fn set_replicas(&self, replicas: usize) -> Answer {
-        if replicas > self.socket.status().map_err(classify)?.ring.replicas {
+        let before = self.socket.status().map_err(classify)?.ring;
+        if replicas > before.replicas {
             self.require_room(replicas, "the ring keeps its number of replicas").await?;
         }
         self.socket
             .set_replicas(replicas)
             .map_err(|error| classify(error).with_outcome(Outcome::Refused))?;
         let output = Output::reply("replicas").with(ReplicaCount { replicas });
-        Ok(output.line([done("the members adapt their copies: `health` shows when they are done")]))
+        let output = output
+            .line([done("the members adapt their copies: `health` shows when they are done")]);
+        if replicas >= before.replicas {
+            return Ok(output);
+        }
+        let loss = lowering(&before, replicas);
+        tracing::warn!("{loss}");
+        Ok(output.line([done(&loss)]))
     }
 
     async fn require_room(&self, replicas: usize, otherwise: &str) -> Result<(), Error> {
@@ -97,7 +105,7 @@ impl ChordNode {
             let text = format!(
                 "{otherwise}, because {} lacks room for the records that it would get: add a member, \
                  delete keys, or raise --max-bytes and --max-records",
-                of_member(member)
+                of_member(&listing, member)
             );
             return Err(Error::new(ErrorKind::Full, text));
         }
@@ -126,6 +134,29 @@ impl ChordNode {
             "{cause}: keep this node and its store. Run `join` so that it serves again, start the \
              missing members or a new one, and repeat `unjoin`"
         )))
+    }
+
+    /// Replaces a value that `get` prints as `printed`. Each swap expects an exact value, so no other
+    /// write comes between the comparison and this one.
+    async fn swap_printed(
+        &self,
+        key: &[u8],
+        printed: &str,
+        new: Option<Value>,
+    ) -> Result<Option<Acknowledgement>, ChordError> {
+        // Most values are text, for which one request is enough.
+        let mut expected = Value::from(printed);
+        for _ in 0..SWAPS {
+            if let Some(ack) = self.socket.compare_and_set(key, Some(expected), new.clone()).await?
+            {
+                return Ok(Some(ack));
+            }
+            match self.socket.get(key).await? {
+                Some(held) if is_printed_as(&held, printed) => expected = held,
+                _ => break,
+            }
+        }
+        Ok(None)
     }
 
     /// The last member lists what it has, and its reply names the [gap](Self::gap_of). For others, unknown keys are an error.
@@ -217,11 +248,11 @@ impl Dictionary for ChordNode {
             }
             Command::Cas { key, old, new } => {
                 let done = if new.is_some() { "set" } else { "deleted" };
-                let ack = self
-                    .socket
-                    .compare_and_set(&key, old, new)
-                    .await
-                    .map_err(|it| self.refused(it))?;
+                let ack = match old {
+                    Expected::Value(old) => self.socket.compare_and_set(&key, old, new).await,
+                    Expected::Printed(old) => self.swap_printed(&key, &old, new).await,
+                };
+                let ack = ack.map_err(|it| self.refused(it))?;
                 let ack = ack.ok_or_else(|| self.refused(WriteError::Conflict.into()))?;
                 Ok(written(on("cas", &key), done, Some(ack.replicas)))
             }
@@ -386,7 +417,8 @@ impl ChordNode {
             {
                 let status = self.socket.status().ok();
                 match status.and_then(|it| Some(self.remedy(it.serves.as_ref().err()?, &it))) {
-                    Some(remedy) => classify(error).map_text(|it| format!("{it} ({remedy})")),
+                    Some(remedy) => classify(error)
+                        .map_text(|it| format!("{it} ({})", flags::translate(remedy))),
                     None => classify(error),
                 }
             }
@@ -412,6 +444,28 @@ fn options(Write { lease, expiry, force }: Write) -> Result<WriteOptions, Error>
     Ok(expiry.into_iter().fold(WriteOptions::new(), WriteOptions::expire_after))
 }
 
+/// What a ring gives up with fewer replicas.
+fn lowering(before: &RingSettings, replicas: usize) -> String {
+    let failures = |replicas: usize| match before.partition {
+        Partition::Availability => replicas - 1,
+        Partition::Consistency => (replicas - 1) / 2,
+    };
+    let (had, now) = (failures(before.replicas), failures(replicas));
+    let risk = match now {
+        _ if replicas == 1 => {
+            "the ring bears no failure, and a lost disk loses its keys".to_owned()
+        }
+        0 => "the ring bears no failure: keys are out of service while a member is down".to_owned(),
+        _ if now == had => format!("the number of failures that the ring bears stays at {now}"),
+        _ => format!("the number of failures that the ring bears falls from {had} to {now}"),
+    };
+    format!(
+        "each key keeps only {replicas} of its {0} copies, and the members delete the others; \
+         {risk}. `rs2p replicas {0}` makes new copies",
+        before.replicas
+    )
+}
+
 fn done(text: &str) -> (Style, String) {
     (Style::Faint, text.to_owned())
 }
@@ -421,3 +475,6 @@ const JOINING: Duration = Duration::from_secs(30);
 
 /// How long `unjoin` waits for the other members to report their room.
 const ASKING_FOR_ROOM: Duration = Duration::from_secs(10);
+
+/// How often `cas` tries while others replace the value by one that is printed alike.
+const SWAPS: usize = 16;

@@ -363,7 +363,7 @@ fn failure(error: ChordStartError) -> Error {
     match error {
         ChordStartError::Start(error) => start_failure(&error),
         ChordStartError::Store(error) => store_failure(&error),
-        error => Error::failed(error),
+        error => Error::failed(crate::flags::translate(error)),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use rs2p_chord::{Chord, ChordStatus, Membership, NotServing, Partition, Unavailable, distance};
@@ -14,6 +15,7 @@ use super::ChordNode;
 use super::place::{REJOIN, cause, ids, place};
 use crate::node::listen::{HIDDEN, is_hidden};
 use crate::node::monitor::metrics::{events, set};
+use crate::node::monitor::ring::{COPY_RUNS, COPY_WAITS};
 use crate::node::monitor::{Health, Monitored, State};
 use crate::node::withheld;
 
@@ -62,6 +64,11 @@ impl Monitored for ChordNode {
             if matches!(self.socket.mesh().advertised(), Ok(None)) {
                 health.warn(super::NO_ADDRESS);
             }
+        }
+        match self.copies() {
+            (true, _) => health.warn(COPY_RUNS),
+            (false, Some(_)) => health.warn(COPY_WAITS),
+            (false, None) => {}
         }
         if let Some(gap) = self.gap_of(&status) {
             health.warn(gap);
@@ -126,6 +133,8 @@ impl Monitored for ChordNode {
         info.is_leaving = Arc::strong_count(&self.unjoins) > 1;
         info.fill = Some(status.fill);
         info.spare_replicas = self.spare_replicas();
+        let (is_copying, delay) = self.copies();
+        (info.is_copying, info.copy_delay) = (is_copying, delay.map(|delay| delay.as_secs()));
         info.has_unknown_keys = status.has_unknown_keys;
         info.share = Some(share(&status));
         info.records = Some(status.records);
@@ -180,6 +189,12 @@ impl ChordNode {
     /// Whether `unjoin` has made it a client, although its ring still needs it.
     pub(super) fn has_failed_to_leave(&self, status: &ChordStatus) -> bool {
         status.membership == Membership::Leeching && self.has_unjoin_failed.load(Ordering::Relaxed)
+    }
+
+    /// Whether a copy of its range runs, and for how long one waits.
+    fn copies(&self) -> (bool, Option<Duration>) {
+        let read = |chord: &Chord| (chord.is_copying(), chord.copy_delay());
+        self.chord().and_then(|chord| chord.read(read).ok()).unwrap_or_default()
     }
 
     fn spare_replicas(&self) -> Option<usize> {

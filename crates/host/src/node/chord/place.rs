@@ -11,6 +11,7 @@ use rs2p_control::replies::status as reply;
 
 use super::ChordNode;
 use crate::classify::classify;
+use crate::flags;
 use crate::node::render::{on, store_text};
 use crate::node::withheld;
 
@@ -89,7 +90,8 @@ impl ChordNode {
         };
         self.mesh.status(reply::Status { chord: Some(fields), ..Default::default() }, |output| {
             let output = output.line(row("ring", standing(&status)));
-            let others = status.other_rings.iter().map(|other| row("conflict", other.to_string()));
+            let others =
+                status.other_rings.iter().map(|other| row("conflict", flags::translate(other)));
             let withheld = (status.withheld > 0).then(|| withheld::problem(status.withheld as u64));
             others
                 .chain(withheld.map(|(what, remedy)| row("withheld", format!("{what}; {remedy}"))))
@@ -121,7 +123,7 @@ impl ChordNode {
         let counts = status.counts;
         let problem = status.serves.as_ref().err().map(|it| reply::Advice {
             what: cause(it),
-            remedy: self.remedy(it, status).to_owned(),
+            remedy: flags::translate(self.remedy(it, status)),
         });
         Ok(reply::ChordStatus {
             partition: mode(status.partition).to_owned(),
@@ -238,7 +240,7 @@ fn other_ring(other: &OtherRing) -> reply::OtherRing {
         ring_id: other.theirs.id.map(|id| id.to_string()),
         partition: mode(other.theirs.partition).to_owned(),
         replication: other.theirs.replicas,
-        advice: reply::Advice { what: other.cause(), remedy: other.remedy().to_owned() },
+        advice: reply::Advice { what: other.cause(), remedy: flags::translate(other.remedy()) },
     }
 }
 
@@ -323,7 +325,9 @@ pub(super) fn standing(status: &ChordStatus) -> String {
         Membership::Leaving => "this node is handing over its records",
         _ => match &status.serves {
             Ok(()) => "this node is a member",
-            Err(problem) => return format!("{}: {}", cause(problem), remedy(problem, status)),
+            Err(problem) => {
+                return format!("{}: {}", cause(problem), flags::translate(remedy(problem, status)));
+            }
         },
     }
     .to_owned()

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::{KadNode, copies};
 use crate::classify::classify;
+use crate::flags;
 use crate::node::files::arguments::place;
 use crate::node::files::replies::files;
 use crate::node::render::bytes;
@@ -78,7 +79,7 @@ impl KadNode {
         let status = self.node.status().map_err(classify)?;
         let now = self.node.machine().call(|_, now| now).map_err(classify)?;
         let limits = self.node.limits().map_err(classify)?;
-        let mut problems: Vec<_> = limits.iter().map(ToString::to_string).collect();
+        let mut problems: Vec<_> = limits.iter().map(flags::translate).collect();
         problems.extend(self.node.machine().problems().borrow().iter().map(ToString::to_string));
         problems.extend(copies::outdated(&shares));
         let (id, listen) = (self.node.id().to_string(), self.node.address().to_string());

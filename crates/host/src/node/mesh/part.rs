@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rs2p_base::net::{EventStream, NetProblem, StreamConfig};
-use rs2p_base::{Endpoint, NetworkKey, NodeId};
+use rs2p_base::{CloseReason, Endpoint, NetworkKey, NodeId};
 use rs2p_chord::{Bootstrap, Chord, Enlisted};
 use rs2p_control::error::Error;
 use rs2p_control::operation::{MeshOperation, Operation};
@@ -34,6 +34,7 @@ use crate::classify::classify;
 use crate::config::key_file::read_key;
 use crate::config::network;
 use crate::config::options::{MeshOptions, TransportName};
+use crate::flags;
 use crate::node::files::{self, FilesPart};
 use crate::node::layer::{self, unsupported};
 use crate::node::monitor::clock::MachineClock;
@@ -408,12 +409,11 @@ impl MeshPart {
         let (mut status, traffic) = self.socket.status().map_err(classify)?;
         let now = self.socket.node().call(|_, now| now).map_err(classify)?;
         status.clock_offset = MachineClock::of(&self.socket, &status).offset();
-        status.recent_errors.extend(status.limits.iter().map(|it| (it.last, it.to_string())));
-        status.recent_errors.sort_by_key(|(time, _)| *time);
+        let problems = &mut status.unresolved_errors;
+        problems.extend(status.limits.iter().map(|it| (it.last, flags::translate(it))));
+        problems.sort_by_key(|(time, _)| *time);
         let of_this_machine = self.socket.node().problems();
-        status
-            .recent_errors
-            .extend(of_this_machine.borrow().iter().map(|it| (now, it.to_string())));
+        problems.extend(of_this_machine.borrow().iter().map(|it| (now, flags::translate(it))));
         let uptime = self.started.elapsed();
         let (id, key) = (self.socket.id(), self.key.as_ref());
         let fields = Status {
@@ -440,7 +440,7 @@ impl MeshPart {
         output = access(output, key, &status, id);
         output = status_lines(output, &status, &traffic, now);
         output = own(output);
-        for (time, what) in &status.recent_errors {
+        for (time, what) in &status.unresolved_errors {
             output = output.line([
                 (Style::Bad, "problem   ".into()),
                 (Style::Plain, format!("{} s ago: {what}", now.since(*time).as_secs())),
@@ -466,7 +466,12 @@ impl MeshPart {
             MeshEvent::Disconnected { peer, reason } => {
                 self.memory().connected.remove(peer);
                 let id = peer.to_string();
-                Some(Output::event("disconnect").with(OfPeer { peer: id.clone() }).line([
+                let event = Output::event("disconnect").with(OfPeer { peer: id.clone() });
+                if *reason == CloseReason::Shutdown {
+                    // This node ends, and a line would read as if the peer did.
+                    return Some(event);
+                }
+                Some(event.line([
                     (Style::Bad, "- ".to_owned()),
                     name(&id),
                     (Style::Faint, format!("  {reason}")),

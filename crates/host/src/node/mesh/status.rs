@@ -14,7 +14,7 @@ use crate::node::limits;
 /// For programs. `rest` has the fields that the mesh does not report.
 pub(super) fn status_fields(status: &MeshStatus, traffic: &TrafficCount, rest: Status) -> Status {
     let counts = &status.counts;
-    let problems = status.recent_errors.iter().map(|(time, what)| {
+    let problems = status.unresolved_errors.iter().map(|(time, what)| {
         let link = status.link_errors.get(what).and_then(|error| match error {
             LinkError::Unreachable(address) => Some((ProblemKind::Unreachable, address)),
             LinkError::Lost(address) => Some((ProblemKind::Lost, address)),

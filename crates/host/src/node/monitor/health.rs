@@ -4,6 +4,8 @@ use rs2p_control::error::ErrorKind;
 use rs2p_control::output::{Output, Style, row};
 use rs2p_control::replies::{Readiness, Tolerance};
 
+use crate::flags;
+
 /// The verdict behind `health`, `doctor`, `/readyz` and the notifications of systemd.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Health {
@@ -49,7 +51,7 @@ impl Health {
     /// Records why the node cannot serve, unless a reason of at least this rank is known.
     pub(crate) fn fail(&mut self, state: State, reason: impl ToString, remedy: &str) {
         if state > self.state() {
-            let (reason, remedy) = (reason.to_string(), remedy.to_owned());
+            let (reason, remedy) = (flags::translate(reason), flags::translate(remedy));
             self.obstacle = Some(Obstacle { state, reason, remedy });
         }
     }
@@ -73,8 +75,13 @@ impl Health {
 
     pub fn warn(&mut self, text: impl ToString) {
         if self.warnings.len() < MAX_WARNINGS {
-            self.warnings.push(text.to_string());
+            self.warnings.push(flags::translate(text));
         }
+    }
+
+    /// Removes a warning, in favour of one that says more.
+    pub(super) fn withdraw(&mut self, text: &str) {
+        self.warnings.retain(|warning| warning != text);
     }
 
     pub fn state(&self) -> State {

@@ -1,6 +1,7 @@
 //! How many failures a ring can bear, and which members weaken it, in words.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use rs2p_control::output::{Output, Style, name};
 use rs2p_control::replies::Tolerance;
@@ -8,6 +9,7 @@ use rs2p_members::{Member, MemberInfo, MemberRole, Members};
 
 use super::{Health, State};
 use crate::node::listen::{is_loopback, is_unspecified};
+use crate::node::render::duration;
 
 /// Adds what the other members report to the health of one.
 pub(crate) fn assess(health: &mut Health, listing: &Members) {
@@ -18,7 +20,7 @@ pub(crate) fn assess(health: &mut Health, listing: &Members) {
         }
         (all, own) => all.or(own),
     };
-    if let Some(replaced) = names(replaced(listing).map(of_member)) {
+    if let Some(replaced) = names(replaced(listing).map(|it| of_member(listing, it))) {
         let remedy = format!(
             "nodes with new ids have the addresses of {replaced}, so those stores seem lost. Start all \
              members that still exist; then restore the backups of the others, or give them up with \
@@ -26,22 +28,18 @@ pub(crate) fn assess(health: &mut Health, listing: &Members) {
         );
         health.advise(State::NoMajority, remedy);
     }
+    // The survey includes this node.
+    health.withdraw(COPY_RUNS);
+    health.withdraw(COPY_WAITS);
     warnings(listing).into_iter().for_each(|warning| health.warn(warning));
 }
 
 pub(super) fn tolerance(listing: &Members) -> Option<Tolerance> {
     let failures = listing.tolerated_failures()?;
-    let stores: BTreeMap<_, _> =
-        listing.members.iter().map(|it| (&it.id, it.description.has_store)).collect();
-    let owners = own_ring(listing).map(|it| &it.description).filter(|it| it.lease.is_some());
-    let on_disk = owners.map(|owner| -> Option<usize> {
-        owner.replicas.iter().flatten().map(|id| stores.get(id)?.map(usize::from)).sum()
-    });
-    let durable_replicas = on_disk.collect::<Option<Vec<_>>>().and_then(|it| it.into_iter().min());
     Some(Tolerance {
         failures,
         whole_ring: true,
-        durable_replicas,
+        durable_replicas: listing.durable_replicas(),
         zones: listing.tolerated_zones(),
     })
 }
@@ -69,18 +67,22 @@ pub fn sentence(Tolerance { failures, whole_ring, durable_replicas, zones }: Tol
     format!("{subject} can bear {failures} failure{plural} now{zones}{disks}")
 }
 
-/// Names the members that are down, cut off from another one, without a disk, in another ring, or at a wrong address.
+/// Names the keys that are out of service, the copies that run or wait, and the members that are
+/// down, cut off from another one, without a disk, in another ring, or at a wrong address.
 pub(super) fn warnings(listing: &Members) -> Vec<String> {
     let those = |is: fn(&MemberInfo) -> bool| {
-        own_ring(listing).filter(move |it| is(&it.description)).map(of_member)
+        own_ring(listing).filter(move |it| is(&it.description)).map(|it| of_member(listing, it))
     };
-    let absent =
-        listing.absent.iter().map(|it| label(&it.id, it.name.as_deref(), it.addr.as_deref()));
+    let absent = listing
+        .absent
+        .iter()
+        .map(|it| label(listing, &it.id, it.name.as_deref(), it.addr.as_deref()));
     let down = those(|it| it.state == UNREACHABLE).chain(absent);
     let in_memory = those(|it| it.is_expected && it.has_store == Some(false));
     let unknown = those(|it| it.has_unknown_keys);
     let groups = [
         rings(listing),
+        out_of_service(listing),
         (listing.tolerated_zones() == Some(0) && listing.tolerated_failures() > Some(0)).then(|| {
             "one machine or zone has too many replicas of a range: add members in another zone. `rs2p members` shows the zones"
                 .to_owned()
@@ -95,6 +97,9 @@ pub(super) fn warnings(listing: &Members) -> Vec<String> {
         names(unknown).map(|it| {
             format!("keys are unknown, because all their stores are away, in the range of {it}")
         }),
+        names(those(|it| it.is_copying))
+            .map(|it| format!("a copy of records runs for the range of {it}")),
+        names(those(|it| it.copy_delay.is_some())).map(|it| waiting_copies(listing, &it)),
     ];
     let unlinked = listing.unlinked_neighbours().into_iter().take(MAX_NAMED).map(|pair| {
         let addresses = pair.iter().filter_map(|it| it.description.addr.as_ref()?.parse().ok());
@@ -103,10 +108,35 @@ pub(super) fn warnings(listing: &Members) -> Vec<String> {
         } else {
             "check the firewalls, and run `rs2p doctor ADDRESS` on their machines"
         };
-        let [one, other] = pair.map(of_member);
+        let [one, other] = pair.map(|it| of_member(listing, it));
         format!("{one} and {other} are unreachable for each other: {remedy}")
     });
     groups.into_iter().flatten().chain(unlinked).chain(wrong_addresses(listing)).collect()
+}
+
+/// Nodes that wait for their first ring have no keys yet.
+fn out_of_service(listing: &Members) -> Option<String> {
+    let has_ring = own_ring(listing).any(|it| it.description.ring.is_some());
+    let share = listing.unserved_share().filter(|share| has_ring && *share > 0.0)?;
+    // Rounded up, so that a small part does not read as none.
+    let percent = (share * 1000.0).ceil() / 10.0;
+    Some(format!(
+        "{percent:.1} % of the keys are out of service, because no member has their lease"
+    ))
+}
+
+fn waiting_copies(listing: &Members, owners: &str) -> String {
+    let delay = own_ring(listing).filter_map(|it| it.description.copy_delay).max().unwrap_or(0);
+    let until = match delay {
+        0 => {
+            "it waits for its next attempt; if that lasts, check the room on the members".to_owned()
+        }
+        seconds => format!(
+            "it waits another {} for an absent member to return (--replace-after)",
+            duration(Duration::from_secs(seconds))
+        ),
+    };
+    format!("a copy of records is missing for the range of {owners}: {until}")
 }
 
 fn own_ring(listing: &Members) -> impl Iterator<Item = &Member> {
@@ -127,7 +157,7 @@ fn rings(listing: &Members) -> Option<String> {
             rings
                 .entry(ring)
                 .or_default()
-                .push(format!("{count} record{plural} on {}", of_member(member)));
+                .push(format!("{count} record{plural} on {}", of_member(listing, member)));
         }
     }
     let own = listing.members.iter().find(|it| it.is_self)?.description.ring.as_ref();
@@ -155,7 +185,9 @@ fn unheard(listing: &Members) -> impl Iterator<Item = String> {
     own_ring(listing).flat_map(move |owner| {
         let silent =
             answering(listing).filter(move |it| owner.description.waits_for.contains(&it.id));
-        silent.map(move |it| format!("{} gets no answer from {}", of_member(owner), of_member(it)))
+        silent.map(move |it| {
+            format!("{} gets no answer from {}", of_member(listing, owner), of_member(listing, it))
+        })
     })
 }
 
@@ -178,7 +210,7 @@ fn wrong_addresses(listing: &Members) -> impl Iterator<Item = String> {
         };
         Some(format!(
             "{problem}: {}. Correct --advertise",
-            names(members.into_iter().map(of_member))?
+            names(members.into_iter().map(|it| of_member(listing, it)))?
         ))
     });
     warnings.take(MAX_NAMED)
@@ -192,18 +224,29 @@ fn names(mut labels: impl Iterator<Item = String>) -> Option<String> {
     })
 }
 
-pub(crate) fn of_member(member: &Member) -> String {
-    label(&member.id, member.description.name.as_deref(), member.description.addr.as_deref())
+pub(crate) fn of_member(listing: &Members, member: &Member) -> String {
+    let MemberInfo { name, addr, .. } = &member.description;
+    label(listing, &member.id, name.as_deref(), addr.as_deref())
 }
 
 /// Other nodes choose these texts, so they are cut.
-fn label(id: &str, given: Option<&str>, address: Option<&str>) -> String {
-    let place = name(id).1 + &address.map(|it| format!(" at {it:.100}")).unwrap_or_default();
-    match given {
-        Some(given) => format!("{given:.100} ({place})"),
-        None => place,
+fn label(listing: &Members, id: &str, given: Option<&str>, address: Option<&str>) -> String {
+    let id = name(id).1;
+    let place = address.map(|it| format!("{id} at {it:.100}")).unwrap_or_else(|| id.clone());
+    let Some(given) = given else { return place };
+    let present = listing.members.iter().map(|it| &it.description.name);
+    let all = present.chain(listing.absent.iter().map(|it| &it.name));
+    let is_shared = all.filter(|name| name.as_deref() == Some(given)).count() > 1;
+    match address {
+        // Members with the same settings have the same name, and only their hosts differ.
+        Some(address) if is_shared => format!("{address:.100} ({id})"),
+        _ => format!("{given:.100} ({place})"),
     }
 }
+
+/// What a member reports of its own range, without a survey.
+pub(crate) const COPY_RUNS: &str = "a copy of records runs for this node's range";
+pub(crate) const COPY_WAITS: &str = "a copy of records is missing for this node's range, and waits";
 
 /// The state of a member that does not answer.
 pub const UNREACHABLE: &str = "unreachable";
@@ -247,6 +290,22 @@ mod tests {
                 Some((expected, true))
             );
         }
+    }
+
+    #[test]
+    fn a_copy_that_runs_is_reported_once_and_namesakes_are_named_by_their_hosts() {
+        let mut listing = pair();
+        for member in &mut listing.members {
+            member.description.name = Some("ring".to_owned());
+            member.description.addr = Some(format!("{}.example:1", member.id));
+        }
+        listing.members[0].description.is_copying = true;
+        let mut health = Health::default();
+        health.warn(COPY_RUNS);
+        assess(&mut health, &listing);
+        assert_eq!(health.warnings(), ["a copy of records runs for the range of a.example:1 (a)"]);
+        listing.members[1].description.name = None;
+        assert!(warnings(&listing)[0].ends_with("ring (a at a.example:1)"));
     }
 
     #[test]

@@ -192,16 +192,9 @@ impl SyncNode {
             SyncError::Write(WriteError::TooManyItems { limit }) => Error::failed(format!(
                 "the value has more than {limit} items (array elements, map keys and map values): split it"
             )),
-            SyncError::Write(WriteError::ValueTooLarge { .. }) => with_flag(error, "--max-value"),
-            SyncError::Write(WriteError::TooManyKeys { .. }) => with_flag(error, "--max-keys"),
-            SyncError::Write(WriteError::Full { .. }) => with_flag(error, "--max-bytes"),
             _ => classify(error),
         }
     }
-}
-
-fn with_flag(error: SyncError, flag: &str) -> Error {
-    classify(error).map_text(|it| format!("{it} (here: {flag})"))
 }
 
 #[async_trait]

@@ -7,6 +7,7 @@ use rs2p_sync::SyncStatus;
 
 use super::SyncNode;
 use crate::classify::classify;
+use crate::flags;
 use crate::node::withheld;
 
 impl SyncNode {
@@ -29,7 +30,7 @@ pub(super) fn listed(differences: &[rs2p_sync::Difference]) -> Vec<Difference> {
         peer: it.peer.to_string(),
         cause: it.cause.name().to_owned(),
         local: it.is_local,
-        advice: Advice { what: it.to_string(), remedy: it.cause.remedy().to_owned() },
+        advice: Advice { what: it.to_string(), remedy: flags::translate(it.cause.remedy()) },
     };
     differences.iter().map(one).collect()
 }
@@ -42,7 +43,8 @@ pub(super) fn with_lines(mut output: Output, status: &SyncStatus) -> Output {
     }
     // Records that this node withholds make it differ from every peer.
     for it in status.differences.iter().filter(|it| status.withheld == 0 || !it.is_local) {
-        output = output.line(row("differs", format!("{it}; {}", it.cause.remedy())));
+        output =
+            output.line(row("differs", format!("{it}; {}", flags::translate(it.cause.remedy()))));
     }
     output
 }
