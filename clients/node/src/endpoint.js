@@ -227,6 +227,16 @@ class RemoteEndpoint {
   #failure({ code, message }, socket) {
     const insecure = (/** @type {string} */ remedy) =>
       refusal("failed", `no secure connection to ${this.name}: ${message.trim()}. ${remedy}`);
+    const clock = `This machine's clock shows ${new Date().toISOString().slice(0, 19)}Z`;
+    if (code === "CERT_HAS_EXPIRED")
+      return insecure(
+        `${clock}. Renew the certificate of the node: if \`rs2p network ring\` has issued it, ` +
+          "repeat that command",
+      );
+    if (code === "CERT_NOT_YET_VALID")
+      return insecure(
+        `${clock}. Check this clock, and that of the machine that has issued the certificate`,
+      );
     if (socket && "authorizationError" in socket && socket.authorizationError)
       return insecure("Use a name of its certificate, and give its authority as `ca`");
     if (code === "EPROTO") return insecure("If it has no --http-cert, use http://");

@@ -182,6 +182,15 @@ describe("a ring by URL", { timeout: 10 * LONG }, () => {
   });
 });
 
+it("an expired certificate needs a renewal, and no other name", { timeout: LONG }, async (t) => {
+  const ca = certificate("expired");
+  const options = ["-in", ca, "-signkey", `${ca}.key`, "-days", "-1"];
+  fs.writeFileSync(ca, execFileSync("openssl", ["x509", ...options], { stdio: "pipe" }));
+  const { node, url } = await member(rs2p.sync, ca, { subnet: unique() });
+  t.after(() => node.close());
+  await assert.rejects(rs2p.attach(url, { token: TOKEN, ca }), /expired\..* Renew the certificate/);
+});
+
 it(
   "a dictionary by URL has locks, and can have a certificate without names",
   { timeout: LONG },

@@ -2,6 +2,7 @@
 
 import os
 import signal
+import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -120,6 +121,14 @@ def test_a_certificate_has_to_be_trusted_and_to_name_the_server(serve, attach, h
         with pytest.raises(rs2p.Error, match="no secure connection"):
             attach(node, ca=ca)
     assert attach(plain, ca=nameless).id == plain.id
+
+
+def test_an_expired_certificate_needs_a_renewal_and_no_other_name(serve, attach, home):
+    (cert, key), expired = certificate(home, "IP:127.0.0.1"), f"{home}/expired"
+    command = ["openssl", "x509", "-in", cert, "-signkey", key, "-days", "-1", "-out", expired]
+    subprocess.run(command, check=True, capture_output=True)
+    with pytest.raises(rs2p.Error, match=r"has expired\..* Renew the certificate"):
+        attach(serve(http_cert=expired, http_key=key), ca=expired)
 
 
 def test_a_wrong_token_is_refused_and_never_shown(serve, attach):

@@ -12,7 +12,7 @@ import socket
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from time import monotonic
+from time import gmtime, monotonic, strftime
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -216,10 +216,24 @@ class Url:
         return wire
 
     def _insecure(self, reason: object) -> Error:
-        error = Error(
-            f"no secure connection to {self}: {reason}. Use a name of its certificate, and give "
-            "its authority as `ca`. If it has no --http-cert, use http://"
-        )
+        code = getattr(reason, "verify_code", None)
+        clock = strftime("This machine's clock shows %Y-%m-%dT%H:%M:%SZ", gmtime())
+        if code == _EXPIRED:
+            why = (
+                f"its certificate has expired. {clock}. Renew the certificate of the node: if "
+                "`rs2p network ring` has issued it, repeat that command"
+            )
+        elif code == _NOT_YET_VALID:
+            why = (
+                f"its certificate is not yet valid. {clock}. Check this clock, and that of the "
+                "machine that has issued the certificate"
+            )
+        else:
+            why = (
+                f"{reason}. Use a name of its certificate, and give its authority as `ca`. If it "
+                "has no --http-cert, use http://"
+            )
+        error = Error(f"no secure connection to {self}: {why}")
         error._may_pass = True
         return error
 
@@ -266,4 +280,6 @@ _CHALLENGE = b'Bearer realm="rs2p"'
 _HEAD_START = 0.25
 #: OpenSSL's codes for a certificate of another host name or IP address.
 _OTHER_NAME = (62, 64)
+#: OpenSSL's codes for a certificate outside its dates.
+_NOT_YET_VALID, _EXPIRED = 9, 10
 _TRUE = ("1", "true", "yes", "on")
