@@ -23,7 +23,7 @@ pub struct Status {
     pub uptime: f64,
     /// The address that peers are asked to dial.
     pub advertised: Option<String>,
-    /// The last failures (up to 16) and the texts of `limits`, oldest first, and what is wrong with
+    /// Unresolved failures (up to 16) and the texts of `limits`, oldest first, and what is wrong with
     /// this machine's network now: `{"time":<seconds since 1970>,"what":".."}`. A failed connection
     /// can also have `addr`, and the `kind` `unreachable`, `lost` or `itself`.
     pub problems: Vec<Problem>,
