@@ -64,7 +64,7 @@ pub struct ChordConfig {
     /// needs the answer of most of its seeds that they have no ring either.
     ///
     /// Consistent rings never merge, so set `Some(true)` only for the first start of a new ring: the node
-    /// would create another one after the loss of its store.
+    /// would create another one after the loss of its store. [`ChordOptions::awaits_init`] rules that out.
     pub creates: Option<bool>,
     /// What a range does without a majority of its replicas. A member needs the mode of its ring and its
     /// store. A client with availability also uses a consistent ring, with the guarantees of that.
@@ -127,8 +127,14 @@ pub struct ChordOptions {
     /// application connects to. Otherwise it also joins a ring that dials it, because one of its members had this address.
     /// A node without other seeds than itself joins any ring. Default `false`.
     pub joins_only_through_seeds: bool,
+    /// With [consistency](Partition::Consistency): the node never creates a ring by itself, and joins only the ring of a
+    /// seed. The operator creates the ring once, with [`init`](crate::Chord::init), so no loss of disks can lead to a
+    /// second one. It overrides [`ChordConfig::creates`]. Default `false`.
+    pub awaits_init: bool,
     /// Declares that the node's store is an old copy. The node then counts towards no majority until
-    /// it has caught up. A file that `backup` has written declares this itself. Default `false`.
+    /// it has caught up, and forgets the peers of its original: it needs a seed, or a member that dials it. With
+    /// [`joins_only_through_seeds`](Self::joins_only_through_seeds), only a seed or `connect` leads it into the original's
+    /// ring, in both modes. A file that `backup` has written declares this itself. Default `false`.
     pub restored: bool,
     /// With [consistency](Partition::Consistency) and a store: for how long a member can be absent before its records are
     /// copied to another one. That one votes and stores new writes at once, and gets the records early if a second replica
@@ -151,6 +157,7 @@ impl Default for ChordOptions {
             cache_bytes: 32 << 20,
             extra_seeds: Vec::new(),
             joins_only_through_seeds: false,
+            awaits_init: false,
             restored: false,
             zone: None,
             replace_after: Duration::from_secs(300),

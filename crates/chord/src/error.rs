@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use rs2p_base::Endpoint;
 use rs2p_mesh::DuplicateId;
 use thiserror::Error;
+
+use crate::space::OtherRing;
 
 /// Why a read failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -239,6 +242,45 @@ pub enum Refusal {
     /// [fail](Unavailable::Unsaved) until one of them has saved it.
     #[error("the write is only in memory, because most replicas cannot write to their disks")]
     Unsaved,
+}
+
+/// Why a node has not [created](crate::Chord::init) a ring. The attempt has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum InitError {
+    /// The node has [`Partition::Availability`](crate::Partition::Availability), and no ring.
+    #[error("only a ring with consistency is created by a command")]
+    NotConsistent,
+    /// The node is a client, or has no address.
+    #[error("this node does not try to join a ring")]
+    NotMember,
+    /// The node's store replaces a damaged one.
+    #[error(
+        "this node's store was damaged, so a ring may exist, and a new one would lack its data"
+    )]
+    LostData,
+    /// A seed has another mode or number of replicas.
+    #[error(transparent)]
+    OtherSettings(Box<OtherRing>),
+    /// Seeds do not answer, and may have a ring.
+    #[error("there is no answer from {}, which may have a ring", addresses(.seeds))]
+    Silent {
+        /// These seeds.
+        seeds: Vec<Endpoint>,
+    },
+    /// Seeds answer, but cannot rule out that a ring exists: they have silent seeds of their own, or damaged stores.
+    #[error("{} cannot confirm that there is no ring yet", addresses(.seeds))]
+    Unconfirmed {
+        /// These seeds.
+        seeds: Vec<Endpoint>,
+    },
+    /// Peers without a ring have not voted for this node. They wait for their own seeds, or for another candidate.
+    #[error("not all peers without a ring have agreed to create one")]
+    NotAgreed,
+}
+
+pub(crate) fn addresses(nodes: &[Endpoint]) -> String {
+    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// Why a node does not begin a [recovery](crate::Chord::recover). Nothing has changed.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use rs2p_base::{NodeId, RequestId, Time};
 use rs2p_wire::{Value, memory_size};
 
-use crate::error::{ReadError, WriteError};
+use crate::error::{InitError, ReadError, WriteError};
 use crate::lock_state::{LockHolder, LockState};
 use crate::space::{Position, Range, Table, Version};
 
@@ -39,6 +39,13 @@ pub enum ChordEvent {
         /// Records that no other member has accepted in time. At least 1 if a consistent ring still needs this
         /// node for a majority.
         lost: usize,
+    },
+    /// A call of [`init`](crate::Chord::init) has ended.
+    Init {
+        /// The id of the operation.
+        request: RequestId,
+        /// Whether the call has created the ring. `false`: the ring exists already.
+        result: Result<bool, InitError>,
     },
     /// A read has ended.
     Read {
@@ -201,6 +208,7 @@ impl ChordEvent {
             | Self::Holder { .. }
             | Self::LockChanged { .. }
             | Self::Place { .. }
+            | Self::Init { .. }
             | Self::Left { .. }
             | Self::Watched { .. }
             | Self::Subscribed
@@ -224,6 +232,7 @@ impl ChordEvent {
             | Self::Lock { request, .. }
             | Self::LockChanged { request, .. }
             | Self::Place { request, .. }
+            | Self::Init { request, .. }
             | Self::Explained { request, .. } => Some(*request),
             Self::Left { request, .. } => *request,
             Self::Add { .. }

@@ -142,8 +142,8 @@ pub use deprecated::{Spot, Stretch};
 #[doc(hidden)]
 pub use discovery::Discovery;
 pub use error::{
-    KeyTooLong, NotReachable, ReadError, RecoverError, Refusal, ReplicasError, TooManyOperations,
-    Unavailable, WriteError,
+    InitError, KeyTooLong, NotReachable, ReadError, RecoverError, Refusal, ReplicasError,
+    TooManyOperations, Unavailable, WriteError,
 };
 pub use event::{Acknowledgement, ChordEvent, Entry, Path, SortedKeys};
 pub use lock_state::{LockError, LockHolder, LockState};

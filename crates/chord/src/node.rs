@@ -540,6 +540,7 @@ impl Node {
 
     fn on_disconnected(&mut self, now: Time, peer: NodeId) {
         self.peers.on_disconnected(now, peer);
+        self.lifecycle.admission.generations.on_disconnected(peer);
         self.parked.on_disconnected(peer);
         self.replica.on_disconnected(peer);
         self.legacy.on_disconnected(peer);

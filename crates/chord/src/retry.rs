@@ -85,6 +85,7 @@ impl Retryable for ChordError {
             Self::Convert(_) => Retry::Never,
             Self::Join(_)
             | Self::OtherVersion(_)
+            | Self::Init(_)
             | Self::Recover(_)
             | Self::Replicas(_)
             | Self::NotJoining

@@ -14,6 +14,7 @@
 mod admission;
 mod election;
 mod flow;
+mod generations;
 mod guides;
 mod member;
 mod message;
@@ -23,7 +24,7 @@ mod redials;
 mod rules;
 
 pub(crate) use admission::Admission;
-pub(crate) use election::Election;
+pub(crate) use election::{Election, Right};
 pub(crate) use member::Member;
 pub(crate) use message::{Neighbours, RING, RingMessage, Role};
 pub(crate) use peers::{Ballast, Peers, REVISIONS, Reach, Revision};

@@ -1,9 +1,10 @@
 //! The state and the counters of a node, for monitoring.
 
-use rs2p_base::NodeId;
+use rs2p_base::{Endpoint, NodeId};
 use thiserror::Error;
 
 use crate::config::Partition;
+use crate::error::addresses;
 use crate::marks::Marks;
 use crate::space::{Lease, OtherRing, RingSettings};
 
@@ -142,6 +143,21 @@ pub enum NotServing {
         "a ring has reached this node, but none of the nodes to connect to confirms that it is the right one"
     )]
     UnconfirmedRing,
+    /// It [creates no ring by itself](crate::ChordOptions::awaits_init), and no seed that answers has one.
+    #[error("this node waits for {}", awaited(.silent))]
+    AwaitsInit {
+        /// The seeds that do not answer, and so may have the ring.
+        silent: Vec<Endpoint>,
+    },
+}
+
+fn awaited(silent: &[Endpoint]) -> String {
+    match silent {
+        [] => "its ring to be created, because all nodes to connect to are empty".to_owned(),
+        silent => {
+            format!("its ring, because it is empty and has no answer from {}", addresses(silent))
+        }
+    }
 }
 
 fn withdrawal(missing: &[NodeId]) -> String {

@@ -61,6 +61,7 @@ pub enum FileOperation {
 pub enum RingOperation {
     SetSigned { name: Vec<u8>, value: Value, sequence: u64 },
     GetSigned { author: NodeId, name: Vec<u8> },
+    Init,
     Join,
     Unjoin,
     Replicas(usize),

@@ -28,6 +28,7 @@ pub struct ChordBuilder {
     options: ChordOptions,
     joins: Option<bool>,
     creates: Option<bool>,
+    awaits_init: Option<bool>,
     partition: Option<Partition>,
     timeout: Option<Duration>,
     max_bytes: Option<usize>,
@@ -47,6 +48,7 @@ impl ChordBuilder {
             options: ChordOptions::default(),
             joins: None,
             creates: None,
+            awaits_init: None,
             partition: None,
             timeout: None,
             max_bytes: None,
@@ -79,6 +81,14 @@ impl ChordBuilder {
     #[must_use]
     pub fn creates(mut self, creates: bool) -> Self {
         self.creates = Some(creates);
+        self
+    }
+
+    /// Whether only [`ChordSocket::init`] creates the consistent ring: see [`ChordOptions::awaits_init`].
+    /// Default `false`.
+    #[must_use]
+    pub fn awaits_init(mut self, awaits: bool) -> Self {
+        self.awaits_init = Some(awaits);
         self
     }
 
@@ -203,6 +213,7 @@ impl ChordBuilder {
         self.options.follows_disk &= self.max_bytes.is_none();
         self.options.cache_bytes = self.cache_bytes.unwrap_or(self.options.cache_bytes);
         self.options.mirrors = self.mirrors.unwrap_or(self.options.mirrors);
+        self.options.awaits_init = self.awaits_init.unwrap_or(self.options.awaits_init);
         self.options.restored = self.restored.unwrap_or(self.options.restored);
         Box::pin(async move {
             let mesh = self.mesh.subnet(self.subnet).shortcut();

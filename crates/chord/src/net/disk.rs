@@ -38,6 +38,10 @@ impl Durable for Chord {
         changes.is_partial = self.store().has_values_on_disk();
     }
 
+    fn forgets_peers(&self) -> bool {
+        self.is_copy()
+    }
+
     fn signals_change(event: &ChordEvent) -> bool {
         matches!(event, ChordEvent::Unsaved | ChordEvent::Left { .. })
     }

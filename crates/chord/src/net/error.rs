@@ -42,6 +42,9 @@ pub enum ChordError {
     /// The node cannot serve now, or finds only members of another ring.
     #[error(transparent)]
     NotServing(#[from] crate::status::NotServing),
+    /// The node has not created a ring.
+    #[error(transparent)]
+    Init(crate::error::InitError),
     /// The node cannot begin a recovery.
     #[error(transparent)]
     Recover(#[from] crate::error::RecoverError),

@@ -1,11 +1,36 @@
 //! The operator's commands for a whole ring.
 
+use std::convert::Infallible;
+
+use rs2p_mesh::{Context, Stopped};
+
+use crate::event::ChordEvent;
 use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 use crate::replica::Recovered;
 
 impl ChordSocket {
+    /// Creates the consistent ring of members that [await this](crate::ChordBuilder::awaits_init), and waits until
+    /// this node serves: see [`Chord::init`]. Returns `false` if the ring exists already.
+    ///
+    /// Cancel safe: the attempt continues for up to five seconds.
+    ///
+    /// # Errors
+    /// [`ChordError::Init`], above all if a seed does not answer; or the node has stopped.
+    pub async fn init(&self) -> Result<bool, ChordError> {
+        let begin =
+            |chord: &mut Chord, cx: &mut Context<'_, Chord>| Ok::<_, Infallible>(chord.init(cx));
+        let Ok(ChordEvent::Init { result, .. }) = self.chord.request(begin).await? else {
+            return Err(Stopped.into());
+        };
+        let has_created = result.map_err(ChordError::Init)?;
+        if has_created {
+            self.joined().await?;
+        }
+        Ok(has_created)
+    }
+
     /// A handle whose listings and counts leave out the keys whose stores are [away](crate::Unavailable::StoresAway),
     /// and whose reads show [unsaved](crate::Unavailable::Unsaved) writes, instead of failing.
     /// Use it to save what is left of an available ring.

@@ -79,7 +79,8 @@ impl ChordSocket {
 
     /// Copies the node's store to a new file, as it is at one moment, and returns the size of the
     /// copy. It has all that the node had stored before the call, and the node's secret identity.
-    /// To restore it, start a node with the copy as its store. Cancel safe: a copy that has begun
+    /// To restore it, start a node with the copy as its store, and with a seed: a copy
+    /// [forgets](crate::ChordOptions::restored) the peers of its original. Cancel safe: a copy that has begun
     /// is completed.
     ///
     /// # Errors

@@ -158,6 +158,11 @@ impl Chord {
         self.node.client.len() >= self.config.max_operations / 2
     }
 
+    /// Whether the loaded store is a copy, by its own mark or by the options.
+    pub(crate) fn is_copy(&self) -> bool {
+        self.options.restored || self.node.replica.has_new_backup()
+    }
+
     /// Calls the modules. Their events and timers take effect in [`Protocol::flush`].
     pub(super) fn enter<R>(
         &mut self,
@@ -225,7 +230,7 @@ impl Protocol for Chord {
         self.node.peers.capacity = mesh.max_peers;
         self.signer = self.signer.take().or_else(|| mesh.signer.clone().map(Box::new));
         let seeds = mesh.seeds.iter().chain(&self.options.extra_seeds).cloned().collect();
-        self.node.lifecycle.configure(&self.config, seeds, self.options.joins_only_through_seeds);
+        self.node.lifecycle.configure(&self.config, &self.options, seeds);
     }
 
     fn set_identity(&mut self, identity: &Identity) {
@@ -236,8 +241,14 @@ impl Protocol for Chord {
         // It differs even if a simulation restarts a node with the same seed.
         self.rng = Xoshiro256PlusPlus::seed_from_u64(self.rng.next_u64() ^ cx.now().as_millis());
         self.incarnation = self.rng.next_u64();
+        let is_copy = self.is_copy();
         self.enter(cx, |node, cx| {
             node.id = Some(cx.id);
+            if is_copy && node.replica.has_history() {
+                node.lifecycle.start_as_copy();
+                node.replica.forget_addresses();
+                node.replica.request_save(cx);
+            }
             node.member.greet(cx);
             cx.wake_around(Timer::Heartbeat, cx.config.stabilise());
             if cx.config.joins && cx.contact().is_some() {
@@ -284,8 +295,8 @@ impl Protocol for Chord {
 
     fn on_event(&mut self, cx: &mut Context<'_, Self>, event: &MeshEvent) {
         if let MeshEvent::ConnectResult { request, result } = event {
-            self.node.lifecycle.on_dial_ended(cx.id(), *request, result);
-            self.node.peers.on_dial_ended(cx.now(), *request);
+            let is_for_contact = self.node.peers.on_dial_ended(cx.now(), *request);
+            self.node.lifecycle.on_dial_ended(cx.id(), *request, result, is_for_contact);
         }
     }
 

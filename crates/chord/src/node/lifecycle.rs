@@ -6,9 +6,9 @@ use rs2p_base::{Endpoint, NodeId, RequestId, Time};
 use rs2p_mesh::ConnectError;
 
 use super::creation::{Creates, Creation};
-use crate::config::{ChordConfig, Partition};
+use crate::config::{ChordConfig, ChordOptions, Partition};
 use crate::context::{Cx, Timer};
-use crate::error::Unavailable;
+use crate::error::{InitError, Unavailable};
 use crate::event::ChordEvent;
 use crate::legacy::Legacy;
 use crate::replica::Replica;
@@ -70,16 +70,22 @@ impl Lifecycle {
     pub(super) fn configure(
         &mut self,
         config: &ChordConfig,
+        options: &ChordOptions,
         seeds: Vec<Endpoint>,
-        is_guided: bool,
     ) {
         let is_available = config.partition == Partition::Availability;
+        let awaits_init = options.awaits_init && !is_available;
+        let is_guided = options.joins_only_through_seeds || awaits_init;
         self.creates = match config.creates {
+            _ if awaits_init => Creates::OnCommand,
             Some(true) => Creates::Explicitly,
             None if !is_available || seeds.is_empty() => Creates::IfAgreed,
             _ => Creates::Never,
         };
         self.seeds = (config.creates.is_none() && is_available).then_some(seeds.len());
+        if is_guided {
+            self.admission.generations.set_seeds(seeds.clone());
+        }
         if !is_available {
             self.admission.set_guided(is_guided && !seeds.is_empty());
             self.redials.add_seeds(seeds);
@@ -110,6 +116,13 @@ impl Lifecycle {
                 .resume(RingSettings { id: Some(RingId::MIGRATED), ..self.admission.settings() });
             self.is_migrating = true;
         }
+    }
+
+    /// The store is a copy, whose original may still have a ring.
+    pub(super) fn start_as_copy(&mut self) {
+        tracing::info!("the store is a copy, so this node forgets the peers of its original");
+        self.redials.set_neighbours([]);
+        self.admission.begin_generation();
     }
 
     /// What a store with replica groups has to keep: if that has changed, or in any case for `all`.
@@ -173,6 +186,25 @@ impl Lifecycle {
         (self.wants_to_join, self.needs_redials) = (true, true);
     }
 
+    /// Begins the operator's command to create a ring.
+    pub(super) fn init(&mut self, cx: &mut Cx<'_>) -> RequestId {
+        let request = cx.mesh.request_id();
+        let result = if self.admission.settings().id.is_some() {
+            Ok(false)
+        } else if !self.is_consistent() {
+            Err(InitError::NotConsistent)
+        } else if !self.wants_to_join {
+            Err(InitError::NotMember)
+        } else if self.has_lost_data {
+            Err(InitError::LostData)
+        } else {
+            self.creation.command(cx.now, request);
+            return request;
+        };
+        cx.events.push(ChordEvent::Init { request, result });
+        request
+    }
+
     /// Handles a ring message. Those of a peer that is not admitted only serve to admit it, or to find it alive.
     pub(super) fn on_message(
         &mut self,
@@ -207,13 +239,20 @@ impl Lifecycle {
         self.needs_redials = true;
     }
 
+    /// `is_for_contact`: [`Peers`] has dialled an address that the ring has passed on.
     pub(super) fn on_dial_ended(
         &mut self,
         me: NodeId,
         request: RequestId,
         result: &Result<NodeId, ConnectError>,
+        is_for_contact: bool,
     ) {
-        self.needs_redials |= self.redials.on_dial_ended(me, request, result);
+        let is_redial = self.redials.on_dial_ended(me, request, result);
+        self.needs_redials |= is_redial;
+        if !is_redial && !is_for_contact {
+            self.admission.generations.on_connect_ended(request, result);
+            self.needs_redials |= self.admission.settings().generation > 0;
+        }
         if let Ok(id) = result {
             self.needs_redials |= self.admission.add_guide(*id);
         }
@@ -273,9 +312,17 @@ impl Lifecycle {
             self.has_lost_data = false;
         }
         let seeks_ring = self.wants_to_join || self.admission.is_guided();
-        if std::mem::take(&mut self.needs_redials) && seeks_ring && self.is_consistent() {
-            self.redials.review(cx, peers, member, self.creates == Creates::Explicitly);
-            self.review_guides(cx, peers);
+        if std::mem::take(&mut self.needs_redials) {
+            self.admission.review_generations(cx, peers);
+            if seeks_ring && self.is_consistent() {
+                self.redials.review(cx, peers, member, self.creates == Creates::Explicitly);
+                self.review_guides(cx, peers);
+            }
+        }
+        if self.admission.settings().id.is_some() {
+            self.creation.finish_commands(cx, false);
+        } else {
+            self.creation.expire_commands(cx, peers, &self.admission, &self.redials);
         }
         if let Some(leaving) = &mut self.leaving {
             replica.note_leaving();
@@ -353,6 +400,7 @@ impl Lifecycle {
             member.create(cx);
             if !has_history {
                 replica.create(cx, ring);
+                self.creation.finish_commands(cx, true);
             }
         } else if !member.is_joining() && !self.awaits_disk {
             member.join();

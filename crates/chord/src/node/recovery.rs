@@ -1,5 +1,6 @@
-//! The operator's command for a ring that has lost members for good.
+//! The operator's commands that begin a ring, or let it continue without the members that it has lost.
 
+use rs2p_base::RequestId;
 use rs2p_mesh::Context;
 
 use super::Chord;
@@ -9,6 +10,15 @@ use crate::replica::Recovered;
 use crate::status::Membership;
 
 impl Chord {
+    /// Creates a consistent ring, whose members [await this](crate::ChordOptions::awaits_init). Call it once, on any
+    /// of them. [`ChordEvent::Init`](crate::ChordEvent::Init) has the result, after five seconds at most.
+    ///
+    /// It fails unless all seeds answer, have no ring, and find the same of their own seeds. If the ring exists, it
+    /// succeeds without a change. Of concurrent calls on members with a common seed, one creates the ring.
+    pub fn init(&mut self, cx: &mut Context<'_, Self>) -> RequestId {
+        self.enter(cx, |node, cx| node.lifecycle.init(cx))
+    }
+
     /// Gives up all members that are unreachable, so that a ring with [`Partition::Consistency`]
     /// continues without them, and the [unknown](crate::Unavailable::StoresAway) keys of an available one become absent.
     /// Call it on one member, while all remaining members run.

@@ -87,6 +87,11 @@ impl Disk {
         self.label
     }
 
+    /// Whether the store is a backup that no node has run with yet.
+    pub(super) fn is_new_backup(&self) -> bool {
+        self.loaded.map_or(0, |label| label.backup) != self.backup
+    }
+
     /// A node whose store may be outdated takes a new disk, and so counts in none of its groups.
     pub(super) fn incarnation(&self, cx: &Cx<'_>) -> Incarnation {
         let is_current = |label: &Label| {

@@ -28,7 +28,10 @@ impl Eq for Group {}
 
 impl PartialEq for Group {
     fn eq(&self, other: &Self) -> bool {
-        (self.epoch, &self.replicas) == (other.epoch, &other.replicas)
+        // A node that has started from a copy has the same groups, without their addresses.
+        let replica = |(contact, incarnation): &(Contact, Incarnation)| (contact.id, *incarnation);
+        self.epoch == other.epoch
+            && self.replicas.iter().map(replica).eq(other.replicas.iter().map(replica))
     }
 }
 
@@ -147,6 +150,17 @@ impl Promises {
         for (range, promise) in promises {
             self.update(range, |segment| segment.promise = promise.clone());
         }
+    }
+
+    /// Keeps all promises, but no longer knows where their replicas are.
+    pub(super) fn forget_addresses(&mut self) {
+        self.update(Range::WHOLE, |Segment { promise, .. }| {
+            for group in promise.committed.iter_mut().chain(&mut promise.proposed) {
+                for (contact, _) in &mut group.replicas {
+                    contact.forget_address();
+                }
+            }
+        });
     }
 
     /// Remembers a committed group for the points of which nothing is known.

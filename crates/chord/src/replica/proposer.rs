@@ -171,7 +171,11 @@ impl Proposer {
         debug_assert_eq!(self.step, Step::PreVote, "a later voter would skip steps");
         let before = self.voters.len();
         for contact in nodes {
-            if self.voters.len() < MAX_VOTERS && !self.voters.contains_key(&contact.id) {
+            if let Some(voter) = self.voters.get_mut(&contact.id) {
+                if !voter.contact.has_address() {
+                    voter.contact = contact;
+                }
+            } else if self.voters.len() < MAX_VOTERS {
                 let voter = Voter { contact, report: None, is_done: false, behind: None };
                 self.voters.insert(voter.contact.id, voter);
             }

@@ -23,6 +23,14 @@ impl Replica {
         self.acceptor.disk.backup = backup;
     }
 
+    pub(crate) fn has_new_backup(&self) -> bool {
+        self.acceptor.disk.is_new_backup()
+    }
+
+    pub(crate) fn forget_addresses(&mut self) {
+        self.acceptor.promises.forget_addresses();
+    }
+
     pub(crate) fn use_disk(&mut self) {
         self.acceptor.disk.enable(self.store.head());
         self.claimant.planner.stand_ins.has_store = true;

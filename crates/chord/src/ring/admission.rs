@@ -4,15 +4,17 @@
 //! the last one of each peer, and treats peers of other rings as dead.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use rand::Rng as _;
 use rs2p_base::NodeId;
 
+use super::generations::Generations;
 use super::guides::Guides;
 use super::message::{Ballot, Hello, RING, RingMessage, Role};
 use super::peers::{Peers, Zone};
 use crate::config::Partition;
-use crate::context::Cx;
+use crate::context::{Cx, Timer};
 use crate::space::{OtherRing, RingId, RingSettings};
 
 #[derive(Debug, Default)]
@@ -26,6 +28,7 @@ pub(crate) struct Admission {
     logged: VecDeque<RingSettings>,
     /// `None` if the node follows any ring.
     guides: Option<Guides>,
+    pub(crate) generations: Generations,
 }
 
 impl Admission {
@@ -63,6 +66,25 @@ impl Admission {
     pub(crate) fn resume(&mut self, ring: RingSettings) {
         (self.own.ring, self.own.role) = (ring, Role::Holder);
         self.announced = self.own;
+    }
+
+    /// Separates the node from the ring of its store, until its seeds lead there.
+    pub(crate) fn begin_generation(&mut self) {
+        self.own.ring.generation = self.own.ring.generation.saturating_add(1);
+        self.announced = self.own;
+    }
+
+    /// Joins the ring from which this node's generation was copied, or else disconnects its members.
+    pub(crate) fn review_generations(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
+        if self.own.ring.generation == 0 {
+            return;
+        }
+        if self.generations.earliest_reached(&self.own, peers) < self.own.ring.generation {
+            self.review(cx, peers);
+            // The next flush introduces the ring's members to the other modules.
+            cx.wake(Timer::Redial, Duration::ZERO);
+        }
+        self.generations.disconnect_earlier(cx, &self.own, peers);
     }
 
     /// The peers that store data for another ring, or want to.
@@ -128,12 +150,16 @@ impl Admission {
     /// Follows the ring of the peers if this node has none, and sorts out those of other rings.
     pub(crate) fn review(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
         let has_members = peers.members().next().is_some();
+        self.own.ring.generation = self.generations.earliest_reached(&self.own, peers);
         for theirs in peers.rings() {
+            if self.own.is_bound() && theirs.generation != self.own.ring.generation {
+                continue;
+            }
             if theirs.id.is_some_and(|ring| self.may_follow(cx, peers, ring)) {
                 self.follow(theirs, has_members);
             }
         }
-        peers.admit(&self.own.ring, self.is_guided());
+        peers.admit(&self.own, self.is_guided());
         self.announce(cx, peers, false);
         for other in self.other_rings(peers).collect::<Vec<_>>() {
             if !self.logged.contains(&other.theirs) && self.logged.len() < MAX_LOGGED {

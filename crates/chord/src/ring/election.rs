@@ -17,13 +17,22 @@ pub(crate) struct Election {
     candidacies: u64,
 }
 
+/// The most that a node may do in an election now. A vote that it has cast for another node remains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Right {
+    Abstain,
+    Vote,
+    Stand,
+}
+
 impl Election {
     pub(crate) fn vote(&self) -> Option<Ballot> {
         self.vote
     }
 
     /// Votes, stands or withdraws. Returns whether this node has won.
-    pub(crate) fn review(&mut self, cx: &Cx<'_>, peers: &Peers, may_stand: bool) -> bool {
+    pub(crate) fn review(&mut self, cx: &Cx<'_>, peers: &Peers, right: Right) -> bool {
+        let may_stand = right == Right::Stand;
         let votes = || peers.without_ring().map(|(id, hello)| (id, hello.vote));
         // Of two candidates, the one with the higher id withdraws.
         let stands =
@@ -31,7 +40,7 @@ impl Election {
         self.vote.take_if(|ballot| {
             if ballot.candidate == cx.id { !stands } else { has_withdrawn(peers, *ballot) }
         });
-        if self.vote.is_none() {
+        if self.vote.is_none() && right != Right::Abstain {
             self.vote = votes().find_map(|(id, vote)| vote.filter(|it| it.candidate == id));
         }
         if self.vote.is_none() && stands {

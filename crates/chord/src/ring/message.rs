@@ -103,6 +103,18 @@ pub(crate) struct Hello {
     pub(crate) vote: Option<Ballot>,
 }
 
+impl Hello {
+    /// Whether the node has a ring, and stores for it or wants to.
+    pub(crate) fn is_bound(&self) -> bool {
+        self.role != Role::Client && self.ring.id.is_some()
+    }
+
+    /// Whether one node stems from a copy of a store, and has not joined the ring of the other.
+    pub(crate) fn is_apart_from(&self, other: &Self) -> bool {
+        self.is_bound() && other.is_bound() && self.ring.generation != other.ring.generation
+    }
+}
+
 /// How a node is bound to its ring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Role {

@@ -39,6 +39,8 @@ use crate::timeouts::{
 pub(crate) struct Peers {
     peers: VecMap<NodeId, Peer>,
     dials: VecMap<NodeId, Dial>,
+    /// All open calls of this module to the mesh, also those that only keep a link.
+    connects: BTreeSet<RequestId>,
     /// When the last dial of a node failed.
     unreachable: VecMap<NodeId, Time>,
     /// The unreachable nodes for whose address the witnesses were asked.
@@ -296,7 +298,7 @@ impl Peers {
         if let Some(peer) = self.peers.get_mut(&id) {
             if peer.needed.replace(cx.now).is_none() {
                 // The mesh would replace a link that it has chosen itself.
-                cx.mesh.connect_node(cx.now, id, contact.address.clone());
+                self.connects.insert(cx.mesh.connect_node(cx.now, id, contact.address.clone()));
             }
         } else if cx.mesh.local().advertised() == Some(&contact.address) {
             self.note_unreachable(cx.now, id);
@@ -304,7 +306,13 @@ impl Peers {
             && self.dials.len() < MAX_DIALS
             && self.unreachable.get(&id).is_none_or(|at| cx.now.since(*at) >= REDIAL_AFTER)
         {
+            if !contact.has_address() {
+                self.note_unreachable(cx.now, id);
+                self.seek(cx, id);
+                return self.reach(id);
+            }
             let request = cx.mesh.connect_node(cx.now, id, contact.address.clone());
+            self.connects.insert(request);
             let is_by_name = is_host_name(&contact.address);
             self.dials.insert(id, Dial { request, ticks: 0, is_by_name });
             if is_by_name && self.unreachable.contains_key(&id) {
@@ -369,13 +377,14 @@ impl Peers {
         }
     }
 
-    /// A dial has ended. If it has succeeded, the node is a peer already.
-    pub(crate) fn on_dial_ended(&mut self, now: Time, request: RequestId) {
-        let Some((&id, _)) = self.dials.iter().find(|(_, dial)| dial.request == request) else {
-            return;
-        };
-        self.dials.remove(&id);
-        self.note_unreachable(now, id);
+    /// A dial has ended. If it has succeeded, the node is a peer already. Returns whether it was one of this module.
+    pub(crate) fn on_dial_ended(&mut self, now: Time, request: RequestId) -> bool {
+        let failed = self.dials.iter().find(|(_, dial)| dial.request == request);
+        if let Some(id) = failed.map(|(id, _)| *id) {
+            self.dials.remove(&id);
+            self.note_unreachable(now, id);
+        }
+        self.connects.remove(&request)
     }
 
     /// A message with this timestamp has arrived. Returns whether it is from one of these peers.

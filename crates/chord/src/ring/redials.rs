@@ -63,6 +63,10 @@ impl Tally {
     pub(crate) fn is_majority(self) -> bool {
         self.seeds == 0 || self.answered > self.seeds / 2
     }
+
+    pub(crate) fn is_all(self) -> bool {
+        self.answered == self.seeds
+    }
 }
 
 impl Redials {
@@ -115,6 +119,28 @@ impl Redials {
             answered: nodes.iter().filter(|id| has_answered(**id)).count(),
             seeds: nodes.len() + unknown.sum::<usize>(),
         }
+    }
+
+    /// The seeds at which a node has not given this answer.
+    pub(crate) fn seeds_without(&self, has_answered: impl Fn(NodeId) -> bool) -> Vec<Endpoint> {
+        let answers = |address: &Endpoint| {
+            self.targets.get(address).and_then(|target| target.node).is_some_and(&has_answered)
+        };
+        let mut missing = Vec::new();
+        for (seed, addresses) in self.seeds.iter() {
+            let is_complete = match addresses {
+                Addresses::Single => answers(seed),
+                Addresses::Pending => false,
+                Addresses::Several(all) => {
+                    let answering = all.iter().filter(|address| answers(address));
+                    largest_family(answering) == largest_family(all.iter())
+                }
+            };
+            if !is_complete {
+                missing.push(seed.clone());
+            }
+        }
+        missing
     }
 
     /// Dials what is due. `is_urgent`: first dials do not wait for those of the mesh.

@@ -13,4 +13,17 @@ pub struct Contact {
     pub address: Endpoint,
 }
 
+impl Contact {
+    /// Replaces the address by a name that never resolves (RFC 6761), which all releases can decode.
+    pub(crate) fn forget_address(&mut self) {
+        self.address = Endpoint::Name(FORGOTTEN.into(), 1);
+    }
+
+    pub(crate) fn has_address(&self) -> bool {
+        !matches!(&self.address, Endpoint::Name(name, _) if &**name == FORGOTTEN)
+    }
+}
+
 wire_struct!(Contact { id, address });
+
+const FORGOTTEN: &str = "forgotten.invalid";

@@ -25,6 +25,8 @@ pub struct RingSettings {
     pub replicas: usize,
     /// How often an operator has set that number. The highest count wins.
     pub(crate) changes: u64,
+    /// Rises when a node starts from a copy of a store. Members of different generations stay apart.
+    pub(crate) generation: u64,
 }
 
 /// A peer belongs to another ring, or wants to join with other settings. The two nodes exchange no data.
@@ -66,7 +68,7 @@ impl RingId {
 
 impl RingSettings {
     pub(crate) fn of(config: &ChordConfig) -> Self {
-        Self { id: None, partition: config.partition, replicas: config.replicas(), changes: 0 }
+        Self { partition: config.partition, replicas: config.replicas(), ..Self::default() }
     }
 
     /// Whether mode and number of replicas are the same.
@@ -145,31 +147,39 @@ struct Encoded {
     is_consistent: bool,
     replicas: u64,
     changes: u64,
+    generation: u64,
 }
 
-wire_struct!(Encoded { id, is_consistent, replicas; changes });
+wire_struct!(Encoded { id, is_consistent, replicas; changes, generation });
 
 impl Wire for RingSettings {
     fn write(&self, writer: &mut MessageWriter) {
         let is_consistent = self.partition == Partition::Consistency;
-        writer.array(if self.changes > 0 { 4 } else { 3 }, |writer| {
+        // Counts of 0 are left out at the end.
+        let counts: &[u64] = match (self.changes, self.generation) {
+            (0, 0) => &[],
+            (changes, 0) => &[changes],
+            (changes, generation) => &[changes, generation],
+        };
+        writer.array(3 + counts.len(), |writer| {
             self.id.map(|id| id.0).write(writer);
             is_consistent.write(writer);
             (self.replicas as u64).write(writer);
-            if self.changes > 0 {
-                self.changes.write(writer);
+            for count in counts {
+                count.write(writer);
             }
         });
     }
 
     fn read(element: Element<'_>) -> Option<Self> {
-        let Encoded { id, is_consistent, replicas, changes } = Encoded::read(element)?;
+        let Encoded { id, is_consistent, replicas, changes, generation } = Encoded::read(element)?;
         let replicas = usize::try_from(replicas).ok()?;
         (1..=ChordConfig::MAX_REPLICAS).contains(&replicas).then_some(Self {
             id: id.map(RingId),
             partition: if is_consistent { Partition::Consistency } else { Partition::Availability },
             replicas,
             changes,
+            generation,
         })
     }
 }

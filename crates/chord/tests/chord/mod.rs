@@ -5,6 +5,7 @@
 mod bench;
 mod branches;
 mod cost;
+mod creation;
 mod dialling;
 mod disks;
 mod duplicate_id;
@@ -29,6 +30,7 @@ mod outdated;
 mod paged;
 mod partitions;
 mod placement;
+mod rehearsals;
 mod releases;
 mod renewals;
 mod repeats;

@@ -89,6 +89,7 @@ impl rs2p_testkit::Fixture for Surroundings {
                 ChordEvent::Add { .. }
                 | ChordEvent::Delete { .. }
                 | ChordEvent::Place { .. }
+                | ChordEvent::Init { .. }
                 | ChordEvent::Unsubscribed { .. } => {
                     net.events.push((node, event));
                 }

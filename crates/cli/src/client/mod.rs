@@ -15,6 +15,7 @@ mod files;
 mod foreign;
 mod health;
 mod import;
+mod init;
 mod invocation;
 mod keep;
 mod lock;

@@ -13,7 +13,7 @@ use rs2p_host::config::url::hide_options;
 
 use super::prompt::Prompted;
 use super::target::Target;
-use super::{ask, attach, backup, export, files, health, import, keep, lock, watch};
+use super::{ask, attach, backup, export, files, health, import, init, keep, lock, watch};
 
 /// A command to a running node.
 #[derive(Debug, Subcommand)]
@@ -106,6 +106,22 @@ Exit status: 0 ready, 1 not ready or not safe, 3 no node runs, or it does not an
     Health {
         #[command(flatten)]
         options: health::Options,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Create the ring of members that have --await-init (`rs2p chord`).
+    #[command(after_help = "\
+Run it once, on any member. It fails unless all nodes of that member's --connect answer, and are empty.
+If the ring exists, it succeeds and changes nothing.
+
+Examples:
+  rs2p init
+  rs2p init --wait 1m && rs2p health --safe --wait 1m
+
+Exit status: 0 the ring exists now, 1 no ring was created, 3 no node runs.")]
+    Init {
+        #[command(flatten)]
+        options: init::Options,
         #[command(flatten)]
         target: Target,
     },
@@ -251,6 +267,7 @@ impl Verb {
             | Self::Backup { target, .. }
             | Self::Watch { target, .. }
             | Self::Health { target, .. }
+            | Self::Init { target, .. }
             | Self::Share { target, .. }
             | Self::Fetch { target, .. }
             | Self::Lock { target, .. }
@@ -286,6 +303,7 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
         Verb::Backup { file, target } => backup::run(&target, &file).await,
         Verb::Watch { prefix, options, target } => watch::run(&target, &prefix, options).await,
         Verb::Health { options, target } => health::run(&target, options).await,
+        Verb::Init { options, target } => init::run(&target, options).await,
         Verb::Share { options, target } => files::share(&target, &options).await,
         Verb::Fetch { options, target } => files::fetch(&target, &options).await,
         Verb::Lock { options, target } => lock::run(&target, &options).await,

@@ -17,6 +17,14 @@ pub struct Sequence {
     pub sequence: Option<u64>,
 }
 
+/// Of `init`.
+#[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Creation {
+    /// False if the ring existed already.
+    pub created: bool,
+}
+
 /// Of `unjoin`.
 #[derive(Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -73,6 +73,10 @@ Exit status: 0 set, 3 no node runs, 7 the key has another value.",
     })
     .reads()
     .needs_network(),
+    CommandSpec::plain("init", "create the ring of members that have --await-init")
+        .parses(|_| Ok(RingOperation::Init.into()))
+        .writes()
+        .repeatable(),
     CommandSpec::plain("join", "store data for the network")
         .parses(|_| Ok(RingOperation::Join.into())),
     CommandSpec::plain("unjoin", "stop storing, and hand the data to other nodes")

@@ -301,6 +301,10 @@ pub struct ChordOptions {
     #[arg(long, env = "RS2P_CREATE", help_heading = "Ring")]
     pub create: bool,
 
+    /// Never create a ring, but join that of --connect, or wait for `rs2p init`. It needs --partition consistency
+    #[arg(long, env = "RS2P_AWAIT_INIT", help_heading = "Ring")]
+    pub(crate) await_init: bool,
+
     /// What happens to a key when most of its replicas are unreachable; the same on all members.
     /// availability: other nodes take over, and writes can be lost when a partition heals;
     /// consistency: reads and writes fail until the replicas return
@@ -370,6 +374,7 @@ impl From<SeedOptions> for ChordOptions {
             store,
             no_join: false,
             restored: false,
+            await_init: false,
             no_announce: false,
             no_mirrors: false,
             create,

@@ -171,11 +171,11 @@ impl Peers {
         true
     }
 
-    pub(super) fn redial_if_alone(&self, cx: &mut Cx<'_>) {
+    pub(super) fn redial_if_alone(&mut self, cx: &mut Cx<'_>) {
         if self.has_lost_all() {
             let members = self.peers.values().filter(|peer| peer.is_member());
             for address in members.filter_map(|it| it.address.clone()).take(cx.config.replicas()) {
-                cx.mesh.redial(cx.now, address);
+                self.connects.insert(cx.mesh.redial(cx.now, address));
             }
         }
     }

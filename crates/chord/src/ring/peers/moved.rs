@@ -54,7 +54,7 @@ impl Peers {
 
     pub(in crate::ring) fn on_seen(&mut self, cx: &mut Cx<'_>, id: NodeId, address: Endpoint) {
         if self.sought.remove(&id) && !self.contains(id) {
-            cx.mesh.connect_node(cx.now, id, address);
+            self.connects.insert(cx.mesh.connect_node(cx.now, id, address));
         }
     }
 }

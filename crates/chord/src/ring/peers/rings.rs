@@ -74,13 +74,15 @@ impl Peers {
     }
 
     /// Compares the rings of all peers with that of this node. `shuns_rings`: it has none, and may join none of theirs.
-    pub(crate) fn admit(&mut self, ours: &RingSettings, shuns_rings: bool) {
+    pub(crate) fn admit(&mut self, own: &Hello, shuns_rings: bool) {
+        let ours = &own.ring;
         for peer in self.peers.values_mut() {
             let follows = peer.revision >= Revision::Placement;
             let fits = |theirs| ours.admits(&theirs) && (follows || ours.is_like(&theirs));
-            let is_foreign = peer
-                .hello
-                .is_some_and(|hello| !fits(hello.ring) || shuns_rings && hello.ring.id.is_some());
+            let is_foreign = peer.hello.is_some_and(|hello| {
+                let is_shunned = shuns_rings && hello.ring.id.is_some();
+                !fits(hello.ring) || is_shunned || own.is_apart_from(&hello)
+            });
             self.has_changed |= mem::replace(&mut peer.is_foreign, is_foreign) != is_foreign;
         }
     }

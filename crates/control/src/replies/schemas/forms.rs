@@ -103,6 +103,7 @@ fn reply(name: &str) -> Vec<Json> {
         "backup" => vec![of::<all::Backup>()],
         "incr" => vec![key(), of::<ring::Counter>()],
         "get_signed" => vec![key(), value(), of::<ring::Sequence>()],
+        "init" => vec![of::<ring::Creation>()],
         "unjoin" => vec![of::<ring::Unjoined>()],
         "replicas" => vec![of::<ring::ReplicaCount>()],
         "recover" => vec![of::<all::Recovery>()],

@@ -2,6 +2,7 @@
 
 mod commands;
 mod entries;
+mod init;
 mod monitor;
 mod place;
 mod recover;
@@ -72,6 +73,7 @@ impl ChordNode {
         store: Option<PathBuf>,
     ) -> Result<Self, Error> {
         let ChordOptions { mesh, no_join, create, partition, timeout, .. } = options;
+        init::check(options)?;
         let mut discovery = Discovery::default();
         discovery.partition = *partition;
         discovery.has_seeds = !mesh.connect.is_empty();
@@ -84,6 +86,7 @@ impl ChordNode {
         chord_options.extra_seeds.clone_from(&mesh.connect);
         chord_options.joins_only_through_seeds =
             !no_join && !discovery.uses_lan && !discovery.uses_bootstrap;
+        chord_options.awaits_init = options.await_init;
         chord_options.zone.clone_from(&options.capacity.zone);
         if let Some(delay) = options.capacity.replace_after {
             chord_options.replace_after = delay;
@@ -123,7 +126,8 @@ impl ChordNode {
             socket,
             mesh,
             is_seed: command == "seed",
-            ring_flags: ring_flags(*partition, options.replicas, options.no_mirrors),
+            ring_flags: ring_flags(*partition, options.replicas, options.no_mirrors)
+                + if options.await_init { " --await-init" } else { "" },
             zone: options.capacity.zone.clone(),
             joins: !no_join,
             is_member: Arc::new(AtomicBool::new(!no_join)),
@@ -234,6 +238,7 @@ impl Layer for ChordNode {
                 RingOperation::GetSigned { author, name } => {
                     self.get_signed(operands::node(&author)?, &name).await
                 }
+                RingOperation::Init => self.init().await,
                 RingOperation::Join => self.join().await,
                 RingOperation::Unjoin => self.unjoin().await,
                 RingOperation::Replicas(count) => self.set_replicas(count).await,

@@ -18,6 +18,9 @@ use crate::node::withheld;
 pub(super) const REJOIN: &str =
     "run `join`: `unjoin` has failed, so the ring still needs this node";
 
+pub(super) const AFTER_DAMAGE: &str = "start another member, or restore a backup; to begin without the data, move \
+    the files *.damaged-N out of the folder of the store, and restart this node";
+
 impl ChordNode {
     pub(super) async fn explain(&self, key: &[u8]) -> Answer {
         let paths = self.socket.explain(key).await.map_err(classify)?;
@@ -269,10 +272,14 @@ fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
              with --create"
         }
         NotServing::AwaitsSeeds { .. } => "start the other nodes of --connect",
-        NotServing::LostData => {
-            "start another member, or restore a backup; to begin without the data, move the files \
-             *.damaged-N out of the folder of the store, and restart this node"
+        NotServing::AwaitsInit { silent } if silent.is_empty() => {
+            "if this is a new ring, or all its stores are lost, run `rs2p init` once"
         }
+        NotServing::AwaitsInit { .. } => {
+            "start those nodes, and check that this one has their key. It then joins their ring; a new ring \
+             also needs `rs2p init`"
+        }
+        NotServing::LostData => AFTER_DAMAGE,
         NotServing::Electing { .. } => "if that node has stopped, start it, or restart this one",
         NotServing::NoMajority { .. } => {
             "start those members, or restore the connections to them, or make room on their disks; if their \
@@ -326,7 +333,11 @@ pub(super) fn standing(status: &ChordStatus) -> String {
         _ => match &status.serves {
             Ok(()) => "this node is a member",
             Err(problem) => {
-                return format!("{}: {}", cause(problem), flags::translate(remedy(problem, status)));
+                return format!(
+                    "{}: {}",
+                    cause(problem),
+                    flags::translate(remedy(problem, status))
+                );
             }
         },
     }
