@@ -1,6 +1,6 @@
 //! Fencing tokens. They rise across claims with a quorum whatever the clocks say, and across all else if clocks agree.
 //!
-//! A token begins with the epoch of its lease, or with the time in milliseconds if that is later.
+//! A token begins with the epoch of its lease, or with the time in milliseconds.
 //!
 //! - **With consistency**, epochs repeat only after all replicas have restarted, without stores or with old ones. So an
 //!   owner needs an epoch above the time of its own start, and no clock after that.
@@ -35,12 +35,15 @@ impl Tokens {
     ) -> Option<u64> {
         let epoch = owned.epoch();
         let first = epoch.checked_mul(PER_MILLISECOND)?;
-        let last = self.last.filter(|(_, of)| *of == epoch).map_or(first, |(token, _)| token);
-        let last = last.max(owned.highest_token());
+        let last = self.last.filter(|(_, of)| *of == epoch).map_or(0, |(token, _)| token);
+        let known = last.max(owned.highest_token());
+        let last = known.max(first);
         let token = match cx.config.partition {
             // An owner of an earlier release would continue with its epoch.
             Partition::Availability if peers.members().all(|id| peers.knows_branches(id)) => {
-                cx.hybrid_time(last)
+                // Forced claims carry the epoch ahead of the time, where no other ring would follow.
+                let is_misdated = epoch > millis(cx) + MAX_LEAD;
+                cx.hybrid_time(if is_misdated { last } else { known })
             }
             Partition::Availability => last.checked_add(1)?,
             Partition::Consistency => {
@@ -53,7 +56,7 @@ impl Tokens {
                 last.checked_add(1)?
             }
         };
-        if token - first == PER_MILLISECOND {
+        if token.checked_sub(first) == Some(PER_MILLISECOND) {
             // The next epoch begins here.
             owned.request_epoch_above(epoch);
             return None;
@@ -66,3 +69,7 @@ impl Tokens {
 fn millis(cx: &Cx<'_>) -> u64 {
     cx.mesh.network_time(cx.now).as_millis().min(LAST_MILLISECOND)
 }
+
+/// An epoch that is more milliseconds ahead comes from a wrong clock. Releases before 0.1.2 have made
+/// tokens from it, which no record shows.
+const MAX_LEAD: u64 = 60_000;

@@ -430,6 +430,59 @@ fn tokens_rise_across_a_restore_of_all_members_and_a_restart_without_stores() {
     }
 }
 
+/// The token of a lock that is released at once. An operator recovers a ring that lets it wait.
+fn earliest_token(net: &mut Net, node: NodeIndex) -> u64 {
+    let lock = |net: &mut Net| net.call(node, |chord, cx| chord.lock(cx, "job", SECOND, None));
+    let mut request = lock(net).unwrap().unwrap();
+    for step in 0..6_000 {
+        net.run_for(SECOND / 100);
+        if step % 500 == 50 {
+            let _ = net.call(node, Chord::recover).unwrap();
+        }
+        match net.chord(node).lock_state(request) {
+            LockState::Waiting => {}
+            LockState::Held { token, .. } => {
+                net.call(node, |chord, cx| chord.unlock(cx, request)).unwrap();
+                return token;
+            }
+            _ => request = lock(net).unwrap().unwrap(),
+        }
+    }
+    panic!("no lock: {}", net.describe(node))
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_new_ring_grants_higher_tokens_than_one_after_many_grants_and_forced_takeovers() {
+    // A claim without a quorum skips one to two seconds' worth of epochs. Only an operator forces
+    // that of a consistent ring, whose tokens have to begin with their epoch.
+    for (config, pause) in both_modes().into_iter().zip([Duration::ZERO, 2 * SECOND]) {
+        let mut was_ahead = false;
+        for seed in 1..3 {
+            let mut old = Net::settled(8, seed, &config);
+            let members = old.ring_from("rs2p:lock/job");
+            let survivor = members[7];
+            let mut tokens = Vec::from_iter((0..50).map(|_| earliest_token(&mut old, survivor)));
+            for lost in members[..7].chunks(2) {
+                lost.iter().for_each(|node| old.sim.crash(*node, Crash::Process));
+                let last = earliest_token(&mut old, survivor);
+                let epoch = old.chord(old.ring_from("rs2p:lock/job")[0]).lease().unwrap().epoch;
+                was_ahead |= epoch > (old.sim.now() + SECOND / 10).as_millis();
+                for config in both_modes() {
+                    let mut new = Net::new(seed);
+                    new.run_for(old.sim.elapsed() + pause);
+                    assert_eq!(new.sim.now(), old.sim.now() + pause);
+                    let node = new.join(&config);
+                    assert_rising(&[last, earliest_token(&mut new, node)]);
+                }
+                tokens.push(last);
+            }
+            assert_rising(&tokens);
+        }
+        assert!(was_ahead, "no epoch was ahead of the clock: {:?}", config.partition);
+    }
+}
+
 #[test]
 fn tokens_rise_while_two_sides_of_a_partition_take_turns() {
     let (mut net, members) = ring(3, 3, &ChordConfig::default());
