@@ -1,9 +1,11 @@
 //! What nodes have stored stays theirs: through upgrades, keys, backups and restarts.
 
+mod imports;
 mod keys;
 mod machine;
 mod parts;
 mod procedures;
+mod rehearsal;
 mod released;
 mod salvage;
 mod size;

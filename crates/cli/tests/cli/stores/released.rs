@@ -18,13 +18,13 @@ use super::machine::Machine;
 use crate::node::Node;
 
 /// A copy of a store in `tests/stores`, and what it has to contain.
-struct Sample {
+pub(super) struct Sample {
     directory: TempDir,
     expected: Value,
 }
 
 impl Sample {
-    fn unpack(name: &str) -> Self {
+    pub(super) fn unpack(name: &str) -> Self {
         let mut expected: Value = serde_json::from_slice(&unzip(name, "json.gz")).unwrap();
         for (key, value) in expected["repeated"].as_object().cloned().unwrap_or_default() {
             let (text, count): (String, usize) = serde_json::from_value(value).unwrap();
@@ -57,7 +57,7 @@ impl Sample {
         store.write(&changes).unwrap();
     }
 
-    fn path(&self, name: &str) -> String {
+    pub(super) fn path(&self, name: &str) -> String {
         self.directory.path().join(name).to_str().unwrap().to_owned()
     }
 
@@ -79,7 +79,7 @@ impl Sample {
         self.node(&[&["--store", &self.path("store")], more].concat())
     }
 
-    fn assert_data(&self, node: &mut Node) {
+    pub(super) fn assert_data(&self, node: &mut Node) {
         let Some(values) = self.expected["values"].as_object() else {
             assert!(node.ask("copy")["copy"] == self.expected["copy"], "the data differs");
             return self.assert_details(node);
