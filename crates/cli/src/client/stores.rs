@@ -213,7 +213,6 @@ fn damaged(why: &str) -> Error {
     ))
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is an argument of `map_err`")]
 fn no_room(error: io::Error) -> Error {
     let directory = std::env::temp_dir();
     Error::failed(format!(
