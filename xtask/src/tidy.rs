@@ -3,6 +3,7 @@
 //! One file per kind of rule. Each says file, line, and what to do.
 
 mod arrows;
+mod flags;
 mod links;
 mod listings;
 mod manifests;
@@ -50,6 +51,7 @@ fn check(workspace: &Workspace) -> Vec<Finding> {
     findings.extend(manifests::check(workspace));
     findings.extend(links::check(workspace));
     findings.extend(listings::check(workspace));
+    findings.extend(flags::check(&workspace.files(), |file| workspace.text(file)));
     for file in workspace.files() {
         let Some(text) = workspace.text(&file) else { continue };
         findings.extend(sources::check(&file, &text));

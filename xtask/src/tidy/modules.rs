@@ -126,8 +126,14 @@ const CONTROL: Layers = &[
     &["error", "fields", "json", "names", "parameter", "presence", "unix", "values", "websocket"],
 ];
 
-const HOST: Layers =
-    &[&["serve", "start"], &["node"], &["config"], &["streams"], &["budget", "classify", "cost"]];
+const HOST: Layers = &[
+    &["serve", "start"],
+    &["node"],
+    &["config"],
+    &["streams"],
+    &["budget", "classify", "cost"],
+    &["flags"],
+];
 
 const HOST_CONFIG: Layers = &[
     &["network"],
