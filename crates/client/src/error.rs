@@ -102,9 +102,10 @@ impl Error {
 
     /// A failure to connect, whose remedy names an option of the program.
     pub(crate) fn of_dial(error: rs2p_control::error::Error) -> Self {
-        const SETTINGS: [(&str, &str); 5] = [
+        const SETTINGS: [(&str, &str); 6] = [
             ("--allow-http", "`Builder::allow_http`"),
             ("--ca FILE", "`Builder::ca`"),
+            ("--ca ", "`Builder::ca` "),
             ("--timeout", "`Builder::timeout`"),
             ("--token-file FILE", "`Builder::token`"),
             ("-n NAME", "`Builder::node`"),
