@@ -43,9 +43,13 @@ expire absent 1h               | not_found   | not_found   |
 incr n                         | unsupported | ok          |
 incr n -5 --expire=1h          | unsupported | ok          |
 incr n many                    | unsupported | usage       |
-incr f                         | unsupported | failed      |
+incr f                         | unsupported | ok          |
+set t five                     | ok          | ok          | PUT /t five
+incr t                         | unsupported | failed      |
 del b --force                  | ok          | usage       | DELETE /b?force
 del c --expire=1h              | usage       | usage       | DELETE /c?expire=1h
+cas f 2 0                      | unsupported | ok          |
+set a 1 --ttl=1h               | usage       | usage       |
 cas c 2 3                      | unsupported | ok          |
 cas c 2 4                      | unsupported | conflict    |
 setdefault d 1                 | unsupported | ok          |

@@ -238,4 +238,5 @@ fn hundreds_of_losses_leave_nothing_behind() {
     assert_eq!((status.addresses, net.links_of(Who::Node(2)).len()), (1, 1));
     assert!(status.uptime >= Duration::from_secs(6_000));
     assert_eq!(status.recent_errors.len(), 16);
+    assert_eq!(status.unresolved_errors, []);
 }

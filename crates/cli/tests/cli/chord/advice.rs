@@ -1,9 +1,10 @@
 //! The causes and remedies that a node names fit what has happened.
 
 use rs2p_testkit::{feed, until};
+use serde_json::{Value, json};
 
 use super::tolerance::says;
-use crate::node::{Node, reserved_address, rs2p};
+use crate::node::{Node, reserved_address, rs2p, script};
 
 const CONSISTENT: &str = "--partition=consistency";
 
@@ -50,6 +51,58 @@ fn members_whose_addresses_have_new_ids_need_a_restore_or_recover() {
     for command in ["health", "doctor"] {
         says(&first, &[command], &["new ids", "backups", "rs2p recover"]);
     }
+}
+
+#[test]
+fn status_lists_no_dial_of_the_node_itself_and_no_failure_that_is_resolved() {
+    let addresses = [(); 2].map(|()| reserved_address().to_string());
+    let seeds = addresses.join(",");
+    let start = |at: &str| Node::start_chord(&["--memory", "--connect", &seeds, "--listen", at]);
+    let mut first = start(&addresses[0]);
+    let has_one_problem = |status: &Value| {
+        status["problems"][0]["addr"] == addresses[1] && status["problems"][1].is_null()
+    };
+    first.ask_until("status", has_one_problem);
+    let mut second = start(&addresses[1]);
+    for node in [&mut first, &mut second] {
+        node.ask_until("status", |it| it["peers"] == 1 && it["problems"] == json!([]));
+    }
+}
+
+#[test]
+fn a_node_that_ends_reports_nothing_about_its_peers() {
+    let peer = Node::start_chord(&["--memory"]);
+    let (_, printed) = script(&["chord", "--memory", "--connect", &peer.address], "len\nquit\n");
+    assert!(printed.contains("(dialled)") && !printed.contains("shutting down"), "{printed}");
+}
+
+#[test]
+fn fewer_replicas_name_what_the_ring_gives_up() {
+    let mut node = Node::start_chord(&[CONSISTENT, "--create", "--memory", "--replicas=5"]);
+    node.ask_until("set a 1", |it| it["reply"] == "set");
+    says(&node, &["replicas", "3"], &["only 3 of its 5 copies", "falls from 2 to 1"]);
+    says(&node, &["replicas", "1"], &["only 1 of its 3 copies", "a lost disk loses its keys"]);
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn health_names_a_copy_that_waits_and_the_keys_that_are_out_of_service() {
+    let first = Node::start_chord(&[CONSISTENT, "--create", "--name=ring"]);
+    let args = [CONSISTENT, "--name=ring", "--connect", &first.address.clone()];
+    let mut ring = Vec::from_iter((0..3).map(|_| Node::start_chord(&args)).chain([first]));
+    for node in &mut ring {
+        node.await_replicas(3);
+    }
+    let keys = Vec::from_iter((0..100).map(|number| format!("key{number} 1"))).join(" ");
+    ring[0].ask_until(&format!("update {keys}"), |it| it["reply"] == "update");
+    ring[0].ask_until("health", |it| it["tolerance"]["durable_replicas"] == 3);
+    let down = format!("unreachable: {} (", ring[3].address);
+    ring.pop().unwrap().kill();
+    says(&ring[0], &["health"], &["at least 2 disks", "it waits another", &down]);
+    ring.drain(1..).for_each(Node::kill);
+    let health =
+        ring[0].ask_until("health", |it| it["warnings"].to_string().contains("out of service"));
+    assert!(health["tolerance"]["durable_replicas"].is_null(), "{health}");
 }
 
 #[test]

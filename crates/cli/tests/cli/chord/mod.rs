@@ -2,6 +2,7 @@
 
 mod advice;
 mod commands;
+mod counters;
 #[cfg(target_os = "linux")]
 mod machines;
 mod restarts;

@@ -93,6 +93,8 @@ fn errors_name_their_kind() {
         let error: Value = serde_json::from_str(&data).unwrap();
         assert_eq!((code, &error["kind"]), (Some(status), &kind.into()), "{line}");
     }
+    let advice = "there are 1 keys already: delete some, or raise --max-keys on all nodes";
+    assert_eq!(node.ask("set b 1")["error"], advice);
     let done = output(&["get", "a", "--json"]);
     let error: Value = serde_json::from_slice(&done.stdout).unwrap();
     assert_eq!((done.status.code(), &error["kind"]), (Some(3), &"unreachable".into()));

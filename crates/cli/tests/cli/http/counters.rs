@@ -12,6 +12,8 @@ fn a_counter_adds_and_keeps_its_first_expiry() {
     assert_eq!(add("?by=-3&expire=2h").json()["value"], -2);
     let ttl = client.get("/v1/ttl/a/b").json()["ttl_ms"].as_u64().unwrap();
     assert!((3_500_000..=3_601_000).contains(&ttl), "{ttl}");
+    client.put("/v1/kv/a/b", "41");
+    assert_eq!(add("").json()["value"], 42);
     add("?by=1.5").assert_error(400, "integer");
     client.send("POST /v1/counters/a", &["If-Match: *"], b"").assert_error(400, "no condition");
 }

@@ -1,6 +1,8 @@
 //! Increments in a ring with a member of the release.
 
-use rs2p_chord::{ChordSocket, Table};
+use std::time::Duration;
+
+use rs2p_chord::{ChordSocket, Table, WriteOptions};
 use rs2p_testkit::{Node, rs2p, until};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -30,6 +32,12 @@ fn a_counter_continues_on_owners_of_both_versions() {
         let counted = node.increment(&other, 1).await.unwrap();
         assert_eq!((counted.value, counted.replicas), (2, 2));
         assert_eq!(node.get(&other).await.unwrap(), Some(2.into()));
+
+        // The released owner refuses text, so this node converts it first.
+        let hour = WriteOptions::new().expire_after(Duration::from_secs(3_600));
+        node.set_with(&other, "5", hour).await.unwrap();
+        assert_eq!(node.increment(&other, 1).await.unwrap().value, 6);
+        assert!(node.entry(&other).await.unwrap().unwrap().expiry.is_some());
 
         // The released member replicates a counter, and takes it over.
         let counted = node.increment(&own, -3).await.unwrap();
