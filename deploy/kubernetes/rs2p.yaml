@@ -1,4 +1,5 @@
 # A consistent Chord ring of three members, for Kubernetes 1.30 or later. It needs the secret `rs2p`.
+# Create the ring once: kubectl exec rs2p-0 -- rs2p init --wait 2m
 # See docs/operations/service.md#kubernetes.
 
 # Gives each pod a name, by which the members find each other.
@@ -131,8 +132,9 @@ spec:
             # IPv4 and IPv6, whichever the pod has.
             - --listen=[::]:4446
             - --advertise=$(POD).$(DOMAIN):4446
-            # The same three for any number of members. Two of them together create the ring, so
-            # there is no --create, with which a pod on an empty volume could create a second one.
+            # Pods on empty volumes wait for their ring, or for `rs2p init`, and never begin a second one.
+            - --await-init
+            # The same three for any number of members.
             - --connect=rs2p-0.$(DOMAIN):4446,rs2p-1.$(DOMAIN):4446,rs2p-2.$(DOMAIN):4446
             - --http=[::]:4480
             - --http-token=/run/secrets/rs2p/token

@@ -48,7 +48,7 @@ fn no_acknowledged_write_is_lost_in_a_rolling_restart_or_when_all_pods_are_kille
     }
     let mut cluster = Cluster::new();
     let pods = 0..cluster.replicas();
-    cluster.scale_up(pods.clone());
+    cluster.set_up(pods.clone());
     let writers = Writers::start(cluster.service());
     writers.await_progress();
 
@@ -81,7 +81,7 @@ fn the_ring_grows_shrinks_and_refills_a_pod_that_has_lost_its_volume() {
     }
     let mut cluster = Cluster::new();
     let replicas = cluster.replicas();
-    cluster.scale_up(0..replicas);
+    cluster.set_up(0..replicas);
     let writers = Writers::start(cluster.service());
     writers.await_progress();
 
@@ -113,7 +113,7 @@ fn an_update_waits_while_two_pods_are_apart_and_they_meet_despite_stale_names() 
         return;
     }
     let mut cluster = Cluster::new();
-    cluster.scale_up(0..3);
+    cluster.set_up(0..3);
     until("a whole ring", || exec(&cluster, 0, "health --safe"));
     cluster.has_stale_names = true;
     cluster.delete(2);
@@ -142,7 +142,7 @@ fn a_ring_that_was_scaled_down_by_two_says_what_to_do_and_loses_nothing() {
         return;
     }
     let mut cluster = Cluster::new();
-    cluster.scale_up(0..5);
+    cluster.set_up(0..5);
     until("a whole ring", || exec(&cluster, 0, "health --safe"));
     let writers = Writers::start(cluster.service());
     writers.await_progress();

@@ -131,6 +131,9 @@ mod long {
         let lines = [first, others.unwrap_or(&printed), others.unwrap_or(&printed)];
         all[1].start(lines[1]);
         all[2].start(lines[2]);
+        if first.contains("--await-init") {
+            all[1].succeeds("init --wait 1m");
+        }
         for lost in 0..3 {
             all.iter().for_each(|machine| machine.await_failures(failures));
             let [one, other] = [1, 2].map(|step| (lost + step) % 3);

@@ -1,5 +1,7 @@
 //! What nodes have stored stays theirs: through upgrades, keys, backups and restarts.
 
+mod copies;
+mod creation;
 mod imports;
 mod keys;
 mod machine;

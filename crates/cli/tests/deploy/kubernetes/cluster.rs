@@ -79,6 +79,18 @@ impl Cluster {
         &self.pods[&ordinal]
     }
 
+    /// Creates the first pods, and their ring as the manual does.
+    pub(super) fn set_up(&mut self, ordinals: Range<usize>) {
+        for ordinal in ordinals.clone() {
+            self.create(ordinal);
+        }
+        self.await_probe(0, "livenessProbe", 200);
+        self.await_probe(0, "readinessProbe", 503);
+        let init = commands_of_manual("kubectl exec rs2p-0 -- ").remove(0);
+        self.pod(0).exec(&init).unwrap();
+        self.scale_up(ordinals);
+    }
+
     /// Creates the missing pods as the management policy says, and waits until all are ready.
     pub(super) fn scale_up(&mut self, ordinals: Range<usize>) {
         for ordinal in ordinals.clone() {
