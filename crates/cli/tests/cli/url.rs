@@ -317,7 +317,7 @@ fn a_self_signed_certificate_is_checked_reported_and_renewed() {
         Node::start_sync(&[&HTTP[..], &["--http-cert", &cert, "--http-key", &key]].concat());
     node.ask_until("health", |it| it["warnings"].to_string().contains("2001-01-01"));
     let mut list = by_url(&node, "ls");
-    assert_fails(list.args(["--ca", &cert]), 1, "expired");
+    assert_fails(list.args(["--ca", &cert]), 1, "has expired at 2001-01-01T00:00:00Z");
     fs::copy(&cert, node.directory().join("old")).unwrap();
     issue(2999, &[]);
     until("the new certificate", || run(&mut list).0 == Some(0));

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -19,7 +19,8 @@ use serde_json::Value as Json;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
-use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::CertificateError;
+use tokio_rustls::rustls::pki_types::{ServerName, UnixTime};
 use tokio_rustls::{TlsConnector, rustls};
 
 use super::trust::connector;
@@ -184,16 +185,7 @@ impl Dial {
 
     fn tls_failure(&self, error: &io::Error) -> Error {
         let why = match error.get_ref().and_then(|it| it.downcast_ref()) {
-            // rustls has only a debug form of this error.
-            Some(rustls::Error::InvalidCertificate(rustls::CertificateError::Other(other))) => {
-                format!(
-                    "its certificate cannot be verified ({other}). If it is self-signed, give it \
-                     with --ca FILE"
-                )
-            }
-            Some(rustls::Error::InvalidCertificate(_)) => format!(
-                "{error}. Use a name of its certificate, and give its authority with --ca FILE"
-            ),
+            Some(rustls::Error::InvalidCertificate(fault)) => certificate_fault(fault),
             Some(_) => format!("{error}. If it has no --http-cert, use http://"),
             None => return self.url.unreachable(error),
         };
@@ -203,6 +195,37 @@ impl Dial {
 
     fn not_connected(&self, error: &io::Error) -> Error {
         self.url.unreachable(format!("{error}. Does it run with --http?"))
+    }
+}
+
+/// Why a certificate is refused, and the remedy.
+fn certificate_fault(fault: &CertificateError) -> String {
+    let date = |time: &UnixTime| {
+        humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(time.as_secs()))
+    };
+    match fault {
+        CertificateError::ExpiredContext { time, not_after } => format!(
+            "its certificate has expired at {}, and this machine's clock shows {}. {RENEW}",
+            date(not_after),
+            date(time)
+        ),
+        CertificateError::Expired => {
+            format!("its certificate has expired before its start. {RENEW}")
+        }
+        CertificateError::NotValidYetContext { time, not_before } => format!(
+            "its certificate is not valid before {}, and this machine's clock shows {}. Check this \
+             clock, and that of the machine that has issued the certificate",
+            date(not_before),
+            date(time)
+        ),
+        // rustls has only a debug form of this error.
+        CertificateError::Other(other) => format!(
+            "its certificate cannot be verified ({other}). If it is self-signed, give it with --ca FILE"
+        ),
+        _ => format!(
+            "invalid peer certificate: {fault}. Use a name of its certificate, and give its \
+             authority with --ca FILE"
+        ),
     }
 }
 
@@ -247,6 +270,9 @@ impl Response {
         object.get("error")?.as_str().map(printable)
     }
 }
+
+const RENEW: &str =
+    "Renew the certificate of the node: if `rs2p network ring` has issued it, repeat that command";
 
 /// A node sends this when it refuses a token.
 const CHALLENGE: &str = "Bearer realm=\"rs2p\"";
