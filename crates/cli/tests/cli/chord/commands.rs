@@ -119,6 +119,7 @@ fn a_command_that_fails_says_why_and_the_node_goes_on() {
     refused("set_signed a 1 b", "network with a key");
     refused("set_signed a first b", "not a sequence number");
     refused("get_signed 0 a", "id of a node");
+    refused("get_signed 2Mi2nSPn35 a", "full id of a node");
     refused("join now", "join");
     refused("renew text", "no command `renew`");
     assert_eq!(node.ask("keys")["keys"], json!(["text"]), "nothing of it was carried out");

@@ -28,6 +28,7 @@ fn a_record_is_replaced_listed_and_removed() {
         (&*named, "no such record"),
         ("set_record home new 2days", "between a minute and a day"),
         ("get_records home no-one", "not the full id"),
+        ("get_records home 2Mi2nSPn35", "not the full id"),
         ("fetch --limit-rate 1K link", "at least 32K"),
         ("share --limit-rate 1M .", "start it with --limit-rate"),
     ] {

@@ -385,8 +385,10 @@ impl MeshPart {
 
     fn disconnect(&self, word: &str) -> Answer {
         let peers = self.socket.peers().map_err(classify)?;
+        // Tables end the beginning of an id with an ellipsis.
+        let beginning = word.strip_suffix('…').filter(|id| !id.is_empty()).unwrap_or(word);
         let is_meant = |peer: &&PeerInfo| {
-            peer.address.to_string() == word || peer.id.to_string().starts_with(word)
+            peer.address.to_string() == word || peer.id.to_string().starts_with(beginning)
         };
         let meant: Vec<_> = peers.iter().filter(is_meant).collect();
         let peer = match meant[..] {
