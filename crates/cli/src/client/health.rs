@@ -54,7 +54,7 @@ async fn attempt(target: &Target, safe: bool) -> Answer {
     }
     let Ok(Readiness { ready: true, mut tolerance, .. }) = answer.read() else { return Ok(answer) };
     if !tolerance.is_some_and(|it| it.whole_ring) {
-        tolerance = node.ask(&["members"], |_| {}).await?.read::<MemberList>()?.tolerance;
+        tolerance = node.ask_again(&["members"]).await?.read::<MemberList>()?.tolerance;
     }
     let reason = match tolerance.map(|it| it.failures) {
         Some(1..) => return Ok(answer),
