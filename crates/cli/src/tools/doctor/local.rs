@@ -18,7 +18,7 @@ use rs2p_host::node::monitor::ring;
 use rs2p_host::node::render::bytes;
 use rs2p_host::node::withheld;
 
-use super::recent::settles;
+use super::recent::{points_to_key, settles};
 use super::remote::UPGRADE;
 use super::{Finding, Report};
 
@@ -138,6 +138,8 @@ struct Summary {
     obstacle: Option<Advice>,
     /// How its data or its ring differs from those of its peers.
     differences: Vec<Advice>,
+    /// What to do if another key keeps it from its network. Any other remedy would mislead.
+    key_remedy: Option<&'static str>,
 }
 
 impl Summary {
@@ -148,6 +150,10 @@ impl Summary {
             return Ok(Self { mesh, store_problem, ..Self::default() });
         }
         let mut mesh: Status = reply.check()?.read()?;
+        // Replacements with the same outdated key reach each other, but no ring.
+        let has_no_ring = mesh.chord.as_ref().is_some_and(|chord| chord.ring_id.is_none());
+        let is_refused = (mesh.peers == 0 || has_no_ring) && points_to_key(&mesh.problems);
+        let key_remedy = is_refused.then_some(OTHER_KEY);
         Ok(match (mesh.sync.take(), mesh.chord.take()) {
             (Some(sync), _) => {
                 // Records that a node withholds make it differ from every peer.
@@ -159,16 +165,21 @@ impl Summary {
                     withheld: sync.withheld,
                     obstacle: None,
                     differences: differences.map(|it| it.advice).collect(),
+                    key_remedy,
                 }
             }
             (None, Some(chord)) => Self {
                 mesh,
                 store_problem: chord.store_problem,
                 withheld: chord.withheld,
-                obstacle: chord.problem,
+                obstacle: chord.problem.map(|Advice { what, remedy }| Advice {
+                    what,
+                    remedy: key_remedy.map_or(remedy, str::to_owned),
+                }),
                 differences: chord.other_rings.into_iter().map(|it| it.advice).collect(),
+                key_remedy,
             },
-            (None, None) => Self { mesh, ..Self::default() },
+            (None, None) => Self { mesh, key_remedy, ..Self::default() },
         })
     }
 }
@@ -182,8 +193,9 @@ fn check_node(report: &mut Report, name: &str, layer: &str, summary: &Summary) {
         return report.wrong(name, format!("{running} runs, but {}", CloseReason::Revoked), advice);
     }
     if peers == 0 {
-        let advice =
-            "name another node when you start it (--connect HOST:PORT), or let others connect";
+        let advice = summary.key_remedy.unwrap_or(
+            "name another node when you start it (--connect HOST:PORT), or let others connect",
+        );
         report.doubtful(name, format!("{running} runs, and is connected to nobody"), advice);
     } else {
         report.good(name, format!("{running} runs, connected to {peers}"));
@@ -268,6 +280,7 @@ fn check_health(
         "solve this node's other findings before you stop a member"
     };
     if let Some((reason, remedy)) = health.reason.zip(health.remedy) {
+        let remedy = status.key_remedy.map_or(remedy, str::to_owned);
         match report.0.iter_mut().find(|it| it.subject == name && it.text == reason) {
             // Unlike `status`, `health` has asked the other members.
             Some(shown) if health.state == "no_majority" => shown.advice = Some(remedy),
@@ -324,6 +337,9 @@ fn check_reach(report: &mut Report, name: &str, listen: &str, observed: &str, fr
     };
     report.doubtful(name, text, advice);
 }
+
+const OTHER_KEY: &str = "a peer seems to have another network key: compare the `key` in `rs2p status` \
+    here and there, and restart the outdated node with the current key file";
 
 /// With less room than this a store fails soon.
 const LITTLE: u64 = 64 << 20;

@@ -17,6 +17,22 @@ pub(super) fn settles(list: &PeerList, error: &Problem, is_sound: bool) -> bool 
     }
 }
 
+/// Whether an error points to another network key, at a node that has not stopped since.
+pub(super) fn points_to_key(errors: &[Problem]) -> bool {
+    let mut stopped: Vec<&str> = Vec::new();
+    for error in errors.iter().rev() {
+        // The error has no kind, in any release. A node that stops during a handshake causes it too.
+        if error.what.contains("another network key") {
+            if !stopped.iter().any(|address| error.what.contains(address)) {
+                return true;
+            }
+        } else if matches!(error.kind, Some(ProblemKind::Unreachable)) {
+            stopped.extend(error.addr.as_deref());
+        }
+    }
+    false
+}
+
 fn host(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
