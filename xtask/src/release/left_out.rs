@@ -42,7 +42,15 @@ const MODULES: &[(&str, &[&str], &str)] = &[
 ];
 
 /// A test program, a part of the name of a test, and the result of the release that is corrected on purpose.
-const CORRECTED: &[(&str, &str, &str)] = &[];
+const CORRECTED: &[(&str, &str, &str)] = &[
+    ("rs2p-cli/cli", "a_key_that_others_can_access_is_used", SHORT_ID),
+    ("rs2p-cli/cli", "an_id_that_no_local_node_knows", SHORT_ID),
+    ("rs2p-cli/cli", "manual::ring_on_three_machines", SELF_CREATED),
+    ("rs2p-cli/cli", "the_folder_has_the_shipped_files", SELF_CREATED),
+];
+
+const SHORT_ID: &str = "`network revoke` lists the beginning of an id, which excludes no node";
+const SELF_CREATED: &str = "the members of `network ring` create a ring without `rs2p init`";
 
 /// Why a whole program is left out.
 pub(super) fn program(name: &str) -> Option<&'static str> {

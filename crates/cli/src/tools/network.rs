@@ -1,6 +1,9 @@
 //! `rs2p network`: creates and changes the key of a network.
 
+mod files;
+mod key_paths;
 mod known;
+mod revoke;
 mod ring;
 mod rotate;
 
@@ -8,10 +11,10 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use clap::Subcommand;
-use rs2p_base::{Identity, NetworkKey, NodeId};
+use rs2p_base::{Identity, NetworkKey};
 use rs2p_control::error::Error;
 use rs2p_control::words;
-use rs2p_host::config::key_file::{KeyFile, admin_path, create, read_admin};
+use rs2p_host::config::key_file::{admin_path, create};
 use rs2p_host::config::secret::{admin_text, key_text};
 
 #[derive(Debug, Subcommand)]
@@ -28,10 +31,15 @@ pub(crate) enum NetworkCommand {
         #[arg(long)]
         signed: bool,
     },
-    /// Write the key, certificate, tokens and systemd settings of a consistent ring to a new folder.
+    /// Write the key, certificate, tokens and systemd settings of a consistent ring to a folder.
     ///
-    /// Members use the TCP ports 4446 and 4480. The command contacts no machine.
-    #[command(after_help = "Example:\n  rs2p network ring ring 10.0.0.11 10.0.0.12 10.0.0.13")]
+    /// In a folder that it has written before, it renews the certificate, and updates the addresses. The key,
+    /// the tokens and your own settings stay. Members use the TCP ports 4446 and 4480. The command contacts
+    /// no machine.
+    #[command(after_help = "\
+Example:
+  rs2p network ring ring 10.0.0.11 10.0.0.12 10.0.0.13
+  rs2p network ring ring 10.0.0.11 10.0.0.12 10.0.0.14    # later, for another machine")]
     Ring(ring::RingArgs),
     /// Replace the secret of a running network, in three steps.
     ///
@@ -46,19 +54,13 @@ Example:
     /// Exclude nodes, such as those on a lost machine.
     ///
     /// Writes the list into the key file. A node that runs with this file reads it, and sends the list to all others.
-    Revoke {
-        /// The key of the network. The file with `.admin` at the end of its name has to lie beside it.
-        file: PathBuf,
-        /// Ids of the nodes, as `rs2p peers` prints them.
-        #[arg(required = true, value_name = "ID")]
-        nodes: Vec<NodeId>,
-    },
+    Revoke(revoke::RevokeArgs),
 }
 
 pub(crate) fn run(command: &NetworkCommand) -> Result<(), Error> {
     let text = match command {
         NetworkCommand::New { file, signed } => new_network(file, *signed)?,
-        NetworkCommand::Revoke { file, nodes } => revoke(file, nodes)?,
+        NetworkCommand::Revoke(args) => revoke::run(args)?,
         NetworkCommand::Ring(args) => ring::run(args)?,
         NetworkCommand::Rotate(args) => rotate::run(args)?,
     };
@@ -101,30 +103,5 @@ fn new_network(file: &Path, signs: bool) -> Result<String, Error> {
          exclude nodes and to rotate the key: keep it in a safe place, and off the other machines.\n",
         file.display(),
         admin_file.display()
-    ))
-}
-
-fn revoke(path: &Path, nodes: &[NodeId]) -> Result<String, Error> {
-    let mut file = KeyFile::open(path)?;
-    let admin = admin_path(path);
-    let failed = |reason: &dyn std::fmt::Display| {
-        Error::failed(format!("cannot revoke nodes with {}: {reason}", admin.display()))
-    };
-    let admin = read_admin(&admin).map_err(|error| failed(&error))?;
-    file.key.revoke(&admin, nodes.iter().copied()).map_err(|error| failed(&error))?;
-    // Nodes forget a peer as soon as they read the list.
-    let warnings = known::check(&file.key, nodes);
-    file.save()?;
-    for warning in warnings {
-        crate::term::stdout::warn(&warning);
-    }
-    let count = file.key.revoked().map_or(0, |list| list.nodes().count());
-    let name = path.display().to_string();
-    Ok(format!(
-        "{name} now excludes {count} {}. A node that runs with this file sends the list to all others: \
-         check `revoked` in `rs2p status`. Restart a node of 0.1.1, or one with a credential of systemd.\nWhoever has \
-         the key can still join as a new node: replace the key soon, with `rs2p network rotate {}`.\n",
-        if count == 1 { "node" } else { "nodes" },
-        words::quote(&name)
     ))
 }

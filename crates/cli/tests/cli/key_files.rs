@@ -116,9 +116,8 @@ fn a_key_that_others_can_access_is_used_with_a_warning_and_rotated_into_a_privat
     assert_eq!(fs::metadata(&key).unwrap().permissions().mode() & 0o777, 0o600);
 
     chmod(&keys.path("key.admin"), 0o644).unwrap();
-    let revoked = output(&["network", "revoke", &key, "2sei"]);
+    let revoked = output(&["network", "revoke", &key, &"2".repeat(66)]);
     assert!(revoked.status.success() && text(&revoked.stderr).contains("chmod 600"), "{revoked:?}");
-    assert!(text(&revoked.stderr).contains("`2sei` is too short"), "{revoked:?}");
 }
 
 /// Multicast stays in a network namespace without a route out, in which the test runs itself.

@@ -146,21 +146,44 @@ fn a_running_node_spreads_the_revocations_of_its_key_file_and_reports_other_chan
 }
 
 #[test]
-fn an_id_that_no_local_node_knows_causes_a_warning() {
+fn an_id_is_completed_or_refused_unless_it_is_whole() {
     let (keys, strangers) = (Keys::new(), Keys::new());
-    let key = keys.path("key");
+    let (key, other_key) = (keys.path("key"), strangers.path("key"));
     let mut office = Node::start_sync(&["--key", &key]);
     let lost = Node::start_sync(&["--key", &key, "--connect", &office.address]);
     office.ask_until("status", |status| status["peers"] == 1);
-    let revoke = |key: &str, id: &str| {
-        let done = office.command(&["network", "revoke", key, id]).output().unwrap();
-        String::from_utf8(done.stderr).unwrap()
+    let revoke = |key: &str, ids: &[&str]| {
+        let before = std::fs::read(key).unwrap();
+        let done = office.command(&[&["network", "revoke", key], ids].concat()).output().unwrap();
+        assert!(done.status.success() || std::fs::read(key).unwrap() == before);
+        (done.status.success(), String::from_utf8([done.stdout, done.stderr].concat()).unwrap())
     };
-    for wrong in [&lost.id[..10], &lost.id[..62], &format!("{}{}", &lost.id[..9], &lost.id[10..])] {
-        let warning = revoke(&key, wrong);
-        assert!(warning.contains("NO node") && warning.contains(&lost.id), "{warning}");
+    let refusal = |key: &str, ids: &[&str]| {
+        let (is_done, text) = revoke(key, ids);
+        assert!(!is_done, "{ids:?}: {text}");
+        text
+    };
+    let other_letter = if lost.id[5..].starts_with('a') { "b" } else { "a" };
+    let mistyped = [&lost.id[..5], other_letter, &lost.id[6..]].concat();
+    for wrong in [&mistyped, &mistyped[..10], &[&lost.id[..9], &lost.id[10..]].concat()] {
+        assert!(refusal(&key, &[wrong]).contains(&lost.id));
     }
-    assert!(revoke(&strangers.path("key"), &lost.id).contains("not checked"));
-    assert!(revoke(&keys.copy("copy"), &lost.id).contains("copy it to this path"));
-    assert_eq!(revoke(&key, &lost.id), "");
+    assert!(refusal(&key, &[&lost.id[..3]]).contains("too short"));
+    assert!(refusal(&key, &[&lost.id, "2222222222"]).contains("cannot be completed"));
+    assert!(refusal(&other_key, &[&lost.id[..10]]).contains("--node URL"));
+    assert!(refusal(&keys.copy("copy"), &[&lost.id]).contains("copy it to this path"));
+
+    let (is_done, text) = revoke(&other_key, &[&lost.id]);
+    assert!(is_done && text.contains("unconfirmed") && !text.contains("now excludes"), "{text}");
+    let (is_done, text) = revoke(&key, &[&format!("{}…", &lost.id[..10])]);
+    assert!(is_done && text.contains(&format!("now excludes {}", lost.id)), "{text}");
+    office.ask_until("status", |status| status["revoked"] == json!([lost.id]));
+    assert!(
+        office
+            .command(&["network", "revoke", &key, &lost.id[..10]])
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
 }

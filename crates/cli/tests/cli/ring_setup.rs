@@ -1,11 +1,15 @@
 //! `rs2p network ring`, and `rs2p health --safe`. `manual::ring_on_three_machines` runs the files of the former.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use rs2p_testkit::{feed, run};
 use tempfile::TempDir;
 
+use super::http::client::pem;
 use super::node::{Node, rs2p};
 
 #[test]
@@ -22,14 +26,158 @@ fn the_folder_has_the_shipped_files_and_keeps_each_secret_from_those_who_do_not_
     assert_eq!(read("alerts.yml").unwrap(), alerts);
     let page = include_str!("../../../../docs/operations/deploy.md");
     assert!(page.contains(&read("member/ring.conf").unwrap()));
-    assert!(read("network.key.admin").is_ok() && read("member/network.key.admin").is_err());
+    for secret in ["network.key.admin", "authority.key"].map(|file| read(file).unwrap()) {
+        let given = files(&home.path().join("ring/member"));
+        assert!(given.values().all(|text| !text.contains(secret.lines().nth(1).unwrap())));
+    }
     for path in ["ring", "ring/member", "ring/member/tls.key", "ring/http.token"] {
         assert_eq!(fs::metadata(home.path().join(path)).unwrap().permissions().mode() & 0o77, 0);
     }
+}
 
-    let key = read("network.key").unwrap();
-    assert_eq!(feed(&mut rs2p(&home, &words), "").status.code(), Some(1));
-    assert_eq!(read("network.key").unwrap(), key);
+#[test]
+fn five_hosts_or_more_bear_two_failures() {
+    for (hosts, replicas, borne) in [
+        ("a,b,c,d", "--replicas 3", "bears 1 failure."),
+        ("a,b,c,d,e", "--replicas 5", "bears 2 failures"),
+        ("a,b,c,d,e,f,g", "--replicas 5", "bears 2 failures"),
+    ] {
+        let (folder, steps) = Folder::new(hosts);
+        assert!(folder.read("member/ring.conf").contains(replicas) && steps.contains(borne));
+    }
+    // The stores of a running ring would refuse another option.
+    let (folder, _) = Folder::new("a,b,c");
+    assert!(folder.run("ring ring a,b,c,d,e").contains("rs2p replicas 5"));
+    assert!(folder.read("member/ring.conf").contains("--replicas 3"));
+}
+
+#[test]
+fn an_application_keeps_its_files_after_a_renewal_and_at_a_new_address() {
+    let (folder, _) = Folder::new("127.0.0.2,127.0.0.3,127.0.0.4");
+    let settings = folder.read("member/ring.conf").replace("4446", "5000") + "Nice=5\n";
+    fs::write(folder.path("member/ring.conf"), &settings).unwrap();
+    let changes = |hosts: &str| {
+        let before = files(&folder.path(""));
+        folder.run(&format!("ring ring {hosts}"));
+        let mut after = files(&folder.path(""));
+        after.retain(|name, text| before.get(name) != Some(text));
+        Vec::from_iter(after.into_keys()).join(" ")
+    };
+    assert_eq!(changes("127.0.0.4,127.0.0.3,127.0.0.2"), "member/tls.crt member/tls.key");
+    assert_eq!(
+        changes("127.0.0.2,127.0.0.3,127.0.0.1"),
+        "client.sh member/ring.conf member/tls.crt member/tls.key prometheus.yml tls.names"
+    );
+    assert_eq!(folder.read("member/ring.conf"), settings.replace("127.0.0.4", "127.0.0.1"));
+    // The member has a name now, and an application still uses its address.
+    changes("127.0.0.2,127.0.0.3,localhost");
+
+    let (mut member, url) = folder.member();
+    run(&mut folder.by_url(&url, "ls"));
+    let key = folder.path("network.key").display().to_string();
+    let lost = Node::start_sync(&["--key", &key, "--connect", &member.address]);
+    member.ask_until("status", |status| status["peers"] == 1);
+    let revoked = run(&mut folder.by_url(&url, &format!("network revoke {key} {:.10}", lost.id)));
+    assert!(revoked.contains(&format!("now excludes {}", lost.id)), "{revoked}");
+}
+
+#[test]
+fn a_folder_that_cannot_issue_stays_as_it_is_and_names_the_remedy() {
+    let (folder, _) = Folder::new("a,b,c");
+    let (other, _) = Folder::new("a,b,c");
+    folder.refuses("ring ring x,y,z", "another folder");
+    fs::create_dir(folder.path("member/ring.conf.rs2p-new")).unwrap();
+    folder.refuses("ring ring a,b,d", "cannot write");
+    fs::remove_dir(folder.path("member/ring.conf.rs2p-new")).unwrap();
+    fs::copy(other.path("authority.key"), folder.path("authority.key")).unwrap();
+    folder.refuses("ring ring a,b,c", "not the secret of tls.crt");
+    fs::remove_file(folder.path("authority.key")).unwrap();
+    folder.refuses("ring ring a,b,c", "authority.key is missing");
+
+    let own = rcgen::generate_simple_self_signed(["a".to_owned()]).unwrap();
+    fs::write(folder.path("member/tls.crt"), pem("CERTIFICATE", own.cert.der())).unwrap();
+    folder.refuses("ring ring a,b,c", "another authority");
+    assert!(folder.run("ring ring a,b,d").contains("unless it is valid for d"));
+    assert_eq!(folder.read("member/tls.crt"), pem("CERTIFICATE", own.cert.der()));
+
+    fs::remove_file(folder.path("network.key")).unwrap();
+    fs::copy(other.path("network.key"), folder.path("network.key")).unwrap();
+    folder.refuses("rotate ring/network.key", "different keys");
+}
+
+#[test]
+fn a_replacement_gets_each_change_of_the_key() {
+    let (folder, _) = Folder::new("a,b,c");
+    let revoke = format!("revoke ring/member/network.key {}", "2".repeat(66));
+    for line in ["rotate ring/member/network.key add", "rotate ring/network.key switch", &revoke] {
+        let before = folder.read("member/network.key");
+        assert!(folder.run(line).contains("install.sh --update"));
+        assert_ne!(folder.read("member/network.key"), before);
+        assert_eq!(folder.read("network.key"), folder.read("member/network.key"));
+    }
+}
+
+#[test]
+fn a_folder_of_the_first_form_gets_an_authority_and_keeps_its_newer_key() {
+    let (folder, _) = Folder::new("127.0.0.1,127.0.0.2,127.0.0.3");
+    // 0.1.3 has rotated only the outer key.
+    let stale = folder.read("network.key");
+    for step in ["add", "switch", "drop"] {
+        folder.run(&format!("rotate ring/network.key {step}"));
+    }
+    let key = folder.read("network.key");
+    for file in ["network.key", "authority.key", "tls.names"] {
+        fs::remove_file(folder.path(file)).unwrap();
+    }
+    let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    params.distinguished_name.push(rcgen::DnType::CommonName, "rs2p 1790000000000");
+    let pair = rcgen::KeyPair::generate().unwrap();
+    let certificate = pem("CERTIFICATE", params.self_signed(&pair).unwrap().der());
+    let settings = folder.read("member/ring.conf");
+    for (file, text) in [
+        ("network.key", &*key),
+        ("tls.crt", &certificate),
+        ("member/network.key", &stale),
+        ("member/tls.crt", &certificate),
+        ("member/tls.key", &pem("PRIVATE KEY", &pair.serialize_der())),
+        ("member/ring.conf", &settings.replace(" --await-init", "")),
+        ("member/install.sh", ""),
+    ] {
+        fs::write(folder.path(file), text).unwrap();
+    }
+    let (_old, old_url) = folder.member();
+
+    folder.refuses("ring ring 127.0.0.1,127.0.0.2,127.0.0.3", "--new-authority");
+    folder.run("ring ring 127.0.0.1,127.0.0.2,127.0.0.3 --new-authority");
+    assert!(folder.path("network.key").is_symlink());
+    assert_eq!(
+        [folder.read("member/network.key"), folder.read("member/ring.conf")],
+        [key, settings]
+    );
+    assert!(folder.read("member/install.sh").contains("--update"));
+    let (_new, new_url) = folder.member();
+    let are_trusted =
+        || [&old_url, &new_url].map(|url| feed(&mut folder.by_url(url, "ls"), "").status.success());
+    assert_eq!(are_trusted(), [true, true]);
+    fs::rename(folder.path("tls.new.crt"), folder.path("tls.crt")).unwrap();
+    assert_eq!(are_trusted(), [false, true]);
+}
+
+#[test]
+fn the_doctor_of_a_member_with_an_outdated_key_names_the_key() {
+    let [current, outdated] = [(); 2].map(|()| Folder::new("a,b,c").0);
+    let (member, _) = current.member();
+    let key = outdated.path("network.key").display().to_string();
+    let options =
+        ["--partition", "consistency", "--await-init", "--key", &key, "--connect", &member.address];
+    let replacement = Node::start_chord(&options);
+    rs2p_testkit::until("advice about the key", || {
+        let report =
+            String::from_utf8(feed(&mut replacement.command(&["doctor"]), "").stdout).unwrap();
+        let misleads =
+            ["start the other", "rs2p init"].iter().any(|advice| report.contains(advice));
+        if report.contains("current key file") && !misleads { Ok(()) } else { Err(report) }
+    });
 }
 
 #[test]
@@ -48,6 +196,7 @@ fn hosts_are_names_or_addresses_and_a_wrong_list_writes_nothing() {
     assert!(refusal("ring", "a,b").contains("three"));
     assert!(refusal("ring", "a,b,A").contains("a is listed twice"));
     assert!(refusal("ring", "a,10.0.0.1,::ffff:10.0.0.1").contains("10.0.0.1 is listed twice"));
+    assert!(refusal("ring", "a,b,localhost").contains("cannot reach"));
     assert!(refusal("10.0.0.1", "a,b,c").contains("name the folder"));
     run(&mut rs2p(&home, &["network", "ring", "names", "1a,1.test,10.0.0.1.example.org"]));
     run(&mut rs2p(&home, &["network", "ring", "ring", "a.test", "fd00::1", "[fd00::2]"]));
@@ -69,4 +218,70 @@ fn a_ready_ring_is_safe_only_while_it_can_spare_a_member() {
         if text.contains("stop no member") { Ok(()) } else { Err(text) }
     });
     run(&mut ring[0].command(&["health", "--wait", "1m"]));
+}
+
+/// A home directory with the folder `ring`.
+struct Folder(TempDir);
+
+impl Folder {
+    /// Also returns the printed steps.
+    fn new(hosts: &str) -> (Self, String) {
+        let folder = Self(TempDir::new().unwrap());
+        let steps = folder.run(&format!("ring ring {hosts}"));
+        (folder, steps)
+    }
+
+    fn path(&self, file: &str) -> PathBuf {
+        self.0.path().join("ring").join(file)
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.path(file)).unwrap()
+    }
+
+    /// Runs a subcommand of `network`.
+    fn run(&self, line: &str) -> String {
+        run(&mut self.command(&format!("network {line}")))
+    }
+
+    fn refuses(&self, line: &str, remedy: &str) {
+        let before = files(&self.path(""));
+        let done = feed(&mut self.command(&format!("network {line}")), "");
+        let error = String::from_utf8(done.stderr).unwrap();
+        assert!(done.status.code() == Some(1) && error.contains(remedy), "{line}: {error}");
+        assert_eq!(files(&self.path("")), before);
+    }
+
+    /// A node on another machine with a copy of the members' secrets, and its URL.
+    fn member(&self) -> (Node, String) {
+        let machine = TempDir::new().unwrap();
+        for file in ["network.key", "http.token", "tls.crt", "tls.key"] {
+            fs::copy(self.path("member").join(file), machine.path().join(file)).unwrap();
+        }
+        let line = "sync --key network.key --http 127.0.0.1:0 --http-token http.token --http-cert tls.crt --http-key tls.key";
+        let mut node = Node::run_in(machine.into(), &Vec::from_iter(line.split(' ')));
+        let url = node.ask("status")["http"].as_str().unwrap().to_owned();
+        (node, url)
+    }
+
+    /// A command with the files of an application.
+    fn by_url(&self, url: &str, line: &str) -> Command {
+        self.command(&format!("{line} --node {url} --token-file ring/http.token --ca ring/tls.crt"))
+    }
+
+    fn command(&self, line: &str) -> Command {
+        rs2p(&self.0, &Vec::from_iter(line.split(' ')))
+    }
+}
+
+/// The texts of the files in a folder and in its `member`.
+fn files(folder: &Path) -> BTreeMap<String, String> {
+    let entries =
+        [folder.to_owned(), folder.join("member")].into_iter().flat_map(fs::read_dir).flatten();
+    let texts = entries.filter_map(|entry| {
+        let path = entry.unwrap().path();
+        let name = path.strip_prefix(folder).unwrap().display().to_string();
+        Some((name, fs::read_to_string(&path).ok()?))
+    });
+    texts.collect()
 }

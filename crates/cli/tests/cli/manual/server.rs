@@ -39,23 +39,39 @@ impl Server {
     pub(super) fn run(&mut self, command: &str) {
         match command.trim_start_matches("sudo ") {
             "sh member/install.sh" => {
-                let script = fs::read_to_string(self.root.join("member/install.sh")).unwrap();
-                let with =
-                    |systemctl| format!("systemctl() {{ {systemctl}; }}; cd member\n{script}");
+                let with = |systemctl| self.install_script(systemctl);
                 // The second run completes an installation whose last step has failed.
                 try_run(&mut self.shell(&with("false"))).unwrap_err();
                 let resumed = run(&mut self.shell(&with(r#"[ "$1" != is-enabled ] && echo "$*""#)));
                 assert!(resumed.contains("enable --now --no-block rs2p"));
                 assert!(!self.root.join("member/network.key").exists());
                 // It changes neither an enabled service, nor a machine with another key.
-                for (key, systemctl) in
-                    [("cp /etc/rs2p/network.key", "true"), ("echo other >", "false")]
-                {
-                    let again = format!("{key} member/network.key\n{}", with(systemctl));
+                for (change, systemctl, refusal) in [
+                    ("", "true", "add --update"),
+                    ("echo '# another' >> member/network.key", "false", "add --update"),
+                    (
+                        "echo 'admin 2' > member/network.key; set -- --update",
+                        "false",
+                        "another network",
+                    ),
+                ] {
+                    let secrets = "for file in network.key http.token tls.key; do cp /etc/rs2p/$file member; done";
+                    let again = format!("{secrets}\n{change}\n{}", with(systemctl));
                     let error = try_run(&mut self.shell(&again)).unwrap_err();
-                    assert!(error.contains("replace single files"), "{error}");
+                    assert!(error.contains(refusal), "{error}");
                 }
                 self.run("systemctl start rs2p");
+            }
+            "sh member/install.sh --update" => {
+                let script = self.install_script(r#"echo "$*""#);
+                let printed = run(&mut self
+                    .shell(&format!("export XDG_RUNTIME_DIR=/run; set -- --update\n{script}")));
+                assert!(printed.contains("tls.crt~") && printed.contains("stop rs2p"), "{printed}");
+                for command in
+                    ["systemctl stop rs2p", "systemctl start rs2p", "rs2p health --safe --wait 1m"]
+                {
+                    self.run(command);
+                }
             }
             "systemctl start rs2p" => {
                 self.service = Some(Process::start(&mut self.shell(&self.start_script())));
@@ -75,6 +91,12 @@ impl Server {
 
     pub(super) fn log(&self) -> String {
         self.service.as_ref().map(Process::errors).unwrap_or_default()
+    }
+
+    /// The script of the members' folder, with a line of shell in place of `systemctl`.
+    fn install_script(&self, systemctl: &str) -> String {
+        let script = fs::read_to_string(self.root.join("member/install.sh")).unwrap();
+        format!("systemctl() {{ {systemctl}; }}; cd member\n{script}")
     }
 
     /// What systemd does for the unit and its drop-in file, as lines of shell.
