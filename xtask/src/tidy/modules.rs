@@ -96,7 +96,7 @@ const CLI: Layers = &[
 const CLI_CLIENT: Layers = &[
     &["verbs"],
     &["backup"],
-    &["export", "files", "health", "import", "keep", "lock", "prompt", "watch"],
+    &["export", "files", "health", "import", "init", "keep", "lock", "prompt", "watch"],
     &["ask", "attach", "invocation", "temporary"],
     &["batches", "foreign", "pipes", "progress", "stores", "target", "value"],
 ];
@@ -258,8 +258,10 @@ const CHORD: Layers = &[
     // Types that the layers above share.
     &["context"],
     &["event", "status"],
-    &["discovery", "lock_state", "options", "space"],
-    &["config", "error", "limits", "marks", "model", "timeouts"],
+    &["discovery", "lock_state", "options"],
+    &["error"],
+    &["space"],
+    &["config", "limits", "marks", "model", "timeouts"],
 ];
 
 pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {
