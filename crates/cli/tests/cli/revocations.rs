@@ -146,6 +146,7 @@ fn a_running_node_spreads_the_revocations_of_its_key_file_and_reports_other_chan
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_id_is_completed_or_refused_unless_it_is_whole() {
     let (keys, strangers) = (Keys::new(), Keys::new());
     let (key, other_key) = (keys.path("key"), strangers.path("key"));
