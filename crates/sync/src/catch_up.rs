@@ -1,7 +1,7 @@
 //! Whether this node holds what its peers held when they connected.
 //!
-//! An rs2p peer has sent everything when a [comparison](crate::compare) with it has ended. Legacy peers send all
-//! they hold at once, so a pause ends that.
+//! An rs2p peer has sent everything when a [comparison](crate::compare) with it has ended, however long that takes.
+//! The link notices a peer that has died. Legacy peers send all they hold at once, and mark no end, so a pause ends that.
 //!
 //! Silence is counted in steps. If this node's clock jumps, or its process is suspended, that counts as one step.
 
@@ -21,6 +21,9 @@ pub(crate) struct CatchUp {
     pending: VecMap<NodeId, Pending>,
     /// Whether a peer that had caught up itself has sent everything, or all peers have.
     pub(crate) once: bool,
+    /// A peer that had the dictionary while this node had nothing, and that has left before it had sent it. Other nodes
+    /// that are still catching up cannot stand in for it.
+    lost_source: Option<NodeId>,
     /// Whether nothing is missing. A node without seeds begins like that.
     pub(crate) is_complete: bool,
     /// Whether the application was told.
@@ -37,13 +40,17 @@ struct Pending {
     silence: Duration,
     counted: Time,
     is_legacy: bool,
+    /// Whether this node held nothing when the peer connected.
+    was_empty: bool,
+    /// Whether the peer had caught up, and held something.
+    is_source: bool,
     /// Whether this node has dialled it.
     #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only `SyncSocket` waits"))]
     is_outgoing: bool,
 }
 
-/// A fetch ends if the peer is silent for this long.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long peers get to correct the clock of a node that has rejected their records.
+const CORRECTION: Duration = Duration::from_secs(5);
 /// A legacy peer that has sent nothing for so long has sent everything.
 const PAUSE: Duration = Duration::from_millis(300);
 /// How long a legacy peer may take to begin.
@@ -69,15 +76,62 @@ impl CatchUp {
         !store.was_complete || (has_dialled && pending.len() >= store.sources.len())
     }
 
-    pub(crate) fn on_connected(&mut self, cx: &mut Cx<'_>, peer: &PeerInfo, is_legacy: bool) {
-        let now = cx.now();
-        let (silence, is_outgoing) = (Duration::ZERO, peer.outgoing);
-        let pending = Pending { connected: now, silence, counted: now, is_legacy, is_outgoing };
+    pub(crate) fn on_connected(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &Store,
+        peer: &PeerInfo,
+        is_legacy: bool,
+    ) {
+        let pending = Pending {
+            connected: cx.now(),
+            silence: Duration::ZERO,
+            counted: cx.now(),
+            is_legacy,
+            was_empty: store.table.len() + store.table.dead() == 0,
+            is_source: false,
+            is_outgoing: peer.outgoing,
+        };
         self.pending.insert(peer.id, pending);
-        cx.set_timer(Timer::CatchUp(peer.id), step(is_legacy));
+        if is_legacy {
+            cx.set_timer(Timer::CatchUp(peer.id), PAUSE);
+        }
     }
 
-    pub(crate) fn stop_waiting(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
+    /// An rs2p peer has described its replica for the first time.
+    pub(crate) fn on_first_state(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peer: NodeId,
+        is_empty: bool,
+        is_caught_up: bool,
+    ) {
+        if is_empty && self.once {
+            // A question would wait behind all that the peer is fetching.
+            self.stop_waiting(cx, peer);
+        } else if let Some(pending) = self.pending.get_mut(&peer) {
+            pending.is_source = is_caught_up && !is_empty;
+        }
+    }
+
+    /// A peer has sent everything, but some records are dated in the future. This node's clock may be behind, so it
+    /// waits a little longer.
+    pub(crate) fn on_rejected_future(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
+        if self.pending.contains_key(&peer) && cx.timer(Timer::CatchUp(peer)).is_none() {
+            self.on_progress(cx.now(), peer);
+            cx.set_timer(Timer::CatchUp(peer), step(false));
+        }
+    }
+
+    pub(crate) fn on_disconnected(&mut self, cx: &mut Cx<'_>, store: &Store, peer: NodeId) {
+        let is_source = |pending: &Pending| pending.is_source && pending.was_empty;
+        if !store.was_complete && self.pending.get(&peer).is_some_and(is_source) {
+            self.lost_source = Some(peer);
+        }
+        self.stop_waiting(cx, peer);
+    }
+
+    fn stop_waiting(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         if self.pending.remove(&peer).is_some() {
             cx.cancel_timer(Timer::CatchUp(peer));
         }
@@ -86,10 +140,11 @@ impl CatchUp {
     /// This node holds everything that the peer held when it connected.
     pub(crate) fn on_all_received(&mut self, cx: &mut Cx<'_>, peer: NodeId, is_caught_up: bool) {
         self.once |= is_caught_up;
+        self.lost_source.take_if(|source| *source == peer);
         self.stop_waiting(cx, peer);
     }
 
-    /// A peer may have been silent for a while.
+    /// A legacy peer may have paused, or the wait for a correction of the clock may be over.
     pub(crate) fn on_silence(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         let now = cx.now();
         let Some(pending) = self.pending.get_mut(&peer) else { return };
@@ -111,7 +166,7 @@ impl CatchUp {
     pub(crate) fn report(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
         self.is_complete = self.pending.is_empty()
             && !store.table.has_unreported()
-            && (self.once || !cx.mesh().expects_peers());
+            && (self.once || (self.lost_source.is_none() && !cx.mesh().expects_peers()));
         if self.is_complete && !self.is_told {
             let peers = cx.mesh().peer_count();
             if peers > 0 {
@@ -130,9 +185,9 @@ impl CatchUp {
 }
 
 fn step(is_legacy: bool) -> Duration {
-    if is_legacy { PAUSE } else { TIMEOUT / 5 }
+    if is_legacy { PAUSE } else { CORRECTION / 5 }
 }
 
 fn timeout(is_legacy: bool) -> Duration {
-    if is_legacy { PAUSE } else { TIMEOUT }
+    if is_legacy { PAUSE } else { CORRECTION }
 }

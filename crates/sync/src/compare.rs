@@ -6,6 +6,7 @@
 
 mod answering;
 mod answers;
+mod changes;
 mod exchange;
 mod fetch;
 mod fetching;
@@ -24,7 +25,7 @@ use crate::context::{Cx, Timer, clock, limits};
 use crate::details::{Details, Progress};
 use crate::difference::Difference;
 use crate::horizon::Horizon;
-use crate::merkle::Part;
+use crate::merkle::{Hash, Part};
 use crate::messages::{self, Comparison, State};
 use crate::store::Store;
 use exchange::Exchange;
@@ -175,6 +176,7 @@ impl Comparisons {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         let progress = match occasion {
             Occasion::Completed => Progress::Completed,
+            Occasion::NoChanges => Progress::Busy,
             _ if exchange.fetch.is_some() => Progress::Fetching,
             _ if is_busy => Progress::Busy,
             _ => Progress::Idle,
@@ -185,7 +187,7 @@ impl Comparisons {
         });
         let details = Details {
             progress,
-            is_torn: exchange.answers.is_torn(),
+            is_torn: false,
             rejection: exchange.history.rejection(),
             withheld: store.withheld.announced(),
             max_keys: store.config.max_keys as u64,
@@ -260,6 +262,8 @@ impl Comparisons {
         }
         if is_first {
             self.plan_check(cx, store, peer);
+            let is_empty = state.root == Hash::default();
+            self.catch_up.on_first_state(cx, peer, is_empty, state.is_caught_up);
         }
         self.confirm_suspects(cx, store, peer);
         if state.answers > 0 {
@@ -320,6 +324,9 @@ enum Occasion {
     Request,
     /// It completes the answer to this question.
     Answer(u64),
+    /// The peer should end its answers without the records that change meanwhile. Nodes of 0.1.3 and earlier send those
+    /// until none has changed, or until this node seems to fetch from another peer.
+    NoChanges,
     /// This node has completed a fetch from the peer.
     Completed,
 }

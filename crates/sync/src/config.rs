@@ -22,8 +22,8 @@ use crate::stamp;
 /// | a map after concurrent deltas | twice `max_value` | each author has checked its own delta | the delta is dropped until the map shrinks | `no_room` |
 /// | the deltas that a map remembers, at about 170 B each besides their entries (270 B with signatures) | 4 MiB and 32 times the map's size, up to half a frame | removed entries would add up for ever | the older half becomes one `set` | |
 /// | those of all maps, with the values that they have changed | `max_bytes`, at least 1 MiB; twice that for other nodes | bounds memory | own deltas set the whole map; those of others are dropped | `no_room` |
-/// | staged records of all fetches | twice `max_bytes`, twice `max_tombstone_bytes`, and 64 B for each possible record (160 B with signatures) | a full replica fits | the largest fetch begins again; one that exceeds the limit alone is applied in parts | |
-/// | records that change while a peer fetches | 131,072 for each peer, fixed | bounds memory | its fetch begins again | |
+/// | staged records of all fetches | twice `max_bytes`, twice `max_tombstone_bytes`, and 64 B for each possible record (160 B with signatures) | a full replica fits | the largest fetch begins again; a repeated one, or one that exceeds the limit alone, is applied in parts | |
+/// | copies of the records that have changed while a peer fetches | 131,072 for each peer, fixed | bounds memory | they are sent in rounds; if those do not shrink, the peer can get a part of an update | |
 /// | deletions (`max_tombstones`, `max_tombstone_bytes`) | 100,000; 16 MiB; as much again for expired values | bounds memory; each is about as large as its key | the oldest are forgotten; a node that has missed them withholds its old records | `rs2p_sync_tombstones` |
 /// | date of a write (`max_ahead`) | 60 s ahead | clocks that the mesh has corrected differ by less | it is dropped | `ahead` |
 /// | lease that other nodes respect | 1 day | a node that vanishes does not block a key for ever | it ends after a day | |

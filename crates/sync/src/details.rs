@@ -16,7 +16,8 @@ use crate::difference::DifferenceCause;
 #[derive(Clone, Debug)]
 pub(crate) struct Details {
     pub(crate) progress: Progress,
-    /// Whether the replica has changed too much during the receiver's fetch to send the changes.
+    /// Whether the replica has changed too much during the receiver's fetch to send the changes. Only nodes of 0.1.3
+    /// and earlier report that.
     pub(crate) is_torn: bool,
     /// Why the sender has rejected records in its last fetch from the receiver.
     pub(crate) rejection: Option<DifferenceCause>,

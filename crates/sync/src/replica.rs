@@ -230,7 +230,7 @@ impl Protocol for Replica {
             self.legacy.on_older_connected(peer.id);
             self.legacy.drop_histories(cx, &mut self.store);
         }
-        self.comparisons.catch_up.on_connected(cx, peer, !compares);
+        self.comparisons.catch_up.on_connected(cx, &self.store, peer, !compares);
         if compares {
             self.comparisons.begin_exchange(cx, &mut self.store, peer);
         } else {
@@ -244,7 +244,7 @@ impl Protocol for Replica {
         self.legacy.on_disconnected(peer);
         self.locks.on_disconnected(cx, peer);
         self.comparisons.end_exchange(cx, &mut self.store, peer);
-        self.comparisons.catch_up.stop_waiting(cx, peer);
+        self.comparisons.catch_up.on_disconnected(cx, &self.store, peer);
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {

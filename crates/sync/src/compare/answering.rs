@@ -33,7 +33,7 @@ impl Comparisons {
     pub(crate) fn answer_more(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
         let changed = store.changed.take().unwrap_or_default();
         let (mut replaced, mut asking) = (Vec::new(), Vec::new());
-        self.exchanges.values_mut().for_each(|it| it.answers.on_changes(&changed));
+        self.exchanges.values_mut().for_each(|it| it.answers.on_changes(store, &changed));
         for (peer, exchange) in self.exchanges.iter() {
             if exchange.answers.follows_changes() {
                 store.changed = Some(Vec::new());

@@ -1,5 +1,7 @@
 //! The comparison with one peer.
 
+use std::collections::BTreeSet;
+
 use rs2p_base::{LinkId, NodeId};
 
 use super::answers::Answers;
@@ -28,6 +30,12 @@ pub(super) struct Exchange {
     pub(super) sent_horizon: Horizon,
     pub(super) answers: Answers,
     pub(super) fetch: Option<Fetch>,
+    /// The positions of single keys to ask for, when the peer has answered the earlier questions.
+    pub(super) wanted: BTreeSet<u64>,
+    /// The number of the question about single keys that the peer has not answered yet.
+    pub(super) asked: Option<u64>,
+    /// Whether the peer has ended the last fetch because too many records had changed.
+    pub(super) was_torn: bool,
     pub(super) history: History,
     /// Whether the peer has offered a comparison, and no fetch has brought all its records since.
     pub(super) is_due: bool,
@@ -57,6 +65,9 @@ impl Exchange {
             sent_horizon: Horizon::default(),
             answers: Answers::default(),
             fetch: None,
+            wanted: BTreeSet::new(),
+            asked: None,
+            was_torn: false,
             history: History::default(),
             is_due: true,
             is_interrupted: false,

@@ -1,5 +1,6 @@
 //! A walk through the tree of a peer, and the records that it has brought.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rs2p_base::Time;
@@ -7,8 +8,8 @@ use rs2p_wire::{Limits, Message};
 
 use super::history::Outcome;
 use super::staged::Staged;
-use crate::catch_up::TIMEOUT;
 use crate::horizon::Horizon;
+use crate::key::position;
 use crate::merkle::{FAN_OUT, Hash, Part, Tree};
 use crate::messages::{MAX_KNOWN, MAX_PARTS, Question};
 use crate::store::Store;
@@ -30,6 +31,8 @@ pub(super) struct Fetch {
     described: usize,
     /// Whether parts were left out, because there were too many.
     pub(super) is_partial: bool,
+    /// How many messages of the present answer have begun with the record at each position.
+    beginnings: BTreeMap<u64, u8>,
     staged: Staged,
     staged_bytes: usize,
     /// Bytes of all messages with records.
@@ -48,6 +51,7 @@ impl Fetch {
             parts: vec![Part::ALL],
             described: 0,
             is_partial: false,
+            beginnings: BTreeMap::new(),
             staged: Staged::default(),
             staged_bytes: 0,
             received: 0,
@@ -56,9 +60,11 @@ impl Fetch {
     }
 
     /// Whether fetches from other peers should wait. They would bring the same records once more.
-    pub(super) fn has_turn(&self, now: Time) -> bool {
+    /// `last_bytes`: when the link last received anything, which can be a part of a long message.
+    pub(super) fn has_turn(&self, now: Time, last_bytes: Time) -> bool {
         let earned = Duration::from_secs((self.staged_bytes / BYTES_PER_SECOND) as u64);
-        now.since(self.heard) < (QUIET + earned).min(TIMEOUT)
+        let heard = if self.received > 0 { self.heard.max(last_bytes) } else { self.heard };
+        now.since(heard) < (QUIET + earned).min(TIMEOUT)
             && now.since(self.began) < LONGEST_TURN + earned
     }
 
@@ -68,6 +74,7 @@ impl Fetch {
         let (room, most_parts) = (room(limits), most_parts(limits));
         let most_hashes = (room / size_of::<Hash>()).clamp(SMALL, MAX_KNOWN);
         let (mut questions, mut hashes) = (Vec::new(), 0);
+        self.beginnings.clear();
         while questions.len() < most_parts
             && hashes + SMALL <= most_hashes
             && let Some(part) = self.parts.pop()
@@ -99,6 +106,19 @@ impl Fetch {
         self.staged_bytes += bytes;
         self.received += bytes;
         self.staged.push(message);
+    }
+
+    /// Whether this message shows that the peer sends a record again whenever it changes. An answer that ends has a
+    /// record once in its part, and once among the changes.
+    pub(super) fn begins_to_repeat(&mut self, message: &Message, limits: &Limits) -> bool {
+        let first = message.elements(limits).ok().and_then(|mut payload| payload.nth(2));
+        let Some(key) = first.and_then(|key| key.text_bytes()) else { return false };
+        if self.beginnings.len() >= MAX_BEGINNINGS {
+            self.beginnings.clear();
+        }
+        let count = self.beginnings.entry(position(key)).or_default();
+        *count = count.saturating_add(1);
+        *count == 3
     }
 
     pub(super) fn staged_bytes(&self) -> usize {
@@ -147,7 +167,9 @@ pub(super) fn question(tree: &Tree, part: Part) -> Question {
 
 /// While one peer sends records, a node does not fetch from others until that peer has paused for this long.
 pub(super) const QUIET: Duration = Duration::from_millis(200);
-/// But no peer keeps the others waiting for longer than this, unless it sends fast enough.
+/// A peer that is silent for this long loses its turn, however much it has sent.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
+/// No peer keeps the others waiting for longer than this, unless it sends fast enough.
 const LONGEST_TURN: Duration = Duration::from_secs(30);
 const BYTES_PER_SECOND: usize = 64 << 10;
 /// A part with up to so many records is fetched by naming those that this node has.
@@ -156,5 +178,7 @@ const SMALL: usize = 64;
 const MAX_DESCRIBED: usize = 1 << 18;
 /// Parts that wait to be asked about. An honest peer causes fewer.
 const MAX_WAITING: usize = 1 << 16;
+/// Those of 256 MiB of messages.
+const MAX_BEGINNINGS: usize = 4_096;
 /// Memory that a message takes besides its bytes.
 const AROUND_MESSAGE: usize = 256;

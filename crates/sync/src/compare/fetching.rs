@@ -3,7 +3,8 @@
 //! **Several peers.** A node fetches from one peer at a time, as long as that peer sends something
 //! every 200 ms, and for 30 s at most. Each 64 KiB of staged records add a second to both times, up
 //! to a silence of 5 s. After such a silence, the node asks an empty question. If that one is
-//! completed before the pending one, a message was lost, and the fetch begins again.
+//! completed before the pending one, a message was lost, and the fetch begins again. No silence
+//! ends a fetch: only the peer's answer does, or the end of the link.
 //!
 //! **Lasting differences.** If a fetch brings nothing although the replicas differ, the next one
 //! waits for one second, and then for twice as long, up to a minute. After rejected records, it
@@ -20,11 +21,10 @@ use rs2p_base::NodeId;
 use rs2p_wire::Message;
 
 use super::exchange::Exchange;
-use super::fetch::{Fetch, QUIET, max_staged, question};
+use super::fetch::{Fetch, QUIET, TIMEOUT, max_staged, question};
 use super::history::{Outcome, PAUSE};
 use super::staged::Staged;
 use super::{Comparisons, Fetched, Occasion};
-use crate::catch_up::TIMEOUT;
 use crate::context::{Cx, Timer, clock, has_bulk_room, limits};
 use crate::difference::DifferenceCause;
 use crate::merkle::Part;
@@ -35,7 +35,10 @@ impl Comparisons {
     /// Fetches what a peer has, if its replica differs from this one and no other peer is sending.
     pub(super) fn fetch_if_different(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
         let (now, root) = (cx.now(), store.table.tree.hash(Part::ALL));
-        let has_turn = |it: &Exchange| it.fetch.as_ref().is_some_and(|it| it.has_turn(now));
+        let has_turn = |exchange: &Exchange| {
+            let Some(fetch) = &exchange.fetch else { return false };
+            cx.mesh().link(exchange.link).is_some_and(|link| fetch.has_turn(now, link.last_heard()))
+        };
         let is_anyone_sending = self.exchanges.values().any(has_turn);
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         if exchange.fetch.is_some() || exchange.theirs.is_none() {
@@ -57,10 +60,15 @@ impl Comparisons {
         tracing::debug!(%peer, "the replicas differ");
         let fetch = exchange.fetch.insert(Fetch::new(now, exchange.horizon.clone()));
         let questions = fetch.next_questions(&store.table.tree, &limits(cx));
+        exchange.wanted.clear();
+        let was_torn = std::mem::take(&mut exchange.was_torn);
         if exchange.sent_horizon.time() != store.horizon.time() {
             self.send_state(cx, store, peer, Occasion::Notice);
         }
         self.ask(cx, peer, &questions);
+        if was_torn {
+            self.send_state(cx, store, peer, Occasion::NoChanges);
+        }
     }
 
     /// Asks the next questions of a fetch.
@@ -82,12 +90,37 @@ impl Comparisons {
         peer: NodeId,
         positions: impl IntoIterator<Item = u64>,
     ) {
-        let tree = &store.table.tree;
-        let questions = positions.into_iter().map(|position| question(tree, Part::at(position)));
-        let questions: Vec<Question> = questions.take(MAX_PARTS).collect();
-        // The peer is a legacy one, or has enough to read. Others may have it as well.
-        if !questions.is_empty() && !self.ask_aside(cx, peer, &questions) {
+        let Some(exchange) = self.exchanges.get_mut(&peer) else {
+            // The peer is a legacy one. Others may have the keys as well.
+            return self.plan_spreading(cx);
+        };
+        let mut has_more = false;
+        for position in positions {
+            if exchange.wanted.len() < MAX_PARTS {
+                exchange.wanted.insert(position);
+            } else {
+                has_more |= !exchange.wanted.contains(&position);
+            }
+        }
+        if has_more {
             self.plan_spreading(cx);
+        }
+        self.ask_for_wanted(cx, store, peer);
+    }
+
+    /// One question at a time: each delta of a missing map asks for it, and the answers would fill a slow line.
+    fn ask_for_wanted(&mut self, cx: &mut Cx<'_>, store: &Store, peer: NodeId) {
+        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
+        if exchange.fetch.is_some() || exchange.asked.is_some() || exchange.wanted.is_empty() {
+            return;
+        }
+        let parts = std::mem::take(&mut exchange.wanted).into_iter().map(Part::at);
+        let questions: Vec<_> = parts.map(|part| question(&store.table.tree, part)).collect();
+        if !self.ask_aside(cx, peer, &questions) {
+            // The peer has enough to read. Others may have the keys as well.
+            self.plan_spreading(cx);
+        } else if let Some(exchange) = self.exchanges.get_mut(&peer) {
+            exchange.asked = Some(self.questions);
         }
     }
 
@@ -109,10 +142,15 @@ impl Comparisons {
         number: u64,
     ) -> Option<Fetched> {
         let exchange = self.exchanges.get_mut(&peer)?;
-        let fetch = exchange.fetch.as_mut().filter(|fetch| number >= fetch.question)?;
+        exchange.asked.take_if(|asked| number >= *asked);
+        let Some(fetch) = exchange.fetch.as_mut().filter(|fetch| number >= fetch.question) else {
+            self.ask_for_wanted(cx, store, peer);
+            return None;
+        };
         // Peers answer in order, so the answer to an earlier question is lost.
         let is_lost = number > fetch.question;
-        if is_lost || fetch.is_partial || exchange.details.as_ref().is_some_and(|it| it.is_torn) {
+        exchange.was_torn = exchange.details.as_ref().is_some_and(|details| details.is_torn);
+        if is_lost || fetch.is_partial || exchange.was_torn {
             self.give_up(cx, store, peer);
             return None;
         }
@@ -145,16 +183,22 @@ impl Comparisons {
         fetch.heard = cx.now();
         fetch.stage(message);
         self.catch_up.on_progress(cx.now(), peer);
+        let is_retry = exchange.is_interrupted;
+        if fetch.begins_to_repeat(message, &limits(cx)) {
+            self.send_state(cx, store, peer, Occasion::NoChanges);
+        }
+        let staged = |exchange: &Exchange| exchange.fetch.as_ref().map_or(0, Fetch::staged_bytes);
         let limit = max_staged(store);
-        if fetch.staged_bytes() > limit {
-            // The peer has more than this node has room for.
+        if self.exchanges.values().map(staged).sum::<usize>() <= limit {
+            return None;
+        }
+        let fetch = self.exchanges.get_mut(&peer)?.fetch.as_mut()?;
+        // The peer has more than this node has room for, or slow fetches would displace each other for ever.
+        if fetch.staged_bytes() > limit || is_retry {
             return Some(Fetched { messages: fetch.take_staged(), is_last: false });
         }
-        let staged = |it: &Exchange| it.fetch.as_ref().map_or(0, Fetch::staged_bytes);
-        if self.exchanges.values().map(staged).sum::<usize>() > limit {
-            let (largest, _) = self.exchanges.iter().max_by_key(|(_, it)| staged(it))?;
-            self.give_up(cx, store, *largest);
-        }
+        let (largest, _) = self.exchanges.iter().max_by_key(|(_, exchange)| staged(exchange))?;
+        self.give_up(cx, store, *largest);
         None
     }
 
@@ -206,14 +250,16 @@ impl Comparisons {
             exchange.is_same = false;
             let wait = exchange.history.wait(now, store, standing);
             cx.set_timer(Timer::Fetch(peer), wait.max(PAUSE));
-            // This node's clock may be behind. Until the wait ends, its peers can correct it.
-            if fetch.outcome.rejection != Some(DifferenceCause::FromTheFuture) {
+            if fetch.outcome.rejection == Some(DifferenceCause::FromTheFuture) {
+                self.catch_up.on_rejected_future(cx, peer);
+            } else {
                 self.catch_up.on_all_received(cx, peer, exchange.is_caught_up);
             }
         }
         self.confirm_suspects(cx, store, peer);
         self.send_state(cx, store, peer, Occasion::Completed);
         self.log_difference(store, peer);
+        self.ask_for_wanted(cx, store, peer);
         // It is the turn of the others.
         let others = self.peers().into_iter().filter(|it| *it != peer);
         others.for_each(|peer| self.fetch_if_different(cx, store, peer));

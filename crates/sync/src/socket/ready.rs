@@ -14,8 +14,9 @@ impl SyncSocket {
     /// - A node without seeds and peers is ready at once: it is the first one.
     /// - A node with seeds waits until one of them has answered and sent all it holds. While a seed is
     ///   down, the wait continues, so combine it with a timeout.
-    /// - A peer that is itself still catching up does not count, unless all peers are. A peer that
-    ///   sends nothing for 5 s does not count, either.
+    /// - A peer that is itself still catching up does not count, unless all peers are. An empty node
+    ///   that has lost a peer with the dictionary keeps waiting even then.
+    /// - A slow or silent peer is waited for until its connection ends.
     /// - Legacy peers (py2p, js2p) do not say when they have sent everything. They count after a
     ///   pause of 300 ms.
     ///

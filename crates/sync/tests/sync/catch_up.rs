@@ -158,13 +158,21 @@ fn a_legacy_peer_has_sent_everything_when_it_pauses() {
 }
 
 #[test]
-fn a_peer_that_sends_nothing_is_waited_for_for_five_seconds() {
-    for kind in [Kind::Py2p, Kind::Rs2p] {
-        let mut bench = Bench::new(SyncConfig::default());
-        bench.join_paused(kind);
-        bench.seconds(1);
-        assert!(!bench.sync().is_caught_up());
-        bench.seconds(5);
-        assert!(bench.sync().is_caught_up());
-    }
+fn a_legacy_peer_that_sends_nothing_has_nothing() {
+    let mut bench = Bench::new(SyncConfig::default());
+    bench.join_paused(Kind::Py2p);
+    bench.seconds(1);
+    assert!(!bench.sync().is_caught_up());
+    bench.seconds(5);
+    assert!(bench.sync().is_caught_up());
+}
+
+#[test]
+fn an_rs2p_peer_that_sends_nothing_is_waited_for_until_it_leaves() {
+    let mut bench = Bench::new(SyncConfig::default());
+    let peer = bench.join_paused(Kind::Rs2p);
+    bench.seconds(600);
+    assert!(!bench.sync().is_caught_up());
+    bench.leave(peer);
+    assert!(bench.sync().is_caught_up());
 }

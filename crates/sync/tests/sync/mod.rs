@@ -33,6 +33,7 @@ mod releases;
 mod renewals;
 mod room;
 mod signatures;
+mod slow_lines;
 mod transitions;
 mod two;
 mod whole_updates;
