@@ -23,8 +23,8 @@ use rs2p_base::{Fanout, Identity, Link, LinkId, NodeId, Time};
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, SubFlag, Value};
 
 use self::admission::is_expected;
-pub(crate) use self::backpressure::on_stalled_due;
 use self::backpressure::{check_room, receivers};
+pub(crate) use self::backpressure::{on_stalled_due, on_whisper};
 use self::gossip::Gossip;
 use self::number::Number;
 use self::seen::Seen;

@@ -2,7 +2,7 @@
 
 pub(crate) mod notice;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use rand::rngs::Xoshiro256PlusPlus;
@@ -31,6 +31,8 @@ pub(crate) struct Cx {
     pub(crate) problems: Problems,
     pub(crate) limits: LimitLog,
     pub(crate) timers: Deadlines<Timer>,
+    /// The links with a long whisper, and until when the slowest line can take for it.
+    pub(crate) long_whispers: BTreeMap<LinkId, Time>,
     pub(crate) output: VecDeque<Output<MeshEvent>>,
     next_request: u64,
 }
@@ -89,6 +91,7 @@ impl Cx {
             rng,
             counts: MeshCounts::default(),
             problems: Problems::default(),
+            long_whispers: BTreeMap::new(),
             limits: LimitLog::default(),
             timers: Deadlines::new(),
             output: VecDeque::new(),

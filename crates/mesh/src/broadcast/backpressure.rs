@@ -1,13 +1,13 @@
 //! Back-pressure: a sender waits for most of its peers, not for the slowest one.
 //!
-//! The send queue of a peer is *full* from [`LinkConfig::soft_send_limit`](rs2p_base::LinkConfig::soft_send_limit)
+//! The send queue of a peer is *full* from [`LinkConfig::soft_send_limit`]
 //! on. While most peers have room, messages still go out, also to those whose queue is full: a peer that is
 //! only a little slower misses nothing. It is skipped when much more waits for it. A peer that reads
 //! nothing at all is disconnected.
 
 use std::time::Duration;
 
-use rs2p_base::{CloseReason, Link, LinkId, QueueFull, Time};
+use rs2p_base::{CloseReason, Link, LinkConfig, LinkId, QueueFull, Time};
 use rs2p_wire::Message;
 
 use crate::context::{Cx, Timer};
@@ -61,7 +61,7 @@ fn check_most(cx: &Cx, peers: &Peers, counts: &dyn Fn(LinkId) -> bool) -> Result
 
 /// Disconnects peers that read nothing while others do. If none has room, this machine may be the
 /// reason. Legacy peers do not read while they dial, so they have more time:
-/// [`LinkConfig::slow_reader_timeout`](rs2p_base::LinkConfig::slow_reader_timeout).
+/// [`LinkConfig::slow_reader_timeout`].
 pub(crate) fn on_stalled_due(cx: &mut Cx, peers: &Peers, now: Time) {
     let links = peers.links(&cx.links);
     let (full, free): (Vec<&Link>, Vec<&Link>) = links.partition(|link| link.check_room().is_err());
@@ -69,8 +69,9 @@ pub(crate) fn on_stalled_due(cx: &mut Cx, peers: &Peers, now: Time) {
     let mut stalled = Vec::new();
     for link in full.into_iter().filter(|link| link.is_rs2p()) {
         let Some(since) = link.stalled_since() else { continue };
-        if since + STALLED > now {
-            next = Some(next.map_or(since + STALLED, |next: Time| next.min(since + STALLED)));
+        let due = (since + STALLED).max(cx.long_whispers.get(&link.id()).copied().unwrap_or(since));
+        if due > now {
+            next = Some(next.map_or(due, |next: Time| next.min(due)));
         } else if !free.is_empty() {
             stalled.push((link.id(), link.queued()));
         }
@@ -80,6 +81,17 @@ pub(crate) fn on_stalled_due(cx: &mut Cx, peers: &Peers, now: Time) {
         cx.links.close(now, link, CloseReason::SlowReader { queued, limit });
     }
     cx.timers.set(Timer::Stalled, next);
+}
+
+/// A long whisper leaves in parts that take seconds on a slow line, so its reader only seems to be stalled.
+/// [`LinkConfig::slow_reader_timeout`] still applies.
+pub(crate) fn on_whisper(cx: &mut Cx, now: Time, link: LinkId, bytes: usize) {
+    let LinkConfig { soft_send_limit, slow_reader_timeout, .. } = *cx.local().config();
+    if bytes > soft_send_limit / 2 {
+        let queues = u32::try_from(bytes.div_ceil(soft_send_limit.max(1))).unwrap_or(u32::MAX);
+        cx.long_whispers.retain(|_, until| *until > now);
+        cx.long_whispers.insert(link, now + slow_reader_timeout.saturating_mul(queues));
+    }
 }
 
 /// Whether a link takes the payload of another node's broadcast.

@@ -4,6 +4,7 @@ use rs2p_base::{Fanout, Link, LinkId, NodeId, QueueFull, RequestId, Signature, T
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, SubFlag, Value};
 
 use super::Mesh;
+use crate::broadcast::on_whisper;
 use crate::error::SendError;
 use crate::event::{PeerKind, Receipt, Received};
 use crate::messages::payload;
@@ -330,6 +331,7 @@ impl Mesh {
         if self.cx.links.get(link).is_some_and(|link| !link.is_rs2p()) {
             message.validate(&limits).map_err(SendError::Unreadable)?;
         }
+        on_whisper(&mut self.cx, now, link, message.body().len());
         self.cx.links.send_last(now, link, Fanout::new(message), &mut self.cx.output);
         self.drain(now);
         Ok(())

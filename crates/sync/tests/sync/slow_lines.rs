@@ -104,14 +104,21 @@ fn a_node_joins_while_updates_take_most_of_its_line_and_sees_each_one_whole() {
 }
 
 #[test]
-fn a_message_that_takes_long_is_not_the_end_of_the_dictionary() {
-    let mut sim = servers(1, 1);
+fn a_message_that_takes_long_ends_neither_the_dictionary_nor_the_link() {
+    let mut sim = servers(1, 3);
     let large = Value::Binary(vec![7; 1_000_000]);
     call(&mut sim, NodeIndex(0), |sync, cx| sync.set(cx, "large", large)).unwrap().unwrap();
+    sim.run_for(SECOND);
     let new = join(&mut sim, MBIT, Duration::from_millis(300));
-    assert!(!sim.wait_for(8 * SECOND, |sim| serves(sim, new)));
-    assert!(sim.wait_for(5 * SECOND, |sim| serves(sim, new)));
-    assert_eq!(sim.machine(new).unwrap().len(), 2);
+    let seconds = (0..15).find(|second| {
+        for server in (0..3).map(NodeIndex) {
+            call(&mut sim, server, |sync, cx| sync.set(cx, "busy", *second)).unwrap().unwrap();
+        }
+        sim.run_for(SECOND);
+        serves(&sim, new)
+    });
+    assert!(seconds > Some(8), "{seconds:?}");
+    assert_eq!(sim.machine(new).unwrap().len(), 3);
 }
 
 #[test]
