@@ -36,6 +36,11 @@ pub const STOP_FAILED: &str = "stop_failed";
 /// The option with which a watch begins with the current values.
 pub const CURRENT: &str = "--current";
 
+/// The event for a write that has lost, and the option with which a watch of keys includes it. Released clients would
+/// take it for a change.
+pub const CONFLICT: &str = "conflict";
+pub const CONFLICTS: &str = "--conflicts";
+
 pub const SET_IF: &str = "set_if";
 pub const LS_PAGE: &str = "ls_page";
 pub const EXPORT_PAGE: &str = "export_page";

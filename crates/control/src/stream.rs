@@ -7,7 +7,7 @@ use rmpv::Value;
 
 use crate::error::Error;
 use crate::key::{self, parse_key};
-use crate::names::{CURRENT, HOLD, KEEP, RESUME, WATCH, WATCH_MESSAGES};
+use crate::names::{CONFLICTS, CURRENT, HOLD, KEEP, RESUME, WATCH, WATCH_MESSAGES};
 use crate::parameter::{KEY, LEASE, PREFIX, TIME, VALUE, modifier, word};
 use crate::spec::CommandSpec;
 use crate::values::{Lease, expiry, lock_token};
@@ -29,6 +29,7 @@ pub enum Subject {
     Keys {
         prefix: Vec<u8>,
         lists: bool,
+        conflicts: bool,
     },
 }
 
@@ -83,14 +84,13 @@ impl Stream {
 impl Subject {
     /// Reads the arguments of `watch`.
     pub fn parse(words: &[String]) -> Result<Self, Error> {
-        match words {
-            [] => Ok(Self::Events),
-            [prefix] => Ok(Self::Keys { prefix: parse_key(prefix)?, lists: false }),
-            [prefix, option] if option == CURRENT => {
-                Ok(Self::Keys { prefix: parse_key(prefix)?, lists: true })
-            }
-            _ => Err(WATCHING.wrong_usage()),
+        let Some((prefix, options)) = words.split_first() else { return Ok(Self::Events) };
+        let [lists, conflicts] =
+            [CURRENT, CONFLICTS].map(|name| options.iter().any(|option| option == name));
+        if options.len() != usize::from(lists) + usize::from(conflicts) {
+            return Err(WATCHING.wrong_usage());
         }
+        Ok(Self::Keys { prefix: parse_key(prefix)?, lists, conflicts })
     }
 }
 
@@ -127,7 +127,7 @@ const TOKEN: &str = "--token=";
 
 const WATCHING: CommandSpec = CommandSpec::new(
     WATCH,
-    &[PREFIX.optional(), modifier(CURRENT)],
+    &[PREFIX.optional(), modifier(CURRENT), modifier(CONFLICTS)],
     "send all events, or the changes of some keys",
 )
 .reads();

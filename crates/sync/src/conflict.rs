@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use rs2p_base::NodeId;
 use rs2p_wire::{Element, RawValue};
 
 use crate::merge_rule::Joined;
+use crate::owner::Owner;
 use crate::record::{Name, Patch, Record};
 use crate::stamp::Stamp;
 use crate::stamp::marks::BORROWED;
@@ -66,6 +68,26 @@ pub(crate) fn find<'a>(
     // An entry that a `set` did not have is no loss.
     let is_own = |name: &Name| before.contains_key(name) || writer(held, name) != base;
     Some(lost.find(|(_, name)| before.get(name) != after.get(name) && is_own(name))?.0)
+}
+
+/// Logs a conflict with the value that this node held, or the beginning of a long one.
+pub(crate) fn log(key: &Bytes, lost: Option<&RawValue>, winner: &Owner, is_certain: bool) {
+    const SHOWN: usize = 1_000;
+    let text = |value: &RawValue| {
+        let mut text = value.to_string();
+        if let Some((end, _)) = text.char_indices().nth(SHOWN) {
+            text.replace_range(end.., &format!("… ({} B)", value.len()));
+        }
+        text
+    };
+    let verb = if is_certain { "has" } else { "may have" };
+    // The fields are only evaluated if the log has this level.
+    tracing::info!(
+        ?key,
+        lost = %lost.map_or_else(|| "a deletion".to_owned(), text),
+        %winner,
+        "a write of this node {verb} lost a conflict"
+    );
 }
 
 /// The write that decides an entry.

@@ -56,4 +56,6 @@ pub struct SyncCounts {
     pub same: u64,
     /// Comparisons with peers that found differences.
     pub different: u64,
+    /// Writes of this node that have lost a [conflict](crate::SyncEvent::Conflict), or may have.
+    pub conflicts: u64,
 }

@@ -253,14 +253,13 @@ impl Store {
     }
 
     /// The event for a write of this node that is about to lose.
-    fn conflict(&self, key: &[u8], joined: &Joined) -> Option<SyncEvent> {
+    fn conflict(&mut self, key: &[u8], joined: &Joined) -> Option<SyncEvent> {
         let held = self.table.get(key).filter(|_| self.keeps_histories)?;
         let Conflict { winner, is_certain } =
             conflict::find(self.id?, &held, joined, self.applies_fetch)?;
         let (key, winner) = (to_bytes(key), winner.owner.clone());
-        if is_certain {
-            tracing::info!(?key, %winner, "a write of this node has lost a conflict");
-        }
+        self.counts.conflicts += 1;
+        conflict::log(&key, held.value.as_ref(), &winner, is_certain);
         Some(SyncEvent::Conflict { key, lost: held.value, winner, is_certain })
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rs2p_control::connection::Connection;
 use rs2p_control::error::{Error, ErrorKind};
-use rs2p_control::names::{CURRENT, WATCH};
+use rs2p_control::names::{CONFLICT, CONFLICTS, CURRENT, WATCH};
 use rs2p_control::output::Output;
 use rs2p_control::replies::{Watched, WatchedKind};
 use rs2p_control::values::is_url;
@@ -28,6 +28,9 @@ pub(crate) struct Options {
     /// for keys that are unknown. Several URLs imply it
     #[arg(long)]
     reconnect: bool,
+    /// Print the writes of the node that lose a conflict to standard output, and not as warnings
+    #[arg(long)]
+    conflicts: bool,
 }
 
 /// Prints changes until the reader ends, or the node does.
@@ -95,7 +98,12 @@ async fn follow(
     let mut early = Vec::new();
     // Only earlier releases send events before the reply, and none of them has a URL.
     let is_local = !is_url(&node.node);
-    let reply = node.ask(words, |event| early.extend(is_local.then(|| event.clone()))).await?;
+    let mut keep = |event: &Output| early.extend(is_local.then(|| event.clone()));
+    let mut reply = node.ask(&[words, &[CONFLICTS]].concat(), &mut keep).await?;
+    if reply.kind() == Some(ErrorKind::Usage) && !view.prints_conflicts {
+        // Nodes of 0.1.3 and earlier lack the option.
+        reply = node.ask(words, &mut keep).await?;
+    }
     if reply.kind().is_some() {
         return finish(target, &reply).map(|()| Ended::Unread);
     }
@@ -110,6 +118,12 @@ async fn follow(
                 None => return Ok(Ended::Moved),
             },
         };
+        if event.is(CONFLICT) {
+            if !print_conflict(target, &event, view.prints_conflicts)? {
+                return Ok(Ended::Unread);
+            }
+            continue;
+        }
         let watched: Watched = event.read()?;
         match watched.event {
             WatchedKind::Stale => node.is_ready = false,
@@ -168,9 +182,24 @@ fn print(target: &Target, output: &Output) -> Result<bool, Error> {
     })
 }
 
-/// A change for scripts: `set`, key and value, or `del` and the key, separated by tabs.
+/// Scripts would take a conflict for a change, unless they have asked for it.
+fn print_conflict(target: &Target, event: &Output, is_wanted: bool) -> Result<bool, Error> {
+    if is_wanted || (!target.json && io::stdout().is_terminal()) {
+        return print(target, event);
+    }
+    if !target.quiet {
+        // Nobody may read remarks.
+        let _ = write!(io::stderr(), "warning: {}", event.to_text(false));
+    }
+    Ok(true)
+}
+
+/// A line for scripts: `set` or `conflict`, key and value, or `del` and the key, separated by tabs.
 fn to_line(output: &Output) -> String {
     match (output.get("key").map(key::json_to_text), output.get("value")) {
+        (Some(key), Some(value)) if output.is(CONFLICT) => {
+            format!("{CONFLICT}\t{key}\t{}\n", json::to_line(value))
+        }
         (Some(key), Some(value)) => format!("set\t{key}\t{}\n", json::to_line(value)),
         (Some(key), None) => format!("del\t{key}\n"),
         (None, _) => String::new(),
@@ -184,6 +213,7 @@ struct View {
     /// Known keys that the restarted node has not listed yet.
     unconfirmed: BTreeSet<Vec<u8>>,
     prints_current: bool,
+    prints_conflicts: bool,
     /// Whether `stale` and `resumed` enclose a change of member.
     reports_outages: bool,
     source: Source,
@@ -200,12 +230,13 @@ enum Source {
 }
 
 impl View {
-    fn new(Options { current, reconnect }: Options) -> Self {
+    fn new(Options { current, reconnect, conflicts }: Options) -> Self {
         let known = reconnect.then(BTreeMap::new);
         Self {
             known,
             unconfirmed: BTreeSet::new(),
             prints_current: current,
+            prints_conflicts: conflicts,
             reports_outages: false,
             source: Source::Live,
         }
@@ -284,7 +315,7 @@ mod tests {
 
     #[test]
     fn a_key_counts_as_deleted_only_when_a_complete_list_lacks_it() {
-        let mut view = View::new(Options { current: false, reconnect: true });
+        let mut view = View::new(Options { current: false, reconnect: true, conflicts: false });
         let end = || Output::event("caught_up");
         assert_eq!(printed(&mut view, [listed("a", 1), listed("b", 1), listed("c", 1), end()]), "");
         view.restart();
@@ -296,7 +327,7 @@ mod tests {
 
     #[test]
     fn one_stale_and_one_resumed_enclose_a_change_of_member() {
-        let mut view = View::new(Options { current: false, reconnect: true });
+        let mut view = View::new(Options { current: false, reconnect: true, conflicts: false });
         view.reports_outages = true;
         let names = |view: &mut View, event: Output| {
             let outputs = view.apply(&event.read().unwrap(), event);

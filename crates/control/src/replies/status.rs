@@ -284,6 +284,8 @@ pub struct SyncCounts {
     pub same: u64,
     /// Comparisons with peers that found a difference.
     pub different: u64,
+    /// Writes of this node that have lost against one whose author had not seen them, or may have.
+    pub conflicts: u64,
 }
 
 /// What a chord or seed node adds to its status.

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use rs2p_base::net::fit_memory;
+use rs2p_control::names::CONFLICT;
 use rs2p_control::output::Output;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -66,7 +67,9 @@ impl Host {
     async fn overtake(&self, backlog: &mut Backlog) {
         loop {
             sleep(STALLED).await;
-            while (self.events.has_subscribers() || self.messages.has_subscribers())
+            while [&self.events, &self.messages, &self.conflicts]
+                .iter()
+                .any(|events| events.has_subscribers())
                 && let Some(output) = self.next_event(true).await
             {
                 backlog.push(output);
@@ -88,6 +91,9 @@ impl Host {
         }
         if output.is("message") || output.is("missed") {
             self.messages.send(&output);
+        }
+        if output.is(CONFLICT) {
+            self.conflicts.send(&output);
         }
         Some(output)
     }

@@ -51,6 +51,7 @@ pub struct Host {
     pub(super) events: Events,
     /// Apart, so that other events do not displace them.
     pub(super) messages: Events,
+    pub(super) conflicts: Events,
     pub(super) rollout: watch::Sender<Rollout>,
     entry: watch::Sender<Entry>,
     /// Both versions, if the last attempt to connect has reached no node, and refused one for its version.
@@ -116,6 +117,7 @@ impl Host {
             key_warning: watch::Sender::default(),
             events: Events::new(),
             messages: Events::new(),
+            conflicts: Events::new(),
             rollout: watch::Sender::default(),
             entry: watch::Sender::new(Entry::Done),
             refusal: watch::Sender::new(None),

@@ -1,5 +1,6 @@
 //! The command `watch` of another process: sends it the changes of some keys, or all events.
 
+use std::future::ready;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,8 +34,19 @@ impl Host {
                 let place = self.watchers.admit()?;
                 Ok(self.messages.subscribe().inspect(move |_| _ = &place).boxed())
             }
-            Subject::Keys { prefix, lists } => self.watch_keys(prefix, lists).await,
+            Subject::Keys { prefix, lists, conflicts } => {
+                self.watch_keys(prefix, lists, conflicts).await
+            }
         }
+    }
+
+    /// The conflicts of the keys with a prefix. A slow reader misses some, but no change, so there is no `missed`.
+    fn watch_conflicts(&self, prefix: Vec<u8>) -> Subscription {
+        let is_wanted = move |event: &Output| {
+            let key = event.get("key").and_then(key::from_json);
+            ready(key.is_some_and(|key| key.starts_with(&prefix)))
+        };
+        self.conflicts.subscribe().filter(is_wanted).boxed()
     }
 
     /// Subscribes to all events of the node.
@@ -60,13 +72,19 @@ impl Host {
         self: &Arc<Self>,
         prefix: Vec<u8>,
         lists: bool,
+        has_conflicts: bool,
     ) -> Result<Subscription, Error> {
         let _place = self.watchers.admit()?;
+        let conflicts = match has_conflicts {
+            true => self.watch_conflicts(prefix.clone()),
+            false => stream::pending().boxed(),
+        };
         let changes = self.changes(&prefix, lists).await?;
         let check = Box::pin(sleep(CHECK_EVERY));
         let watch = KeyWatch {
             host: self.clone(),
             changes,
+            conflicts,
             check,
             prefix,
             lists,
@@ -81,6 +99,7 @@ impl Host {
 struct KeyWatch {
     host: Arc<Host>,
     changes: Changes,
+    conflicts: Subscription,
     check: Pin<Box<Sleep>>,
     prefix: Vec<u8>,
     /// Whether the reader waits for the current values.
@@ -97,6 +116,7 @@ impl KeyWatch {
         loop {
             let output = tokio::select! {
                 event = self.changes.next() => self.on_event(event?),
+                Some(conflict) = self.conflicts.next() => Some(conflict),
                 () = &mut self.check => self.check_source(),
             };
             if output.is_some() {

@@ -110,6 +110,7 @@ impl SyncNode {
                 given_up: 0,
                 same: counts.same,
                 different: counts.different,
+                conflicts: counts.conflicts,
             },
         };
         let keys = format!(
@@ -134,11 +135,12 @@ impl SyncNode {
             None => "none: the dictionary lives in memory".to_owned(),
         };
         self.mesh.status(Status { sync: Some(fields), ..Status::default() }, |output| {
-            let output = output
-                .line(row("keys", keys))
-                .line(row("writes", writes))
-                .line(row("leases", leases))
-                .line(row("replica", compared));
+            let mut output = output.line(row("keys", keys)).line(row("writes", writes));
+            if counts.conflicts > 0 {
+                let lost = format!("{} lost by writes of this node", counts.conflicts);
+                output = output.line(row("conflicts", lost));
+            }
+            let output = output.line(row("leases", leases)).line(row("replica", compared));
             replicas::with_lines(output, &status).line(row("store", store))
         })
     }

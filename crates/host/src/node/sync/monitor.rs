@@ -54,7 +54,7 @@ impl Monitored for SyncNode {
             "rs2p_sync_events_total",
             status.counts,
             [written, taken, lost, no_room, ahead, forgotten, malformed, repaired, unsigned],
-            [same, different]
+            [same, different, conflicts]
         );
     }
 }

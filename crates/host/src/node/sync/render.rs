@@ -40,11 +40,20 @@ pub(super) fn event(event: &SyncEvent, me: NodeId, has_value: bool) -> Option<Ou
         }
         SyncEvent::Delete { key, .. } => Some(deleted(key)),
         SyncEvent::Conflict { key, lost, winner, is_certain, .. } => {
+            let held = match lost {
+                Some(value) => format!("; the value was {}", short_text(value)),
+                None => "; the key was deleted".to_owned(),
+            };
             let (lost, winner) =
                 (lost.as_ref().map_or(Value::Nil, RawValue::to_value), winner.to_string());
             let verb = if *is_certain { "has" } else { "may have" };
             let text = format!(": a write of this node {verb} lost a conflict with ");
-            let line = [(Style::Bold, key::to_word(key)), (Style::Plain, text), name(&winner)];
+            let line = [
+                (Style::Bold, key::to_word(key)),
+                (Style::Plain, text),
+                name(&winner),
+                (Style::Plain, held),
+            ];
             let output = Output::event("conflict").with(OfKey(key)).with(WithValue(&lost));
             Some(output.with(Winner { winner, certain: *is_certain }).line(line))
         }
