@@ -42,7 +42,7 @@ struct Pending {
     is_legacy: bool,
     /// Whether this node held nothing when the peer connected.
     was_empty: bool,
-    /// Whether the peer had caught up, and held something.
+    /// Whether the peer held something then.
     is_source: bool,
     /// Whether this node has dialled it.
     #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only `SyncSocket` waits"))]
@@ -99,18 +99,12 @@ impl CatchUp {
     }
 
     /// An rs2p peer has described its replica for the first time.
-    pub(crate) fn on_first_state(
-        &mut self,
-        cx: &mut Cx<'_>,
-        peer: NodeId,
-        is_empty: bool,
-        is_caught_up: bool,
-    ) {
+    pub(crate) fn on_first_state(&mut self, cx: &mut Cx<'_>, peer: NodeId, is_empty: bool) {
         if is_empty && self.once {
             // A question would wait behind all that the peer is fetching.
             self.stop_waiting(cx, peer);
         } else if let Some(pending) = self.pending.get_mut(&peer) {
-            pending.is_source = is_caught_up && !is_empty;
+            pending.is_source = !is_empty;
         }
     }
 

@@ -262,8 +262,7 @@ impl Comparisons {
         }
         if is_first {
             self.plan_check(cx, store, peer);
-            let is_empty = state.root == Hash::default();
-            self.catch_up.on_first_state(cx, peer, is_empty, state.is_caught_up);
+            self.catch_up.on_first_state(cx, peer, state.root == Hash::default());
         }
         self.confirm_suspects(cx, store, peer);
         if state.answers > 0 {
