@@ -19,7 +19,8 @@ fn the_node_whose_write_has_lost_names_the_value_and_the_winner() {
     let event = nodes[0].event("conflict");
     let found = [&event["key"], &event["value"], &event["winner"]];
     assert_eq!(found, [&json!("colour"), &json!("green"), &winner]);
-    let counts = nodes.each_mut().map(|node| node.status()["sync"]["counts"]["conflicts"].clone());
+    let counts =
+        nodes.each_mut().map(|node| node.ask("status")["sync"]["counts"]["conflicts"].clone());
     assert_eq!(counts, [1, 0]);
 }
 
