@@ -34,6 +34,7 @@ mod renewals;
 mod room;
 mod signatures;
 mod slow_lines;
+mod thresholds;
 mod transitions;
 mod two;
 mod whole_updates;
