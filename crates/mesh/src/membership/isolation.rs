@@ -20,6 +20,8 @@ const ACCEPTED_AFTER: Duration = Duration::from_secs(4);
 #[derive(Debug, Default)]
 pub(crate) struct Isolation {
     had_peers: bool,
+    /// Since when there have been peers without a pause.
+    connected: Option<Time>,
     /// Since when there has been no peer that lasted, although there should be one.
     since: Option<Time>,
     is_alone: bool,
@@ -45,6 +47,7 @@ impl Isolation {
         let knows_others = || book.others(cx.local().advertised()).next().is_some();
         let is_alone = !has_peers && (self.had_peers || knows_others());
         self.had_peers |= has_peers;
+        self.connected = if has_peers { self.connected.or(Some(now)) } else { None };
         if is_alone == self.is_alone {
             return;
         }
@@ -79,6 +82,11 @@ impl Isolation {
             tracing::info!(seconds = lasted.as_secs(), "no longer isolated");
             cx.emit(MeshEvent::Reconnected { after: lasted });
         }
+    }
+
+    /// Whether this node has had peers for so long that they would have refused it by now.
+    pub(super) fn is_accepted(&self, now: Time) -> bool {
+        self.refused.is_none() && self.connected.is_some_and(|at| now.since(at) >= ACCEPTED_AFTER)
     }
 
     /// A peer refuses this node, since another one runs with its id. That matters if it was the only

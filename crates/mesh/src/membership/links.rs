@@ -245,8 +245,8 @@ impl Membership {
                     && let CloseReason::DuplicateId { other } = &reason
                 {
                     self.on_duplicate(cx, now, other.clone());
-                    // The node that was dialled was there first.
-                    if origin.is_outgoing() {
+                    // The node that was dialled was there first, unless a peer has accepted this one.
+                    if origin.is_outgoing() && !self.isolation.is_accepted(now) {
                         self.isolation.on_refused(cx, now, &self.peers, other.clone());
                     }
                 }

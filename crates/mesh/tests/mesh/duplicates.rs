@@ -70,6 +70,18 @@ fn two_nodes_with_one_id_that_meet_directly_both_report_it() {
 }
 
 #[test]
+fn a_node_that_its_only_peer_has_accepted_keeps_working_when_it_dials_its_copy() {
+    let mut net = Net::nodes([1, 2]);
+    net.connect(1, 2);
+    net.run_for(10_000);
+    net.add_clone(3, 1, passive());
+    net.call(1, |mesh, now| mesh.connect(now, address(3)));
+    net.run_for(1_000);
+    assert_eq!(reported(&mut net, 1), [Some(address(3))]);
+    assert_eq!(net.mesh(1).check_id(), Ok(()));
+}
+
+#[test]
 fn connecting_to_a_second_node_with_the_id_of_a_peer_fails_and_says_why() {
     let mut net = Net::nodes([1, 2]);
     net.connect(1, 2);
