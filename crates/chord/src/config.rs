@@ -129,7 +129,8 @@ pub struct ChordOptions {
     pub joins_only_through_seeds: bool,
     /// With [consistency](Partition::Consistency): the node never creates a ring by itself, and joins only the ring of a
     /// seed. The operator creates the ring once, with [`init`](crate::Chord::init), so no loss of disks can lead to a
-    /// second one. It overrides [`ChordConfig::creates`]. Default `false`.
+    /// second one. It overrides [`ChordConfig::creates`], and [`ChordConfig::replicas`](field@ChordConfig::replicas) then
+    /// applies only to a new ring. Default `false`.
     pub awaits_init: bool,
     /// Declares that the node's store is an old copy. The node then counts towards no majority until
     /// it has caught up, and forgets the peers of its original: it needs a seed, or a member that dials it. With

@@ -57,7 +57,7 @@ impl Chord {
     #[must_use]
     pub fn with_options(config: ChordConfig, options: ChordOptions) -> Self {
         Self {
-            node: Node { lifecycle: Lifecycle::new(&config), ..Node::default() },
+            node: Node { lifecycle: Lifecycle::new(&config, &options), ..Node::default() },
             signer: None,
             config,
             options,

@@ -62,8 +62,9 @@ struct Leaving {
 }
 
 impl Lifecycle {
-    pub(super) fn new(config: &ChordConfig) -> Self {
-        Self { admission: Admission::new(RingSettings::of(config)), ..Self::default() }
+    pub(super) fn new(config: &ChordConfig, options: &ChordOptions) -> Self {
+        let admission = Admission::new(RingSettings::of(config), awaits_init(config, options));
+        Self { admission, ..Self::default() }
     }
 
     /// `seeds`: those of the mesh, and those that the application dials.
@@ -74,7 +75,7 @@ impl Lifecycle {
         seeds: Vec<Endpoint>,
     ) {
         let is_available = config.partition == Partition::Availability;
-        let awaits_init = options.awaits_init && !is_available;
+        let awaits_init = awaits_init(config, options);
         let is_guided = options.joins_only_through_seeds || awaits_init;
         self.creates = match config.creates {
             _ if awaits_init => Creates::OnCommand,
@@ -93,16 +94,12 @@ impl Lifecycle {
     }
 
     pub(super) fn check(&self, saved: &Saved) -> Result<(), OtherSettings> {
-        let (stored, mut configured) = (saved.settings, self.admission.settings());
-        // A store loads in parts, so its groups can come first. That id was only a guess then.
-        if self.is_migrating {
-            configured.id = None;
+        if self.admission.permits(&saved.settings) {
+            return Ok(());
         }
-        if stored.is_like(&configured) || stored.supersedes(&configured) {
-            Ok(())
-        } else {
-            Err(OtherSettings { stored, configured })
-        }
+        // A store loads in parts, so the node may have guessed an id from its groups already.
+        let configured = RingSettings { id: None, ..self.admission.settings() };
+        Err(OtherSettings { stored: saved.settings, configured })
     }
 
     /// Continues in the ring of a store. `None`: it has replica groups, but so far no settings.
@@ -429,6 +426,10 @@ impl Lifecycle {
     fn is_consistent(&self) -> bool {
         self.admission.settings().partition == Partition::Consistency
     }
+}
+
+fn awaits_init(config: &ChordConfig, options: &ChordOptions) -> bool {
+    options.awaits_init && config.partition == Partition::Consistency
 }
 
 fn is_alone(peers: &Peers) -> bool {

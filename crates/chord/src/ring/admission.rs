@@ -21,6 +21,8 @@ use crate::space::{OtherRing, RingId, RingSettings};
 pub(crate) struct Admission {
     /// The settings of the options. A member deviates from them only after a change of the replicas.
     configured: RingSettings,
+    /// Whether the configured number of replicas applies only to a new ring.
+    takes_any_replicas: bool,
     own: Hello,
     /// What the peers have received.
     announced: Hello,
@@ -32,13 +34,21 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    pub(crate) fn new(configured: RingSettings) -> Self {
+    pub(crate) fn new(configured: RingSettings, takes_any_replicas: bool) -> Self {
         let own = Hello { ring: configured, ..Hello::default() };
-        Self { configured, own, announced: own, ..Self::default() }
+        Self { configured, takes_any_replicas, own, announced: own, ..Self::default() }
     }
 
     pub(crate) fn settings(&self) -> RingSettings {
         self.own.ring
+    }
+
+    /// Whether the options permit the node to be a member of a ring with these settings.
+    pub(crate) fn permits(&self, ring: &RingSettings) -> bool {
+        let configured = &self.configured;
+        ring.is_like(configured)
+            || ring.supersedes(configured)
+            || self.takes_any_replicas && ring.partition == configured.partition
     }
 
     /// Whether the node follows only its [guides](Guides), as long as it has no ring.
@@ -120,7 +130,7 @@ impl Admission {
             return;
         }
         self.own.role = role;
-        if !self.own.ring.is_like(&self.configured) && !self.own.ring.supersedes(&self.configured) {
+        if !self.permits(&self.own.ring) {
             self.own.ring = self.configured;
         }
         self.review(cx, peers);
@@ -185,6 +195,8 @@ impl Admission {
             false
         } else if ours.is_like(&theirs) {
             ours.id.is_none() || is_available && theirs.id < ours.id
+        } else if ours.partition == theirs.partition && self.takes_any_replicas {
+            ours.id.is_none()
         } else if ours.partition == theirs.partition {
             self.own.role == Role::Client && (ours.id.is_none() || is_available && !has_members)
         } else {

@@ -126,6 +126,18 @@ fn a_member_with_other_settings_is_named() {
 }
 
 #[test]
+fn the_configured_replicas_apply_only_to_a_new_ring() {
+    let (mut net, nodes) = created(6);
+    let new = start(&mut net, &LIST, awaiting(5));
+    net.wait_for_ring();
+    assert_eq!(net.chord(new).ring_settings(), net.chord(nodes[0]).ring_settings());
+
+    let mut restarted = awaiting(5);
+    restarted.restore(net.snapshot(nodes[0]).records().unwrap()).unwrap();
+    assert_eq!(restarted.ring_settings().replicas, 3);
+}
+
+#[test]
 fn two_new_disks_wait_for_the_third_member() {
     let (mut net, nodes) = created(4);
     let (ring, disk) = (rings(&net), net.snapshot(nodes[2]));

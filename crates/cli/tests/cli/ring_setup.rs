@@ -45,10 +45,13 @@ fn five_hosts_or_more_bear_two_failures() {
         let (folder, steps) = Folder::new(hosts);
         assert!(folder.read("member/ring.conf").contains(replicas) && steps.contains(borne));
     }
-    // The stores of a running ring would refuse another option.
+    // The running ring needs the command, and a restored one the option.
     let (folder, _) = Folder::new("a,b,c");
     assert!(folder.run("ring ring a,b,c,d,e").contains("rs2p replicas 5"));
+    assert!(folder.read("member/ring.conf").contains("--replicas 5"));
+    assert!(folder.run("ring ring a,b,c").contains("rs2p replicas 3"));
     assert!(folder.read("member/ring.conf").contains("--replicas 3"));
+    folder.refuses("ring ring/ring a,b,c", "inside the folder of a ring");
 }
 
 #[test]
@@ -193,6 +196,7 @@ fn hosts_are_names_or_addresses_and_a_wrong_list_writes_nothing() {
     for host in malformed.into_iter().chain(not_of_a_machine) {
         assert!(refusal("ring", &format!("a,b,{host}")).contains(host), "{host}");
     }
+    assert!(refusal("ring", "a,b,10.0.0.1:4446").contains("without a port"));
     assert!(refusal("ring", "a,b").contains("three"));
     assert!(refusal("ring", "a,b,A").contains("a is listed twice"));
     assert!(refusal("ring", "a,10.0.0.1,::ffff:10.0.0.1").contains("10.0.0.1 is listed twice"));

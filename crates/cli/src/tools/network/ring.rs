@@ -42,6 +42,12 @@ pub(super) fn run(args: &RingArgs) -> Result<String, Error> {
     if folder.join(SETTINGS).exists() {
         return again::run(args, &name);
     }
+    if folder.parent().is_some_and(|parent| parent.join(SETTINGS).exists()) {
+        return Err(Error::failed(format!(
+            "{name} would lie inside the folder of a ring. To renew or change that ring, name its \
+             folder, such as `.`"
+        )));
+    }
     private_folder(folder).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => Error::failed(format!(
             "{name} exists already, and is not the folder of a ring, which has {SETTINGS}: choose \

@@ -457,7 +457,9 @@ fn lowering(before: &RingSettings, replicas: usize) -> String {
         }
         0 => "the ring bears no failure: keys are out of service while a member is down".to_owned(),
         _ if now == had => format!("the number of failures that the ring bears stays at {now}"),
-        _ => format!("the number of failures that the ring bears falls from {had} to {now}"),
+        _ => format!(
+            "with enough members, the number of failures that the ring bears falls from {had} to {now}"
+        ),
     };
     format!(
         "each key keeps only {replicas} of its {0} copies, and the members delete the others; \

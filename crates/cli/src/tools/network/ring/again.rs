@@ -97,15 +97,29 @@ fn prepare(files: &mut Files, args: &RingArgs) -> Result<Outcome, Error> {
     if is_of_release && !settings.contains("--await-init") && !settings.contains("--create") {
         settings = settings.replace(PARTITION, &format!("{PARTITION} --await-init"));
     }
+    let had = if is_of_release { 3 } else { replicas(former.len()) };
+    let new_replicas = Some(replicas(hosts.len())).filter(|wanted| *wanted != had);
+    if let Some(wanted) = new_replicas {
+        settings = with_replicas(&settings, had, wanted);
+    }
     // These two show what is left to do, so they come last, in case the command is interrupted.
     files.put(SETTINGS, &settings);
     if is_of_release {
         files.put(INSTALL, INSTALL_SCRIPT);
     }
-    // A store refuses another --replicas than it was created with, so only the ring can change the number.
-    let had = if is_of_release { 3 } else { replicas(former.len()) };
-    let new_replicas = Some(replicas(hosts.len())).filter(|wanted| *wanted != had);
     Ok(Outcome { certificate, former, own_lists, new_replicas })
+}
+
+/// The settings for a ring that is created anew, as in a restore. A number of the operator's own stays.
+fn with_replicas(settings: &str, had: usize, wanted: usize) -> String {
+    if !settings.contains("--await-init") {
+        // Without that option, the stores of the running ring would refuse another number.
+        settings.to_owned()
+    } else if settings.contains("--replicas") {
+        settings.replace(&format!("--replicas {had}"), &format!("--replicas {wanted}"))
+    } else {
+        settings.replace("--await-init", &format!("--await-init --replicas {wanted}"))
+    }
 }
 
 fn certify(files: &mut Files, args: &RingArgs, former: &[String]) -> Result<Certificate, Error> {

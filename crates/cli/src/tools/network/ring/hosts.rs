@@ -101,7 +101,7 @@ pub(super) fn parse(text: &str) -> Result<String, &'static str> {
     match text.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
         Ok(ip) if is_of_one_machine(ip.to_canonical()) => Ok(ip.to_canonical().to_string()),
         Ok(_) => Err("no single machine is reached there: give its own address"),
-        Err(_) if is_mistyped_address(text) => {
+        Err(_) if !text.contains(':') && is_mistyped_address(text) => {
             Err("this is neither an IP address nor a host name: check its digits")
         }
         Err(_) if text.split('.').all(is_label) => Ok(text.to_ascii_lowercase()),
