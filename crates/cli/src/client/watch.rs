@@ -98,7 +98,11 @@ async fn follow(
     let mut early = Vec::new();
     // Only earlier releases send events before the reply, and none of them has a URL.
     let is_local = !is_url(&node.node);
-    let mut keep = |event: &Output| early.extend(is_local.then(|| event.clone()));
+    let mut keep = |event: &Output| {
+        if is_local {
+            early.push(event.clone());
+        }
+    };
     let mut reply = node.ask(&[words, &[CONFLICTS]].concat(), &mut keep).await?;
     if reply.kind() == Some(ErrorKind::Usage) && !view.prints_conflicts {
         // Nodes of 0.1.3 and earlier lack the option.

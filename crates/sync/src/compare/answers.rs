@@ -80,7 +80,9 @@ impl Answers {
         if !split.is_empty() {
             self.queue.push_back(Answer::Hashes(split));
         }
-        self.queue.extend(is_of_fetch.then_some(Answer::Changes));
+        if is_of_fetch {
+            self.queue.push_back(Answer::Changes);
+        }
         self.queue.push_back(Answer::Done(number));
         true
     }

@@ -178,7 +178,7 @@ const SMALL: usize = 64;
 const MAX_DESCRIBED: usize = 1 << 18;
 /// Parts that wait to be asked about. An honest peer causes fewer.
 const MAX_WAITING: usize = 1 << 16;
-/// Those of 256 MiB of messages.
+/// Enough for 256 MiB of messages.
 const MAX_BEGINNINGS: usize = 4_096;
 /// Memory that a message takes besides its bytes.
 const AROUND_MESSAGE: usize = 256;

@@ -28,9 +28,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rs2p_base::{Capability, LinkId};
-use rs2p_sync::{LockState, Replica, SyncConfig, SyncSocket};
+#[cfg(feature = "net")]
+use rs2p_sync::SyncSocket;
+use rs2p_sync::{LockState, Replica, SyncConfig};
+#[cfg(feature = "net")]
 use rs2p_testkit::DEADLINE;
 use rs2p_wire::{IdEncoding, Value};
+#[cfg(feature = "net")]
 use tokio::time::timeout;
 
 use crate::sync::bench::{ASK, BEGIN, Bench, HASHES, Kind, RECORDS, STATE, TERM, id, records};
@@ -287,6 +291,7 @@ fn a_token_follows_those_of_others_for_a_day_ahead_and_an_answer_lists_few_nodes
     assert!(ahead.is_some());
 }
 
+#[cfg(feature = "net")]
 #[tokio::test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn megabytes_of_values_are_saved_watched_and_released_in_parts() {

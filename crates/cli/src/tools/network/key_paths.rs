@@ -99,7 +99,10 @@ pub(super) fn revoked(key: &NetworkKey) -> BTreeSet<NodeId> {
 
 /// The folder of `rs2p network ring` to which a key belongs. A machine's copy of `member/` has none.
 fn ring_folder(key: &Path) -> Option<PathBuf> {
-    let parent = key.parent().filter(|_| key.ends_with(KEY))?;
+    if !key.ends_with(KEY) {
+        return None;
+    }
+    let parent = key.parent()?;
     if parent.join(SETTINGS).is_file() {
         return Some(parent.to_owned());
     }
