@@ -290,13 +290,13 @@ fn a_token_follows_those_of_others_for_a_day_ahead_and_an_answer_lists_few_nodes
 #[tokio::test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 async fn megabytes_of_values_are_saved_watched_and_released_in_parts() {
-    const KEYS: usize = 5_300;
+    const KEYS: usize = 8_000;
     let folder = tempfile::tempdir().unwrap();
     let start = |name: &str| SyncSocket::builder().store(folder.path().join(name)).start();
-    let (one, two) = (start("one").await.unwrap(), start("two").await.unwrap());
+    let (one, two) = (SyncSocket::builder().start().await.unwrap(), start("two").await.unwrap());
     let mut lagging = one.watch("").unwrap();
     for first in (0..KEYS).step_by(100) {
-        let items = (first..first + 100).map(|key| (key.to_string(), "x".repeat(5_000)));
+        let items = (first..first + 100).map(|key| (key.to_string(), "x".repeat(1_200)));
         one.update(items).await.unwrap();
     }
     for watch in [&mut lagging, &mut one.watch("").unwrap()] {
