@@ -72,7 +72,7 @@ use crate::event::ChordEvent;
 use crate::marks::Mark;
 use crate::ring::{Member, Peers};
 use crate::route::{Answer, Calls, Completed, Route};
-use crate::space::{Contact, Lease, Permission, Range, Record, RingId, Slot};
+use crate::space::{Contact, LAST_MILLISECOND, Lease, Permission, Range, Record, RingId, Slot};
 use crate::storage::{Held, Store};
 use crate::timeouts::TICK;
 
@@ -97,6 +97,8 @@ pub(crate) struct Replica {
     answers: Answers,
     /// Whether a group has changed, so that records can be misplaced.
     has_regrouped: bool,
+    /// See [`date_epochs`](Self::date_epochs).
+    dated: Option<u64>,
 }
 
 impl Replica {
@@ -304,6 +306,7 @@ impl Replica {
                 self.departure = Departure::default();
             }
         }
+        self.date_epochs(cx);
         self.claimant.is_due |=
             self.claimant.claim.is_none() && self.owner.as_ref().is_some_and(|it| it.is_outdated);
         self.intake.has_legacy_peers = has_legacy_peers;
@@ -368,6 +371,24 @@ impl Replica {
     /// Whether a group has changed since the last call.
     pub(crate) fn take_regrouped(&mut self) -> bool {
         mem::take(&mut self.has_regrouped)
+    }
+
+    /// With consistency, fencing tokens need an epoch above the time of this node's start, and a claim for it would wait
+    /// for any copy of the range. So a node takes one as soon as it holds enough for a copy to be long. A small ring
+    /// keeps its epochs short.
+    fn date_epochs(&mut self, cx: &Cx<'_>) {
+        let weight = self.store.bytes() + RECORD_BYTES * self.store.len();
+        if self.dated.is_none() && weight >= LONG_COPY && !cx.config.partition.has_branches() {
+            let now = cx.mesh.network_time(cx.now).as_millis().min(LAST_MILLISECOND);
+            self.store.note_epoch(now);
+            self.dated = Some(now);
+        }
+        // While a copy fills this node's line, the votes for its own claim could be so late that it would withdraw.
+        if let (Some(owner), Some(time)) = (&mut self.owner, self.dated)
+            && self.acceptor.transfers.is_empty()
+        {
+            owner.is_outdated |= owner.lease.epoch <= time;
+        }
     }
 
     /// Starts a claim if one is needed, and advances it.
@@ -477,6 +498,11 @@ impl Replica {
         }
     }
 }
+
+/// Bytes that a line of 4 Mbit/s carries within the default timeout of a lock.
+const LONG_COPY: usize = 4 << 20;
+/// About what a transfer sends for a record besides its key and its value.
+const RECORD_BYTES: usize = 200;
 
 #[cfg(test)]
 mod tests;

@@ -72,6 +72,7 @@ impl Grants {
     ) -> Option<(Route, Op)> {
         let Op::Lock { slot, ref name, ticket, step } = op else { return Some((route, op)) };
         self.follow_lease(cx, replica);
+        let keeps_epoch = replica.should_keep_epoch();
         let Some(mut owned) = Owned::of(cx, replica, slot) else {
             let follows_others = !self.parked.is_empty() && replica.lease().is_none();
             return if follows_others { self.park(cx, route, op) } else { Some((route, op)) };
@@ -87,7 +88,7 @@ impl Grants {
             (LockStep::Release, _) => self.release(cx, &mut owned, ticket, holder),
             (_, Some(holder)) if holder.ticket == ticket => self.renew(cx, &mut owned, holder),
             (LockStep::Acquire { lease, turn, waits }, _) if !self.ended.contains(&ticket) => {
-                let Some(number) = self.tokens.next(cx, peers, &mut owned) else {
+                let Some(number) = self.tokens.next(cx, peers, &mut owned, keeps_epoch) else {
                     return self.park(cx, route, op);
                 };
                 let lease = Duration::from_millis(lease).clamp(SHORTEST_LEASE, LONGEST_LEASE);

@@ -3,7 +3,8 @@
 //! A token begins with the epoch of its lease, or with the time in milliseconds.
 //!
 //! - **With consistency**, epochs repeat only after all replicas have restarted, without stores or with old ones. So an
-//!   owner needs an epoch above the time of its own start, and no clock after that.
+//!   owner needs an epoch above the time of its own start, and no clock after that. It prefers one above the time of its
+//!   first lock, so that a ring which has waited to replace another one has the higher tokens.
 //! - **With availability**, another owner may grant the same lock at any moment. So each token has the time, and
 //!   records and groups carry the highest one to the next owner, whose clock may be behind.
 
@@ -19,6 +20,8 @@ pub(super) struct Tokens {
     last: Option<(u64, u64)>,
     /// The network time at the first lease of this run, in milliseconds.
     started: Option<u64>,
+    /// The same at the first request for a token.
+    first_request: Option<u64>,
 }
 
 impl Tokens {
@@ -27,11 +30,13 @@ impl Tokens {
     }
 
     /// A number above all that this owner and those before it have given out. `None` until it has a new epoch.
+    /// `keeps_epoch`: see [`Replica::should_keep_epoch`](crate::replica::Replica::should_keep_epoch).
     pub(super) fn next(
         &mut self,
         cx: &Cx<'_>,
         peers: &Peers,
         owned: &mut Owned<'_>,
+        keeps_epoch: bool,
     ) -> Option<u64> {
         let epoch = owned.epoch();
         let first = epoch.checked_mul(PER_MILLISECOND)?;
@@ -48,9 +53,11 @@ impl Tokens {
             Partition::Availability => last.checked_add(1)?,
             Partition::Consistency => {
                 let started = self.started?;
-                if epoch < started {
-                    // The present time also suffices for the heirs of this node.
-                    owned.request_epoch_above(started.max(millis(cx)));
+                let wanted = *self.first_request.get_or_insert(started.max(millis(cx)));
+                // An earlier owner has read the clock for this lock since this node's start.
+                let is_in_use = owned.record().is_some_and(|lock| lock.version.epoch >= started);
+                if epoch < wanted && !is_in_use && !keeps_epoch {
+                    owned.request_epoch_above(wanted.max(millis(cx)));
                     return None;
                 }
                 last.checked_add(1)?

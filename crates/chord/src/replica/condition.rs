@@ -60,6 +60,14 @@ impl Replica {
         self.claimant.claim.as_ref().is_some_and(|claim| claim.is_copying())
     }
 
+    /// Whether a new epoch would wait for a copy, of this node or of a new successor, and the present one is above the
+    /// time of this node's start.
+    pub(crate) fn should_keep_epoch(&self) -> bool {
+        let Some(lease) = self.lease() else { return false };
+        let awaits_successor = self.assigned.is_some_and(|range| lease.range.exceeds(range));
+        (self.is_copying() || awaits_successor) && self.dated.is_some_and(|time| lease.epoch > time)
+    }
+
     /// The replicas that lack records, each with the time for which its copy is delayed.
     pub(crate) fn delayed_copies(&self) -> impl Iterator<Item = (NodeId, Duration)> {
         let behind = self.owner.iter().flat_map(Owner::behind);

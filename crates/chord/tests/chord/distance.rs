@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rs2p_base::NodeId;
-use rs2p_chord::{Chord, ChordConfig, Range, Table};
+use rs2p_chord::{Chord, ChordConfig, LockState, Range, Table};
 use rs2p_simnet::{Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use rs2p_wire::Value;
 
@@ -146,4 +146,43 @@ fn a_copy_that_is_interrupted_keeps_its_records() {
     net.sim.heal(cut);
     time_until(&mut net, 90 * SECOND, |net| net.chord(owner).status().replicas.len() == 4);
     assert!(transferred(&net, new) <= 220, "{} records", transferred(&net, new));
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn the_first_lock_of_an_owner_waits_for_no_copy() {
+    let round_trip = SECOND / 5;
+    // The receiver is a further replica, or a member that takes a part of the range.
+    for joins in [false, true] {
+        let (mut net, members) = ring(&[10, 20, 30, 40], &consistency());
+        let owner = members[3];
+        fill(&mut net, owner, keys_between(100, 10, "key ").take(200), 50_000);
+        limit_all(&mut net, round_trip, 500_000);
+        let receiver = if joins {
+            net.join_as(&consistency(), Some(id(100)))
+        } else {
+            net.call(owner, |chord, cx| chord.set_replicas(cx, 4)).unwrap().unwrap();
+            members[0]
+        };
+        time_until(&mut net, 30 * SECOND, |net| transferred(net, receiver) > 10);
+        let record = keys_between(40, 100, "rs2p:lock/").next().unwrap();
+        let name = &record["rs2p:lock/".len()..];
+        let lock = net.call(owner, |chord, cx| chord.lock(cx, name, 30 * SECOND, None));
+        let lock = lock.unwrap().unwrap();
+        time_until(&mut net, 4 * round_trip, |net| {
+            matches!(net.chord(owner).lock_state(lock), LockState::Held { .. })
+        });
+        assert!(transferred(&net, receiver) < 100);
+    }
+}
+
+#[test]
+fn a_ring_that_has_waited_for_its_first_lock_begins_its_tokens_at_that_time() {
+    let (mut net, members) = ring(&[10, 20, 30], &consistency());
+    net.run_for(20 * SECOND);
+    let asked = net.sim.now().as_millis();
+    let lock = net.call(members[0], |chord, cx| chord.lock(cx, "job", 30 * SECOND, None));
+    net.run_for(SECOND);
+    let state = net.chord(members[0]).lock_state(lock.unwrap().unwrap());
+    assert!(matches!(state, LockState::Held { token, .. } if token >> 21 >= asked), "{state:?}");
 }
