@@ -44,6 +44,7 @@ const MODULES: &[(&str, &[&str], &str)] = &[
 /// A test program, a part of the name of a test, and the result of the release that is corrected on purpose.
 const CORRECTED: &[(&str, &str, &str)] = &[
     ("rs2p-base/base", "a_foreign_page_is_refused", "the library names a flag of the program"),
+    ("rs2p-sync/sync", "is_waited_for_for_five_seconds", "a timeout means \"caught up\""),
     ("rs2p-cli/cli", "a_key_that_others_can_access_is_used", SHORT_ID),
     ("rs2p-cli/cli", "an_id_that_no_local_node_knows", SHORT_ID),
     ("rs2p-cli/cli", "manual::ring_on_three_machines", SELF_CREATED),
