@@ -106,6 +106,11 @@ async fn follow(
     let mut reply = node.ask(&[words, &[CONFLICTS]].concat(), &mut keep).await?;
     if reply.kind() == Some(ErrorKind::Usage) && !view.prints_conflicts {
         // Nodes of 0.1.3 and earlier lack the option.
+        if !is_local {
+            // By URL, the refusal has ended the connection.
+            let url = [node.node.clone()];
+            *node = target.connect_to(&url).await?;
+        }
         reply = node.ask(words, &mut keep).await?;
     }
     if reply.kind().is_some() {
