@@ -70,11 +70,20 @@ impl RawValue {
 
     /// Bytes that are known to be one value.
     pub(crate) fn known(bytes: HipByt<'static>) -> Self {
-        let mut walk = Walk::new(&bytes, 0, &UNLIMITED);
+        let depth = Self::depth_of(&bytes);
+        Self { bytes, depth }
+    }
+
+    /// As [`known`](Self::known), if the depth is known too.
+    pub(crate) fn with_depth(bytes: HipByt<'static>, depth: u16) -> Self {
+        Self { bytes, depth }
+    }
+
+    pub(crate) fn depth_of(value: &[u8]) -> u16 {
+        let mut walk = Walk::new(value, 0, &UNLIMITED);
         let result = walk.validate(1, 1);
         debug_assert!(result.is_ok());
-        let depth = walk.deepest().saturating_sub(1);
-        Self { bytes, depth }
+        walk.deepest().saturating_sub(1)
     }
 
     /// The canonical form of a value: the smallest encodings of all numbers and lengths, and maps in the
@@ -99,14 +108,7 @@ impl RawValue {
         map: Option<&Self>,
         entries: impl IntoIterator<Item = (Element<'a>, Option<Element<'a>>)>,
     ) -> Self {
-        let mut edits = BTreeMap::new();
-        for (name, value) in entries {
-            let place = |it| (name.text_bytes().unwrap_or_default(), Self::canonical(&it).bytes);
-            if let Some(text) = name.text_bytes() {
-                edits.extend([Element::Str(text), Element::Bin(text)].map(|it| (place(it), None)));
-            }
-            edits.insert(place(name), value.as_ref().map(Self::canonical));
-        }
+        let edits = edits(entries);
         let mut reader = Reader::new(map.map_or(&[], Self::as_bytes), 0);
         let mut left = if let Ok(Token::Map(length)) = reader.token() { length } else { 0 };
         let (mut length, mut slices) = (left as usize, Vec::new());
@@ -169,6 +171,22 @@ impl RawValue {
     pub(crate) fn depth(&self) -> u16 {
         self.depth
     }
+}
+
+/// The new values by the places of their names in a canonical map: their text, and their encoding. A text also removes
+/// its other spelling.
+pub(crate) fn edits<'a>(
+    entries: impl IntoIterator<Item = (Element<'a>, Option<Element<'a>>)>,
+) -> BTreeMap<(&'a [u8], HipByt<'static>), Option<RawValue>> {
+    let mut edits = BTreeMap::new();
+    for (name, value) in entries {
+        let place = |it| (name.text_bytes().unwrap_or_default(), RawValue::canonical(&it).bytes);
+        if let Some(text) = name.text_bytes() {
+            edits.extend([Element::Str(text), Element::Bin(text)].map(|it| (place(it), None)));
+        }
+        edits.insert(place(name), value.as_ref().map(RawValue::canonical));
+    }
+    edits
 }
 
 /// Passes the entries of a canonical map up to the one with this text and encoding of its name. Returns the bytes of
