@@ -57,6 +57,12 @@ impl ClockRepair {
             store.table.insert(key, record);
             self.searches_until = Some(cx.now() + SEARCH);
         }
+        // The digests of these already differ from those with the values.
+        for key in
+            store.table.keys_where(|it| it.overlay.as_ref().is_some_and(|it| it.ended > clock))
+        {
+            store.resolve_at(cx, &key, clock);
+        }
         store.expire(cx);
     }
 
@@ -73,8 +79,6 @@ impl ClockRepair {
             for key in store.table.keys_where(|it| is_marked(it) && it.is_early(clock)) {
                 let own =
                     store.table.remove(&key).filter(|it| it.stamp.owner.node_id() == store.id);
-                // That of a map would rank above a copy.
-                let own = own.filter(|it| it.stamp.last_patch().is_none());
                 if let Some(mut deletion) = own.map(|it| it.to_deletion()) {
                     store.sign(cx, &key, &mut deletion);
                     store.table.insert(key.clone(), deletion);

@@ -142,9 +142,11 @@ impl Comparisons {
             }
             return;
         }
-        let root = store.table.tree.hash(Part::ALL);
-        let others = self.exchanges.iter().filter(|(_, it)| it.theirs != Some(root));
-        let others: Vec<NodeId> = others.map(|(peer, _)| *peer).collect();
+        let mut others = self.peers();
+        others.retain(|peer| {
+            let root = store.table_for(*peer).tree.hash(Part::ALL);
+            self.exchanges.get(peer).is_some_and(|exchange| exchange.theirs != Some(root))
+        });
         others.into_iter().for_each(|peer| self.send_state(cx, store, peer, Occasion::Notice));
     }
 
@@ -196,7 +198,7 @@ impl Comparisons {
         };
         let state = State {
             answers: if let Occasion::Answer(number) = occasion { number } else { 0 },
-            root: store.table.tree.hash(Part::ALL),
+            root: store.table_for(peer).tree.hash(Part::ALL),
             is_caught_up: self.catch_up.once,
             asks_back: occasion == Occasion::Request,
             details: Some(details),
@@ -221,7 +223,7 @@ impl Comparisons {
             Some(Comparison::Hashes(parts)) => {
                 let fetch = self.exchanges.get_mut(&peer)?.fetch.as_mut()?;
                 fetch.heard = cx.now();
-                fetch.on_hashes(&mut store.table.tree, &parts);
+                fetch.on_hashes(&mut store.table_for(peer).tree, &parts);
             }
             None => store.counts.malformed += 1,
         }
@@ -280,7 +282,7 @@ impl Comparisons {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         let was_differing = exchange.logged.take().is_some();
         exchange.history = history::History::default();
-        (exchange.is_same, exchange.is_due) = (true, false);
+        (exchange.is_same, exchange.is_due, exchange.lacks_value) = (true, false, false);
         // The peer has all records after all.
         let has_withheld = std::mem::take(&mut exchange.answers.has_withheld);
         if has_withheld || store.withheld.is_settled_by(&exchange.horizon) {
@@ -290,8 +292,8 @@ impl Comparisons {
         self.checker.take_if(|it| *it == peer);
         let is_caught_up = exchange.is_caught_up;
         store.counts.same += 1;
-        let root = exchange.theirs;
-        if self.exchanges.values().all(|it| it.theirs == root) {
+        let mut root = |peer: &NodeId| store.table_for(*peer).tree.hash(Part::ALL);
+        if self.exchanges.iter().all(|(peer, exchange)| exchange.theirs == Some(root(peer))) {
             store.counts_when_same = store.counts;
         }
         store.on_synced(clock(cx));

@@ -20,11 +20,10 @@ use crate::stamp;
 /// | keys and values together | see `max_bytes` | fits into the memory of a small machine | as above (`Full`) | `no_room` |
 /// | keys and bytes, for writes that come from a peer whose limits are no higher | twice the two limits above | two nodes can each fill the dictionary at the same time | they are dropped | `no_room` |
 /// | a map after concurrent deltas | twice `max_value` | each author has checked its own delta | the delta is dropped until the map shrinks | `no_room` |
-/// | the deltas that a map remembers, at about 170 B each besides their entries (270 B with signatures) | 4 MiB and 32 times the map's size, up to half a frame | removed entries would add up for ever | the older half becomes one `set` | |
-/// | those of all maps, with the values that they have changed | `max_bytes`, at least 1 MiB; twice that for other nodes | bounds memory | own deltas set the whole map; those of others are dropped | `no_room` |
+/// | entries that deltas have set | each counts in `max_bytes` a second time, with its key and 72 B more | it is a record of its own | as above (`Full`) | `no_room` |
 /// | staged records of all fetches | twice `max_bytes`, twice `max_tombstone_bytes`, and 64 B for each possible record (160 B with signatures) | a full replica fits | the largest fetch begins again; a repeated one, or one that exceeds the limit alone, is applied in parts | |
 /// | copies of the records that have changed while a peer fetches | 131,072 for each peer, fixed | bounds memory | they are sent in rounds; if those do not shrink, the peer can get a part of an update | |
-/// | deletions (`max_tombstones`, `max_tombstone_bytes`) | 100,000; 16 MiB; as much again for expired values | bounds memory; each is about as large as its key | the oldest are forgotten; a node that has missed them withholds its old records | `rs2p_sync_tombstones` |
+/// | deletions and removed entries (`max_tombstones`, `max_tombstone_bytes`) | 100,000; 16 MiB; as much again for expired values | bounds memory; each is about as large as its key | the oldest are forgotten; a node that has missed them withholds its old records | `rs2p_sync_tombstones` |
 /// | date of a write (`max_ahead`) | 60 s ahead | clocks that the mesh has corrected differ by less | it is dropped | `ahead` |
 /// | lease that other nodes respect | 1 day | a node that vanishes does not block a key for ever | it ends after a day | |
 /// | records without a valid signature, in networks that sign | one for each message; each costs the peer 10 of 100 points | verifying a signature takes time | the rest of the message is ignored | `unsigned` |
@@ -46,7 +45,7 @@ pub struct SyncConfig {
     pub lease: Duration,
     /// Writes of other nodes that are dated further in the future are rejected. Default 60 s.
     pub max_ahead: Duration,
-    /// Deletions to remember. The oldest are forgotten first; a node that has missed them
+    /// Deletions to remember, including removed entries of maps. The oldest are forgotten first; a node that has missed them
     /// [withholds](crate::Replica::withheld) its old records. Use the same value on all nodes. Default 100,000.
     pub max_tombstones: usize,
     /// Bytes of the deletions to remember. Values that have expired are remembered within limits of their own, which
@@ -77,11 +76,6 @@ pub struct SyncConfig {
 impl SyncConfig {
     /// The longest lease that other nodes respect: one day.
     pub const LONGEST_LEASE: Duration = Duration::from_secs(stamp::LONGEST_LEASE as u64);
-
-    /// Bytes of the histories of all maps, for deltas of this node.
-    pub(crate) fn max_history_bytes(&self) -> usize {
-        self.max_bytes.max(1 << 20)
-    }
 
     /// Lowers the limits that have their default to what fits into the machine's memory.
     #[cfg(feature = "plain")]

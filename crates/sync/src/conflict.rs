@@ -1,34 +1,35 @@
 //! Finds the writes of this node that have lost against one whose author had not seen them.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use rs2p_base::NodeId;
-use rs2p_wire::{Element, RawValue};
+use rs2p_wire::RawValue;
 
+use crate::key::entry_name;
 use crate::merge_rule::Joined;
 use crate::owner::Owner;
-use crate::record::{Name, Patch, Record};
+use crate::record::Record;
+use crate::record::entry::is_map;
 use crate::stamp::Stamp;
-use crate::stamp::marks::BORROWED;
+use crate::table::Table;
 
 /// A write that has replaced one of this node.
-pub(crate) struct Conflict<'a> {
-    pub(crate) winner: &'a Stamp,
+pub(crate) struct Conflict {
+    pub(crate) winner: Owner,
     /// Otherwise this node has missed writes in between, one of which may have followed its own.
     pub(crate) is_certain: bool,
 }
 
 /// `is_fetched`: the winner has not come as a broadcast, so its author may have been out of reach.
-pub(crate) fn find<'a>(
+pub(crate) fn find(
     me: NodeId,
-    held: &Record,
-    new: &'a Joined,
+    table: &mut Table,
+    (key, held): (&[u8], &Record),
+    new: &Joined,
     is_fetched: bool,
-) -> Option<Conflict<'a>> {
-    let judge = |own: &Stamp, winner: &'a Stamp| {
+) -> Option<Conflict> {
+    let judge = |own: &Stamp, winner: &Stamp| {
         // A borrowed value is no write of this node, and a whole map of an older release is still to be united.
-        let is_own = own.owner.node_id() == Some(me) && own.marks() & BORROWED == 0;
+        let is_own = own.owner.node_id() == Some(me) && !own.is_borrowed();
         if !is_own || own.owner == winner.owner || (winner.base().is_some() && own.base().is_some())
         {
             return None;
@@ -38,36 +39,41 @@ pub(crate) fn find<'a>(
         let is_ambiguous =
             is_fetched && (winner.count() > 0 || (own.start == own.time && !own.is_first()));
         let is_known = |it: &Stamp| (it.written()..=it.time).contains(&winner.start);
-        let has_seen = !is_certain && !is_ambiguous && held.stamps().rev().any(is_known);
-        (!has_seen).then_some(Conflict { winner, is_certain })
+        let has_seen = !is_certain && !is_ambiguous && held.stamps().chain([own]).any(is_known);
+        (!has_seen).then(|| Conflict { winner: winner.owner.clone(), is_certain })
     };
-    let (record, base) = (&new.record, held.base().map(|base| &base.stamp));
-    let is_expiry = record.is_expired() && held.base_term() == record.stamp.term;
-    if is_expiry || held.is_expired() || held.is_placeholder() || record.is_placeholder() {
+    let record = &new.record;
+    let is_expiry = record.has_expired() && held.base_term() == record.base_term();
+    if is_expiry || held.has_expired() || held.is_placeholder() || record.is_placeholder() {
         return None;
     }
-    if held.live().is_some_and(|value| !matches!(value.element(), Element::Map(_))) {
-        return judge(&held.stamp, &record.stamp).filter(|_| held.value != record.value);
+    let (own_base, new_base) = (held.base().filter(|base| !base.is_expired()), record.base());
+    if held.value == record.value {
+        return None;
     }
-    let is_rebased = new.added.is_empty();
-    if is_rebased
-        && let Some((own, winner)) = held.base().zip(record.base())
-        && !own.is_expired()
+    if held.live().is_some_and(|value| !is_map(value)) {
+        return judge(&own_base?.stamp, &record.stamp);
+    }
+    if let Some((own, winner)) = own_base.zip(new_base)
+        && own.stamp != winner.stamp
         && let Some(conflict) = judge(&own.stamp, &winner.stamp)
+        && held.to_base(key)?.content() != record.to_base(key)?.content()
         && own.value != winner.value
-        && held.value != record.value
     {
         return Some(conflict);
     }
-    let all = held.patches().chain(record.patches()).take_while(|_| is_rebased);
-    let names = all.chain(&new.added).flat_map(|patch| patch.names());
-    let lost = |name: Name| Some((judge(writer(held, &name)?, writer(record, &name)?)?, name));
-    let mut lost = names.filter_map(lost).peekable();
-    lost.peek()?;
-    let (before, after) = (entries(held), entries(record));
-    // An entry that a `set` did not have is no loss.
-    let is_own = |name: &Name| before.contains_key(name) || writer(held, name) != base;
-    Some(lost.find(|(_, name)| before.get(name) != after.get(name) && is_own(name))?.0)
+    new.entries.iter().find_map(|(key, entry)| {
+        let own = table.get(key).filter(|own| !own.is_expired());
+        let winner = entry.as_ref().or(new_base)?;
+        let conflict = judge(&own.as_ref().or(own_base)?.stamp, &winner.stamp)?;
+        let name = entry_name(key)?;
+        let [before, after] = [held, record].map(|record| {
+            let (_, value) = table.editor.get(record.live()?, &name.element())?;
+            Some(RawValue::canonical(&value))
+        });
+        // An entry that a `set` did not have is no loss.
+        (before != after && (own.is_some() || before.is_some())).then_some(conflict)
+    })
 }
 
 /// Logs a conflict with the value that this node held, or the beginning of a long one.
@@ -88,15 +94,4 @@ pub(crate) fn log(key: &Bytes, lost: Option<&RawValue>, winner: &Owner, is_certa
         %winner,
         "a write of this node {verb} lost a conflict"
     );
-}
-
-/// The write that decides an entry.
-fn writer<'a>(record: &'a Record, name: &Name) -> Option<&'a Stamp> {
-    let patch = record.history.as_ref().and_then(|history| history.writer(name));
-    patch.map(|patch| &patch.stamp).or_else(|| Some(&record.base()?.stamp))
-}
-
-fn entries(record: &Record) -> BTreeMap<Name, RawValue> {
-    let entries = record.value.iter().flat_map(Patch::entries_of);
-    entries.map(|(name, value)| (Name::of(&name), RawValue::canonical(&value))).collect()
 }

@@ -28,8 +28,6 @@ pub enum Timer {
     Expire,
     /// Something about a lock is due.
     Locks,
-    /// Merged records wait for a signature.
-    Merges,
 }
 
 /// The time of the network, in seconds.

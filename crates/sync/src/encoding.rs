@@ -1,16 +1,22 @@
-//! Records as bytes, in the store. Messages carry the history of a map in the same form.
+//! Records as bytes, in the store. Messages carry an overlay in the same form.
+
+mod histories;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use rs2p_base::Signature;
 use rs2p_wire::{
     Element, Elements, IdEncoding, Limits, MessageError, RawValue, Value, write_values,
 };
 use thiserror::Error;
 
+use self::histories::{LOG, MAP, NO_ROW, PATCH};
 use crate::fit;
+use crate::key::to_bytes;
 use crate::owner::{Owner, Owners};
-use crate::record::{Expired, History, Patch, Record};
+use crate::record::entry::Changes;
+use crate::record::{Base, Expired, Overlay, Record, Touch};
 use crate::source::Source;
 use crate::stamp::{PER_SECOND, Stamp, first_term, period};
 
@@ -32,19 +38,40 @@ pub(crate) const OWN_FILE: Limits =
 
 /// The format of records.
 pub(crate) const FORMAT: u64 = 2;
-/// The format of a record that [waits for a signature](Record::is_merged). Its fields are the same.
+/// [`FORMAT`] for a whole map that an older release has merged, and that has no signature yet.
 const MERGED: u64 = 3;
 /// [`FORMAT`] with a twelfth field, which only older releases use.
 const CHOSEN: u64 = 4;
 /// The format of an expired record: as [`CHOSEN`], with its digest in place of the value, and
 /// [`Expired::is_signed`] as the eleventh field.
 const EXPIRED: u64 = 5;
-/// [`FORMAT`] with the [history](write_history) of a map in place of the value.
-const MAP: u64 = 6;
-/// The format of a patch: its entries are the value, and the last two of twelve fields are `follows` and `removed`.
-const PATCH: u64 = 7;
+/// The format of an [overlay](write_overlay).
+const OVERLAY: u64 = 8;
+/// The format of a [summary](write_summary), which no store has.
+const SUMMARY: u64 = 9;
 
-/// An array of eleven or twelve values.
+/// What a row of the store holds.
+#[derive(Debug)]
+pub(crate) enum Row {
+    /// A `set`, a deletion or an entry. `has_expired`: it still has a value that has expired.
+    Record { record: Record, has_expired: bool },
+    /// An overlay without its base, and [`Base::original`].
+    Overlay { overlay: Overlay, original: Option<u64> },
+    /// A map of rs2p 0.1.3, or some of its deltas.
+    History { base: Option<Record>, deltas: Vec<(Touch, Changes)> },
+}
+
+/// The name of the row of a key.
+pub(crate) fn name_of(key: &[u8]) -> Bytes {
+    if key.starts_with(LOG) { [LOG, key, &NO_ROW].concat().into() } else { to_bytes(key) }
+}
+
+/// The key to which a row belongs. For a row that only rs2p 0.1.3 needs, [`name_of`] that key is another name.
+pub(crate) fn key_of(name: &[u8]) -> &[u8] {
+    name.strip_prefix(LOG).and_then(<[u8]>::split_last_chunk::<4>).map_or(name, |(key, _)| key)
+}
+
+/// A record without an overlay, as an array of eleven or twelve values.
 pub(crate) fn write_record(record: &Record) -> Vec<u8> {
     let (stamp, signature) = (&record.stamp, record.signature.as_deref());
     let binary = |bytes: Vec<u8>| write_values(&[Value::Binary(bytes)]);
@@ -57,24 +84,49 @@ pub(crate) fn write_record(record: &Record) -> Vec<u8> {
             &[is_signed.into(), 0.into()],
         );
     }
-    if let Some(history) = &record.history {
-        return write(MAP, &binary(write_history(history)), stamp, None, &[false.into()]);
-    }
-    let value = record.live().map_or(&[0xc0][..], RawValue::as_bytes);
-    write(if record.is_merged { MERGED } else { FORMAT }, value, stamp, signature, &[false.into()])
+    debug_assert!(record.overlay.is_none(), "an overlay has a row of its own");
+    write(FORMAT, record.live().map_or(NIL, RawValue::as_bytes), stamp, signature, &[false.into()])
 }
 
-pub(crate) fn write_patch(patch: &Patch) -> Vec<u8> {
-    let rest = [patch.follows.map_or(Value::Nil, Value::from), patch.removed.to_value()];
-    write(PATCH, patch.entries.as_bytes(), &patch.stamp, patch.signature.as_deref(), &rest)
+/// Where an overlay is written to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Target {
+    /// With its base.
+    Message,
+    /// With [`Overlay::ended`].
+    Store,
 }
 
-/// An array of binaries: the record of the base or `nil`, and the patches in their order.
-pub(crate) fn write_history(history: &History) -> Vec<u8> {
-    let base = history.base().map_or(Value::Nil, |base| Value::Binary(write_record(base)));
-    let patches = history.patches().map(|patch| Value::Binary(write_patch(patch)));
-    write_values(&[Value::Array([base].into_iter().chain(patches).collect())])
+/// An array: the format, the base, its original content, the last write, that of the expiry (`true`: the same), and a second.
+pub(crate) fn write_overlay(overlay: &Overlay, target: Target) -> Vec<u8> {
+    let record = |record: &Record| Value::Binary(write_record(record));
+    let expiry = match &overlay.expiry {
+        Some(expiry) if expiry.cmp_as_last(&overlay.last).is_eq() => true.into(),
+        Some(expiry) => record(&expiry.to_record()),
+        None => Value::Nil,
+    };
+    write_values(&[Value::Array(vec![
+        OVERLAY.into(),
+        overlay.base().filter(|_| target == Target::Message).map_or(Value::Nil, record),
+        overlay.base.as_ref().and_then(|base| base.original).map_or(Value::Nil, Value::from),
+        record(&overlay.last.to_record()),
+        expiry,
+        if target == Target::Store { overlay.ended } else { 0 }.into(),
+    ])])
 }
+
+/// A record with an overlay in the shape of the others: its whole value, the stamp of its last write with the time until
+/// its deadline, and then the overlay and the entries.
+pub(crate) fn write_summary(record: &Record, entries: impl Iterator<Item = Record>) -> Vec<u8> {
+    let overlay = record.overlay.iter().map(|overlay| write_overlay(overlay, Target::Message));
+    let parts = overlay.chain(entries.map(|entry| write_record(&entry))).map(Value::Binary);
+    let ttl = record.expiry().map_or(0, |end| end.saturating_sub(record.stamp.time).max(1));
+    let stamp = Stamp { ttl: u32::try_from(ttl).unwrap_or(u32::MAX), ..record.stamp.clone() };
+    let value = record.live().map_or(NIL, RawValue::as_bytes);
+    write(SUMMARY, value, &stamp, None, &[Value::Array(parts.collect())])
+}
+
+const NIL: &[u8] = &[0xc0];
 
 fn write(
     format: u64,
@@ -95,72 +147,67 @@ fn write(
     [&head, value, &write_values(&stamp), &write_values(rest)].concat()
 }
 
-/// A record, and whether it still has a value that has expired.
-pub(crate) fn read_record(
+pub(crate) fn read_row(
     key: &[u8],
     bytes: &[u8],
     owners: &mut Owners,
     leasing: bool,
-) -> Result<(Record, bool), RecordError> {
+) -> Result<Row, RecordError> {
     // Its fields are no array, and the first one is the format.
     if bytes.first() == Some(&1) {
         let fields = RawValue::from_bytes(&[&[0x98], bytes].concat(), &OWN_FILE)?;
-        return Ok((parse_format_1(owners, &fields, leasing).ok_or(RecordError::Unknown)?, false));
+        let record = parse_format_1(owners, &fields, leasing).ok_or(RecordError::Unknown)?;
+        return Ok(Row::Record { record, has_expired: false });
     }
     let bytes = RawValue::from_bytes(bytes, &OWN_FILE)?;
-    let record = parse(owners, &bytes).and_then(|(format, record, rest)| match format {
-        MAP => {
-            let Element::Bin(bytes) = record.live()?.element() else { return None };
-            Some((read_history(key, bytes, owners, None)?.into_record(Source::OWN)?, false))
-        }
-        _ => whole((format, record, rest)),
-    });
-    record.ok_or(RecordError::Unknown)
+    let format = bytes.element().as_array().and_then(|mut fields| fields.next()?.as_u64());
+    let row = match format {
+        Some(OVERLAY) => parse_overlay(key, &bytes, owners, &OWN_FILE)
+            .map(|(overlay, original)| Row::Overlay { overlay, original }),
+        Some(MAP | PATCH) => parse(owners, &bytes).and_then(|it| histories::read(owners, it)),
+        _ => parse(owners, &bytes)
+            .and_then(whole)
+            .map(|(record, has_expired)| Row::Record { record, has_expired }),
+    };
+    row.ok_or(RecordError::Unknown)
 }
 
-pub(crate) fn read_patch(
+/// Reads an overlay in a message. Its base has to be within the limits.
+pub(crate) fn read_overlay(
     key: &[u8],
     bytes: &[u8],
     owners: &mut Owners,
     limits: &Limits,
-) -> Option<Patch> {
-    let bytes = RawValue::from_bytes(bytes, limits).ok()?;
-    let (PATCH, record, mut rest) = parse(owners, &bytes)? else { return None };
-    let follows = rest.next()?.as_u64();
-    let changes = [record.value?, RawValue::canonical(&rest.next()?)];
-    let are_maps = changes.iter().all(|it| matches!(it.element(), Element::Map(_)));
-    let patch = Patch::new(key, record.stamp, follows, changes);
-    are_maps.then(|| patch.signed(record.signature.map(|it| *it)))
+) -> Option<Overlay> {
+    let around = Limits { items: limits.items.saturating_mul(2), ..OWN_FILE };
+    let (overlay, _) =
+        parse_overlay(key, &RawValue::from_bytes(bytes, &around).ok()?, owners, &around)?;
+    let fits =
+        overlay.base().and_then(Record::live).is_none_or(|it| fit::check(it, limits).is_ok());
+    fits.then_some(Overlay { ended: 0, ..overlay })
 }
 
-/// Reads what [`write_history`] wrote. That of a peer has to be within `limits`.
-pub(crate) fn read_history(
+fn parse_overlay(
     key: &[u8],
-    bytes: &[u8],
+    bytes: &RawValue,
     owners: &mut Owners,
-    limits: Option<&Limits>,
-) -> Option<History> {
-    let fits = |value: &RawValue| limits.is_none_or(|limits| fit::check(value, limits).is_ok());
-    let around =
-        limits.map_or(OWN_FILE, |it| Limits { items: it.items.saturating_mul(2), ..OWN_FILE });
-    let parts = RawValue::from_bytes(bytes, &OWN_FILE).ok()?;
-    let mut parts = parts.element().as_array()?;
-    let base = match parts.next()?.text_bytes() {
-        Some(base) => Some(whole(parse(owners, &RawValue::from_bytes(base, &around).ok()?)?)?.0),
-        None => None,
+    limits: &Limits,
+) -> Option<(Overlay, Option<u64>)> {
+    let [_, base, original, last, expiry, ended] = bytes.element().as_array_of()?;
+    let mut record = |field: &Element<'_>| {
+        Some(whole(parse(owners, &RawValue::from_bytes(field.text_bytes()?, limits).ok()?)?)?.0)
     };
-    let term = base.as_ref().map(|base| base.stamp.term);
-    let mut history = History::on(base);
-    for part in parts {
-        let patch = read_patch(key, part.text_bytes()?, owners, &around)?;
-        let is_sound = Some(patch.stamp.term) > term
-            && limits.is_none_or(|it| history.size() + patch.size() <= it.decompressed as usize)
-            && fits(&patch.entries)
-            && fits(&patch.removed);
-        is_sound.then(|| history.add(&Arc::new(patch)))?;
-    }
-    (history.last().is_some() && history.base().and_then(Record::live).is_none_or(fits))
-        .then_some(history)
+    let (original, last) = (original.as_u64(), Arc::new(Touch::from_record(record(&last)?)?));
+    let base = match base {
+        Element::Nil => None,
+        base => Some(Base { original, ..Base::new(key, record(&base)?) }),
+    };
+    let expiry = match expiry {
+        Element::Nil => None,
+        Element::Bool(true) => Some(last.clone()),
+        expiry => Some(Arc::new(Touch::from_record(record(&expiry)?)?)),
+    };
+    Some((Overlay { base, last, expiry, ended: ended.as_u64()? }, original))
 }
 
 /// The format, the fields that all formats have, and the others.
@@ -181,16 +228,16 @@ fn parse<'a>(owners: &mut Owners, record: &'a RawValue) -> Option<Parsed<'a>> {
     Some((format, Record { signature, ..Record::new(value, stamp, Source::OWN) }, fields))
 }
 
-/// A `set` or a deletion, as for [`read_record`]. `None`: it is of another format.
+/// A `set` or a deletion, and whether it still has a value that has expired. `None`: it is of another format.
 fn whole((format, mut record, mut rest): Parsed<'_>) -> Option<(Record, bool)> {
     if !matches!((format, rest.len()), (FORMAT | MERGED, 1) | (CHOSEN | EXPIRED, 2)) {
         return None;
     }
     let Element::Bool(flag) = rest.next()? else { return None };
     if format != EXPIRED {
-        return Some((Record { is_merged: format == MERGED, ..record }, flag));
+        return Some((record, flag));
     }
-    let digest = record.value.take().filter(|_| record.stamp.ttl > 0)?;
+    let digest = record.value.take()?;
     let Element::Bin(digest) = digest.element() else { return None };
     record.expired = Some(Expired { digest: *digest.as_array()?, is_signed: flag });
     Some((record, false))

@@ -48,7 +48,7 @@ pub enum SyncEvent {
         keys: usize,
     },
     /// A write of this node has lost against one whose author had not seen it: as a whole, or in an entry of a map.
-    /// It follows the event with the new value. Nodes report none while a peer runs rs2p 0.1.2 or earlier.
+    /// It follows the event with the new value. Nodes report none while a peer runs rs2p 0.1.3 or earlier.
     #[non_exhaustive]
     Conflict {
         /// The key.

@@ -5,10 +5,12 @@
 use std::collections::BTreeMap;
 
 use rs2p_mesh::SendError;
-use rs2p_wire::{Element, Limits, MessageError, RawValue, Value};
+use rs2p_wire::{Element, Limits, MapEditor, MessageError, RawValue, Value};
 
 use crate::error::WriteError;
-use crate::record::{Name, Patch, Record};
+use crate::key::entry_key;
+use crate::record::Record;
+use crate::record::entry::Changes;
 
 /// Items of a message besides those of its only value: its head, the key, the owner and the stamp.
 const ITEMS_AROUND: u32 = 32;
@@ -27,39 +29,39 @@ pub(crate) fn encode(value: &Value, limits: &Limits) -> Result<RawValue, WriteEr
     check(&raw, limits).map(|()| RawValue::canonical(&raw.element()))
 }
 
-/// The two maps of a [`Patch`]. A name that the map has keeps its form, as text or as bytes.
+/// The changes of a delta. A name that the map has keeps its form, as text or as bytes.
 pub(crate) fn encode_changes(
+    editor: &mut MapEditor,
     map: Option<&RawValue>,
     entries: &[(Value, Value)],
     removed: &[Value],
     limits: &Limits,
-) -> Result<[RawValue; 2], WriteError> {
+) -> Result<Changes, WriteError> {
     let mut changes = BTreeMap::new();
     let removed = removed.iter().map(|name| (name, None));
     for (name, value) in removed.chain(entries.iter().map(|(name, value)| (name, Some(value)))) {
-        let change = changes.entry(Name::of(&encode(name, limits)?.element()));
-        change.or_insert((name.clone(), None)).1 = value;
-    }
-    let mut texts = map.into_iter().flat_map(Patch::entries_of).map(|(name, _)| name).peekable();
-    for (name, (form, _)) in &mut changes {
-        let Name::Text(text) = name else { break };
-        while texts.next_if(|it| it.text_bytes() < Some(text)).is_some() {}
-        if let Some(known) = texts.next_if(|it| it.text_bytes() == Some(text)) {
-            *form = known.to_value();
-        }
+        let encoded = encode(name, limits)?;
+        let known = map.and_then(|map| editor.get(map, &encoded.element()));
+        let form = known.map_or_else(|| name.clone(), |(known, _)| known.to_value());
+        changes.entry(entry_key(&[], &encoded.element())).or_insert((form, None)).1 = value;
     }
     let (mut entries, mut removed) = (Vec::new(), Vec::new());
     for (name, value) in changes.into_values() {
         let map = if value.is_some() { &mut entries } else { &mut removed };
         map.push((name, value.cloned().unwrap_or(Value::Nil)));
     }
-    Ok([encode(&Value::Map(entries), limits)?, encode(&Value::Map(removed), limits)?])
+    let entries = encode(&Value::Map(entries), limits)?;
+    Ok(Changes { entries, removed: encode(&Value::Map(removed), limits)? })
 }
 
-/// The check of [`encode`] for a map after a patch that has passed it. Names that are no texts can collide, such as 1 and 1.0.
-pub(crate) fn check_map(map: &RawValue, patch: &Patch, limits: &Limits) -> Result<(), WriteError> {
+/// The check of [`encode`] for a map after a delta that has passed it. Names that are no texts can collide, such as 1 and 1.0.
+pub(crate) fn check_map(
+    map: &RawValue,
+    changes: &Changes,
+    limits: &Limits,
+) -> Result<(), WriteError> {
     let is_small = map.len() <= limits.items.saturating_sub(ITEMS_AROUND) as usize;
-    let has_texts = patch.changes().all(|(name, _)| name.text_bytes().is_some());
+    let has_texts = changes.iter().all(|(name, _)| name.text_bytes().is_some());
     if is_small && has_texts { Ok(()) } else { check(map, limits) }
 }
 
@@ -75,7 +77,7 @@ pub(crate) fn check(raw: &RawValue, limits: &Limits) -> Result<(), WriteError> {
 /// Whether a peer with these limits can decode a message with this record alone. A record from a store or from
 /// another node can exceed them.
 pub(crate) fn is_readable(record: &Record, limits: &Limits) -> bool {
-    record.history.is_some() || record.live().is_none_or(|value| check(value, limits).is_ok())
+    record.base().and_then(Record::live).is_none_or(|value| check(value, limits).is_ok())
 }
 
 /// How many of the first records fit into one message; at least one.
@@ -85,7 +87,8 @@ pub(crate) fn records_in_message(records: &[(&[u8], &Record)], limits: &Limits) 
         // The key of an expired record is sent twice.
         bytes +=
             record.sent_size(key) + AROUND_RECORD + if record.is_expired() { key.len() } else { 0 };
-        items += ITEMS_AROUND as usize + record.value.as_ref().map_or(0, most_items);
+        items += ITEMS_AROUND as usize
+            + record.live().filter(|_| record.overlay.is_none()).map_or(0, most_items);
         bytes <= longest(limits) && items <= limits.items as usize
     };
     records.iter().take_while(fits).count().max(1)

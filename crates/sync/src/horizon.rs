@@ -74,9 +74,11 @@ impl Horizon {
 
     /// Whether the value of `old` may have been deleted, and would win over a deletion or a later write.
     pub(crate) fn bars(&self, old: &Record, other: &Record) -> bool {
-        let old = old.origin();
+        // The last write of a map without a base has no value of its own.
+        let Some(Record { stamp: old, value: Some(_), .. }) = old.base() else { return false };
         self.covers(old)
-            && (other.value.is_none() || other.origin().time > old.time)
+            && (other.base().is_none_or(|base| base.value.is_none())
+                || other.origin().time > old.time)
             && other.base().is_none_or(|base| base.stamp.cmp(old).is_lt())
     }
 

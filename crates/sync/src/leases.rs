@@ -7,13 +7,13 @@ use crate::context::{Cx, check_peers_read, clock, limits};
 use crate::error::WriteError;
 use crate::fit::count_in_broadcast;
 use crate::key::{Key, position};
-use crate::merge_rule::with_patch;
 use crate::messages::{LEASE, LEASE_BYTES, MAX_LEASES, NewLease, size_of_leases, write_leases};
 use crate::options::WriteOptions;
-use crate::record::{Patch, Record, content};
+use crate::record::{Choice, OVERLAY, Record, Touch, content};
 use crate::source::Source;
-use crate::stamp::{REDATED, RELEASED, Stamp, Write};
-use crate::write::{Writer, no_such_key, restarted, ttl_of};
+use crate::stamp::{Lease, Stamp, Write};
+use crate::store::Store;
+use crate::write::{Writer, no_such_key, restart, ttl_of};
 
 /// Smaller values are sent again, because legacy peers only understand that.
 const SMALL_VALUE: usize = 256;
@@ -26,10 +26,15 @@ pub(crate) fn renew(
     lease: Duration,
 ) -> Result<(), WriteError> {
     let (held, time) = leasable(writer, cx, key, false)?;
-    let (me, ttl) = (writer.store.me(cx), restarted(cx, held.stamp.ttl));
+    let (me, (choice, ttl)) = (writer.store.me(cx), restart(cx, Some(&held)));
     let write =
         Write { owner: &me, time, lease: writer.lease_of(key, Some(lease), clock(cx)), ttl };
-    restamp(writer, cx, key, &held, &write)
+    if held.overlay.is_none() {
+        return restamp(writer, cx, key, &held, &write);
+    }
+    let stamp = same_rank(writer, cx, &held, &write);
+    writer.touch(cx, key, Touch::new(stamp, Some(held.base_term()), choice));
+    Ok(())
 }
 
 /// See `Replica::expire`.
@@ -42,20 +47,27 @@ pub(crate) fn expire(
     let (held, time) = leasable(writer, cx, key, options.force)?;
     let ttl = options.expiry.map_or(0, |expiry| ttl_of(cx, expiry, time, Some(&held)));
     let (me, lease) = (writer.store.me(cx), writer.lease_of(key, options.lease, clock(cx)));
-    restamp(writer, cx, key, &held, &Write { owner: &me, time, lease, ttl })
+    let write = Write { owner: &me, time, lease, ttl };
+    if held.overlay.is_none() && held.size(key) + OVERLAY > Store::largest_record(cx) {
+        // The value fills a frame, and leaves no room for a second stamp.
+        return restamp(writer, cx, key, &held, &write);
+    }
+    let (stamp, choice) = (same_rank(writer, cx, &held, &write), Choice::over(&held, time));
+    writer.touch(cx, key, Touch::new(stamp, Some(held.base_term()), Some(choice)));
+    Ok(())
 }
 
 /// The stamp of a write that keeps the value of `held`, and its rank among other values.
 fn same_rank(writer: &Writer<'_>, cx: &Cx<'_>, held: &Record, write: &Write<'_>) -> Stamp {
-    let mut stamp = write.renewal(&held.stamp);
+    let stamp = write.renewal(&held.stamp);
     // An earlier run may have redated the same value.
     if held.stamp.owner == *write.owner && writer.store.is_ahead(held, clock(cx)) {
-        stamp.start = stamp.start.min(REDATED);
+        return stamp.over_redated();
     }
     stamp
 }
 
-/// Gives a value the lease and the time to live of a write, here and on all nodes.
+/// Gives a value without an overlay the lease and the time to live of a write, here and on all nodes.
 fn restamp(
     writer: &mut Writer<'_>,
     cx: &mut Cx<'_>,
@@ -64,7 +76,7 @@ fn restamp(
     write: &Write<'_>,
 ) -> Result<(), WriteError> {
     let stamp = same_rank(writer, cx, held, write);
-    if held.size(&[]) <= SMALL_VALUE && held.history.is_none() {
+    if held.size(&[]) <= SMALL_VALUE {
         let mut record = Record::new(held.value.clone(), stamp, Source::OWN);
         writer.send_store(cx, key, &mut record)?;
         writer.store.counts.written += 1;
@@ -87,9 +99,9 @@ pub(crate) fn release(
         release_own(writer, cx, vec![key]);
     } else if writer.store.config.leasing && !held.is_free(clock(cx)) {
         // The owner is revoked, or its clock was wrong. Only this node can sign the change.
-        let ttl = held.stamp.expiry().map_or(0, |expiry| expiry.saturating_sub(time).max(1));
+        let ttl = held.expiry().map_or(0, |expiry| expiry.saturating_sub(time).max(1));
         let ttl = u32::try_from(ttl).unwrap_or(u32::MAX);
-        let write = Write { owner: &me, time, lease: RELEASED, ttl };
+        let write = Write { owner: &me, time, lease: Lease::Released.into(), ttl };
         let stamp = same_rank(writer, cx, &held, &write);
         announce_leases(writer, cx, vec![(key, stamp)]);
     }
@@ -110,7 +122,7 @@ fn release_own(writer: &mut Writer<'_>, cx: &mut Cx<'_>, keys: Vec<Key>) {
     let released = keys.into_iter().filter_map(|key| {
         let held = writer.store.table.get(&key)?;
         let is_leased = held.stamp.owner == me && held.stamp.lease > 0 && !held.is_free(clock);
-        let stamp = Stamp { lease: RELEASED, ..held.stamp.clone() };
+        let stamp = held.stamp.clone().with_lease(Lease::Released);
         (is_leased && !held.is_released()).then_some((key, stamp))
     });
     let released = released.collect();
@@ -126,7 +138,8 @@ fn leasable(
 ) -> Result<(Record, u64), WriteError> {
     cx.mesh().check_id()?;
     check_peers_read(cx)?;
-    let held = writer.redate_if_wrong(cx, key).filter(|held| held.live().is_some());
+    let held = writer.store.table.live(key).is_some().then(|| writer.redate_if_wrong(cx, key));
+    let held = held.flatten().filter(|held| held.live().is_some());
     let held = held.ok_or_else(|| no_such_key(key))?;
     let time = writer.check_lease(cx, key, Some(&held), force)?;
     Ok((held, time))
@@ -137,21 +150,20 @@ fn announce_leases(writer: &mut Writer<'_>, cx: &mut Cx<'_>, stamps: Vec<(Key, S
     let (mut leases, mut records) = (Vec::new(), Vec::new());
     for (key, stamp) in stamps {
         let Some(held) = writer.store.table.get(&key) else { continue };
-        let (content, signature, new) = if held.history.is_some() {
-            let patch = writer.store.sign_patch(
-                cx,
-                &key,
-                Patch::lease(&key, stamp.clone(), held.base_term()),
-            );
-            (held.base_term(), patch.signature.clone(), with_patch(&key, Some(&held), patch))
-        } else {
-            let mut record = Record::new(held.value, stamp.clone(), Source::OWN);
-            writer.store.sign(cx, &key, &mut record);
-            (record.live().map_or(0, content), record.signature.clone(), Some(record.into()))
-        };
-        let signature = signature.map(|it| *it);
-        leases.push(NewLease { position: position(&key), content, stamp, signature });
-        records.extend(new.map(|new| (key, new)));
+        if held.overlay.is_some() {
+            writer.touch(cx, &key, Touch::new(stamp, Some(held.base_term()), None));
+            continue;
+        }
+        let mut record = Record::new(held.value, stamp.clone(), Source::OWN);
+        writer.store.sign(cx, &key, &mut record);
+        let (content, signature) = (record.live().map_or(0, content), record.signature.as_deref());
+        leases.push(NewLease {
+            position: position(&key),
+            content,
+            stamp,
+            signature: signature.copied(),
+        });
+        records.push((key, record));
     }
     // The mesh allows broadcasts of at least this length.
     let max_broadcast = writer.store.config.max_value.saturating_add(writer.store.config.max_key);
@@ -167,8 +179,7 @@ fn announce_leases(writer: &mut Writer<'_>, cx: &mut Cx<'_>, stamps: Vec<(Key, S
         let _ = cx.mesh().finish_broadcast(now, message, |_, _| true);
     }
     for (key, new) in records {
-        let before =
-            writer.legacy.before_change(writer.store, &key).filter(|_| !new.record.is_released());
+        let before = writer.legacy.before_change(writer.store, &key).filter(|_| !new.is_released());
         writer.store.put(cx, &key, new);
         if before.is_some() {
             writer.legacy.pass_on(writer.store, &key, before, None);

@@ -92,6 +92,7 @@ mod merge_rule;
 mod merkle;
 mod messages;
 mod migration;
+mod older;
 mod options;
 mod order;
 mod owner;

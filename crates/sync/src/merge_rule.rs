@@ -1,88 +1,236 @@
-//! The join of two records of a key. It reads no clock, and is the same for broadcasts, comparisons and files.
+//! The join of what two nodes know of a key. It is the same for broadcasts, comparisons and files.
 //!
-//! 1. Of two `set`s or deletions, the one with the higher [stamp](crate::stamp) becomes the base.
-//! 2. The base removes the deltas up to its term. If it has expired, it also removes those that were made before that.
-//! 3. For each entry, the highest remaining delta decides.
+//! 1. Of two `set`s or deletions, the one with the higher [stamp](crate::stamp) becomes the base. Two copies of one
+//!    `set` keep the entries that both still have.
+//! 2. The base removes the other writes up to its term, and the expiries that were chosen for another base.
+//! 3. The highest remaining write decides each entry, the lease, and the expiry.
 //!
-//! Each step takes a maximum, so the join is commutative, associative and idempotent. Expiry is no part of it: it
-//! drops a value on one node, which can [get it back](outlives) from a node that knows of a restart of its time.
+//! Each step takes a maximum, so the join is commutative, associative and idempotent.
+//!
+//! The clock then decides what has expired: the base, and the entries that are dated before the deadline. They keep their
+//! stamps, and rank just below their values. So nothing older returns in their place, and a node that learns of a later
+//! deadline gets the values back from one that still has them.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rs2p_wire::RawValue;
+use rs2p_wire::{MapEditor, RawValue};
 
-use crate::record::{Expired, History, Patch, Record};
+use crate::key::{Key, entry_name};
+use crate::record::entry::{Entry, entries_of, is_map};
+use crate::record::{Base, Expired, Overlay, Record, Touch};
 use crate::source::Source;
+use crate::table::Table;
 
-/// A record that replaces another one.
+/// What replaces the record of a key.
+#[derive(Debug)]
 pub(crate) struct Joined {
     pub(crate) record: Record,
-    /// The new patches, if nothing else has changed.
-    pub(crate) added: Vec<Arc<Patch>>,
+    /// The entries that change with it; `None` for those that its base has replaced. Without an overlay, it replaces all.
+    pub(crate) entries: BTreeMap<Key, Option<Record>>,
 }
 
 impl From<Record> for Joined {
     fn from(record: Record) -> Self {
-        Self { record, added: Vec::new() }
+        Self { record, entries: BTreeMap::new() }
     }
 }
 
-/// What a node holds that knows both records; `None` if that is `held`.
-pub(crate) fn join(key: &[u8], held: Option<&Record>, new: &Record) -> Option<Joined> {
-    let Some(held) = held else { return Some(new.clone().into()) };
-    if !has_higher_base(new, held) {
-        return with_patches(key, held, new);
+/// What a node holds in this second that knows both records, the entries in its table, and these; `None` if that is `held`.
+pub(crate) fn join(
+    table: &mut Table,
+    key: &[u8],
+    held: Option<&Record>,
+    (new, entries): (&Record, Vec<Entry>),
+    clock: u64,
+) -> Option<Joined> {
+    let records = || held.into_iter().chain([new]);
+    let overlays = || records().filter_map(|record| record.overlay.as_deref());
+    if overlays().next().is_none() {
+        return held.is_none_or(|held| order(new, held).is_gt()).then(|| new.clone().into());
     }
-    let record = with_patches(key, new, held).map_or_else(|| new.clone(), |it| it.record);
-    Some(Record { source: new.source, ..record }.into())
-}
-
-/// What is held after a patch of this node; `None` if it does not count.
-pub(crate) fn with_patch(key: &[u8], held: Option<&Record>, patch: Patch) -> Option<Joined> {
-    join(key, held, &Record::of_parts(None, [Arc::new(patch)], Source::OWN)?)
-}
-
-fn has_higher_base(one: &Record, other: &Record) -> bool {
-    match (outlives(one, other), outlives(other, one)) {
-        (true, false) => return true,
-        (false, true) => return false,
-        _ => {}
-    }
-    let (Some(own), Some(theirs)) = (one.base(), other.base()) else { return one.base().is_some() };
-    let by_expiry = if one.history.is_some() || other.history.is_some() {
-        own.is_expired().cmp(&theirs.is_expired())
-    } else {
-        Ordering::Equal
+    let base = records().filter_map(|record| record.to_base(key)).reduce(join_bases);
+    let lasts = overlays().map(|overlay| &overlay.last);
+    let lasts = lasts.filter(|last| base.as_ref().is_none_or(|base| outlasts(last, &base.record)));
+    let Some(last) = lasts.max_by(|one, two| one.cmp_as_last(two)).cloned() else {
+        // A base with an overlay keeps that, so the winner is the record without one.
+        let entries = table.entries_of(key).map(|(key, _)| (key, None)).collect();
+        return new.overlay.is_none().then(|| Joined { record: new.clone(), entries });
     };
-    // Of two equal records, the signed one wins.
-    order(own, theirs).then(by_expiry).then(theirs.is_merged.cmp(&own.is_merged)).is_gt()
+    let base_term = base.as_ref().map_or(0, |base| base.record.stamp.term);
+    let expiries = overlays().filter_map(|overlay| overlay.expiry.as_ref());
+    let expiries = expiries.filter(|touch| touch.base_term() >= base_term);
+    let expiry = expiries.max_by(|one, two| one.cmp_as_expiry(two)).cloned();
+    let overlay = Overlay { base, last, expiry, ended: 0 };
+    let joined = resolve(table, key, held, (overlay, entries), clock, new.source);
+    let is_known = |held: &Record| joined.entries.is_empty() && is_same(held, &joined.record);
+    (!held.is_some_and(is_known)).then_some(joined)
 }
 
-/// The `winner` with those patches of the other record that count; `None` if it lacks none.
-fn with_patches(key: &[u8], winner: &Record, other: &Record) -> Option<Joined> {
-    other.history.as_ref()?;
-    let base = winner.base();
-    let expired = base.filter(|it| it.is_expired() && !it.may_have_been_placeholder(key));
-    let (term, end) = (base.map(|it| it.stamp.term), expired.and_then(|it| it.stamp.expiry()));
-    let counts = |it: &&Arc<Patch>| Some(it.stamp.term) > term && Some(it.stamp.time) >= end;
-    let history = winner.history.as_deref().cloned();
-    let mut history = history.unwrap_or_else(|| History::on(base.cloned()));
-    let added = other.patches().filter(counts).filter(|patch| history.add(patch));
-    let added = Some(Vec::from_iter(added.cloned())).filter(|it| !it.is_empty())?;
-    Some(Joined { record: history.into_record_from(winner.live(), &added, other.source)?, added })
+/// Applies the clock to an overlay and its entries, and builds the value. With the `held` record that the table's entries
+/// belong to, only the new ones cost time.
+pub(crate) fn resolve(
+    table: &mut Table,
+    key: &[u8],
+    held: Option<&Record>,
+    (mut overlay, new): (Overlay, Vec<Entry>),
+    clock: u64,
+    source: Source,
+) -> Joined {
+    let since = overlay.chosen().map_or(0, |(choice, _)| choice.since);
+    overlay.ended = since.max(overlay.deadline().filter(|end| *end <= clock).unwrap_or(0));
+    if let Some(base) = &mut overlay.base
+        && overlay.ended > 0
+        && base.record.live().is_some()
+    {
+        *base = Base { record: base.record.to_lapsed(key, false), original: None };
+    }
+    let has_same_ground = |held: &&Record| {
+        let before = held.overlay.as_deref();
+        before.is_some_and(|before| before.ended == overlay.ended && is_same_base(before, &overlay))
+    };
+    let unchanged = held.filter(has_same_ground);
+
+    // The entries that are still to be applied to the value, and those that change in the table.
+    let (mut deciding, mut entries) = (BTreeMap::new(), BTreeMap::new());
+    for (key, held) in table.entries_of(key).take_while(|_| unchanged.is_none()) {
+        let was_live = held.live().is_some();
+        let entry = remains(&overlay, &key, held);
+        if entry.as_ref().is_none_or(|entry| entry.live().is_some() != was_live) {
+            entries.insert(key.clone(), entry.clone());
+        }
+        deciding.extend(entry.map(|entry| (key, entry)));
+    }
+    // An entry above the last write waits for the comparison that brings that write.
+    for (key, new) in new.into_iter().filter(|(_, new)| new.stamp.term <= overlay.last.stamp.term) {
+        let Some(new) = remains(&overlay, &key, new) else { continue };
+        let rival = deciding.get(&key).cloned().or_else(|| table.get(&key));
+        if rival.is_none_or(|rival| order_of_entries(&new, &rival).is_gt()) {
+            entries.insert(key.clone(), Some(new.clone()));
+            deciding.insert(key, new);
+        }
+    }
+    let map = apply(&mut table.editor, &mut overlay, unchanged.and_then(Record::live), &deciding);
+    let value = shown(&overlay, map);
+    Joined { record: overlay.into_record(value, source), entries }
 }
 
-/// Whether this map has expired in the `other` record, and only for lack of a later patch, or by a wrong clock.
-fn outlives(map: &Record, other: &Record) -> bool {
-    let Some(Record { expired: Some(expired), stamp, .. }) = other.base() else { return false };
-    let is_same = map.history.is_some()
-        && map.base_term() == stamp.term
-        && Some(map.origin().time) < stamp.expiry()
-        && (stamp.last_patch().is_some() || map.base().is_some_and(|base| base.live().is_some()));
-    let is_later = Some((map.stamp.written(), map.stamp.time)) > stamp.last_patch()
-        && map.stamp.expiry().is_none_or(|own| Some(own) > stamp.expiry());
-    is_same && (is_later || expired.digest == Expired::TOO_EARLY)
+/// What the base and the clock leave of an entry.
+fn remains(overlay: &Overlay, key: &[u8], entry: Record) -> Option<Record> {
+    if entry.stamp.term <= overlay.base_term() {
+        None
+    } else if entry.live().is_some() && entry.stamp.time < overlay.ended {
+        Some(entry.to_lapsed(key, !entry.is_unsigned()))
+    } else {
+        Some(entry)
+    }
+}
+
+/// Takes the names of these entries out of the base, and returns the map with their values. `before`: the map with all
+/// other entries.
+fn apply(
+    editor: &mut MapEditor,
+    overlay: &mut Overlay,
+    before: Option<&RawValue>,
+    entries: &BTreeMap<Key, Record>,
+) -> RawValue {
+    let named = entries.iter().filter_map(|(key, entry)| Some((entry_name(key)?, entry)));
+    let named: Vec<_> = named.collect();
+    if let Some(base) = &mut overlay.base
+        && let Some(rest) = base.record.value.clone()
+        && named.iter().any(|(name, _)| editor.get(&rest, &name.element()).is_some())
+    {
+        let names = named.iter().map(|(name, _)| (name.element(), None));
+        base.shrink(editor.with_entries(Some(&rest), names));
+    }
+    let before = before.or(overlay.base().and_then(Record::live)).filter(|value| is_map(value));
+    if let Some(before) = before.filter(|_| named.is_empty()) {
+        return before.clone();
+    }
+    let changes = named.iter().map(|(name, entry)| {
+        match entry.live().and_then(|map| entries_of(map).next()) {
+            Some((name, value)) => (name, Some(value)),
+            None => (name.element(), None),
+        }
+    });
+    editor.with_entries(before, changes)
+}
+
+/// The value of the key. A map without entries exists only if a `set` has written it, or a delta whose author knew what
+/// it replaces.
+fn shown(overlay: &Overlay, map: RawValue) -> Option<RawValue> {
+    let base = overlay.base();
+    let value = base.filter(|base| !base.is_placeholder()).and_then(Record::live);
+    if value.is_some_and(is_map) || entries_of(&map).next().is_some() {
+        return Some(map);
+    }
+    let awaits_values =
+        overlay.ended == 0 && overlay.deadline().is_some() && base.is_some_and(Record::is_expired);
+    let is_made = overlay.has_deltas()
+        && overlay.last.base_term() == overlay.base_term()
+        && overlay.last.stamp.written() >= overlay.ended;
+    if is_made && !awaits_values { Some(map) } else { value.cloned() }
+}
+
+/// Whether a write counts beside this base. A new lease or expiry has the term of the value that it keeps.
+fn outlasts(touch: &Touch, base: &Record) -> bool {
+    let is_value = base.is_expired() || (base.live().is_some() && !base.is_placeholder());
+    let term = base.stamp.term;
+    touch.stamp.term > term || (touch.stamp.term == term && touch.follows == Some(term) && is_value)
+}
+
+fn join_bases(held: Base, new: Base) -> Base {
+    let rank = |base: &Base| (base.record.stamp.term, !base.record.is_expired());
+    if rank(&held) != rank(&new) {
+        return if rank(&held) > rank(&new) { held } else { new };
+    }
+    if held.is_same(&new) {
+        return held;
+    }
+    let [own, theirs] = [&held, &new].map(|base| (base.record.live().is_some(), base.content()));
+    let is_new = new.record.stamp.cmp(&held.record.stamp).then(theirs.cmp(&own)).is_gt();
+    let (mut winner, loser) = if is_new { (new, held) } else { (held, new) };
+    // Only a later write takes an entry out of a copy. So this needs no tombstone, however long ago that was.
+    if let Some((value, other)) = winner.record.live().zip(loser.record.live())
+        && own == theirs
+    {
+        let encoded = |(name, value)| (RawValue::canonical(&name), RawValue::canonical(&value));
+        let kept: Vec<_> = entries_of(other).map(encoded).collect();
+        let kept: BTreeMap<_, _> = kept.iter().map(|(name, it)| (name.as_bytes(), it)).collect();
+        let gone = entries_of(value).filter(|entry| {
+            let (name, value) = encoded(*entry);
+            kept.get(name.as_bytes()) != Some(&&value)
+        });
+        let gone: Vec<_> = gone.map(|(name, _)| (name, None)).collect();
+        if !gone.is_empty() {
+            let rest = RawValue::with_entries(Some(value), gone);
+            winner.shrink(rest);
+        }
+    }
+    winner
+}
+
+fn is_same(one: &Record, other: &Record) -> bool {
+    let Some((one, other)) = one.overlay.as_deref().zip(other.overlay.as_deref()) else {
+        return false;
+    };
+    let is_same_touch = |one: &Arc<Touch>, other: &Arc<Touch>| one.cmp_as_last(other).is_eq();
+    let is_same_expiry = match (&one.expiry, &other.expiry) {
+        (Some(one), Some(other)) => is_same_touch(one, other),
+        (one, other) => one.is_none() && other.is_none(),
+    };
+    one.ended == other.ended
+        && is_same_touch(&one.last, &other.last)
+        && is_same_expiry
+        && is_same_base(one, other)
+}
+
+fn is_same_base(one: &Overlay, other: &Overlay) -> bool {
+    match (&one.base, &other.base) {
+        (Some(one), Some(other)) => one.is_same(other),
+        (one, other) => one.is_none() && other.is_none(),
+    }
 }
 
 /// The order of `set`s and deletions. Greater means that it wins. Equal records are the same on all nodes.
@@ -96,6 +244,13 @@ pub(crate) fn order(one: &Record, other: &Record) -> Ordering {
         // The other value is about to expire as well.
         _ => Ordering::Equal,
     })
+}
+
+/// The same for the records of an entry.
+pub(crate) fn order_of_entries(one: &Record, other: &Record) -> Ordering {
+    let [own, theirs] =
+        [one, other].map(|entry| (entry.live().map(RawValue::as_bytes), entry.is_expired()));
+    one.stamp.cmp(&other.stamp).then_with(|| own.cmp(&theirs))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! The messages of rs2p nodes, as bytes (`docs/protocol/sync.md`).
 
-mod patch;
+mod delta;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,11 +8,12 @@ use rs2p_base::{LinkId, Signature};
 use rs2p_mesh::Received;
 use rs2p_wire::{Element, Elements, Limits, MainFlag, Message, MessageWriter, RawValue, SubFlag};
 
-pub(crate) use self::patch::{patch_message, read_patch, write_patch};
+pub(crate) use self::delta::{Delta, read_delta, write_delta};
 use crate::context::{Cx, limits};
 use crate::details::Details;
-use crate::encoding::{read_history, write_history};
+use crate::encoding::{Target, read_overlay, write_overlay};
 use crate::fit::{is_readable, records_in_message};
+use crate::key::is_reserved;
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::owner::{Owner, Owners};
 use crate::record::{Expired, Record};
@@ -138,14 +139,14 @@ pub(crate) fn size_of_records(records: &[(&[u8], &Record)]) -> (usize, usize) {
             record.sent_size(key) + 64 + record.signature.as_ref().map_or(0, |_| Signature::BYTES);
         if record.is_expired() { 2 * once + size_of::<Hash>() } else { once }
     });
-    let listed = records.iter().filter(|(_, record)| is_listed(record)).count();
+    let listed = records.iter().filter(|(key, record)| is_listed(key, record)).count();
     (2 + RECORD * listed, bytes.sum::<usize>() + 72)
 }
 
 /// Whether a record has packets. Those of an expired one describe a deletion, for nodes that ignore the trailer. In a
-/// network that signs, they would reject it.
-fn is_listed(record: &Record) -> bool {
-    !record.expired.is_some_and(|expired| expired.is_signed)
+/// network that signs, they would reject it, and they know no entries.
+fn is_listed(key: &[u8], record: &Record) -> bool {
+    !record.expired.is_some_and(|expired| expired.is_signed || is_reserved(key))
 }
 
 /// Writes records: the owners, the packets of each record, and the expired ones as a trailer.
@@ -164,20 +165,20 @@ pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&[u8], &Reco
     });
     let write = |writer: &mut MessageWriter, key: &[u8], record: &Record| {
         writer.binary(key);
-        match (&record.history, &record.value, record.expired) {
-            (Some(history), ..) => writer.binary(&write_history(history)),
+        match (&record.overlay, &record.value, record.expired) {
+            (Some(overlay), ..) => writer.binary(&write_overlay(overlay, Target::Message)),
             (_, Some(value), _) => writer.raw(value),
             (_, None, Some(expired)) => writer.binary(&expired.digest),
             (_, None, None) => writer.nil(),
         }
         let owner = numbers.get(&record.stamp.owner).copied().unwrap_or(0);
         write_stamp(writer, owner, &record.stamp);
-        match record.history {
-            Some(_) => writer.boolean(true),
+        match record.overlay {
+            Some(_) => writer.boolean(false),
             None => write_signature(writer, record.signature.as_deref()),
         }
     };
-    for (key, record) in records.iter().filter(|(_, record)| is_listed(record)) {
+    for (key, record) in records.iter().filter(|(key, record)| is_listed(key, record)) {
         let deletion = record.is_expired().then(|| record.to_deletion());
         write(writer, key, deletion.as_ref().unwrap_or(record));
     }
@@ -221,8 +222,8 @@ pub(crate) fn read_records<'a>(
     let trailer = (message.kind() != MainFlag::Broadcast).then(|| message.trailer(limits));
     if let Some(trailer) = trailer.flatten().and_then(|trailer| trailer.as_array()) {
         let mut expired = read_listed(trailer, (&known, owners), limits, source)?;
-        for (_, record) in &mut expired {
-            let value = record.value.take().filter(|_| record.stamp.ttl > 0)?;
+        for (key, record) in &mut expired {
+            let value = record.value.take().filter(|_| record.stamp.ttl > 0 || is_reserved(key))?;
             let Element::Bin(digest) = value.element() else { return None };
             record.expired = Some(Expired { digest: *digest.as_array()?, is_signed: false });
             record.signature = None;
@@ -246,9 +247,9 @@ fn read_listed<'a>(
         let owner = known.get(usize::try_from(payload.next()?.as_u64()?).ok()?)?.clone();
         let stamp = read_stamp(&mut payload, owner)?;
         let record = match (value, payload.next()?) {
-            (Element::Bin(bytes), Element::Bool(true)) => {
-                let history = read_history(key, bytes, owners, Some(limits))?;
-                history.into_record(source).filter(|record| !record.is_merged)?
+            (Element::Bin(bytes), Element::Bool(false)) => {
+                let overlay = read_overlay(key, bytes, owners, limits)?;
+                overlay.into_record(None, source)
             }
             (value, signature) => {
                 let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(&value));
@@ -265,7 +266,7 @@ fn read_listed<'a>(
 #[derive(Debug)]
 pub(crate) struct NewLease {
     pub(crate) position: u64,
-    /// The digest of the value. For a map with patches, it is the term of the base.
+    /// The digest of the value.
     pub(crate) content: u64,
     pub(crate) stamp: Stamp,
     pub(crate) signature: Option<Signature>,

@@ -3,62 +3,69 @@
 //! Each node converts its own replica, and replicas can differ. The conversion therefore keeps the order of any
 //! two writes of a key, whichever nodes convert them.
 
-use rs2p_wire::RawValue;
-
-use crate::context::{Cx, limits};
-use crate::legacy::whole;
-use crate::messages::store_message;
+use crate::context::Cx;
+use crate::key::{is_reserved, overlay_key};
 use crate::owner::Owner;
-use crate::record::Record;
-use crate::stamp::{RELEASED, Stamp, TERMS, period};
+use crate::record::{Record, Touch};
+use crate::stamp::{Lease, Stamp, TERMS, period};
 use crate::store::Store;
 
 /// Signs the records that a node brings into a network that signs. Peers accept only the signature of a record's
 /// owner, so this node becomes the owner. The leases of other nodes end.
+///
+/// That includes the deltas of rs2p 0.1.3, whose signatures cover all their entries at once.
 pub(crate) fn sign_all(cx: &mut Cx<'_>, store: &mut Store) {
-    let keys = store.table.keys_where(Record::is_unsigned);
+    let keys = store.table.records_where(Record::is_unsigned);
     if keys.is_empty() {
         return;
     }
     tracing::warn!(
         records = keys.len(),
-        "the store was written without signatures: this node signs its records, and becomes their owner"
+        "the store has records without signatures: this node signs them, and becomes their owner"
     );
     let (me, leasing) = (store.me(cx), store.config.leasing);
     for key in keys {
-        let Some(mut record) = store.table.get(&key).as_ref().map(whole) else { continue };
-        if record.is_expired() {
-            // Its digest covers the former owner.
-            record = record.to_deletion();
+        let Some(mut record) = store.table.get(&key) else { continue };
+        if let Some(overlay) = &record.overlay {
+            let mut overlay = overlay.with_touches(|touch| {
+                let stamp = take_over(&touch.stamp, true, &me, leasing);
+                store.sign_touch(cx, &key, Touch { stamp, ..touch.clone() })
+            });
+            let base = overlay.base.as_mut().filter(|base| base.original.is_none());
+            if let Some(base) = base.filter(|it| it.record.is_unsigned() && !it.record.is_expired())
+            {
+                sign(cx, store, (&key, &mut base.record), &me);
+            }
+            store.journal.note(&overlay_key(&key).into());
+            record = overlay.into_record(record.value, record.source);
+        } else {
+            sign(cx, store, (&key, &mut record), &me);
         }
-        record.stamp = take_over(&record.stamp, record.value.as_ref(), &me, leasing);
-        let message = store_message(&key, &record, &limits(cx));
-        record.signature = message.and_then(|it| cx.mesh().signature_for(&it)).map(Box::new);
         store.journal.note(&key);
         store.table.insert(key, record);
     }
 }
 
-/// Removes all that refers to signatures from the records that a node brings into a network without them.
-pub(crate) fn unsign_all(store: &mut Store) {
-    store.table.drop_signatures();
-    for key in std::mem::take(&mut store.merged).into_keys() {
-        let Some(record) = store.table.get(&key) else { continue };
-        store.journal.note(&key);
-        store.table.insert(key, record.without_signatures());
+fn sign(cx: &mut Cx<'_>, store: &Store, (key, record): (&[u8], &mut Record), me: &Owner) {
+    if record.is_expired() {
+        // Its digest covers the former owner.
+        *record = record.to_deletion();
     }
+    let has_lease = record.value.is_some() && !is_reserved(key);
+    record.stamp = take_over(&record.stamp, has_lease, me, store.config.leasing);
+    store.sign(cx, key, record);
 }
 
 /// Within a term, the owner counts before the time, and each node names itself. So the time moves into `start`,
 /// which counts before both: the lower one wins. The true owner wins over others that have the same write.
-fn take_over(stamp: &Stamp, value: Option<&RawValue>, me: &Owner, leasing: bool) -> Stamp {
+fn take_over(stamp: &Stamp, has_lease: bool, me: &Owner, leasing: bool) -> Stamp {
     let is_own = stamp.owner == *me;
     // A term can be one period ahead of its time.
     let begin = (stamp.term / TERMS).saturating_sub(1).saturating_mul(period(leasing));
     let seconds = stamp.time.saturating_sub(begin).min(2 * period(leasing));
     let recency = seconds * SEQUENCES + u64::from(stamp.count()).min(SEQUENCES - 1);
     let start = begin.min(stamp.time).saturating_sub(2 * recency + u64::from(is_own));
-    let lease = if leasing && !is_own && value.is_some() { RELEASED } else { stamp.lease };
+    let lease = if leasing && !is_own && has_lease { Lease::Released.into() } else { stamp.lease };
     Stamp { start, owner: me.clone(), lease, ..*stamp }
 }
 
@@ -96,7 +103,7 @@ mod tests {
                 let over = |held: &Stamp| write.over(held, true);
                 stamps.push(stamps.last().map_or_else(|| write.first(), over));
             }
-            let signed = stamps.iter().zip(signers).map(|(it, by)| take_over(it, None, &owner(by), leasing));
+            let signed = stamps.iter().zip(signers).map(|(it, by)| take_over(it, false, &owner(by), leasing));
             let signed: Vec<_> = signed.collect();
             prop_assert!(signed.is_sorted_by(|one, two| one.cmp(two).is_lt()), "{signed:#?}");
             prop_assert!(signed.iter().all(|it| it.start <= it.time));

@@ -24,6 +24,10 @@ pub(crate) enum Expiry {
     /// In seconds since the Unix epoch.
     At(u64),
     /// After as long as the value that it replaces.
+    #[cfg_attr(
+        not(all(feature = "plain", feature = "serde")),
+        expect(dead_code, reason = "for `Typed`")
+    )]
     Restarted,
 }
 
@@ -48,10 +52,6 @@ impl WriteOptions {
     pub fn expire_after(mut self, ttl: Duration) -> Self {
         self.expiry = Some(Expiry::After(ttl));
         self
-    }
-
-    pub(crate) fn restarted(self) -> Self {
-        Self { expiry: Some(Expiry::Restarted), ..self }
     }
 
     /// Writes the key even if another node has its lease. Legacy peers ignore the write until the lease has

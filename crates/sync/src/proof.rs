@@ -3,14 +3,14 @@
 //! The task that reads a link calls [`verify`], so that the node's lock is free meanwhile. Without its mark, as in
 //! the simulator or a browser, the store verifies each record that it is about to hold.
 
-use rs2p_base::Signature;
 use rs2p_wire::{Element, Limits, MainFlag, Message, RawValue, SubFlag};
 
-use crate::messages::{RECORDS, Trailer, patch_message, read_patch, read_records, store_message};
+use crate::key::overlay_key;
+use crate::messages::{RECORDS, Trailer, read_delta, read_records, store_message};
 use crate::owner::Owners;
-use crate::record::Record;
+use crate::record::entry::is_map;
+use crate::record::{Base, Overlay, Record};
 use crate::source::Source;
-use crate::stamp::Stamp;
 
 /// Whether a message proves all that it contains: see [`Verifier`](rs2p_base::Verifier). That does not include the
 /// record that results from a new lease, or from a delta of an older release, since it depends on the value in the store.
@@ -19,7 +19,7 @@ pub(crate) fn verify(message: &Message, context: &str, limits: &Limits) -> bool 
     match message.sub_flag() {
         Some(SubFlag::Store) => is_broadcast && is_own_proof(message, limits) == Some(true),
         Some(SubFlag::Delta) => {
-            is_broadcast && is_own_proof_of_patch(message, limits) != Some(false)
+            is_broadcast && is_delta_signed(message, context, limits) != Some(false)
         }
         Some(SubFlag::Other(RECORDS)) => {
             let records = read_records(message, limits, &mut Owners::default(), Source::OWN);
@@ -32,23 +32,34 @@ pub(crate) fn verify(message: &Message, context: &str, limits: &Limits) -> bool 
 
 /// Whether the author of each write in a record has signed it. Nothing can prove one that has expired.
 pub(crate) fn is_signed(key: &[u8], record: &Record, context: &str, limits: &Limits) -> bool {
-    let proves = |signature: Option<&Signature>, message: Option<Message>, stamp: &Stamp| {
-        let signer =
-            signature.zip(message).and_then(|(it, message)| it.signer(context, message.body()));
-        signer.is_some_and(|signer| stamp.owner.text() == signer.to_text().as_bytes())
-    };
-    let (base, mut patches) = (record.base().filter(|base| !base.is_expired()), record.patches());
-    base.is_none_or(|it| proves(it.signature.as_deref(), store_message(key, it, limits), &it.stamp))
-        && patches
-            .all(|it| proves(it.signature.as_deref(), patch_message(key, it, limits), &it.stamp))
+    if let Some(overlay) = &record.overlay {
+        let is_proven = |base: &Base| {
+            is_vouched_for(base, overlay) || is_signed(key, &base.record, context, limits)
+        };
+        let (name, mut touches) = (overlay_key(key), overlay.touches());
+        return touches.all(|touch| is_signed(&name, &touch.to_record(), context, limits))
+            && overlay.base.as_ref().is_none_or(is_proven);
+    }
+    let signer =
+        || record.signature.as_ref()?.signer(context, store_message(key, record, limits)?.body());
+    record.is_expired()
+        || signer().is_some_and(|signer| record.stamp.owner.text() == signer.to_text().as_bytes())
 }
 
-/// As [`is_own_proof`]; `None` if the delta has no patch.
-fn is_own_proof_of_patch(message: &Message, limits: &Limits) -> Option<bool> {
+/// Only its removed entries could prove a base that has lost some. Readers see the author of the deltas as its owner.
+fn is_vouched_for(base: &Base, overlay: &Overlay) -> bool {
+    base.original.is_some() && base.record.live().is_some_and(is_map) && overlay.has_deltas()
+}
+
+/// Whether each write in a delta has its signature; `None` if an older release has made it.
+fn is_delta_signed(message: &Message, context: &str, limits: &Limits) -> Option<bool> {
     let owner = Owners::default().intern(message.sender(), message.sender_encoding())?;
-    let (key, patch) = read_patch(message, limits, &owner)?;
-    let both = patch_message(key, &patch, limits).zip(message.signature());
-    Some(both.is_some_and(|(rebuilt, (signed, _))| rebuilt.body() == signed))
+    let (key, delta) = read_delta(message, limits, &owner, Source::OWN)?;
+    let mut entries = delta.entries.iter();
+    Some(
+        is_signed(key, &delta.to_record(Source::OWN), context, limits)
+            && entries.all(|(key, entry)| is_signed(key, entry, context, limits)),
+    )
 }
 
 /// Whether the signature of a broadcast is also that of its record. Other nodes rebuild the message from the

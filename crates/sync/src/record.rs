@@ -1,21 +1,23 @@
 //! What a replica knows of a key.
 
-mod history;
-mod patch;
+pub(crate) mod entry;
+mod overlay;
 
 use std::sync::Arc;
 
 use rs2p_base::Signature;
 use rs2p_wire::{Limits, RawValue, Sha256};
 
-pub(crate) use self::history::History;
-pub(crate) use self::patch::{Name, Patch};
+pub(crate) use self::overlay::{Base, Choice, Overlay, Touch};
 use crate::placeholder;
 use crate::source::Source;
-use crate::stamp::{RELEASED, Stamp};
+use crate::stamp::{Lease, Stamp};
 
 /// The first 128 bits of a SHA-256.
 pub(crate) type Hash = [u8; 16];
+
+/// The bytes of an overlay in a message besides the value, at most: three writes with their owners and signatures.
+pub(crate) const OVERLAY: usize = 960;
 
 /// The last write of a key: a value, a deletion, or a value that has expired.
 #[derive(Clone, Debug)]
@@ -27,12 +29,10 @@ pub(crate) struct Record {
     pub(crate) signature: Option<Box<Signature>>,
     /// Who brought it.
     pub(crate) source: Source,
-    /// If deltas have changed the value: the writes that it results from. The stamp is then that of the last one.
-    pub(crate) history: Option<Arc<History>>,
+    /// If deltas or `expire` have changed the key. The value is then the result of all writes, and the stamp that of the last.
+    pub(crate) overlay: Option<Arc<Overlay>>,
     /// What remains of the value, if it has expired.
     pub(crate) expired: Option<Expired>,
-    /// Whether it was merged for [older releases](crate::legacy), and waits for the signature of its owner.
-    pub(crate) is_merged: bool,
 }
 
 /// What remains of an expired value.
@@ -51,15 +51,7 @@ impl Expired {
 
 impl Record {
     pub(crate) fn new(value: Option<RawValue>, stamp: Stamp, source: Source) -> Self {
-        Self {
-            value,
-            stamp,
-            signature: None,
-            source,
-            history: None,
-            expired: None,
-            is_merged: false,
-        }
+        Self { value, stamp, signature: None, source, overlay: None, expired: None }
     }
 
     /// The value, unless it is deleted or has expired.
@@ -72,8 +64,74 @@ impl Record {
         self.live().is_some_and(placeholder::is)
     }
 
+    /// Whether it is a `set` or an entry that has lost its value.
     pub(crate) fn is_expired(&self) -> bool {
         self.expired.is_some()
+    }
+
+    /// Whether an expiry has left the key without a value.
+    pub(crate) fn has_expired(&self) -> bool {
+        self.is_expired() || (self.value.is_none() && self.expiry().is_some())
+    }
+
+    /// Whether an older release has made it from deltas, or this node has for such a release.
+    pub(crate) fn is_whole_map(&self) -> bool {
+        self.overlay.is_none() && self.stamp.base().is_some()
+    }
+
+    /// The second in which the value expires, or has expired.
+    pub(crate) fn expiry(&self) -> Option<u64> {
+        match &self.overlay {
+            // Later deltas have begun a new map.
+            Some(overlay) if self.value.is_some() => {
+                overlay.deadline().filter(|end| *end > overlay.ended)
+            }
+            Some(overlay) => overlay.deadline(),
+            None => self.stamp.expiry(),
+        }
+    }
+
+    /// If the value expires: the choice that a restart keeps, and the time to live.
+    pub(crate) fn restart(&self) -> Option<(Choice, u32)> {
+        self.expiry()?;
+        match &self.overlay {
+            Some(overlay) => overlay.chosen().map(|(choice, stamp)| (choice, stamp.ttl)),
+            None => Some((Choice::default(), self.stamp.ttl)),
+        }
+    }
+
+    /// The last `set` or deletion.
+    pub(crate) fn base(&self) -> Option<&Self> {
+        self.overlay.as_deref().map_or(Some(self), Overlay::base)
+    }
+
+    /// The same, as it is below an overlay.
+    pub(crate) fn to_base(&self, key: &[u8]) -> Option<Base> {
+        match &self.overlay {
+            Some(overlay) => overlay.base.clone(),
+            None => Some(Base::new(key, self.clone())),
+        }
+    }
+
+    /// The term of the base; 0 if there is none.
+    pub(crate) fn base_term(&self) -> u64 {
+        self.base().map_or(0, |base| base.stamp.term)
+    }
+
+    /// The stamps of its writes, without those of entries.
+    pub(crate) fn stamps(&self) -> impl Iterator<Item = &Stamp> {
+        let touches = self.overlay.iter().flat_map(|overlay| overlay.touches());
+        self.base().map(|base| &base.stamp).into_iter().chain(touches.map(|touch| &touch.stamp))
+    }
+
+    /// The write whose value it carries. A map that consists of entries only has that of its last delta.
+    pub(crate) fn origin(&self) -> &Stamp {
+        self.base().filter(|base| base.live().is_some()).map_or(&self.stamp, |base| &base.stamp)
+    }
+
+    /// No part of it is dated after this second.
+    pub(crate) fn latest(&self) -> u64 {
+        self.stamps().map(|stamp| stamp.time).max().unwrap_or(0)
     }
 
     /// Whether it has expired, although its time has not come in this second.
@@ -81,9 +139,9 @@ impl Record {
         self.is_expired() && self.stamp.expiry() > Some(second)
     }
 
-    /// Drops the value if its time has come in this second.
+    /// Drops the value of a `set` if its time has come in this second.
     pub(crate) fn expire_at(&mut self, key: &[u8], second: u64) {
-        if self.stamp.expiry().is_some_and(|expiry| expiry <= second) {
+        if self.overlay.is_none() && self.stamp.expiry().is_some_and(|expiry| expiry <= second) {
             self.expire(key);
         }
     }
@@ -94,12 +152,16 @@ impl Record {
             return;
         }
         let is_signed = !self.is_unsigned();
-        self.is_merged = false;
+        debug_assert!(self.overlay.is_none(), "an overlay expires in the join");
         self.expired = Some(Expired { digest: self.digest(key), is_signed });
         (self.value, self.signature) = (None, None);
-        if let Some(history) = self.history.take() {
-            self.stamp = self.stamp.of_expired_map(history.base().map(|base| &base.stamp));
-        }
+    }
+
+    /// A base or an entry whose value has expired. Its digest differs from that with the value, which can return.
+    pub(crate) fn to_lapsed(&self, key: &[u8], is_signed: bool) -> Self {
+        let record = Self::new(None, self.stamp.clone(), self.source);
+        let digest = record.digest(key).map(|byte| !byte);
+        Self { expired: Some(Expired { digest, is_signed }), ..record }
     }
 
     /// A deletion that ranks just below this expired record, and so beats all that it has replaced.
@@ -110,10 +172,24 @@ impl Record {
 
     /// Whether it stems from a network without signatures.
     pub(crate) fn is_unsigned(&self) -> bool {
-        let last = self.history.as_deref().and_then(History::last);
-        last.map_or(&self.signature, |patch| &patch.signature).is_none()
-            && !self.is_merged
-            && !self.expired.is_some_and(|it| it.is_signed)
+        let signature = self.overlay.as_ref().map_or(&self.signature, |it| &it.last.signature);
+        signature.is_none() && !self.expired.is_some_and(|it| it.is_signed)
+    }
+
+    /// This record as a network without signatures holds it.
+    pub(crate) fn without_signatures(mut self) -> Self {
+        self.signature = None;
+        self.expired.iter_mut().for_each(|expired| expired.is_signed = false);
+        let is_signed = |overlay: &&Arc<Overlay>| {
+            overlay.touches().any(|touch| touch.signature.is_some())
+                || overlay.base().is_some_and(|base| base.signature.is_some())
+        };
+        if let Some(overlay) = self.overlay.as_ref().filter(is_signed) {
+            let mut overlay = overlay.with_touches(|it| Touch { signature: None, ..it.clone() });
+            overlay.base.iter_mut().for_each(|base| base.record.signature = None);
+            self.overlay = Some(Arc::new(overlay));
+        }
+        self
     }
 
     /// Whether every node may write the key in this second.
@@ -123,7 +199,7 @@ impl Record {
 
     /// Whether its owner has ended the lease.
     pub(crate) fn is_released(&self) -> bool {
-        self.stamp.lease == RELEASED
+        self.stamp.to_lease() == Lease::Released
     }
 
     /// Whether the value that has expired can have existed only for a lock.
@@ -133,14 +209,12 @@ impl Record {
         self.expired.is_some_and(|it| [Expired::TOO_EARLY, digest].contains(&it.digest))
     }
 
-    /// Bytes of its history.
-    pub(crate) fn history_size(&self) -> usize {
-        self.history.as_deref().map_or(0, History::size)
-    }
-
     /// Bytes of a record of this key in a message, without its stamp.
     pub(crate) fn sent_size(&self, key: &[u8]) -> usize {
-        self.size(key).max(key.len() + self.history_size())
+        match &self.overlay {
+            Some(overlay) => overlay.base().map_or(key.len(), |base| base.size(key)) + OVERLAY,
+            None => self.size(key),
+        }
     }
 
     /// Bytes of a record of this key: key and value.
@@ -153,8 +227,8 @@ impl Record {
         if let Some(expired) = self.expired {
             return expired.digest;
         }
-        if let Some(history) = &self.history {
-            return history.digest(key);
+        if let Some(overlay) = &self.overlay {
+            return overlay.digest(key);
         }
         let Stamp { term, start, owner, time, seq, lease, ttl } = &self.stamp;
         let numbers = [*term, *start, *time, u64::from(*seq), u64::from(*lease), u64::from(*ttl)];
@@ -167,10 +241,6 @@ impl Record {
         hash.update(key);
         hash.update(owner.text());
         hash.update(self.value.as_ref().map_or(&[][..], RawValue::as_bytes));
-        if self.is_merged {
-            // So that a comparison brings the same record with its signature.
-            hash.update([1]);
-        }
         first(&hash.finalize())
     }
 }

@@ -2,24 +2,26 @@
 
 mod fetched;
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
 use rs2p_base::NodeId;
 use rs2p_mesh::Received;
 use rs2p_wire::{Element, MainFlag, Message, RawValue, Value};
 
 use crate::compare::Comparisons;
-use crate::context::{Cx, limits};
+use crate::context::{Cx, clock, limits};
 use crate::horizon::Horizon;
-use crate::key::position;
-use crate::legacy::older::Older;
+use crate::key::{Key, is_reserved, user_key};
 use crate::legacy::{Hazards, Legacy, WriteKind, is_handed_over, judge_legacy, judge_legacy_delta};
 use crate::merkle::Part;
-use crate::messages::{MAX_LEASES, NewLease, Trailer, read_leases, read_patch, read_records};
+use crate::messages::{
+    Delta, MAX_LEASES, NewLease, Trailer, read_delta, read_leases, read_records,
+};
+use crate::older::{Older, needs_translation};
 use crate::owner::Owner;
-use crate::record::{Patch, Record, content};
+use crate::record::entry::Entry;
+use crate::record::{Record, content};
 use crate::source::Source;
-use crate::stamp::Stamp;
 use crate::store::{Store, Verdict};
 
 /// The penalty for a record that its owner has not signed. Ten of them cost the link.
@@ -31,6 +33,9 @@ pub(crate) struct Remote<'a> {
     pub(crate) legacy: &'a mut Legacy,
     pub(crate) comparisons: &'a mut Comparisons,
 }
+
+/// The overlays and entries in some messages, by the keys of their maps. Each map changes once, after the last message.
+type Maps = BTreeMap<Key, (Option<Record>, Vec<Entry>)>;
 
 impl Remote<'_> {
     /// Another node has set or deleted a key.
@@ -71,12 +76,21 @@ impl Remote<'_> {
         let own = received.message().signature().map(|(_, own)| own);
         let signature = signature.or_else(|| own.map(rs2p_base::Signature::from_bytes));
         record.signature = signature.map(Box::new);
-        let verdict = self.older().adopt(cx, key, record, received.message().is_verified());
+        let verdict = self.adopt(cx, key, (record, Vec::new()), received.message().is_verified());
         self.count_broadcast(key, verdict);
     }
 
-    fn older(&mut self) -> Older<'_> {
-        Older { store: self.store, legacy: self.legacy, comparisons: self.comparisons }
+    fn adopt(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        writes: (Record, Vec<Entry>),
+        is_proven: bool,
+    ) -> Verdict {
+        if needs_translation(self.store, key, &writes.0) {
+            return Older { store: self.store }.adopt(cx, key, writes, is_proven);
+        }
+        self.store.adopt_with(cx, key, writes, is_proven)
     }
 
     fn count_broadcast(&mut self, key: &[u8], verdict: Verdict) {
@@ -92,59 +106,89 @@ impl Remote<'_> {
         let payload = received.message().elements(&limits).ok();
         let packets = payload.filter(|payload| payload.len() == 3).and_then(|mut payload| {
             let (_, key, delta) = (payload.next()?, payload.next()?, payload.next()?);
-            let Value::Map(delta) = delta.to_value() else { return None };
-            Some((key.text_bytes()?, key, delta))
+            matches!(delta, Element::Map(_)).then_some((key.text_bytes()?, key, delta))
         });
-        let Some(((key, written, delta), owner)) = packets.zip(self.store.author(received)) else {
+        let packets = packets.filter(|(key, ..)| !is_reserved(key));
+        let Some(((key, written, entries), owner)) = packets.zip(self.store.author(received))
+        else {
             self.store.counts.malformed += 1;
             return;
         };
-        let patch = read_patch(received.message(), &limits, &owner);
-        let told = if patch.is_some() { WriteKind::Patch } else { WriteKind::Delta };
+        let delta = read_delta(received.message(), &limits, &owner, self.store.source(received));
+        let held = self.store.table.live(key);
+        let told = delta.as_ref().map_or(WriteKind::Delta, |(_, delta)| WriteKind::of(delta, held));
         self.relay(cx, received, (key, &written), told, &owner);
-        let verdict = if let Some((_, patch)) = patch {
-            self.on_patch(cx, received, key, patch)
+        let verdict = if let Some((_, delta)) = delta {
+            self.on_entries(cx, received, key, delta)
         } else if let Some(trailer) = Trailer::read(received.message(), &limits, &owner) {
-            self.older().judge_delta(cx, received, key, delta, trailer)
+            self.on_older_delta(cx, received, (key, &RawValue::canonical(&entries)), trailer)
         } else {
-            judge_legacy_delta(cx, self.store, key, &delta, &owner, received)
+            let Value::Map(entries) = entries.to_value() else { return };
+            Some(judge_legacy_delta(cx, self.store, key, &entries, &owner, received))
         };
-        self.count_broadcast(key, verdict);
+        match verdict {
+            Some(verdict) => self.count_broadcast(key, verdict),
+            // Readers would see a map that never existed.
+            None => self.comparisons.fetch_missing(cx, self.store, received.neighbour()),
+        }
     }
 
-    /// Holds a patch. If it has changed a value that this node lacks, readers would see a map that never existed, so
-    /// the node fetches the whole record instead.
-    fn on_patch(
+    /// Holds a delta. `None`: it has changed a value that this node lacks, or that has expired here.
+    fn on_entries(
         &mut self,
         cx: &mut Cx<'_>,
         received: &Received,
         key: &[u8],
-        patch: Patch,
-    ) -> Verdict {
-        let held = self.store.table.get(key);
+        delta: Delta,
+    ) -> Option<Verdict> {
+        let (held, touch) = (self.store.table.get(key), &delta.touch);
         let base = held.as_ref().map(Record::base_term);
-        let has_expired = held.as_ref().is_some_and(Record::is_expired);
-        if base < patch.follows || (base == patch.follows && patch.stamp.ttl > 0 && has_expired) {
-            self.comparisons.fetch_keys(cx, self.store, received.neighbour(), [position(key)]);
-            return Verdict::Known;
+        let lacks_values = held.is_some_and(|held| {
+            if base != touch.follows {
+                // It can sum up deltas that are known elsewhere, which must not get it as their base.
+                return held.is_whole_map();
+            }
+            let ended = match &held.overlay {
+                Some(overlay) => Some(overlay.ended),
+                None => held.expiry().filter(|_| held.is_expired()),
+            };
+            touch.choice.is_some_and(|choice| Some(choice.since) < ended)
+        });
+        if base < touch.follows || lacks_values {
+            return None;
         }
-        // Legacy peers know no removal, and reject a delta that has crossed the lease of another node.
-        let Stamp { owner, time, .. } = &patch.stamp;
-        let is_unheard =
-            patch.removes() || held.is_some_and(|it| !self.store.may_write(&it, owner, *time));
-        let before = is_unheard.then(|| self.legacy.before_change(self.store, key)).flatten();
-        let record = Record::of_parts(None, [Arc::new(patch)], self.store.source(received));
-        let is_proven = received.message().is_verified();
-        let verdict = record.map_or(Verdict::Lost, |it| self.store.adopt(cx, key, it, is_proven));
+        let before = self.legacy.before_delta(self.store, key, &delta);
+        let writes = (delta.to_record(self.store.source(received)), delta.entries);
+        let verdict = self.store.adopt_with(cx, key, writes, received.message().is_verified());
         self.legacy.pass_on(self.store, key, before.filter(|_| verdict == Verdict::Taken), None);
-        verdict
+        Some(verdict)
+    }
+
+    fn on_older_delta(
+        &mut self,
+        cx: &mut Cx<'_>,
+        received: &Received,
+        (key, entries): (&[u8], &RawValue),
+        trailer: Trailer,
+    ) -> Option<Verdict> {
+        // Legacy peers have rejected a delta that has crossed the lease of another node.
+        let has_crossed = self.store.table.get(key).is_some_and(|held| {
+            !self.store.may_write(&held, &trailer.stamp.owner, trailer.stamp.time)
+        });
+        let before = self.legacy.before_change(self.store, key).filter(|_| has_crossed);
+        let verdict =
+            Older { store: self.store }.on_delta(cx, received, (key, entries), trailer)?;
+        self.legacy.pass_on(self.store, key, before.filter(|_| verdict == Verdict::Taken), None);
+        Some(verdict)
     }
 
     /// Another node has set several keys at once.
     pub(crate) fn on_update(&mut self, cx: &mut Cx<'_>, received: &Received) {
-        if self.take_records(cx, received.message(), received.neighbour(), None).is_none() {
+        let (mut maps, peer) = (Maps::new(), received.neighbour());
+        if self.take_records(cx, received.message(), peer, None, &mut maps).is_none() {
             self.store.counts.malformed += 1;
         }
+        self.take_maps(cx, maps, peer, false);
     }
 
     /// Another node has renewed or ended leases of its own.
@@ -165,22 +209,18 @@ impl Remote<'_> {
             };
             let Some(held) = self.store.table.get(&key) else { continue };
             let is_news = held.stamp.cmp(&stamp).is_lt();
-            let record = if digest == held.base_term() && held.history.is_some() {
-                let patch = Arc::new(Patch::lease(&key, stamp, digest).signed(signature));
-                Record::of_parts(None, [patch], source)
-                    .filter(|it| it.stamp.term <= held.stamp.term)
-            } else {
-                let value = held.base().and_then(Record::live).filter(|it| content(it) == digest);
+            let values = [Some(&held), held.base()].into_iter().flatten().filter_map(Record::live);
+            let record = values.into_iter().find(|value| content(value) == digest).map(|value| {
                 let signature = signature.map(Box::new);
-                value.map(|it| Record { signature, ..Record::new(Some(it.clone()), stamp, source) })
-            };
+                Record { signature, ..Record::new(Some(value.clone()), stamp, source) }
+            });
             let Some(record) = record else {
                 is_missing |= is_news;
                 continue;
             };
             let before =
                 self.legacy.before_change(self.store, &key).filter(|_| !record.is_released());
-            let verdict = self.store.adopt(cx, &key, record, false);
+            let verdict = self.adopt(cx, &key, (record, Vec::new()), false);
             if before.is_some() && verdict == Verdict::Taken {
                 self.legacy.pass_on(self.store, &key, before, Some(peer));
             }
@@ -203,13 +243,17 @@ impl Remote<'_> {
         message: &Message,
         peer: NodeId,
         horizon: Option<&Horizon>,
+        maps: &mut Maps,
     ) -> Option<u64> {
         let (limits, source) =
             (limits(cx), self.store.sources.get(&peer).copied().unwrap_or(Source::OWN));
         let records = read_records(message, &limits, &mut self.store.owners, source)?;
         let mut taken = 0;
         for (key, record) in records {
-            if record.value.is_some()
+            // An overlay has no value until it is joined with its entries.
+            let has_value = record.value.is_some()
+                || (record.overlay.is_some() && record.expiry().is_none_or(|end| end > clock(cx)));
+            if has_value
                 && let Some(horizon) = horizon.filter(|it| it.covers(record.origin()))
                 && self.store.table.get(key).is_none_or(|held| horizon.bars(&record, &held))
             {
@@ -223,18 +267,21 @@ impl Remote<'_> {
             if horizon.is_some() {
                 self.comparisons.on_version_of(self.store, peer, key, &record);
             }
-            let before = self.legacy.before_change(self.store, key);
-            let verdict = self.older().adopt(cx, key, record, message.is_verified());
-            if verdict == Verdict::Taken {
-                taken += 1;
-                self.legacy.pass_on(self.store, key, before, Some(peer));
-            }
-            match verdict {
-                Verdict::Taken if horizon.is_some() => self.comparisons.in_flight.on_fetched(key),
-                Verdict::Known if horizon.is_none() => self.comparisons.in_flight.on_known(key),
-                _ => {}
-            }
-            self.store.count(verdict);
+            let verdict = if record.overlay.is_none() && !is_reserved(key) {
+                let writes = (record, Vec::new());
+                self.take(cx, key, writes, message.is_verified(), (peer, horizon.is_some()))
+            } else if message.is_verified() || self.store.verify(cx, key, &record, &[]) {
+                let (overlay, entries) = maps.entry(user_key(key).into()).or_default();
+                if is_reserved(key) {
+                    entries.push((key.into(), record));
+                } else {
+                    *overlay = Some(record);
+                }
+                continue;
+            } else {
+                Verdict::Forged
+            };
+            taken += u64::from(verdict == Verdict::Taken);
             if verdict == Verdict::Forged {
                 // Each signature costs time, so the rest is not looked at.
                 if message.kind() != MainFlag::Broadcast {
@@ -247,6 +294,45 @@ impl Remote<'_> {
         Some(taken)
     }
 
+    /// Holds the overlays and entries that [`take_records`](Self::take_records) has verified. Returns how many maps change.
+    fn take_maps(&mut self, cx: &mut Cx<'_>, maps: Maps, peer: NodeId, is_fetched: bool) -> u64 {
+        let mut taken = 0;
+        for (key, (record, entries)) in maps {
+            // Entries without their map wait for a comparison that brings it.
+            let held = || {
+                let held = self.store.table.get(&key).filter(|held| held.overlay.is_some())?;
+                Some(Record { source: entries.first()?.1.source, ..held })
+            };
+            if let Some(record) = record.or_else(held) {
+                let verdict = self.take(cx, &key, (record, entries), true, (peer, is_fetched));
+                taken += u64::from(verdict == Verdict::Taken);
+            }
+        }
+        taken
+    }
+
+    fn take(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        writes: (Record, Vec<Entry>),
+        is_proven: bool,
+        (peer, is_fetched): (NodeId, bool),
+    ) -> Verdict {
+        let before = self.legacy.before_change(self.store, key);
+        let verdict = self.adopt(cx, key, writes, is_proven);
+        if verdict == Verdict::Taken {
+            self.legacy.pass_on(self.store, key, before, Some(peer));
+        }
+        match verdict {
+            Verdict::Taken if is_fetched => self.comparisons.in_flight.on_fetched(key),
+            Verdict::Known if !is_fetched => self.comparisons.in_flight.on_known(key),
+            _ => {}
+        }
+        self.store.count(verdict);
+        verdict
+    }
+
     /// Passes a broadcast on to the peers that can read it.
     fn relay(
         &mut self,
@@ -257,7 +343,8 @@ impl Remote<'_> {
         owner: &Owner,
     ) {
         let now = cx.now();
-        let reads = |id| self.legacy.reads(id, told);
+        let reads =
+            |id: NodeId| told.is_read_by_older() || !self.store.older_peers.contains_key(&id);
         if !self.legacy.has_peers() {
             cx.mesh().relay_where(now, received, |id, _| reads(id));
             return;

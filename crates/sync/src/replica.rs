@@ -5,6 +5,7 @@ pub(crate) mod export;
 mod locks;
 pub(crate) mod persist;
 pub(crate) mod read;
+mod rows;
 #[cfg(feature = "net")]
 pub(crate) mod salvage;
 mod withheld;
@@ -21,13 +22,13 @@ use rs2p_wire::{MainFlag, SubFlag};
 use crate::clock_repair::ClockRepair;
 use crate::compare::Comparisons;
 use crate::config::SyncConfig;
-use crate::context::Timer;
+use crate::context::{Timer, clock};
 use crate::event::SyncEvent;
 use crate::legacy::Legacy;
-use crate::legacy::older::merges;
 use crate::locking::{self, LOCKS, Locks};
 use crate::messages::{ASK, HASHES, LEASES, RECORDS, STATE};
 use crate::migration;
+use crate::older::{send_changed_maps, update_mirror};
 use crate::proof;
 use crate::remote::Remote;
 use crate::source::Source;
@@ -46,6 +47,7 @@ pub struct Replica {
     legacy: Legacy,
     clock_repair: ClockRepair,
     locks: Locks,
+    loader: rows::Loader,
 }
 
 /// A node that runs a replicated dictionary and nothing else.
@@ -71,6 +73,7 @@ impl Replica {
             legacy: Legacy::default(),
             clock_repair: ClockRepair::default(),
             locks: Locks::default(),
+            loader: rows::Loader::default(),
         }
     }
 
@@ -142,7 +145,7 @@ impl Protocol for Replica {
         let (config, mesh) = (&self.store.config, &mut init.config);
         self.store.signs = mesh.signer.is_some();
         self.comparisons.catch_up.is_complete = mesh.seeds.is_empty();
-        mesh.capabilities.extend([Self::CAPABILITY, locking::CAPABILITY, Capability::HISTORIES]);
+        mesh.capabilities.extend([Self::CAPABILITY, locking::CAPABILITY, Capability::ENTRIES]);
         mesh.asks_js2p = false;
         // Each value is a broadcast, with its key, names and times.
         let largest = config.max_value.saturating_add(config.max_key).saturating_add(AROUND_VALUE);
@@ -175,7 +178,7 @@ impl Protocol for Replica {
         if self.store.signs {
             migration::sign_all(cx, &mut self.store);
         } else {
-            migration::unsign_all(&mut self.store);
+            self.store.table.drop_signatures();
         }
     }
 
@@ -219,16 +222,19 @@ impl Protocol for Replica {
             }
             _ => self.store.counts.malformed += 1,
         }
-        self.legacy.drop_histories(cx, &mut self.store);
+        send_changed_maps(cx, &mut self.writer());
     }
 
     fn on_connected(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {
         self.store.sources.insert(peer.id, Source::peer(peer.id));
         self.locks.on_connected(cx, peer);
         let compares = can(cx, peer.link, Self::CAPABILITY);
-        if compares && !can(cx, peer.link, Capability::HISTORIES) {
-            self.legacy.on_older_connected(peer.id);
-            self.legacy.drop_histories(cx, &mut self.store);
+        if compares && !can(cx, peer.link, Capability::ENTRIES) {
+            if self.store.older_peers.is_empty() {
+                self.store.met_older = (clock(cx), self.store.synced);
+            }
+            self.store.older_peers.insert(peer.id, Source::peer(peer.id));
+            update_mirror(cx, &mut self.writer());
         }
         self.comparisons.catch_up.on_connected(cx, &self.store, peer, !compares);
         if compares {
@@ -241,6 +247,7 @@ impl Protocol for Replica {
     fn on_disconnected(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
         self.store.sources.remove(&peer);
         self.store.peer_limits.remove(&Source::peer(peer));
+        self.store.older_peers.remove(&peer);
         self.legacy.on_disconnected(peer);
         self.locks.on_disconnected(cx, peer);
         self.comparisons.end_exchange(cx, &mut self.store, peer);
@@ -258,15 +265,6 @@ impl Protocol for Replica {
             Timer::Check => self.comparisons.end_check(),
             Timer::Report => self.store.report_more(cx),
             Timer::Expire => self.store.expire(cx),
-            Timer::Merges => {
-                let Self { store, legacy, comparisons, .. } = self;
-                merges::on_round(cx, store, comparisons, |cx, store, key, mut record| {
-                    let sent = Writer { store, legacy }.send_store(cx, key, &mut record);
-                    if sent.is_ok() {
-                        store.put(cx, key, record);
-                    }
-                });
-            }
         }
     }
 
@@ -287,12 +285,11 @@ impl Protocol for Replica {
         for key in self.clock_repair.due(cx, &mut self.store) {
             self.writer().redate(cx, &key);
         }
-        self.legacy.drop_histories(cx, &mut self.store);
+        send_changed_maps(cx, &mut self.writer());
         if std::mem::take(&mut self.store.has_unsent) {
             self.comparisons.plan_spreading(cx);
         }
         self.comparisons.in_flight.count_writes(cx.now(), &self.store.counts);
-        merges::plan(cx, &self.store);
         if self.store.table.has_unreported() && cx.timer(Timer::Report).is_none() {
             self.store.report_more(cx);
         }
@@ -306,5 +303,7 @@ impl Protocol for Replica {
         self.comparisons.answer_more(cx, &mut self.store);
         self.comparisons.catch_up.report(cx, &mut self.store);
         self.locks.advance(cx, &mut Writer { store: &mut self.store, legacy: &mut self.legacy });
+        // A lock can have renewed the lease of a map.
+        send_changed_maps(cx, &mut self.writer());
     }
 }

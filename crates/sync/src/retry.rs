@@ -16,6 +16,7 @@ impl Retryable for WriteError {
             Self::NoSuchKey { .. }
             | Self::NotAMap { .. }
             | Self::KeyTooLong { .. }
+            | Self::ReservedKey
             | Self::ValueTooLarge { .. }
             | Self::TooManyItems { .. }
             | Self::TooManyKeys { .. }

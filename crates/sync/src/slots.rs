@@ -17,7 +17,7 @@ use rs2p_base::Signature;
 use rs2p_wire::RawValue;
 
 use crate::key::Key;
-use crate::record::{Expired, Hash, History, Record};
+use crate::record::{Expired, Hash, Overlay, Record};
 use crate::source::Source;
 use crate::stamp::Stamp;
 
@@ -34,8 +34,7 @@ pub(crate) struct Slots {
     /// Of large and of expired records. Others are computed when they are needed.
     digests: BTreeMap<Id, Hash>,
     signatures: BTreeMap<Id, Box<Signature>>,
-    histories: BTreeMap<Id, Arc<History>>,
-    history_bytes: usize,
+    overlays: BTreeMap<Id, Arc<Overlay>>,
 }
 
 #[derive(Debug, Default)]
@@ -60,7 +59,6 @@ struct Low {
 struct Template {
     stamp: Stamp,
     source: Source,
-    is_merged: bool,
     /// [`Expired::is_signed`], if the value has expired.
     expired: Option<bool>,
 }
@@ -85,16 +83,18 @@ impl Slots {
         self.templates.get(slot.template).stamp.time | u64::from(slot.low.time)
     }
 
-    /// [`Stamp::expiry`] of a value that expires, without unpacking the record.
+    /// [`Record::expiry`] of a value that expires, without unpacking the record.
     pub(crate) fn expiry(&self, id: Id) -> u64 {
+        if let Some(overlay) = self.overlays.get(&id) {
+            return overlay.deadline().unwrap_or(u64::MAX);
+        }
         let ttl = self.templates.get(self.slot(id).template).stamp.ttl;
         self.time(id).saturating_add(ttl.into())
     }
 
     pub(crate) fn record(&self, id: Id) -> Record {
         let Slot { value, template, low, .. } = self.slot(id);
-        let Template { mut stamp, source, is_merged, expired } =
-            self.templates.get(*template).clone();
+        let Template { mut stamp, source, expired } = self.templates.get(*template).clone();
         stamp.term |= u64::from(low.term);
         stamp.start |= u64::from(low.start);
         stamp.time |= u64::from(low.time);
@@ -105,9 +105,8 @@ impl Slots {
             stamp,
             signature: self.signatures.get(&id).cloned(),
             source,
-            history: self.histories.get(&id).cloned(),
+            overlay: self.overlays.get(&id).cloned(),
             expired: expired.map(|is_signed| Expired { digest: digest(), is_signed }),
-            is_merged,
         }
     }
 
@@ -135,21 +134,16 @@ impl Slots {
     /// Forgets the signatures of a network that has stopped signing.
     pub(crate) fn drop_signatures(&mut self) {
         self.signatures.clear();
-        for id in Vec::from_iter(self.digests.keys().chain(self.histories.keys()).copied()) {
+        for id in Vec::from_iter(self.digests.keys().chain(self.overlays.keys()).copied()) {
             let record = self.record(id);
-            if !record.is_unsigned() && !record.is_merged {
+            if !record.is_unsigned() {
                 self.replace(id, record.without_signatures());
             }
         }
     }
 
-    /// The keys whose records have a history.
-    pub(crate) fn with_history(&self) -> Vec<Key> {
-        self.histories.keys().map(|id| self.key(*id).clone()).collect()
-    }
-
-    pub(crate) fn history_bytes(&self) -> usize {
-        self.history_bytes
+    pub(crate) fn has_overlays(&self) -> bool {
+        !self.overlays.is_empty()
     }
 
     fn slot(&self, id: Id) -> &Slot {
@@ -171,12 +165,11 @@ impl Slots {
     }
 
     fn fill(&mut self, id: Id, key: Key, record: Record) {
-        if record.is_expired() || (record.size(&key) > SMALL && record.history.is_none()) {
+        if record.is_expired() || (record.size(&key) > SMALL && record.overlay.is_none()) {
             self.digests.insert(id, record.digest(&key));
         }
-        self.history_bytes += record.history_size();
-        let Record { value, mut stamp, signature, source, history, expired, is_merged } = record;
-        self.histories.extend(history.map(|history| (id, history)));
+        let Record { value, mut stamp, signature, source, overlay, expired } = record;
+        self.overlays.extend(overlay.map(|overlay| (id, overlay)));
         self.signatures.extend(signature.map(|signature| (id, signature)));
         let low = Low {
             term: stamp.term as u32,
@@ -189,7 +182,7 @@ impl Slots {
         stamp.time ^= u64::from(low.time);
         stamp.seq ^= u32::from(low.seq);
         let expired = expired.map(|it| it.is_signed);
-        let template = self.templates.share(Template { stamp, source, is_merged, expired });
+        let template = self.templates.share(Template { stamp, source, expired });
         *self.slot_mut(id) = Slot { key, value, template, low };
     }
 
@@ -199,7 +192,7 @@ impl Slots {
         self.templates.release(template);
         self.digests.remove(&id);
         self.signatures.remove(&id);
-        self.history_bytes -= self.histories.remove(&id).map_or(0, |history| history.size());
+        self.overlays.remove(&id);
         key
     }
 }

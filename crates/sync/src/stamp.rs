@@ -23,15 +23,14 @@ pub(crate) mod marks;
 
 use std::cmp::Ordering;
 
-use self::marks::BORROWED;
+use self::marks::{BORROWED, REDATED};
+pub(crate) use self::marks::{Kind, Lease, Start};
 use crate::owner::Owner;
 
 /// The default lease, and the one of all writes by legacy peers, in seconds.
 pub(crate) const LEASE: u32 = 3_600;
 /// The longest lease that counts, in seconds.
 pub(crate) const LONGEST_LEASE: u32 = 24 * 3_600;
-/// Instead of a lease: its owner has released it.
-pub(crate) const RELEASED: u32 = u32::MAX;
 
 /// Terms in a period: an hour in networks with leases, a second in others.
 pub(crate) const TERMS: u64 = 1 << 20;
@@ -39,11 +38,6 @@ pub(crate) const TERMS: u64 = 1 << 20;
 pub(crate) const PER_SECOND: u64 = 256;
 /// After so many writes in a row within a second, those of an owner share a term.
 const BURST: u32 = 16;
-
-/// The start of a redated write. It is the same whenever that happens, and leaves room for the changes that lower it.
-pub(crate) const REDATED: u64 = 1 << 20;
-/// The start of an expired map, which beats all changes of the lease of its base.
-const EXPIRED_MAP: u64 = 1 << 19;
 
 /// When and by whom a key was written, and for how long other nodes should not write it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +51,7 @@ pub(crate) struct Stamp {
     pub(crate) time: u64,
     /// Distinguishes writes of the owner in the same second.
     pub(crate) seq: u32,
-    /// In seconds, or [`RELEASED`]; 0 in networks without leases.
+    /// A [`Lease`].
     pub(crate) lease: u32,
     /// Seconds after `time` when the value expires; 0: never.
     pub(crate) ttl: u32,
@@ -78,9 +72,11 @@ impl Stamp {
 
     /// The second from which on other nodes may write, if the key is not deleted.
     pub(crate) fn lease_end(&self) -> u64 {
-        match self.lease {
-            0 | RELEASED => self.time,
-            lease => self.time.saturating_add(lease.min(LONGEST_LEASE).into()).saturating_add(1),
+        match self.to_lease() {
+            Lease::Unused | Lease::Released => self.time,
+            Lease::Seconds(lease) => {
+                self.time.saturating_add(lease.min(LONGEST_LEASE).into()).saturating_add(1)
+            }
         }
     }
 
@@ -101,22 +97,9 @@ impl Stamp {
         (self.term / TERMS * period + second).min(self.time)
     }
 
-    /// The stamp of an expired map whose last patch had this one. It ranks just above the `base`: in the term of
-    /// the patch, it would also remove a `set` that this node has missed. `seq` keeps the age of the last delta.
-    pub(crate) fn of_expired_map(&self, base: Option<&Self>) -> Self {
-        let start = base.map_or(EXPIRED_MAP, |it| it.start.saturating_sub(1).min(EXPIRED_MAP));
-        let seq = (self.time - self.written()).min((BORROWED - 1).into()) as u32;
-        Self {
-            term: base.map_or(0, |it| it.term),
-            start: start.min(self.time),
-            seq,
-            ..self.clone()
-        }
-    }
-
-    /// If it is [such a stamp](Self::of_expired_map): when the last patch was [written](Self::written), and its time.
-    pub(crate) fn last_patch(&self) -> Option<(u64, u64)> {
-        (self.start <= EXPIRED_MAP).then(|| (self.time.saturating_sub(self.seq.into()), self.time))
+    /// Where it lies among the writes of all owners, whatever its lease.
+    pub(crate) fn moment(&self) -> (u64, u64, u32) {
+        (self.term, self.time, self.count())
     }
 
     /// Whether its author knew nothing of the key.
@@ -126,9 +109,11 @@ impl Stamp {
 
     /// Whether its author certainly had not seen a write that it beats.
     pub(crate) fn is_unaware_of(&self, other: &Self) -> bool {
-        let has_own_start = self.marks() == 0 && self.start > REDATED;
-        self.term == other.term
-            || (has_own_start && (self.is_first() || self.start < other.written()))
+        match self.to_start() {
+            _ if self.term == other.term => true,
+            Start::Seen(second) => self.is_first() || second < other.written(),
+            Start::Rank => false,
+        }
     }
 }
 
@@ -148,9 +133,9 @@ pub(crate) fn highest_term(time: u64, leasing: bool) -> u64 {
     first_term(time - time % period(leasing), leasing).saturating_add(2 * TERMS - 1)
 }
 
-/// The term of a write that has to beat others whose terms are unknown, or too high. Nodes still accept it.
+/// The term of a write that has to beat others whose terms are unknown, or too high: one in the next second.
 pub(crate) fn ceiling(time: u64, leasing: bool) -> u64 {
-    first_term(time, leasing).saturating_add(TERMS + PER_SECOND / 2)
+    first_term(time.saturating_add(1), leasing).saturating_add(PER_SECOND / 2)
 }
 
 /// A write that is about to get its stamp.

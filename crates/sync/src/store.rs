@@ -1,7 +1,9 @@
 //! The records of a replica, and the rules for replacing them. Every change passes [`Store::put`].
 
+mod adopt;
 mod clocks;
 mod forgetting;
+mod redate;
 mod room;
 
 use std::collections::BTreeMap;
@@ -9,25 +11,23 @@ use std::time::Duration;
 
 use rs2p_base::{NodeId, Time, VecMap};
 use rs2p_mesh::Received;
-use rs2p_wire::RawValue;
 
+pub(crate) use self::redate::Rank;
 use crate::config::SyncConfig;
-use crate::conflict::{self, Conflict};
 use crate::context::{Cx, Timer, clock, limits};
 use crate::difference::DifferenceCause;
 use crate::event::{Meta, SyncEvent};
 use crate::horizon::Horizon;
 use crate::journal::Journal;
 use crate::jumps::Jumps;
-use crate::key::{Key, position, to_bytes};
-use crate::merge_rule::{Joined, join, order};
-use crate::messages::{patch_message, store_message};
+use crate::key::{Key, is_reserved, overlay_key, position, to_bytes};
+use crate::merge_rule::{Joined, resolve};
+use crate::messages::store_message;
 use crate::owner::{Owner, Owners};
 use crate::placeholder;
-use crate::proof::is_signed;
-use crate::record::{Patch, Record};
+use crate::record::{Record, Touch};
 use crate::source::Source;
-use crate::stamp::{RELEASED, Stamp, Write, ceiling, highest_term};
+use crate::stamp::{Stamp, Write, ceiling};
 use crate::status::SyncCounts;
 use crate::table::Table;
 use crate::withheld::Withheld;
@@ -52,10 +52,10 @@ pub(crate) struct Store {
     pub(crate) jumps: Jumps,
     /// Whether records have changed without a broadcast, so that peers have to fetch them.
     pub(crate) has_unsent: bool,
-    /// Whether all peers keep the histories of maps, and their stamps tell what they had seen.
-    pub(crate) keeps_histories: bool,
-    /// Keys whose record [waits for a signature](Record::is_merged), and for how many rounds it has.
-    pub(crate) merged: BTreeMap<Key, u8>,
+    /// The peers that run an [older release](crate::older).
+    pub(crate) older_peers: VecMap<NodeId, Source>,
+    /// When the first of them has connected, and `synced` at that time.
+    pub(crate) met_older: (u64, u64),
     /// When the replica was last equal to that of a peer, in seconds of the network's time.
     pub(crate) synced: u64,
     /// The highest term of a deletion that was forgotten.
@@ -134,8 +134,8 @@ impl Store {
             dates: Dates::default(),
             jumps: Jumps::default(),
             has_unsent: false,
-            keeps_histories: true,
-            merged: BTreeMap::new(),
+            older_peers: VecMap::new(),
+            met_older: (0, 0),
             synced: 0,
             forgotten: 0,
             locked: BTreeMap::new(),
@@ -152,80 +152,18 @@ impl Store {
         }
     }
 
-    /// Joins a record of an rs2p node with what is held. `is_proven`: its signature needs no verification.
-    pub(crate) fn adopt(
-        &mut self,
-        cx: &mut Cx<'_>,
-        key: &[u8],
-        mut record: Record,
-        is_proven: bool,
-    ) -> Verdict {
-        if !self.signs {
-            // An unverified signature would count as valid once the network signs.
-            record = record.without_signatures();
-        } else if let Some(expired) = &mut record.expired {
-            expired.is_signed = true;
-        }
-        if !self.is_well_formed(&record) {
-            self.counts.malformed += 1;
-            return Verdict::Refused;
-        }
-        let clock = clock(cx);
-        let latest = self.latest(clock);
-        if record.latest() > latest
-            || record.base().is_some_and(|base| base.is_early(latest))
-            || record.stamp.term > highest_term(latest, self.config.leasing)
-        {
-            return self.refuse_ahead(cx, record.source);
-        }
-        let mut held = self.table.get(key).and_then(|held| self.credible(cx, held));
-        if held.is_some() && self.is_ahead(&record, clock) {
-            return Verdict::Lost;
-        }
-        // A delta that was made after a value had expired must not restart its time, whichever clock is behind.
-        if let Some(held) = held.as_mut().filter(|_| record.history.is_some())
-            && record.origin().ttl == 0
-        {
-            // An author that has not seen the value says nothing about its end, and can date a delta ahead.
-            let has_seen = record.patches().any(|it| it.follows == Some(held.base_term()));
-            let time = record.origin().time;
-            held.expire_at(key, if has_seen { time } else { time.min(clock) });
-        }
-        let mut expired = None;
-        if let Some(held) = held.as_ref().filter(|it| it.history.is_some() && it.origin().ttl == 0)
-        {
-            expired.insert(record.clone()).expire_at(key, held.origin().time.min(clock));
-        }
-        let Some(mut joined) = join(key, held.as_ref(), expired.as_ref().unwrap_or(&record)) else {
-            let is_known = held.is_some_and(|held| {
-                order(&record, &held).is_eq() || held.stamps().rev().any(|it| *it == record.stamp)
-            });
-            return if is_known { Verdict::Known } else { Verdict::Lost };
-        };
-        if !joined.added.is_empty() && held.and_then(|it| it.value).as_ref() != self.table.live(key)
-        {
-            joined.added.clear();
-        }
-        let local = cx.mesh().local();
-        if self.signs
-            && !is_proven
-            && !is_signed(key, &record, local.protocol_text(), &local.config().limits)
-        {
-            self.counts.unsigned += 1;
-            return Verdict::Forged;
-        }
-        self.take(cx, key, joined)
-    }
-
-    fn is_well_formed(&self, record: &Record) -> bool {
-        let is_sound = |it: &Stamp| it.start <= it.time && (it.lease > 0) == self.config.leasing;
-        let deletion = record.base().filter(|it| it.value.is_none() && !it.is_expired());
-        record.stamps().all(is_sound)
-            && deletion.is_none_or(|it| it.stamp.ttl == 0 && it.stamp.lease != RELEASED)
-    }
-
-    fn is_own(&self, stamp: &Stamp) -> bool {
+    pub(crate) fn is_own(&self, stamp: &Stamp) -> bool {
         self.id.is_some() && stamp.owner.node_id() == self.id
+    }
+
+    /// Whether a peer of an older release has brought a record.
+    pub(crate) fn is_older(&self, source: Source) -> bool {
+        self.older_peers.values().any(|older| *older == source)
+    }
+
+    /// The records that are compared with a peer.
+    pub(crate) fn table_for(&mut self, peer: NodeId) -> &mut Table {
+        self.table.seen_by_mut(self.older_peers.contains_key(&peer))
     }
 
     /// Counts and reports a write that is dated too far in the future.
@@ -235,32 +173,11 @@ impl Store {
         Verdict::Refused
     }
 
-    /// Holds a write of another node, if it is within the limits.
-    pub(crate) fn take(&mut self, cx: &mut Cx<'_>, key: &[u8], joined: Joined) -> Verdict {
-        let record = &joined.record;
-        if self.would_forget(key, record) {
-            return Verdict::Known;
-        }
-        if let Some(limit) = self.exceeded_limit(cx, key, record) {
-            self.report(cx, limit, record.source);
-            self.counts.no_room += 1;
-            return Verdict::Refused;
-        }
-        let conflict = self.conflict(key, &joined);
-        self.put(cx, key, joined);
-        conflict.into_iter().for_each(|event| cx.emit(event));
-        Verdict::Taken
-    }
-
-    /// The event for a write of this node that is about to lose.
-    fn conflict(&mut self, key: &[u8], joined: &Joined) -> Option<SyncEvent> {
-        let held = self.table.get(key).filter(|_| self.keeps_histories)?;
-        let Conflict { winner, is_certain } =
-            conflict::find(self.id?, &held, joined, self.applies_fetch)?;
-        let (key, winner) = (to_bytes(key), winner.owner.clone());
-        self.counts.conflicts += 1;
-        conflict::log(&key, held.value.as_ref(), &winner, is_certain);
-        Some(SyncEvent::Conflict { key, lost: held.value, winner, is_certain })
+    /// Counts and reports a write whose value is too large.
+    pub(crate) fn refuse_too_large(&mut self, cx: &mut Cx<'_>, source: Source) -> Verdict {
+        self.report(cx, DifferenceCause::ValueTooLarge, source);
+        self.counts.no_room += 1;
+        Verdict::Refused
     }
 
     /// A peer has announced its limits.
@@ -281,16 +198,18 @@ impl Store {
 
     /// Holds a record, and tells the application what that changes.
     pub(crate) fn put(&mut self, cx: &mut Cx<'_>, key: &[u8], new: impl Into<Joined>) {
-        let mut new = new.into();
-        let expiry = new.record.stamp.expiry();
-        new.record.expire_at(key, clock(cx));
-        if new.record.is_expired() {
-            new.added.clear();
-        }
+        let Joined { mut record, mut entries } = new.into();
+        debug_assert!(!is_reserved(key), "an entry changes together with its map");
+        debug_assert!(record.stamps().all(|stamp| stamp.start <= stamp.time));
+        debug_assert!(entries.values().flatten().all(|it| it.stamp.term > record.base_term()));
+        let expires = record.expiry().is_some();
+        record.expire_at(key, clock(cx));
         let held = self.table.get(key);
         let held = held.as_ref();
-        self.on_replacing(key, held, &new);
-        let Joined { record, added } = new;
+        if record.overlay.is_none() && held.is_some_and(|held| held.overlay.is_some()) {
+            entries = self.table.entries_of(key).map(|(key, _)| (key, None)).collect();
+        }
+        self.on_replacing(key, held, &record);
         let had_value = held.is_some_and(|held| held.live().is_some());
         let is_same_value = held.is_some_and(|held| had_value && held.value == record.value);
         let is_same_write = held.is_some_and(|held| {
@@ -321,28 +240,91 @@ impl Store {
         if let Some(event) = event.filter(|_| !is_deferred) {
             cx.emit(event);
         }
-        if let Some(changed) = &mut self.changed {
-            changed.push(position(&key));
-        }
-        self.dates.note(record.latest(), self.is_own(&record.stamp));
-        let is_logged =
-            !self.table.has_deferred() && self.journal.try_log(&key, added, record.history_size());
-        if record.is_merged {
-            self.merged.insert(key.clone(), 0);
-        }
-        let (is_dead, expires) = (record.live().is_none(), expiry.is_some());
-        self.table.insert(key.clone(), record);
+        self.dates.note(record.latest(), record.stamps().any(|stamp| self.is_own(stamp)));
+        let removes =
+            entries.values().any(|entry| entry.as_ref().is_none_or(|it| it.value.is_none()));
+        let is_saved = self.note_overlay(&key, held, &record, removes);
+        let is_dead = record.live().is_none();
+        self.hold(&key, record, is_saved);
         if is_deferred {
             self.table.report_later(&key);
         }
-        if !is_logged && !self.journal.try_note(&key) {
-            self.table.defer(&key);
+        for (key, entry) in entries {
+            self.on_replacing_entry(&key, entry.as_ref());
+            match entry {
+                Some(entry) => self.hold(&key, entry, false),
+                None => drop(self.remove(&key)),
+            }
         }
         // A value also takes the room of expired records that wait.
         self.forget_deletions(cx);
         if expires && !is_dead {
             self.expire(cx);
         }
+    }
+
+    /// `is_saved`: the row of this key stays as it is.
+    fn hold(&mut self, key: &Key, record: Record, is_saved: bool) {
+        if let Some(changed) = &mut self.changed {
+            changed.push(position(key));
+        }
+        self.table.insert(key.clone(), record);
+        if !is_saved && !self.journal.try_note(key) {
+            self.table.defer(key);
+        }
+    }
+
+    /// Notes the row of an overlay that comes, changes or goes. Returns whether the row of the base can stay: it has not
+    /// changed, or it is large and has only lost overwritten entries. A value that a delta `removes` leaves the file at once.
+    fn note_overlay(
+        &mut self,
+        key: &Key,
+        held: Option<&Record>,
+        new: &Record,
+        removes: bool,
+    ) -> bool {
+        const LARGE: usize = 4 << 10;
+        if new.overlay.is_some() || held.is_some_and(|held| held.overlay.is_some()) {
+            self.journal.note(&overlay_key(key).into());
+        }
+        let Some(held) = held.filter(|_| new.overlay.is_some()) else { return false };
+        let (Some(before), Some(base)) = (held.base(), new.base()) else {
+            return held.base().is_none() && new.base().is_none();
+        };
+        if before.stamp != base.stamp || before.expired != base.expired {
+            return false;
+        }
+        if before.size(key) == base.size(key) {
+            return !(removes && self.journal.stale.contains(key));
+        }
+        let can_wait = base.size(key) > LARGE && !removes && !self.applies_fetch;
+        if can_wait {
+            self.journal.stale.insert(key.clone());
+        }
+        can_wait
+    }
+
+    /// Takes a record out of the table and the file, with its entries. That is no write: peers keep theirs.
+    pub(crate) fn remove(&mut self, key: &[u8]) -> Option<Record> {
+        let record = self.table.remove(key)?;
+        self.journal.note(&key.into());
+        self.stop_withholding(key);
+        if record.overlay.is_some() {
+            self.journal.note(&overlay_key(key).into());
+            for (key, _) in Vec::from_iter(self.table.entries_of(key)) {
+                self.remove(&key);
+            }
+        }
+        Some(record)
+    }
+
+    /// Applies this second to a key with an overlay.
+    pub(crate) fn resolve_at(&mut self, cx: &mut Cx<'_>, key: &[u8], second: u64) {
+        let Some(held) = self.table.get(key) else { return };
+        let Some(overlay) = held.overlay.as_deref().cloned() else { return };
+        let joined =
+            resolve(&mut self.table, key, Some(&held), (overlay, Vec::new()), second, held.source);
+        self.put(cx, key, joined);
     }
 
     /// Emits some of the events that were deferred, and plans the next ones.
@@ -364,6 +346,10 @@ impl Store {
                 self.jumps.wait(cx, Duration::from_secs(expiry.saturating_sub(clock)))
             {
                 return cx.set_timer(Timer::Expire, wait);
+            }
+            if self.table.get(&key).is_some_and(|held| held.overlay.is_some()) {
+                self.resolve_at(cx, &key, clock.max(expiry));
+                continue;
             }
             let is_lock = self.table.live(&key).is_some_and(placeholder::is);
             self.table.expire(&key);
@@ -388,7 +374,10 @@ impl Store {
     ) -> Stamp {
         let replaced = match self.table.get(key) {
             Some(held) if !self.is_misdated(cx, &held) => {
-                return write.over(&held.stamp, held.history.is_some() == is_delta);
+                // A `set` in the term of an overlay would inherit its expiry.
+                let is_alike =
+                    held.overlay.as_ref().map_or(!is_delta, |it| is_delta && it.has_deltas());
+                return write.over(&held.stamp, is_alike);
             }
             // A record from the future has replaced others, which this node does not know any more.
             Some(held) => held.stamp.term,
@@ -396,18 +385,6 @@ impl Store {
         };
         let (stamp, highest) = (write.first(), ceiling(clock(cx), self.config.leasing));
         Stamp { term: stamp.term.max(replaced.min(highest) + 1), ..stamp }
-    }
-
-    /// A delta with such a stamp.
-    pub(crate) fn patch(
-        &self,
-        cx: &mut Cx<'_>,
-        key: &[u8],
-        write: &Write<'_>,
-        changes: [RawValue; 2],
-    ) -> Patch {
-        let follows = self.table.get(key).map(|held| held.base_term());
-        Patch::new(key, self.stamp(cx, key, write, true), follows, changes)
     }
 
     /// Whether a node may replace a record at this time, in seconds. py2p and js2p let the smaller owner take a key
@@ -433,9 +410,13 @@ impl Store {
         }
     }
 
-    pub(crate) fn sign_patch(&self, cx: &mut Cx<'_>, key: &[u8], patch: Patch) -> Patch {
-        let message = self.signs.then(|| patch_message(key, &patch, &limits(cx))).flatten();
-        patch.signed(message.and_then(|message| cx.mesh().signature_for(&message)))
+    pub(crate) fn sign_touch(&self, cx: &mut Cx<'_>, key: &[u8], touch: Touch) -> Touch {
+        if !self.signs {
+            return touch;
+        }
+        let mut record = touch.to_record();
+        self.sign(cx, &overlay_key(key), &mut record);
+        Touch { signature: record.signature, ..touch }
     }
 
     /// The sender of a broadcast, as the owner of what it writes.
@@ -463,7 +444,7 @@ impl Store {
             timestamp: stamp.time,
             term: stamp.term,
             lease_end: self.config.leasing.then(|| Time::from_secs(stamp.lease_end())),
-            expiry: stamp.expiry().map(Time::from_secs),
+            expiry: record.expiry().map(Time::from_secs),
             is_lock: record.is_placeholder(),
         }
     }

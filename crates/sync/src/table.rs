@@ -1,6 +1,7 @@
 //! All records of a replica: found by key in constant time, listed in order, and compared with those of other nodes
 //! by hashes. The indexes hold only the ids of [slots](crate::slots).
 
+mod mirror;
 mod watched;
 
 use std::cmp::Ordering;
@@ -10,13 +11,15 @@ use std::ops::Range;
 
 use foldhash::fast::SeedableRandomState;
 use hashbrown::HashTable;
-use rs2p_wire::RawValue;
+use rs2p_wire::{MapEditor, RawValue};
 
+use self::mirror::Mirror;
 use self::watched::Watched;
-use crate::key::{Key, position};
+use crate::key::{Key, is_reserved, overlay_key, position};
 use crate::merkle::Tree;
 use crate::order::Order;
 use crate::record::Record;
+use crate::record::entry::Entry;
 use crate::slots::{Id, Slots, hasher};
 
 /// What is known of all keys.
@@ -25,10 +28,15 @@ pub(crate) struct Table {
     pub(crate) tree: Tree,
     /// The keys of the locks that this node holds or waits for.
     pub(crate) watched: Watched,
+    pub(crate) editor: MapEditor,
+    mirror: Option<Box<Mirror>>,
     index: HashTable<Id>,
+    seed: u64,
     hasher: SeedableRandomState,
-    /// Records with a value, by key.
+    /// Records of users' keys with a value, by key.
     live: Order,
+    /// The entries of all maps, with and without a value, by key.
+    entries: Order,
     live_bytes: usize,
     /// How many of those exist only for a lock.
     placeholders: usize,
@@ -65,9 +73,13 @@ impl Table {
         Self {
             tree: Tree::default(),
             watched: Watched::default(),
+            editor: MapEditor::default(),
+            mirror: None,
             index: HashTable::new(),
+            seed,
             hasher: hasher(seed),
             live: Order::default(),
+            entries: Order::default(),
             live_bytes: 0,
             placeholders: 0,
             deleted: Graves::default(),
@@ -80,7 +92,7 @@ impl Table {
 
     /// As for [`new`](Self::new).
     pub(crate) fn set_seed(&mut self, seed: u64) {
-        self.hasher = hasher(seed);
+        (self.seed, self.hasher) = (seed, hasher(seed));
         self.tree.slots.set_seed(seed);
         self.index.clear();
         let hash = |id: &Id| self.hasher.hash_one(&self.tree.slots.key(*id)[..]);
@@ -94,9 +106,23 @@ impl Table {
         Some(self.tree.slots.record(self.find(key)?))
     }
 
-    /// The value of a key, unless it is deleted or has expired.
+    /// The value of a user's key, unless it is deleted or has expired.
     pub(crate) fn live(&self, key: &[u8]) -> Option<&RawValue> {
-        self.tree.slots.value(self.find(key)?)
+        self.tree.slots.value(self.find(key).filter(|_| !is_reserved(key))?)
+    }
+
+    /// The records of the entries of a map.
+    pub(crate) fn entries_of(&self, key: &[u8]) -> impl Iterator<Item = Entry> + use<'_> {
+        let (slots, prefix) = (&self.tree.slots, overlay_key(key));
+        let first = prefix.clone();
+        let ids = self.entries.starting_at(move |id| slots.key(id)[..].cmp(&first));
+        ids.take_while(move |id| slots.key(*id).starts_with(&prefix))
+            .map(|id| (slots.key(id).clone(), slots.record(id)))
+    }
+
+    /// How many records there are, including entries.
+    pub(crate) fn records(&self) -> usize {
+        self.index.len()
     }
 
     /// How many keys have a value.
@@ -108,7 +134,7 @@ impl Table {
         self.placeholders
     }
 
-    /// How many deleted keys and expired values there are.
+    /// How many deleted keys, removed entries and expired values there are.
     pub(crate) fn dead(&self) -> usize {
         self.deleted.len() + self.expired.len()
     }
@@ -137,7 +163,7 @@ impl Table {
         Some((slots.expiry(id), slots.key(id).clone()))
     }
 
-    /// Bytes of all keys that have a value, and of the values.
+    /// The sum of [`counted_size`].
     pub(crate) fn live_bytes(&self) -> usize {
         self.live_bytes
     }
@@ -155,8 +181,15 @@ impl Table {
             .take_while(move |(key, _)| key.starts_with(prefix))
     }
 
-    /// The keys of all records that meet a condition, in order.
-    pub(crate) fn keys_where(&self, mut meets: impl FnMut(&Record) -> bool) -> Vec<Key> {
+    /// The keys of users whose records meet a condition, in order.
+    pub(crate) fn keys_where(&self, meets: impl FnMut(&Record) -> bool) -> Vec<Key> {
+        let mut keys = self.records_where(meets);
+        keys.retain(|key| !is_reserved(key));
+        keys
+    }
+
+    /// The same, with the keys of entries.
+    pub(crate) fn records_where(&self, mut meets: impl FnMut(&Record) -> bool) -> Vec<Key> {
         let slots = &self.tree.slots;
         let ids = self.tree.ids().filter(|id| meets(&slots.record(*id)));
         let mut keys: Vec<Key> = ids.map(|id| slots.key(id).clone()).collect();
@@ -164,14 +197,20 @@ impl Table {
         keys
     }
 
-    /// The first key, by position, whose record meets a condition.
+    /// The first key of a user, by position, whose record meets a condition.
     pub(crate) fn first_where(&self, meets: impl Fn(&Record) -> bool) -> Option<Key> {
         let slots = &self.tree.slots;
-        self.tree.ids().find(|id| meets(&slots.record(*id))).map(|id| slots.key(id).clone())
+        let mut ids = self.tree.ids().filter(|id| !is_reserved(slots.key(*id)));
+        ids.find(|id| meets(&slots.record(*id))).map(|id| slots.key(id).clone())
     }
 
     pub(crate) fn insert(&mut self, key: Key, record: Record) {
         let (position, new) = (position(&key), Listing::of(&key, &record));
+        if record.overlay.is_some() {
+            self.note_unmirrored(&key);
+        } else if self.mirror.is_some() && !new.is_entry {
+            self.set_mirror(&key, Some(record.clone()));
+        }
         let (id, was_live) = if let Some(id) = self.find(&key) {
             let held = Listing::of(&key, &self.tree.slots.record(id));
             self.unlist(id, &held, new.is_live());
@@ -181,6 +220,9 @@ impl Table {
             let id = self.tree.slots.add(key, record);
             let hash = |id: &Id| self.hasher.hash_one(&self.tree.slots.key(*id)[..]);
             self.index.insert_unique(hash(&id), id, hash);
+            if new.is_entry {
+                self.entries.insert(id, by_key(&self.tree.slots, self.tree.slots.key(id)));
+            }
             (id, false)
         };
         self.tree.insert(position, id);
@@ -194,6 +236,11 @@ impl Table {
         let record = self.tree.slots.record(id);
         self.unlist(id, &Listing::of(key, &record), false);
         self.undefer(key);
+        if is_reserved(key) {
+            self.entries.remove(by_key(&self.tree.slots, key));
+        } else if self.mirror.is_some() {
+            self.set_mirror(&key.into(), None);
+        }
         let position = position(key);
         self.tree.remove(position, id);
         self.watched.note(position);
@@ -252,7 +299,9 @@ impl Table {
     pub(crate) fn pop_unreported(&mut self) -> Option<(Key, Record)> {
         let slots = &self.tree.slots;
         while let Some(ids) = self.unreported.front_mut() {
-            if let Some(id) = ids.find(|id| slots.value(*id).is_some()) {
+            if let Some(id) =
+                ids.find(|id| slots.value(*id).is_some() && !is_reserved(slots.key(*id)))
+            {
                 return Some((slots.key(id).clone(), slots.record(id)));
             }
             self.unreported.pop_front();
@@ -285,7 +334,7 @@ impl Table {
             State::Live { expires } => {
                 self.live_bytes += listing.size;
                 self.placeholders += usize::from(listing.is_placeholder);
-                if !was_live {
+                if !was_live && !listing.is_entry {
                     self.live.insert(id, by_key(slots, slots.key(id)));
                 }
                 if expires {
@@ -307,7 +356,7 @@ impl Table {
             State::Live { expires } => {
                 self.live_bytes -= listing.size;
                 self.placeholders -= usize::from(listing.is_placeholder);
-                if !stays_live {
+                if !stays_live && !listing.is_entry {
                     self.live.remove(by_key(slots, slots.key(id)));
                 }
                 if expires {
@@ -321,11 +370,22 @@ impl Table {
     }
 }
 
+/// What a record takes of `max_bytes`. No other limit bounds the number of entries, so their stamps count too.
+pub(crate) fn counted_size(key: &[u8], record: &Record) -> usize {
+    const AROUND_ENTRY: usize = 64;
+    match record.live() {
+        Some(_) if is_reserved(key) => record.size(key) + AROUND_ENTRY,
+        Some(_) => record.size(key),
+        None => 0,
+    }
+}
+
 /// What decides the orders and sums that include a record.
 struct Listing {
     state: State,
     size: usize,
     is_placeholder: bool,
+    is_entry: bool,
 }
 
 enum State {
@@ -337,11 +397,12 @@ enum State {
 impl Listing {
     fn of(key: &[u8], record: &Record) -> Self {
         let state = match record.value {
-            Some(_) => State::Live { expires: record.stamp.ttl > 0 },
-            None if record.is_expired() => State::Expired,
+            Some(_) => State::Live { expires: record.expiry().is_some() },
+            None if record.has_expired() => State::Expired,
             None => State::Deleted,
         };
-        Self { state, size: record.size(key), is_placeholder: record.is_placeholder() }
+        let size = record.live().map_or(key.len(), |_| counted_size(key, record));
+        Self { state, size, is_placeholder: record.is_placeholder(), is_entry: is_reserved(key) }
     }
 
     fn is_live(&self) -> bool {

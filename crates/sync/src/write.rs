@@ -7,21 +7,21 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::{Signature, Time};
+use rs2p_base::{NodeId, Signature, Time};
 use rs2p_wire::{MessageWriter, RawValue, Value};
 
 use crate::context::{Cx, check_peers_read, clock, is_revoked, limits};
 use crate::error::WriteError;
 use crate::fit;
-use crate::key::position;
+use crate::key::{is_reserved, position};
 use crate::legacy::{Hazards, Legacy, WriteKind};
 use crate::messages::{size_of_records, write_records, write_store};
 use crate::options::{Expiry, WriteOptions};
 use crate::owner::Owner;
 use crate::placeholder;
-use crate::record::Record;
+use crate::record::{Choice, Record};
 use crate::source::Source;
-use crate::stamp::{LONGEST_LEASE, Write};
+use crate::stamp::{LONGEST_LEASE, Stamp, Write};
 use crate::store::Store;
 
 /// What a write does to a key.
@@ -142,7 +142,10 @@ impl Writer<'_> {
         Ok(Record::new(value, stamp, Source::OWN))
     }
 
-    fn check_key(&self, key: &[u8]) -> Result<(), WriteError> {
+    pub(crate) fn check_key(&self, key: &[u8]) -> Result<(), WriteError> {
+        if is_reserved(key) {
+            return Err(WriteError::ReservedKey);
+        }
         let (length, limit) = (key.len(), self.store.config.max_key);
         if length > limit { Err(WriteError::KeyTooLong { length, limit }) } else { Ok(()) }
     }
@@ -165,7 +168,7 @@ impl Writer<'_> {
         {
             let (key, owner) = (Bytes::copy_from_slice(key), known.stamp.owner.clone());
             let end = known.stamp.lease_end();
-            let until = Time::from_secs(known.stamp.expiry().map_or(end, |it| it.min(end)));
+            let until = Time::from_secs(known.expiry().map_or(end, |it| it.min(end)));
             return Err(WriteError::Leased { key, owner, until });
         }
         Ok(time)
@@ -191,7 +194,7 @@ impl Writer<'_> {
         let told = record.value.as_ref().map_or(WriteKind::Deletion, WriteKind::Value);
         let mut writer = cx.mesh().begin_broadcast(record.stamp.time, 3, record.size(key) + 64);
         write_store(&mut writer, key, record);
-        let signature = self.send_write(cx, key, told, record, writer)?;
+        let signature = self.send_write(cx, key, told, &record.stamp, writer)?;
         record.signature = signature.map(Box::new);
         Ok(())
     }
@@ -202,19 +205,21 @@ impl Writer<'_> {
         cx: &mut Cx<'_>,
         key: &[u8],
         told: WriteKind<'_>,
-        record: &Record,
+        stamp: &Stamp,
         writer: MessageWriter,
     ) -> Result<Option<Signature>, WriteError> {
         let now = cx.now();
+        let reads =
+            |id: NodeId| told.is_read_by_older() || !self.store.older_peers.contains_key(&id);
         let message = if self.legacy.has_peers() {
-            let (owner, time) = (&record.stamp.owner, record.stamp.time);
-            let hazards = Hazards::of(key, told, self.store.table.get(key), owner, time);
-            let may = |id, kind| hazards.may(kind, self.legacy.hand_overs.get(&id));
+            let hazards =
+                Hazards::of(key, told, self.store.table.get(key), &stamp.owner, stamp.time);
+            let may = |id, kind| reads(id) && hazards.may(kind, self.legacy.hand_overs.get(&id));
             let message = cx.mesh().finish_broadcast(now, writer, may)?;
             self.legacy.on_told(key, &hazards);
             message
         } else {
-            cx.mesh().finish_broadcast(now, writer, |_, _| true)?
+            cx.mesh().finish_broadcast(now, writer, |id, _| reads(id))?
         };
         let signature = message.signature().filter(|_| self.store.signs);
         Ok(signature.map(|(_, signature)| Signature::from_bytes(signature)))
@@ -273,7 +278,7 @@ pub(crate) fn ttl_of(cx: &Cx<'_>, expiry: Expiry, time: u64, live: Option<&Recor
     match (expiry, live) {
         (Expiry::After(ttl), _) => ttl_from_now(cx, ttl),
         (Expiry::At(end), _) => seconds(Duration::from_secs(end.saturating_sub(time))),
-        (Expiry::Restarted, live) => restarted(cx, live.map_or(0, |held| held.stamp.ttl)),
+        (Expiry::Restarted, live) => restart(cx, live).1,
     }
 }
 
@@ -284,9 +289,14 @@ fn ttl_from_now(cx: &Cx<'_>, duration: Duration) -> u32 {
     whole.saturating_add(has_second_begun(cx).into())
 }
 
-/// The same for a value whose time restarts. That was rounded up when it was set, and must not grow each time.
-pub(crate) fn restarted(cx: &Cx<'_>, ttl: u32) -> u32 {
-    if ttl == 1 && has_second_begun(cx) { 2 } else { ttl }
+/// The same for a value whose time restarts, with the choice that this keeps. It was rounded up when it was set, and must
+/// not grow each time.
+pub(crate) fn restart(cx: &Cx<'_>, live: Option<&Record>) -> (Option<Choice>, u32) {
+    match live.and_then(Record::restart) {
+        Some((choice, 1)) if has_second_begun(cx) => (Some(choice), 2),
+        Some((choice, ttl)) => (Some(choice), ttl),
+        None => (None, 0),
+    }
 }
 
 fn has_second_begun(cx: &Cx<'_>) -> bool {

@@ -30,11 +30,11 @@ struct OfNode {
 impl Disks {
     /// What is on the disk of a key: a write, if it is known, and whether that is a value.
     fn held(truth: &mut Truth, saved: &Saved) -> BTreeMap<Key, Held> {
-        // A large map has several rows. The start of the node reports those that cannot be read.
+        // A map has several rows. The start of the node reports those that cannot be read.
         let mut reader = Replica::new(SyncConfig::default());
         let _ = reader.restore(None, saved.records.clone());
-        let records = saved.records.iter().filter_map(|(name, _)| {
-            let (key, record) = Truth::key(name).zip(Record::read(&reader.record(name)?))?;
+        let records = (0..truth.keys()).filter_map(|key| {
+            let record = Record::read(&reader.record(Truth::name(key))?)?;
             if truth.is_destroyed(key, &record) {
                 return None;
             }

@@ -66,7 +66,7 @@ pub(super) struct Record {
     pub(super) expiry: Option<u64>,
     /// Whether the node has dropped the value for that.
     pub(super) is_expired: bool,
-    /// Whether deltas have changed the value. It then has only the entries of the last one.
+    /// Whether deltas or `expire` have changed the key. After deltas, the value has only the number of the last one.
     is_patched: bool,
 }
 
@@ -81,8 +81,8 @@ impl Write {
 impl Record {
     /// The lease of a record that its owner has released (`docs/protocol/sync.md`).
     const RELEASED: u64 = u32::MAX as u64;
-    /// The format of a record that has the history of a map in place of its value.
-    const MAP: u64 = 6;
+    /// The format of a key that deltas or `expire` have changed. Its last field has its overlay and its entries.
+    const SUMMARY: u64 = 9;
     /// The format of a record that has a hash in place of its value.
     const EXPIRED: u64 = 5;
 
@@ -104,29 +104,23 @@ impl Record {
         }
     }
 
-    fn number(&self) -> Option<u64> {
-        self.value.as_map()?.iter().find(|(name, _)| name.as_str() == Some(NUMBER))?.1.as_u64()
-    }
-
-    /// Each part of a history has the fields of a record. Changes of the lease have no entries.
-    fn last_entries(history: &Value) -> Option<Value> {
-        let parts = read_values(history.as_slice()?, 1, &Limits::default()).ok()?;
-        let mut parts =
-            parts[0].as_array()?.iter().rev().filter_map(|it| Self::read(it.as_slice()?));
-        Some(parts.find(|it| it.number().is_some()).map_or(Value::Map(Vec::new()), |it| it.value))
-    }
-
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
         let values = read_values(bytes, 1, &Limits::default()).ok()?;
-        let [format, value, owner, term, start, time, seq, lease, ttl, ..] =
+        let [format, value, owner, term, start, time, seq, lease, ttl, .., last] =
             &values[0].as_array()?[..]
         else {
             return None;
         };
-        let is_expired = format.as_u64() == Some(Self::EXPIRED);
         let ttl = ttl.as_u64().filter(|ttl| *ttl > 0);
-        let is_patched = format.as_u64() == Some(Self::MAP);
-        let value = if is_patched { Self::last_entries(value)? } else { value.clone() };
+        let is_patched = format.as_u64() == Some(Self::SUMMARY);
+        let is_expired = format.as_u64() == Some(Self::EXPIRED)
+            || (is_patched && value.is_nil() && ttl.is_some());
+        let mut value = value.clone();
+        if let Value::Map(entries) = &mut value
+            && last.as_array().is_some_and(|parts| parts.len() > 1)
+        {
+            entries.retain(|(name, _)| name.as_str() == Some(NUMBER));
+        }
         Some(Self {
             value: if is_expired { Value::Nil } else { value },
             is_patched,
@@ -218,7 +212,7 @@ impl Truth {
         id
     }
 
-    /// Beside a peer that announces no histories, nodes replace a delta by this result.
+    /// A peer of an older release gets this result in place of a delta.
     pub(super) fn note_result(&mut self, id: WriteId, map: &Value) {
         self.writes[id as usize].result = Some(digest(map));
     }
@@ -229,10 +223,10 @@ impl Truth {
         write.expiry = write.expiry.into_iter().chain(expiry).min();
     }
 
-    /// Gives the expiry of an expired map to the `set` below its deltas, which no node shows after redating it.
+    /// Gives the expiry of an expired map to the `set` below its deltas, which can have had another one, or none.
     pub(super) fn note_expiry_of_set(&mut self, key: Key, map: &Record) {
         for id in self.of_key(key).to_vec() {
-            if self.write(id).term == map.term && self.write(id).expiry.is_some() {
+            if self.write(id).term == map.term && !self.write(id).is_deletion {
                 self.note_expiry(id, map.expiry);
             }
         }

@@ -50,7 +50,8 @@ impl Comparisons {
                 && !answers.is_empty()
                 && has_bulk_room(cx, *link)
             {
-                if let Some(number) = answers.send_next(cx, store, *link, horizon) {
+                let to = (*link, store.older_peers.contains_key(&peer));
+                if let Some(number) = answers.send_next(cx, store, to, horizon) {
                     self.send_state(cx, store, peer, Occasion::Answer(number));
                 }
             }

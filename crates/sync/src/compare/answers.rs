@@ -100,7 +100,7 @@ impl Answers {
 
     pub(super) fn on_changes(&mut self, store: &Store, positions: &[u64]) {
         if let Some(changes) = &mut self.changes {
-            changes.note(store, positions);
+            changes.note(&store.table, positions);
         }
     }
 
@@ -114,7 +114,7 @@ impl Answers {
         &mut self,
         cx: &mut Cx<'_>,
         store: &mut Store,
-        link: LinkId,
+        (link, is_older): (LinkId, bool),
         theirs: &Horizon,
     ) -> Option<u64> {
         let probes = self.probes.take_due(most_parts(&limits(cx)));
@@ -131,7 +131,7 @@ impl Answers {
                 let hashes = |part: &Part| {
                     let mut below = [Hash::default(); FAN_OUT];
                     for (hash, part) in below.iter_mut().zip(part.split()) {
-                        *hash = store.table.tree.hash(part);
+                        *hash = store.table.seen_by_mut(is_older).tree.hash(part);
                     }
                     (*part, below)
                 };
@@ -139,9 +139,12 @@ impl Answers {
                 self.queue.pop_front();
                 messages::send_hashes(cx, link, &hashes);
             }
-            Answer::Records { .. } => self.send_records(cx, store, link, theirs),
+            Answer::Records { .. } => self.send_records(cx, store, (link, is_older), theirs),
             Answer::Changes => {
-                let round = self.changes.as_mut().map(|changes| changes.next_round(store));
+                let round = self
+                    .changes
+                    .as_mut()
+                    .map(|changes| changes.next_round(store.table.seen_by(is_older)));
                 if round.as_ref().is_none_or(Round::is_last) {
                     self.queue.pop_front();
                 }
@@ -152,14 +155,15 @@ impl Answers {
             Answer::Round(round) => {
                 let (mut records, mut bytes) = (Vec::new(), 0);
                 while bytes < MAX_RECORDS {
-                    let Some((position, key, record)) = round.next(store) else {
+                    let Some((position, key, record)) = round.next(store.table.seen_by(is_older))
+                    else {
                         self.queue.pop_front();
                         break;
                     };
                     // Whether the peer has a changed record is not known, so an old one is no suspect.
-                    if !record.is_merged
-                        && !is_old(&record, theirs)
+                    if !is_old(&record, theirs)
                         && !store.withheld.contains(position)
+                        && !(is_older && store.withholds(&key))
                     {
                         bytes += record.sent_size(&key);
                         records.push((key, record));
@@ -172,14 +176,21 @@ impl Answers {
     }
 
     /// Sends a message's worth of the records that come next. Several questions can share a message.
-    fn send_records(&mut self, cx: &mut Cx<'_>, store: &mut Store, link: LinkId, theirs: &Horizon) {
+    fn send_records(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        (link, is_older): (LinkId, bool),
+        theirs: &Horizon,
+    ) {
+        let table = store.table.seen_by(is_older);
         let (mut records, mut suspects, mut has_guesses) = (Vec::new(), Vec::new(), false);
         let (mut bytes, mut looked_at) = (0, 0);
         while bytes < MAX_RECORDS && looked_at < MAX_LOOKED_AT {
             let Some(Answer::Records { part, known, after }) = self.queue.front_mut() else {
                 break;
             };
-            let items = store.table.tree.next_run(*part, after.as_ref());
+            let items = table.tree.next_run(*part, after.as_ref());
             // The peer has a record of this key. It rejects an old one that its horizon bars.
             let is_held = part.depth == Part::DEEPEST && !known.is_empty();
             let mut last = None;
@@ -190,8 +201,9 @@ impl Answers {
                 looked_at += 1;
                 if known.binary_search(&item.hash).is_ok() {
                     self.probes.on_shared();
-                } else if let Some(record) = store.table.get(&item.key)
-                    && !record.is_merged
+                } else if let Some(record) = table.get(&item.key)
+                    // A whole map would bring its withheld entries along.
+                    && !(is_older && store.withholds(&item.key) && !store.withheld.contains(item.position))
                 {
                     let is_covered = is_old(&record, theirs);
                     if is_covered && !is_held {
@@ -216,7 +228,7 @@ impl Answers {
         }
         // A part can take several messages, and its keys can be written in between.
         suspects.retain(|at| {
-            let record = store.key_at(*at).and_then(|key| store.table.get(&key));
+            let record = store.key_at(*at).and_then(|key| table.get(&key));
             record.is_some_and(|record| is_old(&record, theirs))
         });
         if !suspects.is_empty() {

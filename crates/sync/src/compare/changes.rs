@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use crate::key::Key;
 use crate::merkle::Part;
 use crate::record::Record;
-use crate::store::Store;
+use crate::table::Table;
 
 /// What has changed since a peer began its fetch, or since the last round.
 #[derive(Debug, Default)]
@@ -32,19 +32,19 @@ pub(super) struct Round {
 }
 
 impl Changes {
-    pub(super) fn note(&mut self, store: &Store, positions: &[u64]) {
+    pub(super) fn note(&mut self, table: &Table, positions: &[u64]) {
         self.positions.extend(positions);
         // Keys that come and go would add up for as long as the peer takes.
-        if self.positions.len() > 2 * (store.table.len() + store.table.dead()) {
-            self.positions.retain(|position| store.key_at(*position).is_some());
+        if self.positions.len() > 2 * table.records() {
+            self.positions.retain(|position| table.tree.count(Part::at(*position)) > 0);
         }
     }
 
-    pub(super) fn next_round(&mut self, store: &Store) -> Round {
+    pub(super) fn next_round(&mut self, table: &Table) -> Round {
         let positions = std::mem::take(&mut self.positions);
         let (count, before) = (positions.len(), self.last_round.take());
         if count <= MAX_COPIES {
-            let copies = positions.into_iter().flat_map(|at| records_at(store, at)).collect();
+            let copies = positions.into_iter().flat_map(|at| records_at(table, at)).collect();
             return Round { copies, unread: BTreeSet::new(), is_last: true };
         }
         let is_last = before.is_some_and(|before| count > before / 2);
@@ -60,20 +60,20 @@ impl Round {
     }
 
     /// The next record, with its position and key.
-    pub(super) fn next(&mut self, store: &Store) -> Option<(u64, Key, Record)> {
+    pub(super) fn next(&mut self, table: &Table) -> Option<(u64, Key, Record)> {
         while self.copies.is_empty() {
-            self.copies.extend(records_at(store, self.unread.pop_first()?));
+            self.copies.extend(records_at(table, self.unread.pop_first()?));
         }
         self.copies.pop()
     }
 }
 
-fn records_at(store: &Store, position: u64) -> impl Iterator<Item = (u64, Key, Record)> {
+fn records_at(table: &Table, position: u64) -> impl Iterator<Item = (u64, Key, Record)> {
     let mut after = None;
     std::iter::from_fn(move || {
-        let key = store.table.tree.next(Part::at(position), after.as_ref())?.key;
+        let key = table.tree.next(Part::at(position), after.as_ref())?.key;
         after = Some((position, key.clone()));
-        let record = store.table.get(&key)?;
+        let record = table.get(&key)?;
         Some((position, key, record))
     })
 }

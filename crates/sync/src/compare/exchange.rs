@@ -1,7 +1,5 @@
 //! The comparison with one peer.
 
-use std::collections::BTreeSet;
-
 use rs2p_base::{LinkId, NodeId};
 
 use super::answers::Answers;
@@ -30,10 +28,8 @@ pub(super) struct Exchange {
     pub(super) sent_horizon: Horizon,
     pub(super) answers: Answers,
     pub(super) fetch: Option<Fetch>,
-    /// The positions of single keys to ask for, when the peer has answered the earlier questions.
-    pub(super) wanted: BTreeSet<u64>,
-    /// The number of the question about single keys that the peer has not answered yet.
-    pub(super) asked: Option<u64>,
+    /// Whether the peer has passed on a delta to a value that this node lacks, and no fetch has begun since.
+    pub(super) lacks_value: bool,
     /// Whether the peer has ended the last fetch because too many records had changed.
     pub(super) was_torn: bool,
     pub(super) history: History,
@@ -65,8 +61,7 @@ impl Exchange {
             sent_horizon: Horizon::default(),
             answers: Answers::default(),
             fetch: None,
-            wanted: BTreeSet::new(),
-            asked: None,
+            lacks_value: false,
             was_torn: false,
             history: History::default(),
             is_due: true,

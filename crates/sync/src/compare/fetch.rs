@@ -146,12 +146,12 @@ pub(super) fn max_staged(store: &Store) -> usize {
     let records = config.max_tombstones.saturating_mul(2).saturating_add(config.max_keys);
     let around = records.saturating_mul(if signs { 160 } else { 64 });
     let dead = config.max_tombstone_bytes.saturating_mul(2);
-    let histories = if store.keeps_histories { config.max_history_bytes() } else { 0 };
-    config.max_bytes.saturating_add(histories).saturating_add(dead).saturating_add(around)
+    // The stamps and signatures of entries take more bytes in messages than they count.
+    config.max_bytes.saturating_mul(2).saturating_add(dead).saturating_add(around)
 }
 
 /// What to ask about a part that differs.
-pub(super) fn question(tree: &Tree, part: Part) -> Question {
+fn question(tree: &Tree, part: Part) -> Question {
     let is_small = tree.count(part) <= SMALL || part.depth == Part::DEEPEST;
     let known = is_small.then(|| {
         let mut after = None;

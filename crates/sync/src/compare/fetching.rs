@@ -21,20 +21,20 @@ use rs2p_base::NodeId;
 use rs2p_wire::Message;
 
 use super::exchange::Exchange;
-use super::fetch::{Fetch, QUIET, TIMEOUT, max_staged, question};
+use super::fetch::{Fetch, QUIET, TIMEOUT, max_staged};
 use super::history::{Outcome, PAUSE};
 use super::staged::Staged;
 use super::{Comparisons, Fetched, Occasion};
 use crate::context::{Cx, Timer, clock, has_bulk_room, limits};
 use crate::difference::DifferenceCause;
 use crate::merkle::Part;
-use crate::messages::{self, MAX_PARTS, Question};
+use crate::messages::{self, Question};
 use crate::store::Store;
 
 impl Comparisons {
     /// Fetches what a peer has, if its replica differs from this one and no other peer is sending.
     pub(super) fn fetch_if_different(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
-        let (now, root) = (cx.now(), store.table.tree.hash(Part::ALL));
+        let (now, root) = (cx.now(), store.table_for(peer).tree.hash(Part::ALL));
         let has_turn = |exchange: &Exchange| {
             let Some(fetch) = &exchange.fetch else { return false };
             cx.mesh().link(exchange.link).is_some_and(|link| fetch.has_turn(now, link.last_heard()))
@@ -59,8 +59,8 @@ impl Comparisons {
         store.counts.different += 1;
         tracing::debug!(%peer, "the replicas differ");
         let fetch = exchange.fetch.insert(Fetch::new(now, exchange.horizon.clone()));
-        let questions = fetch.next_questions(&store.table.tree, &limits(cx));
-        exchange.wanted.clear();
+        let questions = fetch.next_questions(&store.table_for(peer).tree, &limits(cx));
+        exchange.lacks_value = false;
         let was_torn = std::mem::take(&mut exchange.was_torn);
         if exchange.sent_horizon.time() != store.horizon.time() {
             self.send_state(cx, store, peer, Occasion::Notice);
@@ -82,45 +82,15 @@ impl Comparisons {
         cx.set_timer(Timer::Fetch(peer), TIMEOUT);
     }
 
-    /// Fetches what a peer knows of some keys, by their positions.
-    pub(crate) fn fetch_keys(
-        &mut self,
-        cx: &mut Cx<'_>,
-        store: &Store,
-        peer: NodeId,
-        positions: impl IntoIterator<Item = u64>,
-    ) {
+    /// A peer has passed on a delta to a value that this node lacks. The entries of a map are scattered, so it takes a
+    /// comparison to find them. Each further delta would ask for one, and they would fill a slow line.
+    pub(crate) fn fetch_missing(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
         let Some(exchange) = self.exchanges.get_mut(&peer) else {
-            // The peer is a legacy one. Others may have the keys as well.
+            // The peer is a legacy one. Others may have the key as well.
             return self.plan_spreading(cx);
         };
-        let mut has_more = false;
-        for position in positions {
-            if exchange.wanted.len() < MAX_PARTS {
-                exchange.wanted.insert(position);
-            } else {
-                has_more |= !exchange.wanted.contains(&position);
-            }
-        }
-        if has_more {
-            self.plan_spreading(cx);
-        }
-        self.ask_for_wanted(cx, store, peer);
-    }
-
-    /// One question at a time: each delta of a missing map asks for it, and the answers would fill a slow line.
-    fn ask_for_wanted(&mut self, cx: &mut Cx<'_>, store: &Store, peer: NodeId) {
-        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
-        if exchange.fetch.is_some() || exchange.asked.is_some() || exchange.wanted.is_empty() {
-            return;
-        }
-        let parts = std::mem::take(&mut exchange.wanted).into_iter().map(Part::at);
-        let questions: Vec<_> = parts.map(|part| question(&store.table.tree, part)).collect();
-        if !self.ask_aside(cx, peer, &questions) {
-            // The peer has enough to read. Others may have the keys as well.
-            self.plan_spreading(cx);
-        } else if let Some(exchange) = self.exchanges.get_mut(&peer) {
-            exchange.asked = Some(self.questions);
+        if !std::mem::replace(&mut exchange.lacks_value, true) && exchange.fetch.is_none() {
+            self.compare_with(cx, store, peer);
         }
     }
 
@@ -142,11 +112,7 @@ impl Comparisons {
         number: u64,
     ) -> Option<Fetched> {
         let exchange = self.exchanges.get_mut(&peer)?;
-        exchange.asked.take_if(|asked| number >= *asked);
-        let Some(fetch) = exchange.fetch.as_mut().filter(|fetch| number >= fetch.question) else {
-            self.ask_for_wanted(cx, store, peer);
-            return None;
-        };
+        let fetch = exchange.fetch.as_mut().filter(|fetch| number >= fetch.question)?;
         // Peers answer in order, so the answer to an earlier question is lost.
         let is_lost = number > fetch.question;
         exchange.was_torn = exchange.details.as_ref().is_some_and(|details| details.is_torn);
@@ -155,7 +121,7 @@ impl Comparisons {
             return None;
         }
         fetch.heard = cx.now();
-        let questions = fetch.next_questions(&store.table.tree, &limits(cx));
+        let questions = fetch.next_questions(&store.table_for(peer).tree, &limits(cx));
         if questions.is_empty() {
             return Some(Fetched { messages: fetch.take_staged(), is_last: true });
         }
@@ -214,7 +180,7 @@ impl Comparisons {
         if outcome.taken > 0 {
             self.catch_up.on_progress(cx.now(), peer);
             let is_new = self.exchanges.get(&peer).is_some_and(|it| !it.has_fetched && !it.is_same);
-            if is_new && store.table.tree.slots.history_bytes() > 0 {
+            if is_new && store.table.tree.slots.has_overlays() {
                 // A map from a new peer can have more than the delta that is under way.
                 self.in_flight.on_news();
             }
@@ -232,7 +198,7 @@ impl Comparisons {
 
     /// Everything that the peer had is here, as far as it was accepted.
     fn end_fetch(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
-        let (now, root) = (cx.now(), store.table.tree.hash(Part::ALL));
+        let (now, root) = (cx.now(), store.table_for(peer).tree.hash(Part::ALL));
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         let Some(fetch) = exchange.fetch.take() else { return };
         (exchange.is_interrupted, exchange.has_fetched) = (false, true);
@@ -259,7 +225,9 @@ impl Comparisons {
         self.confirm_suspects(cx, store, peer);
         self.send_state(cx, store, peer, Occasion::Completed);
         self.log_difference(store, peer);
-        self.ask_for_wanted(cx, store, peer);
+        if self.exchanges.get(&peer).is_some_and(|exchange| exchange.lacks_value) {
+            self.compare_with(cx, store, peer);
+        }
         // It is the turn of the others.
         let others = self.peers().into_iter().filter(|it| *it != peer);
         others.for_each(|peer| self.fetch_if_different(cx, store, peer));

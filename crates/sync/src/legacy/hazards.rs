@@ -5,7 +5,9 @@ use rs2p_wire::{Element, RawValue};
 
 use super::HandOver;
 use crate::key::position;
+use crate::messages::Delta;
 use crate::owner::Owner;
+use crate::placeholder;
 use crate::record::Record;
 
 /// What a write does to a key.
@@ -13,9 +15,24 @@ use crate::record::Record;
 pub(crate) enum WriteKind<'a> {
     Value(&'a RawValue),
     Deletion,
+    /// A delta of a legacy peer, or of an older release.
     Delta,
-    /// A delta with a stamp of its own.
-    Patch,
+    /// A delta whose entries are records.
+    Entries,
+    /// A delta that legacy peers cannot apply: it has no entries, or replaces the placeholder of a lock.
+    Touch,
+}
+
+impl WriteKind<'_> {
+    pub(crate) fn of(delta: &Delta, held: Option<&RawValue>) -> Self {
+        let is_touch = delta.changes.is_empty() || held.is_some_and(placeholder::is);
+        if is_touch { Self::Touch } else { Self::Entries }
+    }
+
+    /// Older releases would take the others for writes of a legacy peer.
+    pub(crate) fn is_read_by_older(self) -> bool {
+        matches!(self, Self::Value(_) | Self::Deletion | Self::Delta)
+    }
 }
 
 /// What a write can do to legacy peers that hold what this node held before it.
@@ -52,13 +69,14 @@ impl Hazards {
             is_deletion: matches!(told, WriteKind::Deletion),
             js_survives: match told {
                 WriteKind::Value(value) => js_survives(key, value),
-                WriteKind::Delta | WriteKind::Patch => js_knows(key),
-                WriteKind::Deletion => false,
+                WriteKind::Delta | WriteKind::Entries => js_knows(key),
+                WriteKind::Deletion | WriteKind::Touch => false,
             },
             is_missing: match told {
                 WriteKind::Value(_) => false,
                 WriteKind::Deletion => live.is_none(),
-                WriteKind::Delta | WriteKind::Patch => {
+                WriteKind::Touch => true,
+                WriteKind::Delta | WriteKind::Entries => {
                     live.is_some_and(|(_, value)| !matches!(value.element(), Element::Map(_)))
                 }
             },

@@ -10,9 +10,10 @@ use super::rule::permits;
 use crate::catch_up::CatchUp;
 use crate::context::{Cx, clock, limits};
 use crate::fit;
-use crate::merge_rule::with_patch;
+use crate::key::is_reserved;
+use crate::messages::Delta;
 use crate::owner::Owner;
-use crate::record::{Record, content};
+use crate::record::{Choice, Record, Touch, content};
 use crate::stamp::{LEASE, Write};
 use crate::store::{Store, Verdict};
 
@@ -60,8 +61,9 @@ pub(crate) fn judge_legacy_delta(
     let map = held.as_ref().and_then(Record::live);
     let is_permitted = legacy_permits(store, held.as_ref(), true, owner, time, clock)
         && map.is_none_or(|map| matches!(map.element(), Element::Map(_)));
-    let Some(changes) =
-        fit::encode_changes(map, entries, &[], &limits).ok().filter(|_| is_permitted)
+    let Some(changes) = fit::encode_changes(&mut store.table.editor, map, entries, &[], &limits)
+        .ok()
+        .filter(|_| is_permitted)
     else {
         return Verdict::Lost;
     };
@@ -69,21 +71,25 @@ pub(crate) fn judge_legacy_delta(
         Ok(write) => write,
         Err(verdict) => return verdict,
     };
-    let patch = store.patch(cx, key, &write, changes);
-    let value = RawValue::with_entries(map, patch.changes());
-    if fit::check_map(&value, &patch, &limits).is_err() {
+    let value = store.table.editor.with_entries(map, changes.iter());
+    if fit::check_map(&value, &changes, &limits).is_err() {
         return Verdict::Lost;
     }
-    // A `set` also ends an expiry, of which the author knows nothing, and has the usual limit.
-    let is_usual = held.as_ref().is_none_or(|it| it.stamp.ttl == 0 && !store.is_ahead(it, clock))
-        && value.len() <= store.largest_value(cx, key);
-    match with_patch(key, held.as_ref(), patch) {
-        Some(mut joined) if is_usual && store.has_room_for_history(cx, key, &joined.record) => {
-            joined.record.source = store.source(received);
-            store.take(cx, key, joined)
-        }
-        _ => take_legacy(cx, store, key, Some(value), (owner, time), received),
+    if value.len() > store.largest_value(cx, key) {
+        return store.refuse_too_large(cx, store.source(received));
     }
+    let held = store.credible(cx, key);
+    // Its author knows nothing of an expiry, and keeps the map.
+    let expiring = held.as_ref().filter(|held| held.live().is_some() && held.expiry().is_some());
+    let choice = expiring.map(|held| Choice::over(held, time));
+    let touch = Touch::new(
+        store.stamp(cx, key, &write, true),
+        held.as_ref().map(Record::base_term),
+        choice,
+    );
+    let source = store.source(received);
+    let delta = Delta::new(key, touch, changes, source);
+    store.adopt_with(cx, key, (delta.to_record(source), delta.entries), true)
 }
 
 /// The rule of legacy peers. Deleted keys are free, and every lease is one hour.
@@ -110,6 +116,10 @@ fn take_legacy(
     received: &Received,
 ) -> Verdict {
     match admit(cx, store, (owner, time), received) {
+        Ok(_) if is_reserved(key) => {
+            store.counts.malformed += 1;
+            Verdict::Refused
+        }
         Ok(write) => {
             let stamp = store.stamp(cx, key, &write, false);
             store.take(cx, key, Record::new(value, stamp, store.source(received)).into())

@@ -1,4 +1,4 @@
-//! Everything that exists only for py2p and js2p, or for [older releases](older) of rs2p.
+//! Everything that exists only for py2p and js2p.
 //!
 //! Legacy peers do not compare replicas. They get everything when they connect, and then every write; what came
 //! here by another way is told to them separately. They judge writes one by one, and some of what an rs2p node can
@@ -7,10 +7,8 @@
 mod hand_over;
 mod hazards;
 mod judge;
-pub(crate) mod older;
 mod repeat;
 mod rule;
-pub(crate) mod whole_maps;
 
 use rs2p_base::{NodeId, VecMap};
 use rs2p_mesh::{PeerInfo, PeerKind};
@@ -19,14 +17,11 @@ pub(crate) use hand_over::HandOver;
 pub(crate) use hazards::{Hazards, WriteKind};
 pub(crate) use judge::{is_handed_over, judge_legacy, judge_legacy_delta};
 use repeat::Repeats;
-pub(crate) use whole_maps::whole;
 
 /// The legacy peers, and what they are still to be told.
 #[derive(Debug, Default)]
 pub(crate) struct Legacy {
     peers: VecMap<NodeId, PeerKind>,
-    /// The peers that run rs2p 0.1.2 or earlier.
-    older: VecMap<NodeId, ()>,
     /// Peers that are being sent what this node holds.
     pub(crate) hand_overs: VecMap<NodeId, HandOver>,
     /// What peers have missed.
@@ -38,26 +33,12 @@ impl Legacy {
         !self.peers.is_empty()
     }
 
-    pub(crate) fn has_older_peers(&self) -> bool {
-        !self.older.is_empty()
-    }
-
-    /// Whether a peer understands a write. Older releases would take a patch for a `set` by a legacy peer.
-    pub(crate) fn reads(&self, peer: NodeId, told: WriteKind<'_>) -> bool {
-        !(matches!(told, WriteKind::Patch) && self.older.contains_key(&peer))
-    }
-
-    pub(crate) fn on_older_connected(&mut self, peer: NodeId) {
-        self.older.insert(peer, ());
-    }
-
     pub(crate) fn on_connected(&mut self, peer: &PeerInfo) {
         self.peers.insert(peer.id, peer.kind);
         self.hand_overs.insert(peer.id, HandOver::new(peer.link));
     }
 
     pub(crate) fn on_disconnected(&mut self, peer: NodeId) {
-        self.older.remove(&peer);
         self.peers.remove(&peer);
         self.hand_overs.remove(&peer);
         self.repeats.remove(&peer);

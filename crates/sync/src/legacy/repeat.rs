@@ -9,13 +9,14 @@ use rs2p_wire::{Element, RawValue, SubFlag};
 
 use super::Legacy;
 use super::hand_over::tell_key;
-use super::hazards::{Hazards, js_survives};
+use super::hazards::{Hazards, WriteKind, js_survives};
 use super::rule::permits;
 use crate::context::{Cx, clock, has_bulk_room};
 use crate::key::{Key, position};
+use crate::messages::Delta;
 use crate::owner::Owner;
 use crate::record::{Record, content};
-use crate::stamp::LEASE;
+use crate::stamp::{LEASE, Lease};
 use crate::store::Store;
 
 /// What a legacy peer is to be told once more.
@@ -60,6 +61,20 @@ impl Legacy {
     pub(crate) fn before_change(&self, store: &Store, key: &[u8]) -> Option<Before> {
         let has_peers = self.has_peers();
         has_peers.then(|| Before(store.table.get(key).as_ref().and_then(Theirs::same)))
+    }
+
+    /// The same before a delta, unless its broadcast tells them all. They know no removal and no release, and reject a delta
+    /// that has crossed the lease of another node.
+    pub(crate) fn before_delta(&self, store: &Store, key: &[u8], delta: &Delta) -> Option<Before> {
+        let (stamp, held) = (&delta.touch.stamp, self.has_peers().then(|| store.table.get(key))?);
+        let is_unheard = match WriteKind::of(delta, store.table.live(key)) {
+            WriteKind::Touch => stamp.to_lease() != Lease::Released,
+            _ => {
+                delta.changes.removes()
+                    || held.is_some_and(|held| !store.may_write(&held, &stamp.owner, stamp.time))
+            }
+        };
+        self.before_change(store, key).filter(|_| is_unheard)
     }
 
     /// A write has come by another way than a broadcast, so legacy peers have not heard of it. They hold what this

@@ -3,10 +3,12 @@
 use rs2p_base::NodeId;
 use rs2p_mesh::Received;
 
-use super::Remote;
+use super::{Maps, Remote};
 use crate::compare::{Fetched, Outcome};
 use crate::context::Cx;
 use crate::difference::DifferenceCause;
+use crate::older::send_changed_maps;
+use crate::write::Writer;
 
 impl Remote<'_> {
     /// A peer has sent records in a comparison.
@@ -32,16 +34,20 @@ impl Remote<'_> {
         (self.store.rejection, self.store.applies_fetch) = (None, true);
         // Only a first fetch can be undone after a crash, so only that one is saved in batches.
         self.store.journal.is_fetching = self.store.table.len() + self.store.table.dead() == 0;
+        let mut maps = Maps::new();
         while let Some(message) = messages.pop() {
             self.store.defers_events = taken >= EVENTS_AT_ONCE;
-            match self.take_records(cx, &message, peer, Some(&horizon)) {
+            match self.take_records(cx, &message, peer, Some(&horizon), &mut maps) {
                 Some(count) => taken += count,
                 None => self.store.counts.malformed += 1,
             }
         }
+        self.store.defers_events |= maps.len() as u64 >= EVENTS_AT_ONCE;
+        taken += self.take_maps(cx, maps, peer, true);
         (self.store.defers_events, self.store.journal.is_fetching) = (false, false);
         self.store.applies_fetch = false;
         self.store.forget_deletions(cx);
+        send_changed_maps(cx, &mut Writer { store: self.store, legacy: self.legacy });
         self.store.counts.repaired += taken;
         let forged = (self.store.counts.unsigned > unsigned).then_some(DifferenceCause::Unsigned);
         let outcome = Outcome { taken, rejection: self.store.rejection.or(forged) };

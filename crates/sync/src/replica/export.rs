@@ -115,7 +115,7 @@ impl Replica {
         let edit = edit_to(cx, value)?;
         let mut lease = 0;
         if let Some(held) = self.store.table.get(key).filter(|held| held.live().is_some()) {
-            if held.live() == edit.value() && held.stamp.expiry() == expiry {
+            if held.live() == edit.value() && held.expiry() == expiry {
                 return Ok(Imported::Unchanged);
             }
             if held.stamp.owner.node_id() == self.store.id {

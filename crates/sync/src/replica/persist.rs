@@ -1,31 +1,29 @@
 //! What outlives a node: its records.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use rs2p_wire::{Value, read_values, write_values};
 use thiserror::Error;
 
 use crate::encoding::{
-    FORMAT, OWN_FILE, RecordError, read_patch, read_record, term_of_format_1, write_patch,
-    write_record,
+    FORMAT, OWN_FILE, RecordError, Row, Target, key_of, name_of, read_row, term_of_format_1,
+    write_overlay, write_record, write_summary,
 };
-use crate::journal::{BATCH, key_of, name_of};
-use crate::key::{Key, to_bytes};
-use crate::merge_rule::join;
+use crate::journal::BATCH;
+use crate::key::{Key, is_reserved, overlay_key, to_bytes, user_key};
 use crate::merkle::Part;
 use crate::record::Record;
 use crate::replica::Replica;
-use crate::source::Source;
+use crate::table::Table;
 
 /// What has changed since it was last asked for. Written to disk in one transaction, it is what
 /// [`Replica::restore`] reads.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Changes {
-    /// Keys and their records; `None` for those of which nothing is known any more. A large map also has
-    /// records under other names.
+    /// Keys and their records; `None` for those of which nothing is known any more. A key that deltas or `expire` have
+    /// changed also has records under other names.
     pub records: Vec<(Bytes, Option<Vec<u8>>)>,
     /// What the node remembers beside its records.
     pub memory: Vec<u8>,
@@ -55,8 +53,12 @@ impl Replica {
     /// All records have changed: the file was lost.
     #[cfg(feature = "net")]
     pub(crate) fn note_all(&mut self) {
-        let keys = self.store.table.keys_where(|_| true);
-        keys.iter().for_each(|key| self.store.journal.note(key));
+        for key in self.store.table.records_where(|_| true) {
+            self.store.journal.note(&key);
+        }
+        for key in self.store.table.keys_where(|record| record.overlay.is_some()) {
+            self.store.journal.note(&overlay_key(&key).into());
+        }
     }
 
     /// How many changes there have been. A write is among those that
@@ -72,7 +74,7 @@ impl Replica {
     pub fn take_changes(&mut self) -> Changes {
         let mut changes = self.take_batch();
         while let Some((key, record)) = self.store.table.pop_deferred() {
-            changes.records.push((name_of(&key, None), Some(write_record(&record))));
+            changes.records.push((name_of(&key), record.base().map(write_record)));
         }
         Changes { memory: self.memory(), ..changes }
     }
@@ -80,16 +82,11 @@ impl Replica {
     /// As [`take_changes`](Self::take_changes), with only some of the [deferred](crate::journal) records.
     pub(crate) fn take_batch(&mut self) -> Changes {
         let table = &mut self.store.table;
-        let mut records = Vec::new();
+        let mut records =
+            Vec::from_iter(self.store.journal.obsolete.drain(..).map(|it| (it, None)));
         for key in self.store.journal.take() {
             table.undefer(&key);
-            records.push((name_of(&key, None), table.get(&key).as_ref().map(write_record)));
-            records.extend(
-                self.store.journal.end_log(&key).map(|row| (name_of(&key, Some(row)), None)),
-            );
-        }
-        for (key, row, patch) in self.store.journal.take_logged() {
-            records.push((name_of(&key, Some(row)), Some(write_patch(&patch))));
+            records.push((name_of(&key), row(table, &key)));
         }
         let (end, mut bytes) = (records.len() + BATCH, 0);
         while records.len() < end
@@ -97,7 +94,7 @@ impl Replica {
             && let Some((key, record)) = table.pop_deferred()
         {
             bytes += record.sent_size(&key);
-            records.push((name_of(&key, None), Some(write_record(&record))));
+            records.push((name_of(&key), record.base().map(write_record)));
         }
         Changes { records, memory: self.memory(), count: self.store.journal.noted() }
     }
@@ -114,11 +111,16 @@ impl Replica {
         ])
     }
 
-    /// All that is known of a key now, in the format of [`take_changes`](Self::take_changes): nodes that know the
-    /// same return the same bytes. `None` if nothing is known, not even a deletion.
+    /// All that is known of a key now: nodes that know the same return the same bytes. `None` if nothing is known, not even
+    /// a deletion. Unless deltas or `expire` have changed the key, it is in the format of [`take_changes`](Self::take_changes).
     #[must_use]
     pub fn record(&self, key: impl AsRef<[u8]>) -> Option<Vec<u8>> {
-        Some(write_record(&self.store.table.get(key.as_ref())?))
+        let (table, key) = (&self.store.table, key.as_ref());
+        let record = table.get(key)?;
+        Some(match record.overlay {
+            Some(_) => write_summary(&record, table.entries_of(key).map(|(_, entry)| entry)),
+            None => write_record(&record),
+        })
     }
 
     /// Restores what [`take_changes`](Self::take_changes) has returned before the node was restarted, in this
@@ -134,46 +136,18 @@ impl Replica {
         memory: Option<&[u8]>,
         records: impl IntoIterator<Item = (Bytes, Vec<u8>)>,
     ) -> Result<(), RestoreError> {
-        let (mut read, mut logs) = (Vec::new(), BTreeMap::<Key, Vec<_>>::new());
         let (owners, leasing) = (&mut self.store.owners, self.store.config.leasing);
+        let mut read = Vec::new();
         for (name, bytes) in records {
-            let (key, row) = key_of(&name);
-            let error = |reason| RestoreError { key: to_bytes(key), reason };
-            if let Some(row) = row {
-                let patch = read_patch(key, &bytes, owners, &OWN_FILE);
-                let patch = patch.ok_or_else(|| error(RecordError::Unknown))?;
-                logs.entry(key.into()).or_default().push((row, Arc::new(patch)));
-            } else {
-                let (record, has_expired) =
-                    read_record(key, &bytes, owners, leasing).map_err(error)?;
-                read.push((Key::from(key), record, has_expired));
-            }
+            let key = Key::from(key_of(&name));
+            let row = read_row(user_key(&key), &bytes, owners, leasing)
+                .map_err(|reason| RestoreError { key: to_bytes(user_key(&key)), reason })?;
+            let obsolete = (name != name_of(&key)).then_some(name);
+            read.push((key, row, obsolete));
         }
-        for (key, log) in logs {
-            log.iter().for_each(|(row, patch)| self.store.journal.on_logged(&key, *row, patch));
-            let record = Record::of_parts(None, log.into_iter().map(|(_, it)| it), Source::OWN);
-            read.extend(record.map(|record| (key, record, false)));
-        }
-        for (key, mut record, has_expired) in read {
-            if has_expired {
-                // So that the value leaves the file.
-                record.expire(&key);
-                self.store.journal.note(&key);
-            }
-            if self.store.journal.has_log(&key) {
-                let Some(joined) = join(&key, self.store.table.get(&key).as_ref(), &record) else {
-                    continue;
-                };
-                record = joined.record;
-            }
-            // Whose it is shows when the node has an id.
-            self.store.dates.note(record.latest(), true);
-            if record.is_merged {
-                self.store.merged.insert(key.clone(), 0);
-            }
-            self.store.table.insert(key, record);
-        }
-        self.clock_repair.has_restored = self.store.table.oldest_expired().is_some();
+        self.load(read);
+        self.clock_repair.has_restored = self.store.table.oldest_expired().is_some()
+            || self.store.table.tree.slots.has_overlays();
         self.store.locked = read_locked(memory, 3);
         // Earlier releases wrote fewer values.
         let read =
@@ -195,6 +169,53 @@ impl Replica {
         }
         Ok(())
     }
+
+    /// Each row comes with its key, and with its name if that is obsolete.
+    fn load(&mut self, rows: Vec<(Key, Row, Option<Bytes>)>) {
+        let Self { store, loader, .. } = self;
+        let mut migrated = Vec::new();
+        for (key, mut row, obsolete) in rows {
+            store.journal.obsolete.extend(obsolete);
+            match &mut row {
+                Row::Record { record, has_expired: true } => {
+                    // So that the value leaves the file.
+                    record.expire(&key);
+                    store.journal.note(&key);
+                }
+                Row::History { .. } => migrated.push(key.clone()),
+                _ => {}
+            }
+            let has_overlay = || store.table.get(&key).is_some_and(|held| held.overlay.is_some());
+            match row {
+                Row::Record { record, .. } if !is_reserved(&key) && !has_overlay() => {
+                    // Whose it is shows when the node has an id.
+                    store.dates.note(record.latest(), true);
+                    store.table.insert(key, record);
+                }
+                row => loader.add(key, row),
+            }
+        }
+        for (key, has_shrunk) in loader.finish(&mut store.table) {
+            store.dates.note(store.table.get(&key).map_or(0, |record| record.latest()), true);
+            if has_shrunk {
+                store.journal.stale.insert(key);
+            }
+        }
+        migrated.dedup();
+        for key in migrated {
+            let entries = store.table.entries_of(&key).map(|(key, _)| key);
+            store.journal.rewrite(entries.chain([overlay_key(&key).into(), key.clone()]));
+        }
+    }
+}
+
+/// What the store keeps under the key of a user, of an overlay, or of an entry.
+fn row(table: &Table, key: &[u8]) -> Option<Vec<u8>> {
+    let map = user_key(key);
+    if is_reserved(key) && *key == overlay_key(map) {
+        return Some(write_overlay(&*table.get(map)?.overlay?, Target::Store));
+    }
+    table.get(key).as_ref().and_then(Record::base).map(write_record)
 }
 
 /// The locks in use: 16 bytes for each, the position of its key and the end of its lease.

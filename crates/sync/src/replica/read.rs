@@ -4,7 +4,7 @@ use bytes::Bytes;
 use rs2p_wire::{RawValue, Value};
 
 use crate::event::{Entry, Meta};
-use crate::key::{Key, to_bytes};
+use crate::key::{Key, is_reserved, to_bytes};
 use crate::placeholder;
 use crate::replica::Replica;
 use crate::table::Table;
@@ -31,7 +31,7 @@ impl Replica {
 
     /// As [`entry`](Self::entry), without decoding the value.
     pub(crate) fn raw_entry(&self, key: &[u8]) -> Option<(RawValue, Meta)> {
-        let record = self.store.table.get(key)?;
+        let record = self.store.table.get(key).filter(|_| !is_reserved(key))?;
         Some((placeholder::shown(record.live()?).clone(), self.store.meta(&record)))
     }
 

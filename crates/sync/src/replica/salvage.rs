@@ -1,19 +1,20 @@
 //! The records that are left in a damaged store.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use rs2p_base::Time;
 use rs2p_store::{Omitted, Salvage};
 use rs2p_wire::{Value, read_values};
 
-use crate::encoding::{OWN_FILE, read_patch, read_record};
+use super::rows::Loader;
+use crate::encoding::{OWN_FILE, Row, key_of, read_row};
 use crate::horizon::Horizon;
-use crate::journal::key_of;
-use crate::merge_rule::join;
+use crate::key::user_key;
+use crate::merge_rule::resolve;
 use crate::owner::Owners;
 use crate::record::Record;
 use crate::source::Source;
+use crate::table::Table;
 
 /// Passes on each key with the value and the expiry of all its records joined, and whether that is confirmed to be the
 /// latest in the store.
@@ -27,44 +28,50 @@ pub fn salvage<E>(
 ) -> Result<Omitted, E> {
     let (mut owners, mut omitted) = (Owners::default(), Omitted::default());
     let horizons: Vec<_> = store.memories().iter().filter_map(|it| withheld(it)).collect();
-    let mut logs = BTreeMap::<_, Vec<_>>::new();
-    for name in store.keys().filter(|name| key_of(name).1.is_some()) {
-        logs.entry(key_of(name).0).or_default().push(name);
-    }
-    for name in store.keys() {
-        let (key, None) = key_of(name) else { continue };
-        let records = store.values(name).into_iter().filter_map(|bytes| {
-            let (mut record, has_expired) = read_record(key, &bytes, &mut owners, true).ok()?;
-            if has_expired {
-                record.expire(key);
+    let mut names = BTreeMap::<_, Vec<_>>::new();
+    store.keys().for_each(|name| names.entry(user_key(key_of(name))).or_default().push(name));
+    for (key, names) in names {
+        let (mut loader, mut table) = (Loader::default(), Table::new(0));
+        for name in &names {
+            for bytes in store.values(name) {
+                let Ok(mut row) = read_row(key, &bytes, &mut owners, true) else { continue };
+                if let Row::Record { record, has_expired: true } = &mut row {
+                    record.expire(key);
+                }
+                loader.add(key_of(name).into(), row);
             }
-            Some(record)
-        });
-        let joined = |held, new| join(key, Some(&held), &new).map_or(held, |it| it.record);
-        let log = logs.remove(key).unwrap_or_default();
-        let Some(record) = records.reduce(joined) else {
+        }
+        loader.finish(&mut table);
+        let Some(record) = table.get(key).and_then(|record| at(&mut table, key, record, now))
+        else {
             omitted.unreadable += 1;
             continue;
         };
-        let rows = log.iter().flat_map(|name| store.values(name));
-        let patches = rows.filter_map(|it| read_patch(key, &it, &mut owners, &OWN_FILE));
-        let logged = Record::of_parts(None, patches.map(Arc::new), Source::OWN);
-        let record = logged.into_iter().fold(record, joined);
-        // A row that is lost can be the last of any log.
-        let is_confirmed = store.is_confirmed(name) && (log.is_empty() || store.is_whole());
-        let Some(value) = record.live() else { continue };
-        let expiry = record.stamp.expiry().map(Time::from_secs);
-        if expiry.is_some_and(|it| it <= now) || record.is_placeholder() {
-            continue;
-        }
-        if horizons.iter().any(|it| it.covers(record.origin())) {
+        // A row that is lost can be an entry of any map.
+        let is_confirmed = names.iter().all(|name| store.is_confirmed(name))
+            && (record.overlay.is_none() || store.is_whole());
+        let Some(value) = record.live().filter(|_| !record.is_placeholder()) else { continue };
+        let is_withheld = |record: &Record| {
+            record.live().is_some() && horizons.iter().any(|it| it.covers(record.origin()))
+        };
+        if is_withheld(&record) || table.entries_of(key).any(|(_, entry)| is_withheld(&entry)) {
             omitted.withheld += 1;
         } else {
-            emit(key, value.to_value(), expiry, is_confirmed)?;
+            emit(key, value.to_value(), record.expiry().map(Time::from_secs), is_confirmed)?;
         }
     }
-    logs.values().for_each(|_| omitted.unreadable += 1);
     Ok(omitted)
+}
+
+/// A record without what has expired by now. `None` if the row of its base is lost.
+fn at(table: &mut Table, key: &[u8], mut record: Record, now: Time) -> Option<Record> {
+    let Some(overlay) = record.overlay.as_deref().cloned() else {
+        record.expire_at(key, now.as_secs());
+        return Some(record);
+    };
+    (overlay.last.base_term() <= overlay.base_term()).then(|| {
+        resolve(table, key, None, (overlay, Vec::new()), now.as_secs(), Source::OWN).record
+    })
 }
 
 /// The horizon that covers the withheld records, as `Replica::restore` reads it.

@@ -1,5 +1,6 @@
 //! The operator's decision about old records that the network may have deleted.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,8 +9,10 @@ use rs2p_mesh::Context;
 use crate::context::clock;
 use crate::error::WriteError;
 use crate::event::SyncEvent;
-use crate::key::{Key, to_bytes};
+use crate::key::{Key, is_reserved, to_bytes, user_key};
+use crate::merge_rule::resolve;
 use crate::options::WriteOptions;
+use crate::record::entry::entries_of;
 use crate::replica::Replica;
 use crate::write::Edit;
 
@@ -19,13 +22,17 @@ impl Replica {
     /// A node that was offline, or was restored from a backup, can hold records whose deletion its peers have
     /// forgotten. It keeps them, and they can be read here, until the operator [offers](Self::offer_withheld) or
     /// [drops](Self::drop_withheld) them. After a restart, the keys include all that are as old, until the node has
-    /// compared its replica again.
+    /// compared its replica again. An old entry of a map is a record of its own, and is listed as the key of that map.
     #[must_use]
     pub fn withheld(&self, limit: usize) -> Vec<Bytes> {
-        let mut keys: Vec<_> =
-            self.store.withheld_keys().take(limit).map(|it| to_bytes(&it)).collect();
-        keys.sort_unstable();
-        keys
+        let mut keys = BTreeSet::new();
+        for key in self.store.withheld_keys() {
+            if keys.len() == limit {
+                break;
+            }
+            keys.insert(to_bytes(user_key(&key)));
+        }
+        keys.into_iter().collect()
     }
 
     /// Writes up to 256 [withheld](Self::withheld) records again, so that they return on all nodes. Returns how
@@ -62,24 +69,43 @@ impl Replica {
             return Err(WriteError::NotCompared);
         }
         let keys: Vec<Key> = self.store.withheld_keys().collect();
+        let mut maps = BTreeSet::new();
         for key in &keys {
-            self.store.stop_withholding(key);
-            self.store.journal.note(key);
-            if let Some(record) = self.store.table.remove(key) {
+            let Some(record) = self.store.remove(key) else { continue };
+            if is_reserved(key) {
+                maps.insert(user_key(key));
+            } else {
                 cx.emit(SyncEvent::Delete { key: to_bytes(key), meta: self.store.meta(&record) });
             }
         }
+        maps.into_iter().for_each(|key| self.rebuild(cx, key));
         if !keys.is_empty() {
             self.on_decided(cx);
         }
         Ok(keys.len())
     }
 
+    /// Builds the value of a map anew, after some of its entries were dropped.
+    fn rebuild(&mut self, cx: &mut Context<'_, Self>, key: &[u8]) {
+        let Some(held) = self.store.table.get(key) else { return };
+        let Some(overlay) = held.overlay.as_deref().cloned() else { return };
+        let table = &mut self.store.table;
+        let joined = resolve(table, key, None, (overlay, Vec::new()), clock(cx), held.source);
+        // The row of the base can still have values that those entries had overwritten.
+        self.store.journal.note(&key.into());
+        self.store.put(cx, key, joined);
+    }
+
     fn offer(&mut self, cx: &mut Context<'_, Self>, key: &[u8]) -> Result<(), WriteError> {
         let Some(record) = self.store.table.get(key) else { return Ok(()) };
         let Some(value) = record.live().cloned() else { return Ok(()) };
         let mut options = WriteOptions::new().force().lease(Duration::ZERO);
-        if let Some(expiry) = record.stamp.expiry() {
+        if is_reserved(key) {
+            let entry =
+                Vec::from_iter(entries_of(&value).map(|it| (it.0.to_value(), it.1.to_value())));
+            return self.writer().patch(cx, user_key(key), (&entry, &[]), &options);
+        }
+        if let Some(expiry) = record.expiry() {
             options = options.expire_after(Duration::from_secs(expiry.saturating_sub(clock(cx))));
         }
         self.writer().write(cx, key, &Edit::Set(value), &options)

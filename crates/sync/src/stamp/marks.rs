@@ -1,6 +1,51 @@
-//! What rs2p 0.1.2 and earlier keep in the high bits of [`Stamp::seq`].
+//! What the numbers of a stamp stand for. Their bytes and their order are those of earlier releases, and only this module
+//! and its parent know the marks in them.
 
 use crate::stamp::Stamp;
+
+/// What [`Stamp::lease`] says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lease {
+    /// The network has no leases.
+    Unused,
+    Seconds(u32),
+    /// Its owner has ended it.
+    Released,
+}
+
+/// What the high bits of [`Stamp::seq`] say.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// A write of its owner.
+    Written,
+    /// The owner has only leased or repeated what another node wrote.
+    Borrowed,
+    /// The result of deltas of an [older release](crate::older), with a digest of the record that the first one changed.
+    WholeMap { base: u32, is_borrowed: bool },
+}
+
+/// What [`Stamp::start`] says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Start {
+    /// The second of the record that the author held, or of the write itself if there was none.
+    Seen(u64),
+    /// Only a rank within the term: the write was borrowed, merged or redated.
+    Rank,
+}
+
+impl From<Lease> for u32 {
+    fn from(lease: Lease) -> Self {
+        match lease {
+            Lease::Unused => 0,
+            Lease::Seconds(seconds) => seconds,
+            Lease::Released => RELEASED,
+        }
+    }
+}
+
+pub(super) const RELEASED: u32 = u32::MAX;
+/// The start of a redated write. It is the same whenever that happens, and leaves room for the changes that lower it.
+pub(super) const REDATED: u64 = 1 << 20;
 
 /// The base of deltas to a key of which their first author knew nothing.
 pub(crate) const NO_BASE: u32 = 0;
@@ -10,12 +55,59 @@ pub(crate) const BASES: u32 = 1 << 20;
 /// The value results from deltas. The lower bits are their base, and a count below [`COUNTS`].
 const DELTA: u32 = 1 << 31;
 /// The owner has only leased the value, which another node wrote.
-pub(crate) const BORROWED: u32 = 1 << 30;
-pub(crate) const COUNTS: u32 = 1 << 10;
+pub(super) const BORROWED: u32 = 1 << 30;
+pub(super) const COUNTS: u32 = 1 << 10;
 
 impl Stamp {
+    pub(crate) fn to_lease(&self) -> Lease {
+        match self.lease {
+            0 => Lease::Unused,
+            RELEASED => Lease::Released,
+            seconds => Lease::Seconds(seconds),
+        }
+    }
+
+    pub(crate) fn with_lease(self, lease: Lease) -> Self {
+        Self { lease: lease.into(), ..self }
+    }
+
+    pub(crate) fn kind(&self) -> Kind {
+        let is_borrowed = self.seq & BORROWED != 0;
+        match (self.seq & DELTA != 0, is_borrowed) {
+            (true, _) => Kind::WholeMap { base: self.seq / COUNTS % BASES, is_borrowed },
+            (false, true) => Kind::Borrowed,
+            (false, false) => Kind::Written,
+        }
+    }
+
+    /// It keeps its count, as far as that fits.
+    pub(crate) fn with_kind(self, kind: Kind) -> Self {
+        let seq = match kind {
+            Kind::Written => self.count(),
+            Kind::Borrowed => BORROWED | self.count(),
+            Kind::WholeMap { base, is_borrowed } => {
+                debug_assert!(base < BASES);
+                let borrowed = if is_borrowed { BORROWED } else { 0 };
+                DELTA | borrowed | (base * COUNTS) | self.short_count()
+            }
+        };
+        Self { seq, ..self }
+    }
+
+    pub(crate) fn to_start(&self) -> Start {
+        match self.kind() {
+            Kind::Written if self.start > REDATED => Start::Seen(self.start),
+            _ => Start::Rank,
+        }
+    }
+
+    /// It also beats the same write as a node has redated it.
+    pub(crate) fn over_redated(self) -> Self {
+        Self { start: self.start.min(REDATED), ..self }
+    }
+
     /// The place of `seq` in the order. Other nodes can set its high bits, and the owner's next write still wins.
-    pub(crate) fn rank_of_seq(&self) -> (u32, u32) {
+    pub(super) fn rank_of_seq(&self) -> (u32, u32) {
         (self.short_count(), self.seq)
     }
 
@@ -24,13 +116,18 @@ impl Stamp {
         self.seq % self.counts()
     }
 
+    /// Whether its owner has only leased or repeated what another node wrote.
+    pub(crate) fn is_borrowed(&self) -> bool {
+        matches!(self.kind(), Kind::Borrowed | Kind::WholeMap { is_borrowed: true, .. })
+    }
+
     /// The high bits.
-    pub(crate) fn marks(&self) -> u32 {
+    pub(super) fn marks(&self) -> u32 {
         self.seq - self.count()
     }
 
     /// The `seq` of the owner's next record with the same marks at `time`. `None`: that second has no more numbers.
-    pub(crate) fn next_seq(&self, time: u64) -> Option<u32> {
+    pub(super) fn next_seq(&self, time: u64) -> Option<u32> {
         if time > self.time {
             return Some(self.marks());
         }
@@ -39,13 +136,7 @@ impl Stamp {
 
     /// If the value results from deltas: a digest of the record that the first of them changed.
     pub(crate) fn base(&self) -> Option<u32> {
-        (self.seq & DELTA != 0).then_some(self.seq / COUNTS % BASES)
-    }
-
-    /// This stamp, marked as the result of deltas with this base.
-    pub(crate) fn with_base(self, base: u32) -> Self {
-        let count = self.short_count();
-        Self { seq: DELTA | (self.seq & BORROWED) | (base * COUNTS) | count, ..self }
+        if let Kind::WholeMap { base, .. } = self.kind() { Some(base) } else { None }
     }
 
     /// Whether the maps of two records both lack deltas that the other one can have, and so are to be united. They

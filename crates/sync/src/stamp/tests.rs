@@ -7,6 +7,7 @@ use proptest::prelude::*;
 use rs2p_base::NodeId;
 use rs2p_wire::IdEncoding;
 
+use super::marks::RELEASED;
 use super::*;
 
 /// Some second on which histories begin.

@@ -1,6 +1,6 @@
 //! Whether a record is dated wrongly, or this node's clock is wrong.
 
-use super::Store;
+use super::{Rank, Store};
 use crate::context::{Cx, clock};
 use crate::record::Record;
 use crate::stamp::{Stamp, highest_term};
@@ -16,16 +16,17 @@ impl Store {
                 || !self.is_shared(cx))
     }
 
-    /// A record of another node without its misdated parts, which every other record replaces. Its own writes, this
-    /// node redates.
-    pub(super) fn credible(&self, cx: &mut Cx<'_>, held: Record) -> Option<Record> {
-        if !self.is_misdated(cx, &held) {
+    /// The record of a key, such that every other write replaces what another node has misdated. Its own writes, this node
+    /// redates.
+    pub(crate) fn credible(&mut self, cx: &mut Cx<'_>, key: &[u8]) -> Option<Record> {
+        let (held, clock) = (self.table.get(key)?, clock(cx));
+        let counts = |stamp: &Stamp| self.is_own(stamp) || !self.is_stamp_ahead(stamp, clock);
+        if held.stamps().all(counts) || !self.is_misdated(cx, &held) {
             return Some(held);
         }
-        let clock = clock(cx);
-        let counts = |it: &Stamp| self.is_own(it) || !self.is_stamp_ahead(it, clock);
-        let base = held.base().filter(|base| counts(&base.stamp)).cloned();
-        Record::of_parts(base, held.patches().filter(|it| counts(&it.stamp)).cloned(), held.source)
+        held.overlay?;
+        self.redate_overlay(cx, key, Rank::Lowest);
+        self.table.get(key)
     }
 
     /// Whether more peers agree with this node's network time than are ahead of it.
@@ -52,7 +53,7 @@ impl Store {
     pub(crate) fn has_expired_early(&self, cx: &mut Cx<'_>, record: &Record, sent: u64) -> bool {
         let clock = clock(cx);
         let time = if sent <= self.latest(clock) { clock.max(sent) } else { clock };
-        record.base().is_some_and(|base| base.is_early(time.saturating_add(1)))
+        record.is_early(time.saturating_add(1))
     }
 
     /// The latest second at which a write of another node may be dated.

@@ -7,8 +7,7 @@ use crate::context::{Cx, clock};
 use crate::difference::DifferenceCause;
 use crate::event::SyncEvent;
 use crate::horizon::Horizon;
-use crate::key::{Key, position};
-use crate::merge_rule::Joined;
+use crate::key::{Key, is_reserved, position, user_key};
 use crate::merkle::Part;
 use crate::record::Record;
 use crate::source::Source;
@@ -23,15 +22,18 @@ impl Store {
             return;
         }
         while let Some(key) = self.next_to_forget(cx) {
-            if let Some(record) = self.table.remove(&key) {
+            let entries = Vec::from_iter(self.table.entries_of(&key).map(|(_, entry)| entry));
+            let Some(record) = self.remove(&key) else { return };
+            if !is_reserved(&key) {
                 self.forgotten = self.forgotten.max(record.stamp.term);
+            }
+            for record in entries.iter().chain([&record]) {
                 self.horizon.on_forgotten(record.stamp.time);
-                if record.is_expired() {
-                    // Legacy peers keep values that have expired.
-                    self.horizon.on_replaced(&record.stamp);
+                // Legacy peers keep values that have expired.
+                if record.has_expired() {
+                    record.stamps().for_each(|stamp| self.horizon.on_replaced(stamp));
                 }
             }
-            self.journal.note(&key);
         }
     }
 
@@ -55,8 +57,8 @@ impl Store {
             return Some(table.oldest_deleted()?.1);
         }
         let (_, key) = exceed(table.expired(), 0, 0).then(|| table.oldest_expired())??;
-        let is_confirmed =
-            table.get(&key)?.stamp.expiry() <= Some(self.latest(self.dates.confirmed));
+        let is_confirmed = table.get(user_key(&key)).and_then(|it| it.expiry())
+            <= Some(self.latest(self.dates.confirmed));
         let free_keys = config.max_keys.saturating_sub(table.len());
         let free_bytes = config.max_bytes.saturating_sub(table.live_bytes());
         (is_confirmed || exceed(table.expired(), free_keys, free_bytes) || !self.is_shared(cx))
@@ -68,7 +70,7 @@ impl Store {
         if record.value.is_some() || self.table.get(key).is_some() {
             return false;
         }
-        let (graves, oldest) = if record.is_expired() {
+        let (graves, oldest) = if record.has_expired() {
             (self.table.expired(), self.table.oldest_expired())
         } else {
             (self.table.deleted(), self.table.oldest_deleted())
@@ -83,8 +85,7 @@ impl Store {
     pub(crate) fn drop_partial_fetch(&mut self) {
         if std::mem::take(&mut self.is_partial) {
             for key in self.table.keys_where(|record| record.stamp.owner.node_id() != self.id) {
-                self.table.remove(&key);
-                self.journal.note(&key);
+                self.remove(&key);
             }
             (self.horizon, self.synced) = (Horizon::default(), 0);
         }
@@ -106,9 +107,11 @@ impl Store {
         }
     }
 
-    /// Whether the record of a key is sent to no peer.
+    /// Whether the whole value of a key is sent to no peer: its record is withheld, or one of its entries.
     pub(crate) fn withholds(&self, key: &[u8]) -> bool {
-        !self.withheld.is_empty() && self.withheld.contains(position(key))
+        let is_withheld = |key: &[u8]| self.withheld.contains(position(key));
+        !self.withheld.is_empty()
+            && (is_withheld(key) || self.table.entries_of(key).any(|(key, _)| is_withheld(&key)))
     }
 
     /// The keys of the records that wait for the operator, in the order of their positions.
@@ -170,7 +173,7 @@ impl Store {
         self.horizon = read(0).unwrap_or_else(|| self.horizon_of_tombstones());
         if let Some(theirs) = read(1) {
             let covered =
-                self.table.keys_where(|it| it.live().is_some() && theirs.covers(it.origin()));
+                self.table.records_where(|it| it.live().is_some() && theirs.covers(it.origin()));
             let covered = covered.iter().map(|key| position(key)).collect();
             self.withheld = Withheld::estimate(theirs, covered);
         }
@@ -188,8 +191,7 @@ impl Store {
     }
 
     /// Keeps the horizon and the withheld records up to date, before a record replaces `held`.
-    pub(super) fn on_replacing(&mut self, key: &[u8], held: Option<&Record>, new: &Joined) {
-        let Joined { record, added } = new;
+    pub(super) fn on_replacing(&mut self, key: &[u8], held: Option<&Record>, record: &Record) {
         let Some(held) = held else {
             // Other peers report in their horizons what their deletions have replaced.
             if record.value.is_none() && !self.peer_limits.contains_key(&record.source) {
@@ -197,24 +199,29 @@ impl Store {
             }
             return;
         };
-        if let Some(base) = held.base().filter(|base| base.value.is_some() && added.is_empty()) {
-            self.horizon.on_replaced(&base.stamp);
-        }
-        if let Some(history) = &held.history {
-            let all = history.patches().take_while(|_| added.is_empty());
-            let rivals =
-                added.iter().flat_map(|it| it.names()).filter_map(|it| history.writer(&it));
-            for patch in all.chain(rivals) {
-                if !record.history.as_ref().is_some_and(|new| new.contains(patch)) {
-                    self.horizon.on_replaced(&patch.stamp);
-                }
+        let base = held.base().filter(|base| base.value.is_some()).map(|base| &base.stamp);
+        let last = held.overlay.as_ref().filter(|it| it.has_deltas()).map(|it| &it.last.stamp);
+        for stamp in base.into_iter().chain(last) {
+            if record.overlay.is_none() || !record.stamps().any(|kept| kept == stamp) {
+                self.horizon.on_replaced(stamp);
             }
         }
         let is_same_write = held.origin().time == record.origin().time
-            && (record.history.is_some() || held.value == record.value);
+            && record.value.is_some()
+            && (record.overlay.is_some() || held.value == record.value);
         if !is_same_write {
             self.stop_withholding(key);
         }
+    }
+
+    /// The same for an entry. `new` is `None` if a base replaces it.
+    pub(super) fn on_replacing_entry(&mut self, key: &[u8], new: Option<&Record>) {
+        let Some(held) = self.table.get(key) else { return };
+        let stays = new.is_some_and(|new| new.stamp == held.stamp);
+        if !stays && (held.value.is_some() || held.is_expired()) {
+            self.horizon.on_replaced(&held.stamp);
+        }
+        self.stop_withholding(key);
     }
 
     pub(crate) fn stop_withholding(&mut self, key: &[u8]) {

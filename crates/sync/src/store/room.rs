@@ -6,7 +6,9 @@ use super::{AROUND_VALUE, Store};
 use crate::context::{Cx, limits};
 use crate::difference::DifferenceCause;
 use crate::error::WriteError;
+use crate::merge_rule::Joined;
 use crate::record::Record;
+use crate::table::counted_size;
 
 /// Bytes that a record takes on disk besides its key and value: its owner and times, a signature, and its share of
 /// partly filled pages.
@@ -21,31 +23,28 @@ impl Store {
         &self,
         cx: &mut Cx<'_>,
         key: &[u8],
-        record: &Record,
+        joined: &Joined,
     ) -> Option<DifferenceCause> {
-        let config = &self.config;
+        let (config, record) = (&self.config, &joined.record);
         if key.len() > config.max_key {
             return Some(DifferenceCause::KeyTooLong);
         }
         let largest = self.largest_value(cx, key);
         let length = |record: &Record| record.live().map_or(0, RawValue::len);
         // Two nodes can each fill a map before they learn of each other's deltas.
-        let is_alone = record.stamps().nth(1).is_none();
-        if length(record) > largest.saturating_mul(if is_alone { 1 } else { 2 })
+        if length(record) > largest.saturating_mul(if record.overlay.is_some() { 2 } else { 1 })
             || record.base().is_some_and(|base| length(base) > largest)
-            || record.history_size() > self.largest_history(cx, key)
+            || longest_record(key, joined) > Self::largest_record(cx)
         {
             return Some(DifferenceCause::ValueTooLarge);
         }
         record.value.as_ref()?;
-        if self.overfills_histories(key, record, config.max_history_bytes().saturating_mul(2)) {
-            return Some(DifferenceCause::Full);
-        }
         // Two nodes with equal limits can each fill the dictionary before they learn of each other's writes.
         let factor = if self.peer_limits.get(&record.source) == Some(&true) { 2 } else { 1 };
-        let held = self.table.live(key).map(|value| key.len() + value.len());
-        let growth = record.size(key).saturating_sub(held.unwrap_or(0));
-        if held.is_none() && self.table.len() >= config.max_keys.saturating_mul(factor) {
+        let growth = self.growth(key, joined);
+        if self.table.live(key).is_none()
+            && self.table.len() >= config.max_keys.saturating_mul(factor)
+        {
             return Some(DifferenceCause::TooManyKeys);
         }
         let is_full = self.table.live_bytes() + growth > config.max_bytes.saturating_mul(factor);
@@ -54,30 +53,44 @@ impl Store {
 
     /// Bytes that a value of this key may have, so that it fits into every message that contains it.
     pub(crate) fn largest_value(&self, cx: &mut Cx<'_>, key: &[u8]) -> usize {
-        self.config.max_value.min(self.largest_history(cx, key))
+        self.config.max_value.min(Self::largest_record(cx).saturating_sub(key.len()))
     }
 
-    /// Bytes that the history of this key's map may have, so that it fits into a message.
-    pub(crate) fn largest_history(&self, cx: &mut Cx<'_>, key: &[u8]) -> usize {
+    /// The highest [`Record::sent_size`] that fits into a message.
+    pub(crate) fn largest_record(cx: &mut Cx<'_>) -> usize {
         let limits = limits(cx);
-        (limits.frame.min(limits.decompressed) as usize).saturating_sub(key.len() + AROUND_VALUE)
+        (limits.frame.min(limits.decompressed) as usize).saturating_sub(AROUND_VALUE)
     }
 
-    /// Whether a delta of this node may result in this record. It leaves room for concurrent ones.
-    pub(crate) fn has_room_for_history(
+    /// Whether there is room for the result of a delta of this node.
+    pub(crate) fn check_own_delta(
         &self,
         cx: &mut Cx<'_>,
         key: &[u8],
-        record: &Record,
-    ) -> bool {
-        record.history_size() <= self.largest_history(cx, key) / 4 * 3
-            && !self.overfills_histories(key, record, self.config.max_history_bytes())
+        joined: &Joined,
+    ) -> Result<(), WriteError> {
+        let held = self.table.live(key).map(RawValue::len);
+        let (length, limit) = (joined.record.size(&[]), self.largest_value(cx, key));
+        // Concurrent deltas can have taken the map beyond its limit.
+        if length > limit && Some(length) > held {
+            return Err(WriteError::ValueTooLarge { length, limit });
+        }
+        let (length, limit) = (longest_record(key, joined), Self::largest_record(cx));
+        if length > limit {
+            return Err(WriteError::ValueTooLarge { length, limit });
+        }
+        self.check_own_room(usize::from(held.is_none()), self.growth(key, joined))
     }
 
-    fn overfills_histories(&self, key: &[u8], record: &Record, limit: usize) -> bool {
-        let held = record.history.as_ref().and_then(|_| self.table.get(key));
-        let growth = record.history_size().saturating_sub(held.map_or(0, |it| it.history_size()));
-        growth > 0 && self.table.tree.slots.history_bytes() + growth > limit
+    /// The bytes by which a write fills the dictionary.
+    fn growth(&self, key: &[u8], joined: &Joined) -> usize {
+        let mut before = self.table.live(key).map_or(0, |value| key.len() + value.len());
+        let mut after = counted_size(key, &joined.record);
+        for (key, entry) in &joined.entries {
+            before += self.table.get(key).map_or(0, |held| counted_size(key, &held));
+            after += entry.as_ref().map_or(0, |entry| counted_size(key, entry));
+        }
+        after.saturating_sub(before)
     }
 
     /// Whether there is room for so many more keys, and so many more bytes of keys and values.
@@ -107,4 +120,10 @@ impl Store {
     pub(crate) fn is_full(&self) -> bool {
         self.check_own_room(1, self.table.live_bytes().div_ceil(self.table.len().max(1))).is_err()
     }
+}
+
+/// The highest [`Record::sent_size`] among the records of a write.
+fn longest_record(key: &[u8], joined: &Joined) -> usize {
+    let entries = joined.entries.iter().filter_map(|(key, it)| Some(it.as_ref()?.sent_size(key)));
+    entries.fold(joined.record.sent_size(key), usize::max)
 }

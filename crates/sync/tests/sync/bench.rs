@@ -56,12 +56,12 @@ impl Bench {
         bench
     }
 
-    /// Further rs2p peers keep the histories of maps.
+    /// Further rs2p peers keep the entries of maps as records.
     pub(crate) fn upgrade_peers(&mut self) {
-        self.support(Capability::HISTORIES);
+        self.support(Capability::ENTRIES);
     }
 
-    /// A node whose rs2p peers are of release 0.1.2.
+    /// A node whose rs2p peers are of release 0.1.3 or earlier.
     pub(crate) fn older(now: Time, id: NodeId, config: SyncConfig, mesh: MeshConfig) -> Self {
         let protocol = Replica::network("bench", "Plaintext", config.leasing);
         let mut mesh_init = MeshInit::new("bench", address(100), 7);

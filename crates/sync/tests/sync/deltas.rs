@@ -11,6 +11,9 @@ use crate::sync::network::{
     SECOND, add, agree, call, held, mesh_init, network_that, networks, signing,
 };
 
+/// The `seq` of a whole map of an older release.
+const DELTA_TO_NOTHING: u64 = 1 << 31;
+
 fn config() -> SyncConfig {
     SyncConfig { leasing: false, ..SyncConfig::default() }
 }
@@ -117,10 +120,11 @@ fn the_result_outlives_an_owner_that_stops_before_it_sends_its_signature() {
 
 #[test]
 fn a_node_that_restarts_with_a_part_of_a_merge_does_not_replace_the_whole() {
-    // Format 3: `{"0/0": 1}`, its owner, the stamp, no signature, not expired.
+    // Format 3: `{"0/0": 1}`, its owner, the stamp of a delta to nothing, no signature, not expired.
     let sample = |term: u64, time: u64| {
         let mut record = hex::decode("9b0381a3302f3001c403616461").unwrap();
-        record.extend(rs2p_wire::write_values(&[term, time, time, 0, 0, 0].map(Value::from)));
+        let numbers = [term, time, time, DELTA_TO_NOTHING, 0, 0];
+        record.extend(rs2p_wire::write_values(&numbers.map(Value::from)));
         record.extend([0xc0, 0xc2]);
         record
     };
@@ -128,20 +132,13 @@ fn a_node_that_restarts_with_a_part_of_a_merge_does_not_replace_the_whole() {
     merge_three(&mut sim);
     sim.run_for(10 * SECOND);
     let meta = sim.machine(NodeIndex(0)).unwrap().entry("map").unwrap().meta;
-    // The same term, but a later start: it loses unless the node signs it as an import.
     let saved = sample(meta.term, meta.timestamp + 1);
-    let late = sim.add(|init| {
+    sim.add(|init| {
         let mut sync = Replica::new(config());
         sync.restore(None, [("map".into(), saved.clone())]).unwrap();
-        SyncNode::new(signing(mesh_init(init.address, init.seed, false), NodeIndex(3)), sync)
+        let init = mesh_init(init.address, init.seed, false).seeds([NodeIndex(0).address()]);
+        SyncNode::new(signing(init, NodeIndex(3)), sync)
     });
-    sim.run_for(30 * SECOND);
-    assert_eq!(sim.machine(late).unwrap().record("map"), Some(saved), "alone, it signs nothing");
-    call(&mut sim, late, |_, cx| {
-        let now = cx.now();
-        cx.mesh().connect(now, NodeIndex(0).address());
-    })
-    .unwrap();
     sim.run_for(30 * SECOND);
     assert_all_have(&sim, 3);
 }
@@ -198,14 +195,13 @@ fn simultaneous_changes_of_existing_entries_all_count_also_if_they_shorten_the_m
 }
 
 #[test]
-fn a_map_with_a_merged_delta_loses_against_the_next_write_in_the_same_second() {
-    const DELTA_TO_NOTHING: u64 = 1 << 31;
+fn whole_maps_from_concurrent_deltas_are_united_and_lose_against_the_next_write() {
     let map = |name: &str| Value::Map(vec![(name.into(), 1.into())]);
     let (mut bench, peer) = Bench::with(Kind::Rs2p);
     let later = BEGIN + 3;
     bench.whisper(peer, &records("key", map("delta"), [TERM, later, later, DELTA_TO_NOTHING, 60]));
     bench.whisper(peer, &records("key", map("first"), [TERM, BEGIN, BEGIN, 0, 60]));
     assert_eq!(bench.sync().get("key").unwrap().as_map().map(Vec::len), Some(2));
-    bench.whisper(peer, &records("key", map("second"), [TERM, BEGIN, BEGIN, 1, 60]));
+    bench.whisper(peer, &records("key", map("second"), [TERM + 1, BEGIN, BEGIN, 1, 60]));
     assert_eq!(bench.sync().get("key"), Some(map("second")));
 }

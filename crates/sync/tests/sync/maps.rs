@@ -2,9 +2,9 @@
 
 use rs2p_mesh::Context;
 use rs2p_sync::{Replica, SyncConfig, WriteError, WriteOptions};
-use rs2p_wire::{Limits, SubFlag, Value};
+use rs2p_wire::{SubFlag, Value};
 
-use crate::sync::bench::{Bench, Kind, id};
+use crate::sync::bench::{Bench, Kind};
 use crate::sync::machines::{Act, Disk, HOUR, Machines};
 use crate::sync::network::SECOND;
 use crate::sync::two::Two;
@@ -41,7 +41,7 @@ fn sharing(first: Act) -> [Machines; 2] {
 
 #[test]
 fn changes_of_nodes_that_are_apart_count_as_if_they_had_been_made_in_turn() {
-    let cases: [(Act, Act, Option<&str>); 9] = [
+    let cases: [(Act, Act, Option<&str>); 10] = [
         (|s, cx| put(s, cx, "a", 0), |s, cx| put(s, cx, "b", 0), Some(r#"{"a": 0, "b": 0}"#)),
         (|s, cx| put(s, cx, "a", 3), |s, cx| put(s, cx, "a", 2), Some(r#"{"a": 2, "b": 1}"#)),
         (|s, cx| remove(s, cx, "a"), |s, cx| put(s, cx, "c", 1), Some(r#"{"b": 1, "c": 1}"#)),
@@ -53,6 +53,7 @@ fn changes_of_nodes_that_are_apart_count_as_if_they_had_been_made_in_turn() {
         ),
         (|s, cx| s.del(cx, "k"), |s, cx| put(s, cx, "c", 1), Some(r#"{"c": 1}"#)),
         (|s, cx| put(s, cx, "c", 1), |s, cx| s.del(cx, "k"), None),
+        (|s, cx| s.del(cx, "k"), |s, cx| remove(s, cx, "a"), None),
         (|s, cx| s.set(cx, "k", 2), |s, cx| s.set(cx, "k", 1), Some("1")),
         (|s, cx| remove(s, cx, "a"), |s, cx| s.renew(cx, "k", HOUR), Some(r#"{"b": 1}"#)),
     ];
@@ -118,15 +119,18 @@ fn a_map_of_nothing_but_deltas_gets_an_expiry_and_loses_it() {
     }
 }
 
+const EXPIRE: Act = |s, cx| s.expire(cx, "k", &WriteOptions::new().expire_after(HOUR)).map(drop);
+
 #[test]
-fn a_new_expiry_loses_against_a_delta_that_its_node_has_missed() {
-    let expire: Act = |s, cx| s.expire(cx, "k", &WriteOptions::new().expire_after(HOUR)).map(drop);
+fn a_new_expiry_and_a_delta_that_are_apart_count_as_if_they_had_been_made_in_turn() {
     let delta: Act = |s, cx| put(s, cx, "b", 1);
     let firsts: [Act; 2] = [|s, cx| s.set(cx, "k", map(&["a"])), |s, cx| put(s, cx, "a", 1)];
     for shared in firsts.into_iter().flat_map(sharing) {
-        for (acts, pause) in
-            [([expire, delta], SECOND), ([expire, delta], 2 * HOUR), ([delta, expire], 2 * HOUR)]
-        {
+        for (acts, pause, expected) in [
+            ([EXPIRE, delta], SECOND, None),
+            ([EXPIRE, delta], 2 * HOUR, Some(r#"{"b": 1}"#)),
+            ([delta, EXPIRE], 2 * HOUR, None),
+        ] {
             let mut machines = shared.clone();
             for (machine, act) in acts.into_iter().enumerate() {
                 machines.alone(machine, act);
@@ -134,9 +138,81 @@ fn a_new_expiry_loses_against_a_delta_that_its_node_has_missed() {
             }
             machines.meet(&[0, 1]);
             machines.wait(2 * HOUR);
-            assert_eq!(machines.meet(&[0, 1]).as_deref(), Some(r#"{"a": 1, "b": 1}"#));
+            assert_eq!(machines.meet(&[0, 1]).as_deref(), expected);
         }
     }
+}
+
+#[test]
+fn the_later_expiry_wins_whichever_node_has_set_the_value() {
+    let brief: Act =
+        |s, cx| s.expire(cx, "k", &WriteOptions::new().expire_after(5 * SECOND).force()).map(drop);
+    for shared in sharing(|s, cx| s.set(cx, "k", 1)) {
+        for (earlier, later, expected) in [(brief, EXPIRE, Some("1")), (EXPIRE, brief, None)] {
+            for [first, second] in [[0, 1], [1, 0]] {
+                let mut machines = shared.clone();
+                machines.alone(first, earlier);
+                machines.wait(2 * SECOND);
+                machines.alone(second, later);
+                machines.wait(60 * SECOND);
+                assert_eq!(machines.meet(&[0, 1, 2]).as_deref(), expected);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_map_that_has_expired_on_one_side_returns_without_what_that_side_had_changed() {
+    let first: Act =
+        |s, cx| s.set_with(cx, "k", map(&["a", "b", "c"]), &WriteOptions::new().expire_after(HOUR));
+    for mut apart in sharing(first) {
+        apart.alone(0, |s, cx| s.patch(cx, "k", &[("b".into(), 2.into())], &["a".into()]));
+        apart.alone(1, |s, cx| {
+            s.expire(cx, "k", &WriteOptions::new().expire_after(9 * HOUR)).map(drop)
+        });
+        apart.wait(HOUR / 2);
+        apart.alone(2, |s, cx| put(s, cx, "d", 1));
+        apart.wait(HOUR * 3 / 4);
+        for pair in [[0, 2], [0, 1], [1, 2]] {
+            let mut machines = apart.clone();
+            machines.meet(&pair);
+            assert_eq!(machines.meet(&[0, 1, 2]).unwrap(), r#"{"c": 1, "d": 1}"#, "{pair:?}");
+        }
+    }
+}
+
+#[test]
+fn a_removed_value_stays_in_no_store_and_reaches_no_later_node() {
+    const SECRET: &str = "a secret";
+    let writes: [Act; 3] = [
+        |s, cx| {
+            s.set(cx, "k", Value::Map(vec![("a".into(), 1.into()), ("b".into(), SECRET.into())]))
+        },
+        |s, cx| s.patch(cx, "k", &[("a".into(), 1.into()), ("b".into(), SECRET.into())], &[]),
+        |s, cx| {
+            let large = ("large".into(), "x".repeat(5_000).into());
+            s.set(cx, "k", Value::Map(vec![("b".into(), SECRET.into()), large]))?;
+            put(s, cx, "a", 1)
+        },
+    ];
+    for mut machines in writes.into_iter().flat_map(sharing) {
+        machines.alone(0, |s, cx| put(s, cx, "b", 2));
+        machines.alone(0, |s, cx| remove(s, cx, "b"));
+        machines.disks[2].clear();
+        assert!(machines.meet(&[0, 1, 2]).unwrap().contains(r#""a": 1"#));
+        let mut rows = machines.disks.iter().flat_map(Disk::values);
+        assert!(!rows.any(|row| row.windows(SECRET.len()).any(|it| it == SECRET.as_bytes())));
+    }
+}
+
+#[test]
+fn a_delta_without_room_fails_and_a_removal_frees_room() {
+    let mut bench = Bench::new(SyncConfig { max_bytes: 1_000, ..SyncConfig::default() });
+    let mut results = (0..100).map(|it| bench.call(|s, cx| put(s, cx, &it.to_string(), 1)));
+    assert!(matches!(results.find_map(Result::err), Some(WriteError::Full { .. })));
+    assert!((900..=1_000).contains(&bench.status().bytes));
+    bench.call(|s, cx| remove(s, cx, "0")).unwrap();
+    bench.call(|s, cx| put(s, cx, "a", 1)).unwrap();
 }
 
 #[test]
@@ -180,9 +256,9 @@ fn a_delta_to_a_large_map_saves_only_itself_and_any_parts_of_the_file_restore_it
         written += save(&mut bench).0;
     }
     assert!(written / 90 < whole / 10, "{written} B for a map of {whole} B");
-    // A user's key with the name of a row is another record.
     let row = save(&mut bench).1.pop_last().unwrap().0;
-    bench.call(|sync, cx| sync.set(cx, &row, 1)).unwrap();
+    assert_eq!(bench.call(|sync, cx| sync.set(cx, &row, 1)), Err(WriteError::ReservedKey));
+    assert!(bench.sync().entry(&row).is_none() && !bench.sync().contains(&row));
 
     let mut restarted = Bench::new(SyncConfig::default());
     for part in save(&mut bench).1.into_iter().rev() {
@@ -192,43 +268,121 @@ fn a_delta_to_a_large_map_saves_only_itself_and_any_parts_of_the_file_restore_it
     assert_eq!(restarted.sync().record("k"), bench.sync().record("k"));
     restarted.call(|sync, _| sync.keep_changes());
     restarted.del("k");
-    assert_eq!(save(&mut restarted).1.len(), 2);
+    assert_eq!(save(&mut restarted).1.len(), 1);
+}
+
+/// Rows in hexadecimal. Each write has the owner "ada", a term, and zeros up to a lease of one second.
+fn stamp(term: u8) -> String {
+    format!("a3616461{term:02x}0000000100c0")
+}
+
+fn binary(hex: &str) -> String {
+    format!("c4{:02x}{hex}", hex.len() / 2)
+}
+
+fn disk<const N: usize>(rows: [(&'static [u8], String); N]) -> Disk {
+    rows.map(|(name, row)| (name.into(), hex::decode(row).unwrap())).into()
+}
+
+/// `{"a": 1, "b": 1}`, then a removal of `a`, and then `{"c": 1}`.
+fn sample_of_format_8() -> Disk {
+    let last = binary(&format!("9b0293010000{}c2", stamp(3)));
+    disk([
+        (b"k", format!("9b0281a16201{}c2", stamp(1))),
+        (b"\xc1\xffrs2p\x01k", format!("9608c0cfe6455380b6c1e0a6{last}c300")),
+        (b"\xc1\xffrs2p\x01k\x01a", format!("9b02c0{}c2", stamp(2))),
+        (b"\xc1\xffrs2p\x01k\x01c", format!("9b0281a16301{}c2", stamp(3))),
+    ])
 }
 
 #[test]
-fn records_of_the_formats_6_and_7_open() {
-    // Each write has the owner "ada", a term, and zeros up to a lease of one second.
-    let stamp = |term: u8| format!("a3616461{term:02x}0000000100c0");
-    let binary = |hex: String| format!("c4{:02x}{hex}", hex.len() / 2);
-    let base = binary(format!("9b0282a16101a16201{}c2", stamp(1)));
-    let removal = binary(format!("9c0780{}0181a161c0", stamp(2)));
-    let record = format!("9b06{}{}c2", binary(format!("92{base}{removal}")), stamp(2));
+fn the_history_of_a_map_becomes_rows_of_format_8_from_any_parts_of_the_file() {
+    let base = binary(&format!("9b0282a16101a16201{}c2", stamp(1)));
+    let removal = binary(&format!("9c0780{}0181a161c0", stamp(2)));
+    let record = format!("9b06{}{}c2", binary(&format!("92{base}{removal}")), stamp(2));
     let logged = format!("9c0781a16301{}0180", stamp(3));
-    let rows = [(&b"k"[..], record), (b"\xff\0rs2p: log\0k\0\0\0\0", logged)];
-    let mut sync = Replica::new(SyncConfig::default());
-    sync.restore(None, rows.map(|(name, it)| (name.into(), hex::decode(it).unwrap()))).unwrap();
-    assert_eq!(sync.items(), [("k".into(), map(&["b", "c"]))]);
-}
-
-#[test]
-fn removed_entries_do_not_add_up_and_a_recent_delta_of_another_node_still_counts() {
-    let mut mesh = rs2p_mesh::MeshConfig::default();
-    mesh.link.limits = Limits { frame: 32 << 10, ..Limits::default() };
-    let config = SyncConfig { leasing: false, ..SyncConfig::default() };
-    let mut nodes =
-        [1, 2].map(|it| Bench::at(rs2p_testkit::START, id(it), config.clone(), mesh.clone()));
-    nodes[0].set("k", map(&["a"]));
-    for number in 0..300 {
-        nodes[0].call(|s, cx| put(s, cx, &number.to_string(), 1)).unwrap();
-        nodes[0].call(|s, cx| remove(s, cx, &number.to_string())).unwrap();
-        assert!(nodes[0].sync().record("k").unwrap().len() < 16 << 10);
-        nodes.iter_mut().for_each(|node| node.seconds(1));
-        if number == 270 {
-            nodes[1].call(|s, cx| put(s, cx, "b", 1)).unwrap();
+    let old = disk([(b"k", record), (b"\xff\0rs2p: log\0k\0\0\0\0", logged)]);
+    for file in [old, sample_of_format_8()] {
+        let parts = Vec::from_iter(file.clone());
+        for parts in [parts.clone(), parts.into_iter().rev().collect()] {
+            let (mut sync, mut file) = (Replica::new(SyncConfig::default()), file.clone());
+            sync.keep_changes();
+            parts.into_iter().for_each(|part| sync.restore(None, [part]).unwrap());
+            assert_eq!(sync.items(), [("k".into(), map(&["b", "c"]))]);
+            crate::sync::machines::save(&mut file, sync.take_changes().records);
+            assert_eq!(file, sample_of_format_8());
         }
     }
-    let two = Two::meet(nodes);
-    assert_eq!(two.nodes[1].sync().get("k"), Some(map(&["a", "b"])));
+}
+
+/// Each delta adds an entry, and removes the one before.
+pub(crate) fn run_jobs(node: &mut Bench, jobs: std::ops::Range<u32>) {
+    for job in jobs {
+        let (added, done) = ([(job.into(), 1.into())], [job.wrapping_sub(1).into()]);
+        node.call(|s, cx| s.patch(cx, "k", &added, &done)).unwrap();
+        node.clear();
+    }
+}
+
+#[test]
+fn turnover_beyond_the_tombstones_undoes_no_change_of_another_entry() {
+    for busy in [0, 1] {
+        let config = SyncConfig { leasing: false, max_tombstones: 20, ..SyncConfig::default() };
+        let mut two = Two::with([config.clone(), config]);
+        two.nodes[0].set("k", map(&["eve", "kept", "paused", "zed"]));
+        two.seconds(3);
+        let other = &mut two.nodes[1 - busy];
+        other
+            .call(|s, cx| s.patch(cx, "k", &[("paused".into(), 2.into())], &["eve".into()]))
+            .unwrap();
+        two.nodes.iter_mut().for_each(|node| node.seconds(3));
+        two.nodes[busy].call(|s, cx| remove(s, cx, "zed")).unwrap();
+        two.nodes.iter_mut().for_each(|node| node.seconds(3));
+        run_jobs(&mut two.nodes[busy], 0..60);
+        assert_eq!(two.nodes[busy].status().tombstones, 20);
+        two.reconnect();
+        two.settle();
+        assert_eq!(two.nodes[0].value("k").unwrap(), r#"{59: 1, "kept": 1, "paused": 2}"#);
+    }
+}
+
+#[test]
+fn an_entry_whose_removal_is_forgotten_is_withheld_until_the_operator_decides() {
+    for (offers, expected) in [(false, r#"{9: 1, "a": 1}"#), (true, r#"{9: 1, "a": 1, "eve": 1}"#)]
+    {
+        let config = SyncConfig { leasing: false, max_tombstones: 2, ..SyncConfig::default() };
+        let mut two = Two::with([config.clone(), config]);
+        two.nodes[0].set("k", map(&["a"]));
+        two.seconds(5);
+        two.nodes[0].call(|s, cx| put(s, cx, "eve", 1)).unwrap();
+        two.seconds(5);
+        two.nodes[0].call(|s, cx| remove(s, cx, "eve")).unwrap();
+        two.nodes.iter_mut().for_each(|node| node.seconds(5));
+        run_jobs(&mut two.nodes[0], 0..10);
+        two.reconnect();
+        two.seconds(10);
+        assert_eq!(two.nodes[0].value("k").unwrap(), r#"{9: 1, "a": 1}"#);
+        assert_eq!(two.nodes[1].sync().withheld(9), ["k"]);
+        let decide = if offers { Replica::offer_withheld } else { Replica::drop_withheld };
+        assert_eq!(two.nodes[1].call(decide), Ok(1));
+        two.settle();
+        assert_eq!(two.nodes[0].value("k").unwrap(), expected);
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_missed_delta_costs_few_bytes_however_many_there_were_before() {
+    let config = SyncConfig { leasing: false, ..SyncConfig::default() };
+    let mut two = Two::with([config.clone(), config]);
+    run_jobs(&mut two.nodes[0], 0..26_000);
+    two.reconnect();
+    two.settle();
+    run_jobs(&mut two.nodes[0], 26_000..26_001);
+    two.reconnect();
+    let bytes = two.settle();
+    println!("{bytes} B in both directions");
+    assert!(bytes < 10_000, "{bytes}");
 }
 
 #[test]
@@ -250,30 +404,8 @@ fn a_delta_brings_back_no_entry_whose_deletion_is_forgotten() {
         two.nodes[writer].call(|s, cx| put(s, cx, "cy", 1)).unwrap();
         two.reconnect();
         two.seconds(10);
-        assert_eq!(two.nodes[0].sync().get("k"), (writer == 0).then(|| map(&["cy"])));
+        // A delta to a withheld `set` waits with it.
+        assert_eq!(two.nodes[0].sync().get("k"), (writer == 0 || !is_set).then(|| map(&["cy"])));
         assert_eq!(two.nodes[1].sync().withheld(9), ["k"], "{writer} {is_set}");
-    }
-}
-
-#[test]
-fn a_map_that_an_older_release_has_changed_meanwhile_is_united_with_the_deltas() {
-    for is_later in [false, true] {
-        let config = SyncConfig { leasing: false, ..SyncConfig::default() };
-        let start =
-            |it| Bench::older(rs2p_testkit::START, id(it), config.clone(), Default::default());
-        let mut nodes = [1, 2].map(start);
-        nodes[0].call(|sync, _| sync.keep_changes());
-        nodes[0].set("k", map(&["a"]));
-        let file = nodes[0].save();
-        nodes[1].restore(&file);
-        // Beside such a peer, a node writes as that one does.
-        let peer = nodes[1].join_as(id(3), Kind::Rs2p);
-        for (node, name) in [(usize::from(!is_later), "b"), (usize::from(is_later), "c")] {
-            nodes.iter_mut().for_each(|node| node.seconds(5));
-            nodes[node].call(|s, cx| put(s, cx, name, 1)).unwrap();
-        }
-        nodes[1].leave(peer);
-        nodes.iter_mut().for_each(Bench::upgrade_peers);
-        assert_eq!(Two::meet(nodes).nodes[0].sync().get("k"), Some(map(&["a", "b", "c"])));
     }
 }

@@ -4,6 +4,7 @@ use rs2p_sync::SyncConfig;
 use rs2p_wire::{SubFlag, Value};
 
 use crate::sync::bench::{Bench, Kind};
+use crate::sync::maps::run_jobs;
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
@@ -37,4 +38,23 @@ fn values_take_little_more_memory_than_their_encoding_at_both_ends() {
         let kept = kept.bytes_current as f64 / 2.0;
         assert!(kept < 1.6 * values, "{node}: {kept} bytes for {values}");
     }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn removed_entries_take_the_memory_of_as_many_deleted_keys() {
+    const COUNT: u32 = 5_000;
+    let [mut map, mut keys] = [(); 2].map(|()| Bench::new(SyncConfig::default()));
+    let removed = allocation_counter::measure(|| run_jobs(&mut map, 0..COUNT));
+    let deleted = allocation_counter::measure(|| {
+        for key in (0..COUNT).map(|number| number.to_string()) {
+            keys.set(&key, 1);
+            keys.del(&key);
+            keys.clear();
+        }
+    });
+    // The bench runs each node twice, to compare them.
+    let [removed, deleted] = [removed, deleted].map(|it| it.bytes_current / 2 / i64::from(COUNT));
+    println!("{removed} B for a removed entry, {deleted} B for a deleted key");
+    assert!(removed < deleted * 5 / 4, "{removed} B and {deleted} B");
 }

@@ -24,10 +24,12 @@ mod machines;
 mod maps;
 mod memory;
 #[path = "../../../scenarios/src/sync/model.rs"]
+#[expect(dead_code, reason = "only the swarm judges that values expire")]
 mod model;
 mod network;
 mod nonsense;
 mod offline;
+mod older;
 mod recorded;
 mod releases;
 mod renewals;

@@ -10,6 +10,7 @@ use rs2p_sync::{SyncConfig, WriteOptions};
 use rs2p_wire::{Limits, MainFlag, Message, SubFlag, Value, read_values, write_values};
 
 use crate::sync::bench::{ASK, BEGIN, Bench, Kind, RECORDS, id};
+use crate::sync::machines::{Disk, save};
 use crate::sync::model::Map;
 
 /// Seconds between two moments. Leases and expiring values last for less.
@@ -49,7 +50,7 @@ pub(crate) enum Input {
 /// What a node has saved of the key.
 #[derive(Default)]
 pub(crate) struct File {
-    bytes: Option<Vec<u8>>,
+    rows: Disk,
     /// The part that is the same on all nodes.
     pub(crate) record: Option<Vec<u8>>,
     pub(crate) entries: Map,
@@ -58,7 +59,7 @@ pub(crate) struct File {
 impl File {
     pub(crate) fn describe(&self) -> String {
         let text = |bytes| read_values(bytes, 1, &Limits::default()).unwrap()[0].to_string();
-        self.bytes.as_deref().map_or("nothing".into(), text)
+        self.record.as_deref().map_or("nothing".into(), text)
     }
 }
 
@@ -70,7 +71,7 @@ pub(crate) struct Transitions {
     leasing: bool,
     known: BTreeMap<(usize, u8, FileId, Input), Output>,
     files: Vec<File>,
-    file_ids: BTreeMap<Vec<u8>, FileId>,
+    file_ids: BTreeMap<Disk, FileId>,
     /// Each with its sender.
     messages: Vec<(u8, Message)>,
     message_ids: BTreeMap<Vec<u8>, MessageId>,
@@ -104,12 +105,12 @@ impl Transitions {
         let lease = Duration::from_secs(1);
         let config = SyncConfig { leasing: self.leasing, lease, ..SyncConfig::default() };
         let mut bench = Bench::at(Time::from_secs(now), id(node), config, MeshConfig::default());
-        let mut bytes = self.file(file).bytes.clone();
+        let mut rows = self.file(file).rows.clone();
         // Its format, when the replica was last equal to another one, and the highest forgotten term.
         let memory = write_values(&[2.into(), BEGIN.into(), 0.into()]);
         bench.call(|sync, _| {
             sync.keep_changes();
-            sync.restore(Some(&memory), bytes.clone().map(|bytes| (KEY.into(), bytes))).unwrap();
+            sync.restore(Some(&memory), rows.clone()).unwrap();
         });
         let sender = match input {
             Input::Receive(message) => self.messages[message as usize].0,
@@ -139,20 +140,18 @@ impl Transitions {
                 self.messages.len() as MessageId - 1
             })
         });
-        if let Some((_, saved)) = bench.save().records.pop() {
-            bytes = saved;
-        }
-        (bytes.map_or(0, |bytes| self.file_id(bytes, &bench)), sent)
+        save(&mut rows, bench.save().records);
+        (if rows.is_empty() { 0 } else { self.file_id(rows, &bench) }, sent)
     }
 
-    fn file_id(&mut self, bytes: Vec<u8>, bench: &Bench) -> FileId {
-        *self.file_ids.entry(bytes.clone()).or_insert_with(|| {
+    fn file_id(&mut self, rows: Disk, bench: &Bench) -> FileId {
+        *self.file_ids.entry(rows.clone()).or_insert_with(|| {
             let value = bench.sync().get(KEY);
             let map = value.iter().flat_map(|value| value.as_map().unwrap());
             let entries = map
                 .map(|(name, it)| (name.as_str().unwrap().into(), it.as_u64().unwrap() as u32))
                 .collect();
-            self.files.push(File { bytes: Some(bytes), record: bench.sync().record(KEY), entries });
+            self.files.push(File { rows, record: bench.sync().record(KEY), entries });
             self.files.len() as FileId - 1
         })
     }

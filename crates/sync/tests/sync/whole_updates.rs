@@ -125,24 +125,18 @@ fn a_peer_that_never_completes_its_answer_stages_no_more_than_a_full_replica() {
         max_tombstone_bytes: 0,
         ..SyncConfig::default()
     };
-    // Unlike that of an older release, a replica can also have a MiB of histories.
-    for (has_histories, size, expected) in [(false, 1_000, 5..10), (true, 9_000, 105..118)] {
-        let (now, id) = (rs2p_testkit::START, crate::sync::bench::id(100));
-        let mut bench = Bench::older(now, id, config.clone(), Default::default());
-        if has_histories {
-            bench.upgrade_peers();
-        }
-        let peer = bench.join(Kind::Rs2p);
-        bench.whisper(peer, &crate::sync::nonsense::state(0, 1, true));
-        let time = bench.time(0);
-        let numbers = [crate::sync::bench::TERM, time, time, 0, 3_600];
-        let record = crate::sync::bench::records("k", "x".repeat(size), numbers);
-        let sent = (0..200).take_while(|_| {
-            bench.whisper(peer, &record);
-            bench.value("k").is_none()
-        });
-        assert!(expected.contains(&sent.count()));
-    }
+    let mut bench = Bench::new(config);
+    let peer = bench.join(Kind::Rs2p);
+    bench.whisper(peer, &crate::sync::nonsense::state(0, 1, true));
+    let time = bench.time(0);
+    let numbers = [crate::sync::bench::TERM, time, time, 0, 3_600];
+    let record = crate::sync::bench::records("k", "x".repeat(1_000), numbers);
+    let sent = (0..200).take_while(|_| {
+        bench.whisper(peer, &record);
+        bench.value("k").is_none()
+    });
+    // Twice `max_bytes`: entries take more bytes in messages than they count.
+    assert!((10..20).contains(&sent.count()));
 }
 
 #[test]

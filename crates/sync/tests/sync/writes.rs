@@ -6,7 +6,9 @@ use rs2p_mesh::MeshConfig;
 use rs2p_sync::{SyncConfig, WriteError};
 use rs2p_wire::{Limits, MainFlag, SubFlag, Value};
 
-use crate::sync::bench::{ASK, BEGIN, Bench, Kind, RECORDS, TERM, id, leased, records, term};
+use crate::sync::bench::{
+    ASK, BEGIN, Bench, Kind, RECORDS, STATE, TERM, id, leased, records, term,
+};
 
 fn store(key: &str, value: impl Into<Value>) -> Vec<Value> {
     vec![SubFlag::Store.into(), Value::Binary(key.into()), value.into()]
@@ -93,14 +95,16 @@ fn a_delta_to_what_is_not_held_asks_for_the_whole_value() {
     // The author merged it into a map of which this node knows nothing.
     bench.write_by(peer, 7, 0, &delta, [TERM, BEGIN, 3, 3_600, 12_345]);
     assert_eq!(bench.value("k"), None);
-    let asked = bench.payloads(peer, ASK);
-    assert_eq!(asked.len(), 1);
-    assert_eq!(asked[0][2], 16.into(), "about a single key");
+    // The entries of a map are scattered, so it asks for a comparison. Once is enough.
+    bench.write_by(peer, 7, 1, &delta, [TERM, BEGIN, 4, 3_600, 12_345]);
+    let states = bench.payloads(peer, STATE);
+    assert_eq!((states.len(), &states[0][3]), (1, &true.into()));
     // One that would lose anyway is not asked for.
+    let (mut bench, peer) = Bench::with(Kind::Rs2p);
     bench.set("k", 5);
     bench.clear();
     bench.write_by(peer, 7, 10, &delta, [TERM, BEGIN + 10, 0, 3_600, 12_345]);
-    assert!(bench.received(peer, ASK).is_empty());
+    assert!(bench.received(peer, STATE).is_empty());
     assert_eq!(bench.value("k").as_deref(), Some("5"));
 }
 

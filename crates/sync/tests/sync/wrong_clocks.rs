@@ -48,27 +48,30 @@ fn each_write_beats_the_value_that_it_replaces_however_long_its_clock_is_behind(
 }
 
 #[test]
-fn a_write_from_the_future_in_a_backup_beats_none_of_the_later_ones() {
-    let mut node = start(1, BEGIN, None);
-    node.set("key", 1);
-    let mut node = start(1, BEGIN + 200, Some(&node.save()));
-    node.set("key", 2);
-    let backup = node.save();
-    let mut two = Two::meet([start(1, BEGIN + 10, Some(&backup)), start(2, BEGIN + 10, None)]);
-    two.nodes[0].set("key", 3);
-    two.talk();
-
-    let peer = start(2, BEGIN + 30, Some(&two.nodes[1].save()));
-    let two = Two::meet([start(1, BEGIN + 30, Some(&backup)), peer]);
-    assert_eq!(two.nodes[0].value("key").as_deref(), Some("3"));
+fn the_later_write_wins_soon_after_a_clock_was_ahead() {
+    for ahead in [200, 7_200] {
+        let mut node = start(1, BEGIN + ahead, None);
+        node.set("key", 1);
+        let mut two = Two::meet([start(1, BEGIN, Some(&node.save())), start(2, BEGIN, None)]);
+        for (node, values) in [(0, 2..5), (1, 5..6)] {
+            two.nodes.iter_mut().for_each(|node| node.seconds(5));
+            for value in values {
+                let options = WriteOptions::new().force();
+                two.nodes[node].call(|sync, cx| sync.set_with(cx, "key", value, &options)).unwrap();
+            }
+        }
+        two.reconnect();
+        two.settle();
+        assert_eq!(two.nodes[0].value("key").as_deref(), Some("5"));
+    }
 }
 
 #[test]
-fn a_write_in_a_backup_does_not_beat_its_deletion_shortly_before_its_date() {
+fn a_write_that_was_redated_before_its_backup_beats_none_of_the_later_ones() {
     let mut node = start(1, BEGIN + 200, None);
     node.set("key", 1);
-    let backup = node.save();
-    let mut two = Two::meet([start(1, BEGIN, Some(&backup)), start(2, BEGIN, None)]);
+    let mut two = Two::meet([start(1, BEGIN, Some(&node.save())), start(2, BEGIN, None)]);
+    let backup = two.nodes[0].save();
     two.nodes[0].del("key");
     two.talk();
     let file = two.nodes[1].save();
@@ -119,30 +122,23 @@ fn a_write_beats_its_predecessor_also_as_that_was_redated_before_a_crash() {
 }
 
 #[test]
-fn a_renewal_beats_its_value_as_that_was_redated_before_a_restore_but_no_later_write() {
+fn a_renewal_beats_its_value_as_that_was_redated_before_a_restore() {
     let [mut node, _] = Two::meet([start(1, BEGIN + 200, None), start(3, BEGIN + 200, None)]).nodes;
-    for key in ["renewed", "replaced"] {
-        node.set(key, 1);
-    }
+    node.set("renewed", 1);
     let backup = node.save();
     let mut two = Two::meet([start(1, BEGIN, Some(&backup)), start(2, BEGIN, None)]);
-    two.nodes[0].set("replaced", 2);
-    two.talk();
     let mut theirs = two.nodes[1].save();
 
-    // With a peer, the node redates the values before it renews them.
+    // With a peer, the node redates the value before it renews it.
     for (now, has_peer) in [(BEGIN + 30, true), (BEGIN + 40, false), (BEGIN + 50, true)] {
         let mut node = start(1, now, Some(&backup));
         if has_peer {
             node.join_as(id(3), Kind::Rs2p);
         }
-        for key in ["renewed", "replaced"] {
-            node.call(|sync, cx| sync.renew(cx, key, 7_200 * SECOND)).unwrap();
-        }
+        node.call(|sync, cx| sync.renew(cx, "renewed", 7_200 * SECOND)).unwrap();
         let mut two = Two::meet([node, start(2, now, Some(&theirs))]);
         let end = two.nodes[1].sync().entry("renewed").unwrap().meta.lease_end;
         assert!(end > Some(Time::from_secs(now + 7_200)), "{end:?} after {} s", now - BEGIN);
-        assert_eq!(two.nodes[1].value("replaced").as_deref(), Some("2"));
         theirs.records.extend(two.nodes[1].save().records);
         theirs.records = BTreeMap::from_iter(theirs.records).into_iter().collect();
     }

@@ -1,0 +1,80 @@
+//! An entry of a map that a delta has touched, as a record under a [key of its own](crate::key).
+//!
+//! Its value is a map with that entry alone, which keeps the spelling of the name. A removal is a deletion.
+
+use rs2p_wire::{Element, RawValue};
+
+use crate::key::{Key, entry_key, entry_name, user_key};
+use crate::record::Record;
+use crate::source::Source;
+use crate::stamp::Stamp;
+
+/// The record of an entry, with its key.
+pub(crate) type Entry = (Key, Record);
+
+/// A name with its new value; `None` removes the entry.
+pub(crate) type Change<'a> = (Element<'a>, Option<Element<'a>>);
+
+/// What a delta changes, as two canonical maps.
+#[derive(Clone, Debug)]
+pub(crate) struct Changes {
+    pub(crate) entries: RawValue,
+    /// Each name with `nil`.
+    pub(crate) removed: RawValue,
+}
+
+impl Changes {
+    /// Those of a write that only changes the lease or the expiry.
+    pub(crate) fn none() -> Self {
+        let empty = RawValue::with_entries(None, []);
+        Self { entries: empty.clone(), removed: empty }
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Change<'_>> {
+        let removed = entries_of(&self.removed).map(|(name, _)| (name, None));
+        removed.chain(entries_of(&self.entries).map(|(name, value)| (name, Some(value))))
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.iter().next().is_none()
+    }
+
+    pub(crate) fn removes(&self) -> bool {
+        entries_of(&self.removed).next().is_some()
+    }
+
+    /// A record for each change of a delta with this stamp.
+    pub(crate) fn to_entries(&self, key: &[u8], stamp: &Stamp, source: Source) -> Vec<Entry> {
+        self.iter().map(|change| new(key, change, stamp, source)).collect()
+    }
+}
+
+/// The lease and the expiry belong to the map, not to its entries.
+pub(crate) fn new(key: &[u8], (name, value): Change<'_>, stamp: &Stamp, source: Source) -> Entry {
+    let stamp = Stamp { lease: stamp.lease.min(1), ttl: 0, ..stamp.clone() };
+    let map = value.map(|_| RawValue::with_entries(None, [(name, value)]));
+    (entry_key(key, &name), Record::new(map, stamp, source))
+}
+
+/// Whether a record from another node is an entry, and has the name of its key.
+pub(crate) fn is_well_formed(key: &[u8], record: &Record) -> bool {
+    let has_key = |name: &Element<'_>| entry_key(user_key(key), name)[..] == *key;
+    let is_named = match record.live() {
+        Some(map) => {
+            let mut entries = entries_of(map);
+            entries.next().is_some_and(|(name, _)| has_key(&name)) && entries.next().is_none()
+        }
+        None => entry_name(key).is_some_and(|name| has_key(&name.element())),
+    };
+    is_named && record.overlay.is_none() && record.stamp.ttl == 0
+}
+
+/// The entries of a value; none unless it is a map.
+pub(crate) fn entries_of(map: &RawValue) -> impl Iterator<Item = (Element<'_>, Element<'_>)> {
+    let mut elements = if let Element::Map(it) = map.element() { Some(it) } else { None };
+    std::iter::from_fn(move || elements.as_mut().and_then(|it| it.next().zip(it.next())))
+}
+
+pub(crate) fn is_map(value: &RawValue) -> bool {
+    matches!(value.element(), Element::Map(_))
+}

@@ -1,0 +1,228 @@
+//! What deltas and `expire` have done to a key since its last `set` or deletion, besides the [entries](super::entry).
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use rs2p_base::Signature;
+use rs2p_wire::{Limits, RawValue, Sha256, Value};
+
+use crate::record::{Hash, Record, first};
+use crate::source::Source;
+use crate::stamp::{Stamp, first_term};
+
+/// The fields of a key that [join](crate::merge_rule) one by one. Their size does not depend on the number of deltas.
+#[derive(Clone, Debug)]
+pub(crate) struct Overlay {
+    pub(crate) base: Option<Base>,
+    /// The highest write. It has the lease, and no entry has a higher term.
+    pub(crate) last: Arc<Touch>,
+    /// The write that has chosen the expiry, or restarted it last.
+    pub(crate) expiry: Option<Arc<Touch>>,
+    /// On this node, the entries that are dated before this second have expired. It is not replicated.
+    pub(crate) ended: u64,
+}
+
+/// The last `set` or deletion.
+#[derive(Clone, Debug)]
+pub(crate) struct Base {
+    /// Without the entries that deltas have changed or removed.
+    pub(crate) record: Record,
+    /// The [`content`](Self::content) that the value had, once it has lost an entry.
+    pub(crate) original: Option<u64>,
+}
+
+/// A write that keeps the value of a key: a delta without its entries, a new lease, or a new expiry.
+#[derive(Clone, Debug)]
+pub(crate) struct Touch {
+    pub(crate) stamp: Stamp,
+    /// If the author had a record of the key: the term of its base, or 0.
+    pub(crate) follows: Option<u64>,
+    /// If it chooses or restarts an expiry. The time to live is that of the stamp.
+    pub(crate) choice: Option<Choice>,
+    pub(crate) signature: Option<Box<Signature>>,
+}
+
+/// The stamp of an expiry. The default is the one that a `set` has given its value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Choice {
+    /// When `expire` was called, as a hybrid clock. A restart keeps it.
+    pub(crate) term: u64,
+    /// Its author had seen the entries before this second expire. A longer life does not bring them back.
+    pub(crate) since: u64,
+}
+
+impl Overlay {
+    /// A single write, as it is broadcast.
+    pub(crate) fn of(touch: Touch) -> Self {
+        let last = Arc::new(touch);
+        Self { base: None, expiry: last.choice.map(|_| last.clone()), last, ended: 0 }
+    }
+
+    pub(crate) fn base(&self) -> Option<&Record> {
+        self.base.as_ref().map(|base| &base.record)
+    }
+
+    /// The term of the base; 0 if there is none.
+    pub(crate) fn base_term(&self) -> u64 {
+        self.base().map_or(0, |base| base.stamp.term)
+    }
+
+    /// Otherwise only the lease or the expiry of the base has changed.
+    pub(crate) fn has_deltas(&self) -> bool {
+        self.last.stamp.term > self.base_term()
+    }
+
+    pub(crate) fn touches(&self) -> impl Iterator<Item = &Arc<Touch>> {
+        let other = self.expiry.as_ref().filter(|expiry| !Arc::ptr_eq(expiry, &self.last));
+        other.into_iter().chain([&self.last])
+    }
+
+    /// The expiry that counts, with the write that has restarted it last. `None`: nothing has ever been chosen.
+    pub(crate) fn chosen(&self) -> Option<(Choice, &Stamp)> {
+        let of_base = self.base().filter(|base| !base.is_placeholder()).map(|base| &base.stamp);
+        let touch = self.expiry.as_ref().filter(|touch| touch.base_term() == self.base_term());
+        match touch.and_then(|touch| Some((touch.choice?, &touch.stamp))) {
+            Some((choice, stamp)) if choice.term > 0 => Some((choice, stamp)),
+            restart => {
+                // A node that has seen no delta renews the base itself.
+                let stamps = [of_base.filter(|base| base.ttl > 0)?].into_iter();
+                let stamps = stamps.chain(restart.map(|(_, stamp)| stamp));
+                Some((Choice::default(), stamps.max_by_key(|stamp| stamp.expiry())?))
+            }
+        }
+    }
+
+    /// The second in which the base expires, with the entries that are dated before it.
+    pub(crate) fn deadline(&self) -> Option<u64> {
+        self.chosen()?.1.expiry()
+    }
+
+    /// A record of these fields, with the value that results from them and the entries.
+    pub(crate) fn into_record(self, value: Option<RawValue>, source: Source) -> Record {
+        let base = self.base().map(|base| &base.stamp);
+        let stamp = base.filter(|base| Stamp::cmp(base, &self.last.stamp).is_gt());
+        let stamp = stamp.unwrap_or(&self.last.stamp).clone();
+        Record { overlay: Some(Arc::new(self)), ..Record::new(value, stamp, source) }
+    }
+
+    /// Applies a change to each write. Those that are shared stay so.
+    pub(crate) fn with_touches(&self, mut change: impl FnMut(&Touch) -> Touch) -> Self {
+        let last = Arc::new(change(&self.last));
+        let expiry = self.expiry.as_ref().map(|expiry| match Arc::ptr_eq(expiry, &self.last) {
+            true => last.clone(),
+            false => Arc::new(change(expiry)),
+        });
+        Self { base: self.base.clone(), last, expiry, ended: self.ended }
+    }
+
+    pub(crate) fn digest(&self, key: &[u8]) -> Hash {
+        let mut hash = Sha256::new_with_prefix([u8::MAX; 8]);
+        hash.update(self.base().map(|base| base.digest(key)).unwrap_or_default());
+        hash.update(self.base.as_ref().and_then(|base| base.original).unwrap_or(0).to_be_bytes());
+        for touch in self.expiry.iter().chain([&self.last]) {
+            hash.update(touch.to_record().digest(key));
+        }
+        first(&hash.finalize())
+    }
+}
+
+impl Base {
+    /// A `set` or deletion below an overlay.
+    pub(crate) fn new(key: &[u8], mut record: Record) -> Self {
+        if record.is_expired() {
+            // The end of a lock is not the end of a map.
+            if record.may_have_been_placeholder(key) {
+                record.stamp.ttl = 0;
+            }
+            record = record.to_lapsed(key, false);
+        }
+        Self { record, original: None }
+    }
+
+    /// A digest of the term and of the value as it was written. A new lease does not change it.
+    pub(crate) fn content(&self) -> u64 {
+        self.original.unwrap_or_else(|| {
+            let Record { value, stamp, .. } = &self.record;
+            let mut hash = Sha256::new_with_prefix(stamp.term.to_be_bytes());
+            match value {
+                Some(value) => hash.update(value.as_bytes()),
+                None => hash.update(stamp.seq.to_be_bytes()),
+            }
+            u64::from_be_bytes(hash.finalize().first_chunk().copied().unwrap_or_default())
+        })
+    }
+
+    /// The value has lost entries. The signature of its author proves it no longer.
+    pub(crate) fn shrink(&mut self, rest: RawValue) {
+        if self.record.live().is_some_and(|value| value.len() > rest.len()) {
+            self.original = Some(self.content());
+            (self.record.value, self.record.signature) = (Some(rest), None);
+        }
+    }
+
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        let (one, two) = (&self.record, &other.record);
+        (&one.stamp, one.is_expired(), self.original)
+            == (&two.stamp, two.is_expired(), other.original)
+            && one.value == two.value
+    }
+}
+
+impl Touch {
+    pub(crate) fn new(stamp: Stamp, follows: Option<u64>, choice: Option<Choice>) -> Self {
+        Self { stamp, follows, choice, signature: None }
+    }
+
+    pub(crate) fn base_term(&self) -> u64 {
+        self.follows.unwrap_or(0)
+    }
+
+    /// The order for [`Overlay::last`].
+    pub(crate) fn cmp_as_last(&self, other: &Self) -> Ordering {
+        let rest = |touch: &Self| (touch.follows, touch.choice);
+        self.stamp.cmp(&other.stamp).then_with(|| rest(self).cmp(&rest(other)))
+    }
+
+    /// The order for [`Overlay::expiry`]: the later value, then the later choice, then the later restart.
+    pub(crate) fn cmp_as_expiry(&self, other: &Self) -> Ordering {
+        let rank = |touch: &Self| {
+            (touch.base_term(), touch.choice, touch.stamp.expiry().unwrap_or(u64::MAX))
+        };
+        rank(self).cmp(&rank(other)).then_with(|| self.cmp_as_last(other))
+    }
+
+    /// The form in which it is signed, hashed and encoded.
+    pub(crate) fn to_record(&self) -> Record {
+        let choice = self.choice.into_iter().flat_map(|choice| [choice.term, choice.since]);
+        let follows = self.follows.map_or(Value::Nil, Value::from);
+        let fields = Value::Array([follows].into_iter().chain(choice.map(Value::from)).collect());
+        let value = RawValue::new(&fields, &Limits::default()).ok();
+        let signature = self.signature.clone();
+        Record { signature, ..Record::new(value, self.stamp.clone(), Source::OWN) }
+    }
+
+    pub(crate) fn from_record(record: Record) -> Option<Self> {
+        let mut fields = record.live()?.element().as_array()?.map(|field| field.as_u64());
+        let follows = fields.next()?;
+        let choice = match fields.next() {
+            Some(term) => Some(Choice { term: term?, since: fields.next()?? }),
+            None => None,
+        };
+        Some(Self { stamp: record.stamp, follows, choice, signature: record.signature })
+    }
+}
+
+impl Choice {
+    /// A choice in this second that beats the one which counts for `held`.
+    pub(crate) fn over(held: &Record, time: u64) -> Self {
+        let overlay = held.overlay.as_deref();
+        let before = overlay.and_then(Overlay::chosen).map_or(0, |(choice, _)| choice.term);
+        let since = overlay.map_or(0, |overlay| overlay.ended);
+        Self { term: Self::first_term(time).max(before.saturating_add(1)), since }
+    }
+
+    /// The lowest term of a choice in this second.
+    pub(crate) fn first_term(time: u64) -> u64 {
+        first_term(time, false)
+    }
+}

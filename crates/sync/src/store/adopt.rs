@@ -1,0 +1,174 @@
+//! The path of each write of another rs2p node: check it, join it with what is held, and hold the result.
+
+use super::{Store, Verdict};
+use crate::conflict::{self, Conflict};
+use crate::context::{Cx, clock};
+use crate::event::SyncEvent;
+use crate::key::{is_reserved, to_bytes, user_key};
+use crate::merge_rule::{Joined, join, order, order_of_entries};
+use crate::proof::is_signed;
+use crate::record::entry::{self, Entry};
+use crate::record::{Choice, Record};
+use crate::stamp::{Stamp, highest_term};
+
+/// The record of a key, and records of its entries.
+type Writes = (Record, Vec<Entry>);
+
+impl Store {
+    /// Joins a record with what is held. `is_proven`: its signature needs no verification.
+    pub(crate) fn adopt(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        record: Record,
+        is_proven: bool,
+    ) -> Verdict {
+        self.adopt_with(cx, key, (record, Vec::new()), is_proven)
+    }
+
+    /// As [`adopt`](Self::adopt), with entries of its map. Readers see all of them or none.
+    pub(crate) fn adopt_with(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        writes: Writes,
+        is_proven: bool,
+    ) -> Verdict {
+        // Signatures cost time, so only those of winners are verified.
+        let (record, mut entries) = match self.check(cx, key, writes, true) {
+            Ok(writes) => writes,
+            Err(verdict) => return verdict,
+        };
+        if self.applies_fetch {
+            entries.retain(|(key, entry)| !self.would_forget(key, entry));
+        }
+        let (held, clock) = (self.credible(cx, key), clock(cx));
+        if held.is_some() && self.is_ahead(&record, clock) {
+            return Verdict::Lost;
+        }
+        let new = (&record, entries.clone());
+        let Some(joined) = join(&mut self.table, key, held.as_ref(), new, clock) else {
+            let is_held = |(key, entry): &Entry| {
+                self.table.get(key).is_some_and(|held| order_of_entries(entry, &held).is_eq())
+            };
+            let is_known = held.is_some_and(|held| {
+                order(&record, &held).is_eq() || held.stamps().any(|stamp| *stamp == record.stamp)
+            });
+            let is_known = is_known || entries.iter().any(is_held);
+            return if is_known { Verdict::Known } else { Verdict::Lost };
+        };
+        if !is_proven && !self.verify(cx, key, &record, &entries) {
+            return Verdict::Forged;
+        }
+        self.take(cx, key, joined)
+    }
+
+    /// Writes as this network holds them, unless they make no sense, are dated in the future, or lack a signature.
+    pub(crate) fn check(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        (record, entries): Writes,
+        is_proven: bool,
+    ) -> Result<Writes, Verdict> {
+        let record = self.as_held(record);
+        let entries = entries.into_iter().map(|(key, entry)| match entry.is_expired() {
+            true => (key.clone(), entry.to_lapsed(&key, self.signs)),
+            false => (key, self.as_held(entry)),
+        });
+        let entries: Vec<_> = entries.collect();
+        let is_of_map = |(name, entry): &Entry| {
+            user_key(name) == key
+                && entry::is_well_formed(name, entry)
+                && self.is_well_formed(entry)
+        };
+        if is_reserved(key) || !self.is_well_formed(&record) || !entries.iter().all(is_of_map) {
+            self.counts.malformed += 1;
+            return Err(Verdict::Refused);
+        }
+        let latest = self.latest(clock(cx));
+        let highest = Choice::first_term(latest.saturating_add(2));
+        let touches = record.overlay.iter().flat_map(|overlay| overlay.touches());
+        let is_chosen_ahead = touches
+            .filter_map(|touch| touch.choice)
+            .any(|choice| choice.term > highest || choice.since > latest);
+        if record.latest() > latest
+            || record.is_early(latest)
+            || record.stamp.term > highest_term(latest, self.config.leasing)
+            || is_chosen_ahead
+            || entries.iter().any(|(_, entry)| entry.stamp.time > latest)
+        {
+            return Err(self.refuse_ahead(cx, record.source));
+        }
+        if !is_proven && !self.verify(cx, key, &record, &entries) {
+            return Err(Verdict::Forged);
+        }
+        Ok((record, entries))
+    }
+
+    /// Whether all writes have their signatures, if the network signs. Counts them if not.
+    pub(crate) fn verify(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        record: &Record,
+        entries: &[Entry],
+    ) -> bool {
+        let local = cx.mesh().local();
+        let mut all =
+            [(key, record)].into_iter().chain(entries.iter().map(|it| (&it.0[..], &it.1)));
+        let is_proven = !self.signs
+            || all
+                .all(|(key, it)| is_signed(key, it, local.protocol_text(), &local.config().limits));
+        self.counts.unsigned += u64::from(!is_proven);
+        is_proven
+    }
+
+    /// Holds a write of another node, if it is within the limits.
+    pub(crate) fn take(&mut self, cx: &mut Cx<'_>, key: &[u8], joined: Joined) -> Verdict {
+        if self.would_forget(key, &joined.record) {
+            return Verdict::Known;
+        }
+        if let Some(limit) = self.exceeded_limit(cx, key, &joined) {
+            self.report(cx, limit, joined.record.source);
+            self.counts.no_room += 1;
+            return Verdict::Refused;
+        }
+        let conflict = self.conflict(key, &joined);
+        self.put(cx, key, joined);
+        conflict.into_iter().for_each(|event| cx.emit(event));
+        Verdict::Taken
+    }
+
+    fn as_held(&self, mut record: Record) -> Record {
+        if !self.signs {
+            // An unverified signature would count as valid once the network signs.
+            return record.without_signatures();
+        }
+        record.expired.iter_mut().for_each(|expired| expired.is_signed = true);
+        record
+    }
+
+    fn is_well_formed(&self, record: &Record) -> bool {
+        let is_sound = |it: &Stamp| it.start <= it.time && (it.lease > 0) == self.config.leasing;
+        let deletion = record.base().filter(|it| it.value.is_none() && !it.is_expired());
+        let is_above_base = record.overlay.as_ref().is_none_or(|overlay| {
+            overlay.last.stamp.term >= overlay.base_term()
+                && overlay.expiry.as_ref().is_none_or(|touch| touch.choice.is_some())
+        });
+        record.stamps().all(is_sound)
+            && is_above_base
+            && deletion.is_none_or(|it| it.stamp.ttl == 0 && !it.is_released())
+    }
+
+    /// The event for a write of this node that is about to lose. The stamps of older releases do not tell.
+    fn conflict(&mut self, key: &[u8], joined: &Joined) -> Option<SyncEvent> {
+        let held = self.table.get(key).filter(|_| self.older_peers.is_empty())?;
+        let Conflict { winner, is_certain } =
+            conflict::find(self.id?, &mut self.table, (key, &held), joined, self.applies_fetch)?;
+        let key = to_bytes(key);
+        self.counts.conflicts += 1;
+        conflict::log(&key, held.value.as_ref(), &winner, is_certain);
+        Some(SyncEvent::Conflict { key, lost: held.value, winner, is_certain })
+    }
+}

@@ -1,0 +1,88 @@
+//! Gives the writes of an overlay and its entries that are dated in the future today's date.
+
+use super::Store;
+use crate::context::{Cx, clock};
+use crate::merge_rule::resolve;
+use crate::record::{Choice, Record, Touch};
+use crate::source::Source;
+use crate::stamp::{Lease, Stamp, Write, ceiling};
+
+/// What becomes of the rank of misdated writes of other nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rank {
+    /// They still beat what they have replaced.
+    Kept,
+    /// Every other write replaces them. Dropping them would lose the entries that they have taken out of the base.
+    Lowest,
+}
+
+impl Store {
+    /// The stamp of a misdated write, as a write of this node with at most this term.
+    pub(crate) fn redated(&mut self, cx: &mut Cx<'_>, stamp: &Stamp, highest: u64) -> Stamp {
+        let me = self.me(cx);
+        let is_leased = stamp.owner == me && stamp.to_lease() != Lease::Released;
+        let lease = if is_leased { stamp.lease } else { stamp.lease.min(1) };
+        Write { owner: &me, time: clock(cx), lease, ttl: stamp.ttl }.redated(stamp, highest)
+    }
+
+    pub(crate) fn redate_overlay(&mut self, cx: &mut Cx<'_>, key: &[u8], rank: Rank) {
+        let Some(before) = self.table.get(key).and_then(|held| held.overlay) else { return };
+        let time = clock(cx);
+        let highest = |store: &Self, stamp: &Stamp| match rank {
+            Rank::Lowest if !store.is_own(stamp) => 0,
+            _ => ceiling(time, store.config.leasing),
+        };
+        let mut base = before.base.clone();
+        if let Some(base) = &mut base
+            && self.is_stamp_ahead(&base.record.stamp, time)
+        {
+            let Record { value, stamp, .. } = &base.record;
+            let stamp = self.redated(cx, stamp, highest(self, stamp));
+            let ttl = if value.is_some() { stamp.ttl } else { 0 };
+            base.record = Record::new(value.clone(), Stamp { ttl, ..stamp }, Source::OWN);
+            if base.original.is_none() {
+                self.sign(cx, key, &mut base.record);
+            }
+        }
+        let base_term = base.as_ref().map_or(0, |base| base.record.stamp.term);
+
+        let mut entries = Vec::from_iter(self.table.entries_of(key));
+        let mut top = base_term;
+        entries.retain_mut(|(key, entry)| {
+            let is_ahead = self.is_stamp_ahead(&entry.stamp, time);
+            if is_ahead {
+                let highest = highest(self, &entry.stamp).max(base_term) + 1;
+                let stamp = self.redated(cx, &entry.stamp, highest);
+                *entry = Record::new(entry.value.take(), stamp, Source::OWN);
+                self.sign(cx, key, entry);
+            }
+            top = top.max(entry.stamp.term);
+            is_ahead
+        });
+
+        let mut overlay = before.with_touches(|touch| {
+            let is_rebased = touch.follows == Some(before.base_term());
+            let follows = if is_rebased { Some(base_term) } else { touch.follows };
+            if follows == touch.follows && !self.is_stamp_ahead(&touch.stamp, time) {
+                return touch.clone();
+            }
+            let highest = match before.has_deltas() {
+                true => top.max(highest(self, &touch.stamp).max(base_term) + 1),
+                false => base_term,
+            };
+            let choice = touch.choice.map(|Choice { term, since }| Choice {
+                term: term.min(Choice::first_term(time + 1)),
+                // Only the wrong clock has ended those entries.
+                since: if since > time { 0 } else { since },
+            });
+            let stamp = self.redated(cx, &touch.stamp, highest);
+            self.sign_touch(cx, key, Touch::new(stamp, follows, choice))
+        });
+        overlay.base = base;
+        // They would beat their new forms.
+        entries.iter().for_each(|(key, _)| drop(self.remove(key)));
+        let joined = resolve(&mut self.table, key, None, (overlay, entries), time, Source::OWN);
+        self.has_unsent = true;
+        self.put(cx, key, joined);
+    }
+}
