@@ -10,6 +10,11 @@
 //! a short outage stands for an absence of days. Search with `--runs 2000`, and reduce a failure
 //! with `--shrink`.
 //!
+//! A dictionary also draws whether it has leases, small frames and send queues, lines from 1 Mbit/s
+//! with up to 300 ms, maps that serve as queues of jobs, and new expiries. Its limits can refuse a
+//! write only if the node's status or the value shows the reason. A reference model judges each entry
+//! and each expiry. It orders a write by the clock and the date that its own node showed.
+//!
 //! | phase | faults | what has to hold |
 //! | --- | --- | --- |
 //! | storm | hit any nodes, and end | *safety*: the invariants, and no value expires more than 2 s early |
@@ -18,8 +23,8 @@
 //!
 //! The links of the ring take up to 15 ms. A member that is too slow for its messages occurs only
 //! in the storm, because it can delay operations for longer than 5 s. A write may fail at once if
-//! its result was lost with its owner. The dictionary has no key, so its clocks differ by less than
-//! an hour.
+//! its result was lost with its owner. The dictionary has no key, so a clock that is wrong by more
+//! than an hour gets no correction, and occurs only in the storm.
 //! A node whose only peer rejects its writes as from the future counts as cut off. A value that a
 //! wrong clock has ended counts as a lost copy. With availability, a value can outlive a deletion
 //! by a side that has never held it.
@@ -137,7 +142,7 @@
 //! | layer | `[options]` | `[phase.workload]`, besides `every` |
 //! | --- | --- | --- |
 //! | `mesh` | `max_outgoing`, `max_peers`, `max_addresses`, `max_seen`, `clones`, `signed`, `common_seeds`, `soft_send_limit` | `size`, `quiet`; `slow = { nodes, bandwidth }`: the newest nodes receive slowly from now on |
-//! | `sync` | `leasing`, `lease`, `max_tombstones`, `signed`, `compare`, `max_ahead`, `max_keys`, `settle` | `keys`, `size`, `respect`, `set`, `delta`, `remove`, `delete`, `renew`, `settled` |
+//! | `sync` | `leasing`, `lease`, `max_tombstones`, `signed`, `compare`, `max_ahead`, `max_keys`, `settle`, `swarm` | `keys`, `size`, `respect`, `set`, `delta`, `remove`, `delete`, `renew`, `expire`, `extend`, `job`, `job_size`, `settled` |
 //! | `chord` | `replicas`, `successors`, `shortcuts`, `timeout`, `stabilise`, `tombstone_age`, and those below | `keys`, `size`, `signed`; the weights `get`, `set`, `delete`, `delta`, `pop`, `swap`, `explain`; `counters = 24`: users only increment so many counters; `settled = "0 s"`: users also act on nodes that have just started; `disturbed = true`: the phase counts as a partition; `mass_failure = true`: keys whose holders all crash are excused |
 //! | `kad` | `copies`, `alpha`, `paths`, `extended`, `caches`, `expire`, `republish`, `replicate`, `refresh` | `find`, `put`, `get`, `size`, `long`, `long_size`, `values`, `settled` |
 //! | `files` | | `size`, `quiet`; the weights `share` and `fetch`; `among = 4`: only the first four nodes get links |

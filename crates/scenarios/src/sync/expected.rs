@@ -7,54 +7,70 @@ use rs2p_sync::SyncNode;
 use rs2p_wire::Value;
 
 use super::model::{Change, Map, Model};
-use super::truth::{Key, NUMBER, Truth, WriteId, bits, part};
+use super::truth::{Key, NUMBER, Truth, WriteId, bits};
 use super::users::{Operation, Plan};
 
 /// The models of all keys.
 #[derive(Debug, Default)]
 pub(super) struct Expected {
     keys: BTreeMap<Key, Model>,
-    /// The latest second that a clock has shown. Without a true clock, no design orders writes before that second.
-    latest: u64,
+    /// For each key, the latest expiry that a node has acted on. A wrong clock can be early.
+    expired: BTreeMap<Key, u64>,
+}
+
+/// What a user saw of a key before a write.
+#[derive(Debug)]
+pub(super) struct Before {
+    pub(super) entries: Map,
+    /// The last write, which can be a deletion.
+    pub(super) last: Option<WriteId>,
 }
 
 impl Expected {
-    pub(super) fn read_clocks(&mut self, world: &World<SyncNode>) {
-        let clocks = world.sim.nodes().map(|node| world.sim.clock_of(node).as_secs());
-        self.latest = clocks.fold(self.latest, u64::max);
+    /// A node has dropped a value that expires at this second.
+    pub(super) fn on_expired(&mut self, key: Key, expiry: u64) {
+        let latest = self.expired.entry(key).or_default();
+        *latest = expiry.max(*latest);
     }
 
-    /// A node has acknowledged a write, after its user had `seen` these.
+    /// A node has acknowledged a write, and shows it with this `date`.
     pub(super) fn note(
         &mut self,
         world: &World<SyncNode>,
         plan: Plan,
-        id: WriteId,
-        seen: BTreeSet<WriteId>,
+        (id, date): (WriteId, u64),
+        before: &Before,
     ) {
-        self.read_clocks(world);
         let Some(sync) = world.machine(plan.node) else { return };
-        let clock = sync.mesh().network_time(world.sim.clock_of(plan.node));
-        // Without leases, a key that changes hands within a second is dated ahead, for legacy peers.
-        let date = sync.entry(Truth::name(plan.key)).map_or(0, |it| it.meta.timestamp);
-        self.latest = self.latest.max(clock.as_secs()).max(date.min(clock.as_secs() + 2));
-        let first = clock.min(world.sim.now()).as_secs();
-        let mut change = Change { seen, ..Change::default() };
+        let clock = sync.mesh().network_time(world.sim.clock_of(plan.node)).as_secs();
+        let now = world.sim.now().as_secs();
+        // A write takes the date of the value that it replaces, if that is later.
+        let (first, last) = (clock.min(now), clock.max(now).max(date));
+        let held = BTreeSet::from_iter(before.entries.values().copied());
+        let (entries, removed) = plan.delta(id, &before.entries);
+        let mut change = Change {
+            seen: held.iter().copied().chain(before.last).collect(),
+            begins: held.is_empty() && !entries.is_empty(),
+            writes: entries
+                .iter()
+                .filter_map(|(name, _)| Some(name.as_str()?.to_owned()))
+                .collect(),
+            removes: removed.into_iter().collect(),
+            ..Change::default()
+        };
         match plan.operation {
-            Operation::Renew | Operation::Release => {}
             Operation::Delete => change.is_whole = true,
             Operation::Set | Operation::Expire(_) => {
                 (change.is_whole, change.writes) = (true, [NUMBER.into()].into());
             }
-            Operation::Delta => change.writes = [NUMBER.into(), part(id)].into(),
-            Operation::Remove => {
-                (change.writes, change.removes) = ([NUMBER.into()].into(), [part(id)].into());
-            }
+            Operation::Extend(_) => change.extends = Some(held),
+            _ => {}
         }
-        if let Operation::Expire(ttl) = plan.operation {
+        if let Operation::Expire(ttl) | Operation::Extend(Some(ttl)) = plan.operation {
             change.expiry = Some(first + ttl.as_secs());
+            change.ttl = Some(ttl.as_secs() + 1);
         }
-        self.keys.entry(plan.key).or_default().note(id, change, first..=self.latest);
+        self.keys.entry(plan.key).or_default().note(id, change, first..=last);
     }
 
     /// The keys whose value on the first of these nodes no user expects, each with the reason.
@@ -64,10 +80,18 @@ impl Expected {
         nodes: &[NodeIndex],
         truth: &Truth,
     ) -> Vec<(Key, String)> {
-        let (counting, now) = (bits(nodes.iter().copied()), self.latest + Truth::TOLERANCE);
+        let (counting, now) = (bits(nodes.iter().copied()), world.sim.now().as_secs());
+        let is_kept = |id| truth.is_known(id, &counting);
         let judge = |(key, model): (&Key, &Model)| {
             let value = numbers(world, *nodes.first()?, *key);
-            Some((*key, model.judge(&value, now, |id| truth.is_known(id, &counting)).err()?))
+            let latest = self.expired.get(key).map_or(now, |expiry| now.max(*expiry));
+            let mut verdict = model.judge(&value, latest + Truth::TOLERANCE, is_kept);
+            if !value.is_empty() {
+                let earliest = truth.uncorrected.iter().copied().fold(now, u64::min);
+                verdict = verdict
+                    .and_then(|()| model.judge_survival(earliest - Truth::TOLERANCE, is_kept));
+            }
+            Some((*key, verdict.err()?))
         };
         self.keys.iter().filter_map(judge).collect()
     }
@@ -77,6 +101,8 @@ impl Expected {
 pub(super) fn numbers(world: &World<SyncNode>, node: NodeIndex, key: Key) -> Map {
     let value = world.machine(node).and_then(|sync| sync.get(Truth::name(key)));
     let number = |(name, value): &(Value, Value)| {
+        // A job has text after its number.
+        let value = value.as_array().and_then(|parts| parts.first()).unwrap_or(value);
         Some((name.as_str()?.to_owned(), value.as_u64()?.try_into().ok()?))
     };
     value.iter().filter_map(Value::as_map).flatten().filter_map(number).collect()

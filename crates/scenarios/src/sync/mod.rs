@@ -8,6 +8,7 @@ mod foreign;
 mod leases;
 mod locks;
 mod model;
+mod options;
 mod persistence;
 mod phase;
 mod progress;
@@ -22,28 +23,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_base::{Identity, NodeId, OutFrame, Time};
+use rs2p_base::{Identity, LinkConfig, NodeId, OutFrame, Time};
 use rs2p_mesh::{MeshInit, NodeEvent};
 use rs2p_simnet::{
     Broken, Content, Disk, Distribution, Evidence, FigureInfo, NodeIndex, NodeInit, Pace, Span,
     Spread, Tamper, Trial, Vocabulary, World,
 };
 use rs2p_sync::{Meta, Replica, SyncConfig, SyncEvent, SyncNode, WriteError};
-use serde::Deserialize;
+use rs2p_wire::write_values;
 
 use crate::describe;
 use crate::harness::findings::Findings;
 use crate::harness::locks::{EXCLUSIVE, Locks, PREFIX};
 use crate::harness::storage::Saved;
 use crate::harness::traffic::{ENDLESS, Traffic};
-use expected::Expected;
+use expected::{Before, Expected};
 use leases::Leases;
+use options::Options;
 use persistence::{Disks, SAVED};
 use phase::Phase;
 use progress::Progress;
 use replicas::{Held, Replicas};
 use truth::{Key, Record, Truth};
-use users::{Operation, Workload};
+use users::{Operation, Plan, Workload};
 use verdict::Suspect;
 
 type Boxed = Box<dyn Tamper<SyncNode> + Send>;
@@ -53,6 +55,7 @@ type Verdict = Result<(), (&'static str, Broken)>;
 #[derive(Debug)]
 pub struct SyncLayer {
     config: SyncConfig,
+    link: LinkConfig,
     signed: bool,
     /// For how long two nodes that hear each other may both have a lease.
     settle: Duration,
@@ -83,43 +86,6 @@ pub struct SyncLayer {
     /// The first key that counts for each figure of the phase that should be 0.
     suspects: BTreeMap<&'static str, Suspect>,
     findings: Findings,
-}
-
-/// Options of the nodes; what is left out is as in [`SyncConfig::default`].
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Options {
-    leasing: Option<bool>,
-    lease: Option<Spread<Span>>,
-    max_tombstones: Option<Spread<u64>>,
-    /// Whether owners sign their records, as in networks with a key. Default no.
-    signed: bool,
-    compare: Option<Spread<Span>>,
-    max_ahead: Option<Spread<Span>>,
-    max_keys: Option<usize>,
-    /// For how long two nodes that hear each other may both have a lease.
-    settle: Option<Spread<Span>>,
-}
-
-impl Options {
-    fn config(&self, seed: u64) -> SyncConfig {
-        let usual = SyncConfig::default();
-        let draw = |name: &str, spread: Option<Spread<Span>>, usual: Duration| {
-            let place = format!("options.{name}");
-            spread.map_or(usual, |it| it.draw(seed, &place).into())
-        };
-        SyncConfig {
-            leasing: self.leasing.unwrap_or(usual.leasing),
-            lease: draw("lease", self.lease, usual.lease),
-            max_tombstones: self.max_tombstones.map_or(usual.max_tombstones, |it| {
-                it.draw(seed, "options.max_tombstones") as usize
-            }),
-            compare: draw("compare", self.compare, usual.compare),
-            max_ahead: draw("max_ahead", self.max_ahead, usual.max_ahead),
-            max_keys: self.max_keys.unwrap_or(usual.max_keys),
-            ..usual
-        }
-    }
 }
 
 const UNWRITTEN: &str = "only what was written is held";
@@ -216,6 +182,24 @@ impl SyncLayer {
         }
     }
 
+    /// Whether a user can see the reason for this error: the status or the value is near the limit.
+    fn is_at_limit(&self, world: &World<SyncNode>, plan: Plan, error: &WriteError) -> bool {
+        /// What a write takes besides its text, at most.
+        const AROUND: usize = 1_024;
+        let Some(sync) = world.machine(plan.node) else { return false };
+        let (status, bytes) = (sync.status(), plan.size + AROUND);
+        let value = sync.get(Truth::name(plan.key));
+        let length = value.map_or(0, |value| write_values(&[value]).len());
+        match error {
+            WriteError::TooManyKeys { .. } => status.keys >= self.config.max_keys,
+            WriteError::Full { .. } => {
+                status.is_full || status.bytes + bytes > self.config.max_bytes
+            }
+            WriteError::ValueTooLarge { .. } => length + bytes > self.config.max_value,
+            _ => false,
+        }
+    }
+
     /// A node whose clock is right takes nothing from the future.
     fn check_time(&self, world: &World<SyncNode>, node: NodeIndex, meta: &Meta) -> Verdict {
         let Some(sync) = world.machine(node) else { return Ok(()) };
@@ -272,6 +256,7 @@ impl Trial for SyncLayer {
         let settle = options.settle.unwrap_or(Spread::fixed(Self::SETTLE));
         Self {
             config: options.config(seed),
+            link: options.link(seed),
             signed: options.signed,
             settle: settle.draw(seed, "options.settle").into(),
             bug: bug.map(Into::into),
@@ -317,6 +302,7 @@ impl Trial for SyncLayer {
         }
         mesh_init.id = saved.id.unwrap_or(mesh_init.id);
         mesh_init.config.signer = self.identities.get(&mesh_init.id).cloned();
+        mesh_init.config.link = self.link.clone();
         let id = mesh_init.id;
         let index = node.0 as usize;
         if self.ids.len() <= index {
@@ -368,7 +354,10 @@ impl Trial for SyncLayer {
         rng: &mut Xoshiro256PlusPlus,
     ) {
         self.is_swarm |= workload.swarm;
-        let locks = workload.locks.as_ref().filter(|_| workload.includes(self.seed, "locks", 0));
+        let locks = workload
+            .locks
+            .as_ref()
+            .filter(|_| self.config.leasing && workload.includes(self.seed, "locks", 0));
         self.locks.act(world, locks, rng);
         if let Some(within) = workload.within {
             self.progress.demand(world.sim.elapsed(), within.into());
@@ -393,9 +382,9 @@ impl Trial for SyncLayer {
         // Nobody is told of deletions of what they did not hold.
         let over = record.as_ref().and_then(|record| self.truth.identify(key, record));
         let term = record.filter(|_| plan.operation == Operation::Renew).map(|record| record.term);
-        let seen = expected::numbers(world, node, key).into_values().chain(over).collect();
+        let before = Before { entries: expected::numbers(world, node, key), last: over };
         let over = over.or(self.replicas.held(node, key).last);
-        match plan.carry_out(world, self.truth.next(), self.config.lease) {
+        match plan.carry_out(world, self.truth.next(), self.config.lease, &before.entries) {
             Some(Ok(())) if plan.operation == Operation::Release => {}
             Some(Ok(())) => {
                 self.phase.acknowledged += 1;
@@ -408,7 +397,9 @@ impl Trial for SyncLayer {
                     {
                         self.truth.note_result(id, &map);
                     }
-                    self.expected.note(world, plan, id, seen);
+                    let entry = world.machine(node).and_then(|sync| sync.entry(Truth::name(key)));
+                    let date = entry.map_or(record.time, |entry| entry.meta.timestamp);
+                    self.expected.note(world, plan, (id, date), &before);
                     self.progress.on_written(key, id);
                     if term.is_some_and(|term| record.term > term) && self.byzantine.is_empty() {
                         let seen = format!("it has renewed key {key} in a higher term");
@@ -419,7 +410,9 @@ impl Trial for SyncLayer {
             Some(Err(WriteError::Leased { .. })) => self.phase.refused += 1,
             failed => {
                 self.phase.failed += 1;
-                if let Some(Err(error)) = failed {
+                if let Some(Err(error)) = failed
+                    && !self.is_at_limit(world, plan, &error)
+                {
                     self.progress.on_failed(node, &error);
                 }
             }
@@ -443,7 +436,13 @@ impl Trial for SyncLayer {
                 }
                 key
             }
-            SyncEvent::Delete { key, .. } | SyncEvent::Released { key } => key,
+            SyncEvent::Delete { key, meta } => {
+                if let Some((key, expiry)) = Truth::key(key).zip(meta.expiry) {
+                    self.expected.on_expired(key, expiry.as_secs());
+                }
+                key
+            }
+            SyncEvent::Released { key } => key,
             SyncEvent::Lock { request, state } => {
                 let is_granted = self.locks.on_state(world, node, *request, locks::held(state));
                 self.phase.locks += u64::from(is_granted.map_err(|it| (EXCLUSIVE, it))?);
@@ -474,7 +473,6 @@ impl Trial for SyncLayer {
         }
         self.traffic.check(world).map_err(|broken| (ENDLESS, broken))?;
         self.truth.now = world.sim.now().as_secs();
-        self.expected.read_clocks(world);
         self.progress.check(world, (&self.truth, &self.replicas), &self.locks)?;
         let are_alike = verdict::share_alike(world, &self.replicas) >= 1.0;
         self.phase.look(world.sim.elapsed(), are_alike);

@@ -4,6 +4,8 @@
 //! - A change beats those of earlier seconds, as far as clocks agree.
 //! - Nothing else counts: neither the order of arrival, nor which nodes still run.
 //! - Each entry of a map is its own conflict. A `set` and a deletion concern all entries, a delta only its own.
+//! - The time to live is a conflict, too. A `set` and `expire` concern it, and a delta only if it begins the map. An
+//!   `expire` need not count for a value that its author had not seen.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -22,8 +24,14 @@ pub(crate) struct Change {
     pub(crate) removes: BTreeSet<String>,
     /// The changes that its author had seen.
     pub(crate) seen: BTreeSet<Id>,
-    /// The first second in which the value of a `set` can expire.
+    /// The first second in which the value of a `set` or `expire` can expire.
     pub(crate) expiry: Option<u64>,
+    /// The seconds after which it has to expire, unless other changes restart that time.
+    pub(crate) ttl: Option<u64>,
+    /// Whether it is a delta of an absent key.
+    pub(crate) begins: bool,
+    /// For an `expire`: the changes whose entries its author held.
+    pub(crate) extends: Option<BTreeSet<Id>>,
 }
 
 /// All changes of a key, each with the first and the last second that clocks showed when it was made.
@@ -32,13 +40,16 @@ pub(crate) struct Model(BTreeMap<Id, (Change, u64, u64)>);
 
 impl Model {
     pub(crate) fn note(&mut self, id: Id, mut change: Change, clocks: RangeInclusive<u64>) {
-        for (earlier, ..) in change.seen.clone().iter().filter_map(|it| self.0.get(it)) {
+        let mut unvisited = change.seen.clone();
+        while let Some(id) = unvisited.pop_last() {
+            let Some((earlier, ..)) = self.0.get(&id) else { continue };
             change.seen.extend(&earlier.seen);
+            unvisited.retain(|id| !earlier.seen.contains(id));
         }
         self.0.insert(id, (change, *clocks.start(), *clocks.end()));
     }
 
-    /// Judges the value on which all nodes agree. `now` is the latest second that a clock has shown.
+    /// Judges the value on which all nodes agree. `now` is the latest second by which a node has let it expire.
     ///
     /// A change need not count unless it `is_kept`, because no design restores one whose copies are all destroyed.
     pub(crate) fn judge(
@@ -48,7 +59,7 @@ impl Model {
         is_kept: impl Fn(Id) -> bool,
     ) -> Result<(), String> {
         let names = self.0.values().flat_map(|(change, ..)| &change.writes).chain(value.keys());
-        let expired = BTreeSet::from_iter(self.ids().filter(|id| self.may_have_expired(*id, now)));
+        let expired = self.may_have_expired(now, &is_kept);
         // An expired `set` still beats what it has replaced. Of a delta nothing remains, or expiry would free no room.
         let counts = |id: &Id| is_kept(*id) && (self.change(*id).is_whole || !expired.contains(id));
         for name in BTreeSet::from_iter(names) {
@@ -69,21 +80,80 @@ impl Model {
         Ok(())
     }
 
+    /// Judges a key that still has a value, although no clock shows less than `now`.
+    pub(crate) fn judge_survival(
+        &self,
+        now: u64,
+        is_kept: impl Fn(Id) -> bool,
+    ) -> Result<(), String> {
+        let rivals = Vec::from_iter(self.ids().filter(|id| self.change(*id).concerns_expiry()));
+        let counting = Vec::from_iter(rivals.iter().copied().filter(|id| is_kept(*id)));
+        // Each delta and renewal restarts the time.
+        let restart = self.0.values().map(|(_, _, last)| *last).max().unwrap_or(0);
+        let is_over = |id: Id| {
+            self.change(id).ttl.is_some_and(|ttl| restart + ttl < now)
+                || counting.iter().rev().any(|other| self.overrules(*other, id))
+        };
+        let last = counting.iter().rev().find(|id| self.change(**id).ttl.is_some());
+        match last {
+            Some(id) if rivals.iter().all(|id| is_over(*id)) => {
+                Err(format!("it has outlived the time to live of change {id}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn beats(&self, one: Id, other: Id) -> bool {
         let ((change, first, _), (_, _, last)) = (&self.0[&one], &self.0[&other]);
         change.seen.contains(&other) || first > last
     }
 
-    /// A delta expires with each value that it can have changed.
-    fn may_have_expired(&self, id: Id, now: u64) -> bool {
-        let is_due = |id: &Id| self.change(*id).expiry.is_some_and(|expiry| expiry <= now);
-        let change = self.change(id);
+    /// Whether the time to live of one change certainly replaces that of another.
+    fn overrules(&self, one: Id, other: Id) -> bool {
+        let (change, earlier) = (self.change(one), self.change(other));
         if change.is_whole {
-            return is_due(&id);
+            return self.beats(one, other);
         }
-        let is_whole = |id: &&Id| self.0.get(id).is_some_and(|(it, ..)| it.is_whole);
-        let was_replaced = |set| change.seen.iter().filter(is_whole).any(|it| self.beats(*it, set));
-        self.ids().filter(is_due).any(|set| !self.beats(set, id) && !was_replaced(set))
+        let is_known = |id: &Id| change.seen.contains(id) || !self.begins_value(*id);
+        let is_of_same_value = || earlier.seen.iter().chain([&other]).all(is_known);
+        change.extends.is_some() && self.beats(one, other) && is_of_same_value()
+    }
+
+    /// A change expires with each time to live that can apply to it, unless a node that held it has overruled that one.
+    fn may_have_expired(&self, now: u64, is_kept: impl Fn(Id) -> bool) -> BTreeSet<Id> {
+        let is_due = |id: &Id| self.change(*id).expiry.is_some_and(|expiry| expiry <= now);
+        let due = Vec::from_iter(self.ids().filter(is_due));
+        let kept = Vec::from_iter(
+            self.ids().filter(|id| self.change(*id).extends.is_some() && is_kept(*id)),
+        );
+        let is_saved = |id: Id, cause: Id| {
+            kept.iter().any(|later| {
+                self.change(*later).extends.as_ref().is_some_and(|held| held.contains(&id))
+                    && self.overrules(*later, cause)
+            })
+        };
+        let expires = |id: &Id| {
+            due.iter().rev().any(|cause| self.applies(*cause, *id) && !is_saved(*id, *cause))
+        };
+        self.ids().filter(expires).collect()
+    }
+
+    /// Whether the time to live of `cause` can apply to what a change has written.
+    fn applies(&self, cause: Id, id: Id) -> bool {
+        let (change, is_set) = (self.change(id), self.change(cause).is_whole);
+        if change.is_whole {
+            return cause == id || (!is_set && !self.beats(id, cause));
+        }
+        let replaces = |seen: &Id| self.is_whole(*seen) && self.beats(*seen, cause);
+        !((is_set && self.beats(cause, id)) || change.seen.iter().rev().any(replaces))
+    }
+
+    fn is_whole(&self, id: Id) -> bool {
+        self.0.get(&id).is_some_and(|(change, ..)| change.is_whole)
+    }
+
+    fn begins_value(&self, id: Id) -> bool {
+        self.0.get(&id).is_some_and(|(change, ..)| change.is_whole || change.begins)
     }
 
     fn ids(&self) -> impl Iterator<Item = Id> {
@@ -98,5 +168,9 @@ impl Model {
 impl Change {
     fn concerns(&self, name: &str) -> bool {
         self.is_whole || self.writes.contains(name) || self.removes.contains(name)
+    }
+
+    fn concerns_expiry(&self) -> bool {
+        self.is_whole || self.begins || self.extends.is_some()
     }
 }

@@ -176,13 +176,17 @@ impl Users<SyncLayer> for SyncUsers {
         let key = format!("key {}", plan.key);
         let call = match plan.operation {
             Operation::Delete => fleet.ask(plan.node, &["del", &key]),
-            Operation::Delta | Operation::Remove => {
+            Operation::Delta | Operation::Remove | Operation::Job | Operation::Setting { .. } => {
                 let part = format!("part {}", number % 4);
                 let delta = json!({ NUMBER: number, part: number }).to_string();
                 fleet.ask(plan.node, &["delta", &key, &delta])
             }
             // A renewal would be a write that cannot be told from the one before.
-            Operation::Set | Operation::Renew | Operation::Release | Operation::Expire(_) => {
+            Operation::Set
+            | Operation::Renew
+            | Operation::Release
+            | Operation::Expire(_)
+            | Operation::Extend(_) => {
                 let value = json!({ NUMBER: number, "text": filler(plan.size) });
                 fleet.ask(plan.node, &["set", &key, &format!("json:{value}")])
             }

@@ -7,9 +7,11 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_mesh::Context;
 use rs2p_simnet::{NodeIndex, Span, Spread, World};
 use rs2p_sync::{Replica, SyncNode, WriteError, WriteOptions};
+use rs2p_wire::Value;
 use serde::Deserialize;
 
-use super::truth::{Key, Truth, WriteId, numbered, numbered_delta, part};
+use super::model::Map;
+use super::truth::{Key, Truth, WriteId, filler, numbered, numbered_delta, part};
 use crate::harness::locks::LockWorkload;
 use crate::harness::population::Population;
 use crate::harness::workload::{choose, is_in_swarm, number, short_text, size};
@@ -46,6 +48,17 @@ pub struct Workload {
     release: u32,
     #[serde(default)]
     remove: u32,
+    /// The share of `expire`, which gives a key another time to live, or none. With it, each fourth key is a session,
+    /// which users only set when it is absent.
+    #[serde(default)]
+    extend: u32,
+    /// The share of deltas that add a job to a queue, and remove the earlier ones. With it, each fourth key is
+    /// a queue, which also has many settings, and which users only change by deltas.
+    #[serde(default)]
+    job: u32,
+    /// Bytes of text in each job.
+    #[serde(default = "short_text")]
+    job_size: Spread<u64>,
     /// Each value that expires draws its time to live from this.
     #[serde(default = "an_hour_at_most")]
     ttl: Spread<Span>,
@@ -83,6 +96,19 @@ pub(super) enum Operation {
     Release,
     /// Sets a value with this time to live.
     Expire(Duration),
+    /// Gives the key this time to live, or none.
+    Extend(Option<Duration>),
+    /// A delta that adds a job, and removes the earlier ones.
+    Job,
+    /// A delta that writes or removes one of many entries.
+    Setting {
+        name: u8,
+        removes: bool,
+    },
+}
+
+fn setting(rng: &mut Xoshiro256PlusPlus) -> Operation {
+    Operation::Setting { name: rng.random_range(0..SETTINGS), removes: rng.random_ratio(1, 3) }
 }
 
 /// Who writes what.
@@ -113,16 +139,39 @@ impl Workload {
         };
         let mut node = nodes.draw(rng, is_free)?;
         let keys = self.keys.draw(seed, "keys").clamp(1, Truth::MAX_KEYS.into());
-        let key = rng.random_range(0..keys) as Key;
-        let operation = self.operation(seed, rng)?;
-        let size = size(rng, self.size);
+        let mut key = rng.random_range(0..keys) as Key;
+        let mut operation = self.operation(seed, rng)?;
+        let mut size = size(rng, self.size);
+        let has_queues = self.job > 0 && self.includes(seed, "operation", JOB);
+        let has_sessions = self.extend > 0 && self.includes(seed, "operation", EXTEND);
+        match operation {
+            // Three queues have jobs, and the first is the busiest.
+            Operation::Job => {
+                key = if rng.random() { 0 } else { key / KINDS % 3 * KINDS };
+                size = self.job_size.draw(seed, "job_size") as usize;
+                if rng.random_ratio(1, 3) {
+                    operation = setting(rng);
+                }
+            }
+            Operation::Extend(_) if rng.random_ratio(2, 3) => key = key / KINDS % 3 * KINDS + 1,
+            _ if has_queues && key.is_multiple_of(KINDS) => operation = setting(rng),
+            Operation::Set | Operation::Delete | Operation::Expire(_)
+                if has_sessions && key % KINDS == 1 =>
+            {
+                operation = Operation::Extend(None);
+            }
+            _ => {}
+        }
         let respects = rng.random_range(0..100) < self.respect;
         if (respects || matches!(operation, Operation::Renew | Operation::Release))
             && let Some(owner) = owner_of(node, key).filter(|owner| is_free(*owner))
         {
             node = owner;
         }
-        let needs_value = !matches!(operation, Operation::Delta | Operation::Expire(_));
+        let needs_value = !matches!(
+            operation,
+            Operation::Delta | Operation::Expire(_) | Operation::Job | Operation::Setting { .. }
+        );
         let operation = if needs_value && !has(node, key) { Operation::Set } else { operation };
         Some(Plan { node, key, operation, size })
     }
@@ -134,7 +183,14 @@ impl Workload {
 
     /// `None` if all shares are zero.
     fn operation(&self, seed: u64, rng: &mut Xoshiro256PlusPlus) -> Option<Operation> {
-        let ttl = if self.expire > 0 { self.ttl.draw(rng.random(), "ttl") } else { Span(0) };
+        let mut ttl = if self.expire > 0 { self.ttl.draw(rng.random(), "ttl") } else { Span(0) };
+        let mut extension = None;
+        if self.extend > 0 {
+            // Some values expire during a fault, and some before the audit.
+            let shortest = self.ttl.least().0;
+            ttl = Span(shortest + (ttl.0.saturating_sub(shortest) >> rng.random_range(0..8)));
+            extension = rng.random_ratio(3, 4).then_some(ttl.into());
+        }
         let mut shares = [
             (self.set, Operation::Set),
             (self.delta, Operation::Delta),
@@ -143,6 +199,8 @@ impl Workload {
             (self.release, Operation::Release),
             (self.expire, Operation::Expire(ttl.into())),
             (self.remove, Operation::Remove),
+            (self.extend, Operation::Extend(extension)),
+            (self.job, Operation::Job),
         ];
         for ((share, _), number) in shares.iter_mut().zip(0..).skip(1) {
             *share *= u32::from(self.includes(seed, "operation", number));
@@ -152,19 +210,58 @@ impl Workload {
 }
 
 impl Plan {
+    /// The entries that a delta writes, and those that it removes. Both are empty for other operations.
+    pub(super) fn delta(self, number: WriteId, held: &Map) -> (Vec<(Value, Value)>, Vec<String>) {
+        let mut entries = Vec::from(numbered_delta(number));
+        let mut removed = Vec::new();
+        match self.operation {
+            Operation::Delta => {}
+            Operation::Remove => {
+                entries.pop();
+                removed.push(part(number));
+            }
+            Operation::Job => {
+                let content = Value::Array(vec![number.into(), filler(self.size).into()]);
+                entries[1] = (format!("{JOB_PREFIX}{number}").into(), content);
+                removed.extend(held.keys().filter(|name| name.starts_with(JOB_PREFIX)).cloned());
+            }
+            Operation::Setting { name, removes: false } => {
+                entries[1].0 = format!("setting {name}").into()
+            }
+            Operation::Setting { name, removes: true } => {
+                entries.pop();
+                removed.push(format!("setting {name}"));
+            }
+            _ => entries.clear(),
+        }
+        (entries, removed)
+    }
+
     /// Does it.
     pub(super) fn carry_out(
         self,
         world: &mut World<SyncNode>,
         number: WriteId,
         lease: Duration,
+        held: &Map,
     ) -> Option<Result<(), WriteError>> {
         let name = Truth::name(self.key);
         let operate = |sync: &mut Replica, cx: &mut Context<'_, Replica>| match self.operation {
             Operation::Set => sync.set(cx, &name, numbered(number, self.size)),
-            Operation::Delta => sync.apply_delta(cx, &name, &numbered_delta(number)).map(|_| ()),
-            Operation::Remove => {
-                sync.patch(cx, &name, &numbered_delta(number)[..1], &[part(number).into()])
+            Operation::Delta | Operation::Remove | Operation::Job | Operation::Setting { .. } => {
+                let (entries, removed) = self.delta(number, held);
+                sync.patch(
+                    cx,
+                    &name,
+                    &entries,
+                    &Vec::from_iter(removed.into_iter().map(Value::from)),
+                )
+            }
+            Operation::Extend(ttl) => {
+                let options =
+                    ttl.map_or(WriteOptions::new(), |ttl| WriteOptions::new().expire_after(ttl));
+                let is_there = sync.expire(cx, &name, &options.force())?;
+                is_there.then_some(()).ok_or_else(|| WriteError::NoSuchKey { key: name.clone() })
             }
             Operation::Delete => sync.del(cx, &name),
             Operation::Renew => sync.renew(cx, &name, lease),
@@ -177,3 +274,13 @@ impl Plan {
         world.call(self.node, |node, now| node.with(now, operate))
     }
 }
+
+/// The name of a job is this, and its number.
+const JOB_PREFIX: &str = "job ";
+/// One in so many keys is a queue, and one is a session.
+const KINDS: Key = 4;
+/// The entries of a queue besides its jobs. Most are written once or twice in a run.
+const SETTINGS: u8 = 100;
+/// The places of two operations among all.
+const EXTEND: u32 = 7;
+const JOB: u32 = 8;
