@@ -85,12 +85,10 @@ impl Expected {
         let judge = |(key, model): (&Key, &Model)| {
             let value = numbers(world, *nodes.first()?, *key);
             let latest = self.expired.get(key).map_or(now, |expiry| now.max(*expiry));
-            let mut verdict = model.judge(&value, latest + Truth::TOLERANCE, is_kept);
-            if !value.is_empty() {
-                let earliest = truth.uncorrected.iter().copied().fold(now, u64::min);
-                verdict = verdict
-                    .and_then(|()| model.judge_survival(earliest - Truth::TOLERANCE, is_kept));
-            }
+            let earliest = truth.uncorrected.iter().copied().fold(now, u64::min);
+            let verdict = model
+                .judge(&value, latest + Truth::TOLERANCE, is_kept)
+                .and_then(|()| model.judge_survival(&value, earliest - Truth::TOLERANCE, is_kept));
             Some((*key, verdict.err()?))
         };
         self.keys.iter().filter_map(judge).collect()

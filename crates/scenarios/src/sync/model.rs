@@ -80,9 +80,10 @@ impl Model {
         Ok(())
     }
 
-    /// Judges a key that still has a value, although no clock shows less than `now`.
+    /// Judges whether a value should have expired. No clock shows less than `now`.
     pub(crate) fn judge_survival(
         &self,
+        value: &Map,
         now: u64,
         is_kept: impl Fn(Id) -> bool,
     ) -> Result<(), String> {
@@ -90,14 +91,25 @@ impl Model {
         let counting = Vec::from_iter(rivals.iter().copied().filter(|id| is_kept(*id)));
         // Each delta and renewal restarts the time.
         let restart = self.0.values().map(|(_, _, last)| *last).max().unwrap_or(0);
-        let is_over = |id: Id| {
-            self.change(id).ttl.is_some_and(|ttl| restart + ttl < now)
-                || counting.iter().rev().any(|other| self.overrules(*other, id))
+        let mut earliest = u64::MAX;
+        for id in rivals {
+            if counting.iter().rev().any(|other| self.overrules(*other, id)) {
+                continue;
+            }
+            match self.change(id) {
+                Change { ttl: Some(ttl), expiry: Some(expiry), .. } if restart + ttl < now => {
+                    earliest = earliest.min(*expiry);
+                }
+                _ => return Ok(()),
+            }
+        }
+        // A delta after the expiry begins a new map, also if its author did not know of the expiry.
+        let has_expired = |id: &Id| {
+            self.0.get(id).is_some_and(|(change, _, last)| change.is_whole || *last < earliest)
         };
-        let last = counting.iter().rev().find(|id| self.change(**id).ttl.is_some());
-        match last {
-            Some(id) if rivals.iter().all(|id| is_over(*id)) => {
-                Err(format!("it has outlived the time to live of change {id}"))
+        match value.iter().find(|(_, id)| has_expired(id)) {
+            Some((name, id)) if !counting.is_empty() => {
+                Err(format!("the entry {name:?} of change {id} has outlived its time to live"))
             }
             _ => Ok(()),
         }
