@@ -23,8 +23,8 @@
 //!
 //! The links of the ring take up to 15 ms. A member that is too slow for its messages occurs only
 //! in the storm, because it can delay operations for longer than 5 s. A write may fail at once if
-//! its result was lost with its owner. The dictionary has no key, so a clock that is wrong by more
-//! than an hour gets no correction, and occurs only in the storm.
+//! its result was lost with its owner. The dictionary has no key, so its clocks differ by less than
+//! an hour.
 //! A node whose only peer rejects its writes as from the future counts as cut off. A value that a
 //! wrong clock has ended counts as a lost copy. With availability, a value can outlive a deletion
 //! by a side that has never held it.
