@@ -90,7 +90,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 // ANCHOR_END: main
 
-// ANCHOR: faults
 #[cfg(test)]
 mod faults {
     use std::future::pending;
@@ -153,7 +152,6 @@ mod faults {
         }
     }
 }
-// ANCHOR_END: faults
 
 #[cfg(test)]
 mod tests {

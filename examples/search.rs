@@ -129,7 +129,6 @@ fn a_search_on_sockets_ends() {
     main().unwrap();
 }
 
-// ANCHOR: test
 #[cfg(test)]
 mod tests {
     use rs2p_mesh::{MeshInit, MeshNode, NodeEvent};
@@ -182,4 +181,3 @@ mod tests {
         assert_eq!(find(&mut sim).lines, sim.machine(NodeIndex(0)).unwrap().log);
     }
 }
-// ANCHOR_END: test

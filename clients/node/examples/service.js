@@ -7,7 +7,6 @@
 // steps down after TERM_SECONDS.
 "use strict";
 
-// ANCHOR: service
 const { once } = require("node:events");
 const http = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
@@ -90,4 +89,3 @@ async function main() {
 }
 
 main();
-// ANCHOR_END: service

@@ -11,11 +11,6 @@ from support import LIMIT, ROOT, rust_example
 ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]
 
 
-def test_the_manual_shows_the_service():
-    service = (ROOT / "clients/python/examples/service.py").read_text()
-    assert f"```python\n{service}```" in (ROOT / "docs/tutorial/python.md").read_text()
-
-
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     "proxy", ["", *(pytest.param(it, marks=pytest.mark.long) for it in ("haproxy", "apache2"))]

@@ -1,5 +1,5 @@
 //! The lines of the protocol in which one connection runs many commands at once.
-//! `docs/operations/json.md` specifies it.
+//! `docs/protocol/control.md` specifies it.
 
 use serde::{Deserialize, Serialize};
 

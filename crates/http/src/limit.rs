@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use rs2p_control::error::ErrorKind;
 use serde::Serialize;
 
-/// A limit or check. `docs/operations/http.md` lists them.
+/// A limit or check. `docs/reference/http.md` lists them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limit {
     pub(crate) name: &'static str,

@@ -55,7 +55,7 @@ pub struct Iroh {
 impl Iroh {
     /// Finds nodes through the public relays and name servers of iroh's authors, below `iroh.link`. If the
     /// system's name servers fail, it asks those of Cloudflare, Google and Quad9.
-    /// `docs/operations/service.md` lists what each server learns.
+    /// `docs/reference/program.md` lists what each server learns.
     #[must_use]
     pub fn new() -> Self {
         Self::default()

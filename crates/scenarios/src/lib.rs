@@ -1,7 +1,7 @@
 //! The protocols of rs2p under test in the simulator, and their scenarios.
 //!
 //! [`AllProtocols`] are the layers; each module contains the [`Trial`](rs2p_simnet::Trial) of one. The
-//! scenarios are files in `scenarios/`. `docs/scenarios.md` describes them.
+//! scenarios are files in `scenarios/`. The crate's README describes them.
 //!
 //! # Swarms
 //!
@@ -32,7 +32,7 @@
 //! # Invariants
 //!
 //! Invariants hold at all times, in every scenario of their layer. Byzantine nodes must not change
-//! data of honest nodes, except as stated in `docs/scenarios.md`, or cause endless traffic: a node may
+//! data of honest nodes, except as stated in the crate's README, or cause endless traffic: a node may
 //! receive 1,500 messages per second on average. In a large Chord ring, broadcasts may reach 10 per
 //! second for each byzantine node and link.
 //!

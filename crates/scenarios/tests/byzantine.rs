@@ -29,7 +29,7 @@ fn play(layer: &str, behaviour: Option<&str>, bug: Option<&str>, nodes: u32, see
 }
 
 /// A layer, a behaviour, and the planted bug that it finds, with so many nodes, within so many seeds. Other
-/// behaviours show the limits in `docs/scenarios.md`.
+/// behaviours show the limits in the crate's README.
 const FOUND: &[(&str, &str, &str, u32, u64)] = &[
     ("mesh", "flood", "endless-memory", 12, 1),
     ("sync", "replay", "late-writes", 4, 8),

@@ -84,7 +84,7 @@
 //!
 //! `cli`, enabled by default: [`main`], the command line.
 //!
-//! `docs/simulation.md` describes scenarios, faults and the command line.
+//! `docs/reference/simulation.md` describes scenarios, faults and the command line.
 
 mod deprecated;
 mod engine;

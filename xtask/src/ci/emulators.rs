@@ -50,14 +50,14 @@ pub(super) const ARM64: Platform = Platform {
     left_out: &[],
 };
 
-/// Runs the README's commands, and the integration tests of the protocols and the store.
+/// Runs the manual's first commands, and the integration tests of the protocols and the store.
 pub(super) fn alone(root: &Path, platform: &Platform) -> Verdict {
     let build = match Build::find(root, platform) {
         Ok(build) => build,
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };
     let program = build.programs()?.join("rs2p");
-    let readme = cargo_test("README", "--test cli -- --exact manual::readme")
+    let readme = cargo_test("README", "--test cli -- --exact manual::readme manual::kinds_of_node")
         .env("RS2P_UNDER_TEST", program.to_string_lossy());
     let mut tests = build.cargo(&format!("test --no-fail-fast {TESTS}"));
     tests = ["--", "--include-ignored", "--skip", "long::"].into_iter().fold(tests, Step::arg);

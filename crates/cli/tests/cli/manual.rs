@@ -4,7 +4,8 @@
 //! The program therefore sees the addresses and ports that a reader types, and applies its rules for
 //! them. A process namespace ends whatever a page leaves running.
 //!
-//! The sections of most pages are independent. The two pages for newcomers are one sequence each.
+//! The sections of most pages are independent. The first steps are one sequence, and so are the
+//! set-up and the change of a ring, which end at the line `END` of their pages.
 
 mod page;
 mod section;
@@ -28,13 +29,19 @@ fn readme() {
 }
 
 #[test]
+fn kinds_of_node() {
+    run("docs/choose.md");
+}
+
+#[test]
 fn first_steps() {
-    walk_through("docs/tutorial/start.md", &[]);
+    walk_through(&["docs/tutorial/start.md"], &[]);
 }
 
 #[test]
 fn ring_on_three_machines() {
-    walk_through("docs/operations/deploy.md", &["10.0.0.11", "10.0.0.12", "10.0.0.13"]);
+    let pages = ["docs/operations/service.md", "docs/operations/upgrade.md"];
+    walk_through(&pages, &["10.0.0.11", "10.0.0.12", "10.0.0.13"]);
 }
 
 #[test]
@@ -44,7 +51,7 @@ fn command_line() {
 
 #[test]
 fn json_interface() {
-    run("docs/operations/json.md");
+    run("docs/protocol/control.md");
 }
 
 #[test]
@@ -58,8 +65,8 @@ fn monitoring() {
 }
 
 #[test]
-fn dashboard() {
-    run("docs/operations/dashboard.md");
+fn rules_of_the_program() {
+    run("docs/reference/program.md");
 }
 
 #[test]
@@ -73,17 +80,7 @@ fn networks() {
 }
 
 #[test]
-fn placement() {
-    run("docs/operations/placement.md");
-}
-
-#[test]
 fn backup_and_restore() {
-    run("docs/operations/backup.md");
-}
-
-#[test]
-fn recovery() {
     run("docs/operations/recovery.md");
 }
 
@@ -110,15 +107,10 @@ fn every_operations_page_has_a_test() {
     assert_eq!(
         names,
         [
-            "backup.md",
             "cli.md",
-            "dashboard.md",
-            "deploy.md",
             "http.md",
-            "json.md",
             "monitoring.md",
             "networks.md",
-            "placement.md",
             "recovery.md",
             "service.md",
             "upgrade.md"
@@ -137,12 +129,13 @@ fn run(path: &str) {
         return;
     }
     let (mut all, mut run) = (0, 0);
+    let end = end_of_sequence(&text).unwrap_or(0);
     for steps in page::sections(&text) {
         let mut section = Section::new();
-        for step in steps {
+        for step in steps.iter().filter(|step| step.line > end) {
             println!("{path}:{}: {}", step.line, step.command);
             all += 1;
-            run += usize::from(section.run(&step));
+            run += usize::from(section.run(step));
         }
     }
     assert!(run > 0, "found no command in {path}");
@@ -150,12 +143,13 @@ fn run(path: &str) {
 }
 
 #[expect(clippy::print_stdout, reason = "a failure shows the command that caused it")]
-fn walk_through(path: &str, servers: &[&str]) {
-    let text = std::fs::read_to_string(format!("{ROOT}/{path}")).unwrap();
-    let used = ["curl", "jq", "openssl"].into_iter().filter(|tool| text.contains(tool));
+fn walk_through(paths: &[&str], servers: &[&str]) {
+    let read = |path: &str| std::fs::read_to_string(format!("{ROOT}/{path}")).unwrap();
+    let all: String = paths.iter().copied().map(read).collect();
+    let used = ["curl", "jq", "openssl"].into_iter().filter(|tool| all.contains(tool));
     for tool in used.chain(["script"]) {
         if Command::new(tool).arg("--help").output().is_err() {
-            return skip(&format!("the commands of {path}: needs {tool}"));
+            return skip(&format!("the commands of {}: needs {tool}", paths[0]));
         }
     }
     // The servers are entered by the ids of their processes, which needs a `/proc` of this namespace.
@@ -163,13 +157,25 @@ fn walk_through(path: &str, servers: &[&str]) {
     if !Namespace::is_inside_with(walkthrough::SETUP, |unshare| _ = unshare.args(options)) {
         return;
     }
-    let steps: Vec<_> = page::sections(&text).into_iter().flatten().collect();
-    assert!(!steps.is_empty(), "found no command in {path}");
     let mut walkthrough = Walkthrough::new(servers);
-    for step in steps {
-        println!("{path}:{}: {}", step.line, step.command);
-        walkthrough.run(&step);
+    for &path in paths {
+        let text = read(path);
+        let end = end_of_sequence(&text).unwrap_or(usize::MAX);
+        let mut steps: Vec<_> = page::sections(&text).into_iter().flatten().collect();
+        steps.retain(|step| step.line <= end);
+        assert!(!steps.is_empty(), "found no command in {path}");
+        for step in steps {
+            println!("{path}:{}: {}", step.line, step.command);
+            walkthrough.run(&step);
+        }
     }
 }
+
+/// The number of the last line above `END`, if the page has that line.
+fn end_of_sequence(text: &str) -> Option<usize> {
+    text.lines().position(|line| line == END)
+}
+
+const END: &str = "<!-- The tests run the commands above as one sequence. -->";
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");

@@ -24,8 +24,6 @@ fn the_folder_has_the_shipped_files_and_keeps_each_secret_from_those_who_do_not_
     assert_eq!(read("prometheus.yml").unwrap(), scrapes);
     let alerts = include_str!("../../../../deploy/prometheus/alerts.yml");
     assert_eq!(read("alerts.yml").unwrap(), alerts);
-    let page = include_str!("../../../../docs/operations/deploy.md");
-    assert!(page.contains(&read("member/ring.conf").unwrap()));
     for secret in ["network.key.admin", "authority.key"].map(|file| read(file).unwrap()) {
         let given = files(&home.path().join("ring/member"));
         assert!(given.values().all(|text| !text.contains(secret.lines().nth(1).unwrap())));

@@ -150,7 +150,7 @@ mod long {
             let is_wrong = outcome.failures.iter().any(|failure| rules.contains(&&*failure.rule));
             assert!(
                 is_wrong,
-                "{name}: update the limits in docs/scenarios.md: {:?}",
+                "{name}: update the limits in the crate's README: {:?}",
                 outcome.failures
             );
         }

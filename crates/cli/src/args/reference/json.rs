@@ -64,9 +64,9 @@ fn fields(schema: &Json) -> Vec<(String, &Json)> {
     all
 }
 
-/// Its links are relative to the pages on operations.
+/// Its links are relative to `docs/`.
 fn description(schema: &Json) -> String {
-    schema["description"].as_str().unwrap_or_default().replace("](", "](../operations/")
+    schema["description"].as_str().unwrap_or_default().replace("](", "](../")
 }
 
 const OBJECTS: [&str; 7] =
@@ -75,6 +75,6 @@ const OBJECTS: [&str; 7] =
 const INTRODUCTION: &str = "\
 # Replies and events
 
-The [JSON interface](../operations/json.md) explains how to send commands, and has the forms of errors, keys and values. This page lists
+The [JSON interface](../protocol/control.md) explains how to send commands, and has the forms of errors, keys and values. This page lists
 the objects that a node sends. A node with `--http` serves the same descriptions in `/openapi.json`.
 ";

@@ -1,4 +1,4 @@
-//! The lines for joining that the README and the nodes print, on three machines that are network namespaces.
+//! The lines for joining that the manual and the nodes print, on three machines that are network namespaces.
 
 use std::process::Command;
 
@@ -96,12 +96,10 @@ mod long {
 
     #[test]
     #[ignore = "slow: cargo xtask ci long runs it"]
-    fn the_ring_of_the_readme_survives() {
-        let readme =
-            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../README.md"))
-                .unwrap();
+    fn the_ring_of_the_manual_survives() {
+        let page = include_str!("../../../../../docs/operations/networks.md");
         let line =
-            readme.lines().find(|it| it.starts_with("rs2p chord") && it.contains("--key")).unwrap();
+            page.lines().find(|it| it.starts_with("rs2p chord") && it.contains("--key")).unwrap();
         survives(line, Some(line), 1);
     }
 

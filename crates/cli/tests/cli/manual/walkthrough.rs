@@ -52,7 +52,7 @@ impl Walkthrough {
         let command = &step.command;
         match &step.place {
             Place::Prompt => panic!("a walkthrough cannot type at a prompt"),
-            // The page shows a generated file, which `ring_setup::` compares.
+            // A server takes the command from its installed unit.
             Place::Unit => {}
             Place::Remote(name) => {
                 let is_meant =

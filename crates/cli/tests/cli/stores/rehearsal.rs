@@ -1,4 +1,4 @@
-//! The procedures of `docs/operations/backup.md`, beside a live ring under writes.
+//! The procedures of `docs/operations/recovery.md`, beside a live ring under writes.
 
 use std::collections::BTreeSet;
 use std::fs;

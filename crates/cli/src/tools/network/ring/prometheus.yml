@@ -1,4 +1,4 @@
-# Scrapes the nodes, and evaluates the alerts. See docs/operations/service.md#alerts-and-graphs.
+# Scrapes the nodes, and evaluates the alerts. See docs/operations/monitoring.md#alerts-and-graphs.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
