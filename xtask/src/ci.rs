@@ -245,11 +245,8 @@ impl Check {
             Self::Format => vec![
                 step("cargo fmt --all --check"),
                 step("cargo fmt --manifest-path fuzz/Cargo.toml --check"),
-                step("cargo fmt --manifest-path benches/engines/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/etcd/Cargo.toml --check"),
-                step("cargo fmt --manifest-path benches/hiqlite/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/peers/Cargo.toml --check"),
-                step("cargo fmt --manifest-path benches/redis/Cargo.toml --check"),
             ],
             Self::Lints => {
                 vec![step(&format!("cargo clippy {EVERYTHING} --all-targets -- -D warnings"))]

@@ -1,9 +1,8 @@
 //! The database in a store's file: creation, checks, transactions and compaction.
 //!
-//! The engine is redb. The log-structured fjall takes more memory, and `benches/engines` compares
-//! their processor time. But a fjall database is a folder that background threads keep changing. A
-//! node's store is one file that users copy and restore, and that protocols change in one
-//! transaction.
+//! The engine is redb. The log-structured fjall takes more memory, and its database is a folder
+//! that background threads keep changing. A node's store is one file that users copy and restore,
+//! and that protocols change in one transaction.
 //!
 //! redb doubles a file up to the size of a *region*, and then adds one region at a time. The store
 //! sets that size to 1 MiB in the header of the empty database, since redb has no option for it.
