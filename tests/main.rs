@@ -1,6 +1,7 @@
 //! The tests that span several crates, apart from those with running legacy peers.
 
 mod api_map;
+mod limits;
 mod port_mapping;
 mod simnet;
 mod sockets;
