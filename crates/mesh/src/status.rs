@@ -54,13 +54,13 @@ pub struct MeshStatus {
     pub counts: MeshCounts,
     /// Recent errors, oldest first, followed by the current problems; at most 16 in total.
     pub recent_errors: Vec<(Time, String)>,
-    /// Those of the recent errors that still matter, each text once. A healthy node has none.
+    /// The recent errors that still matter, each text once. A healthy node has none.
     ///
     /// The error of a connection is resolved when this node is connected to that node or address
     /// again, or after 15 minutes. A dial of this node's own address is not a failure, nor is a
     /// connection that a peer has closed in order.
     pub unresolved_errors: Vec<(Time, String)>,
-    /// Those of the recent errors that a running network also has, by their text.
+    /// The recent errors that a running network also has, by their text.
     #[doc(hidden)]
     pub link_errors: BTreeMap<String, LinkError>,
 }

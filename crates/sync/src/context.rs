@@ -47,7 +47,8 @@ pub(crate) fn has_bulk_room(cx: &mut Cx<'_>, link: LinkId) -> bool {
 
 /// Whether the send queues of peers have room for a write. Without peers, they have.
 pub(crate) fn check_peers_read(cx: &mut Cx<'_>) -> Result<(), SendError> {
-    match cx.mesh().check_room() {
+    let now = cx.now();
+    match cx.mesh().ask_for_room(now) {
         Ok(()) | Err(SendError::NoPeers) => Ok(()),
         Err(error) => Err(error),
     }

@@ -121,7 +121,7 @@ pub(super) fn receivers(cx: &mut Cx, peers: &Peers, now: Time) -> (Vec<LinkId>, 
     (receivers, skipped)
 }
 
-pub(super) fn watch_full_queues(cx: &mut Cx, now: Time) {
+pub(crate) fn watch_full_queues(cx: &mut Cx, now: Time) {
     if cx.timers.get(&Timer::Stalled).is_none() {
         cx.timers.set(Timer::Stalled, Some(now + STALLED));
     }

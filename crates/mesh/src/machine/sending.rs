@@ -4,7 +4,7 @@ use rs2p_base::{Fanout, Link, LinkId, NodeId, QueueFull, RequestId, Signature, T
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, SubFlag, Value};
 
 use super::Mesh;
-use crate::broadcast::on_whisper;
+use crate::broadcast::{on_whisper, watch_full_queues};
 use crate::error::SendError;
 use crate::event::{PeerKind, Receipt, Received};
 use crate::messages::payload;
@@ -53,7 +53,7 @@ impl Mesh {
         kind: MainFlag,
         payload: &[Value],
     ) -> Result<Receipt, SendError> {
-        self.check_room()?;
+        self.ask_for_room(now)?;
         self.broadcast_unasked(now, kind, payload)
     }
 
@@ -88,7 +88,7 @@ impl Mesh {
         now: Time,
         message: Message,
     ) -> Result<Receipt, SendError> {
-        self.check_room()?;
+        self.ask_for_room(now)?;
         let sent = self.broadcast.send_encoded(&mut self.cx, self.membership.peers(), now, message);
         self.drain(now);
         Ok(sent)
@@ -103,6 +103,20 @@ impl Mesh {
     /// [`Input::Flushed`](rs2p_base::Input::Flushed) when a peer has read something.
     pub fn check_room(&self) -> Result<(), SendError> {
         self.broadcast.check_room(&self.cx, self.membership.peers())
+    }
+
+    /// As [`check_room`](Self::check_room), for a caller that waits if there is none. Relayed messages can have filled
+    /// the queues, so the node now looks for peers that read nothing, and disconnects them.
+    ///
+    /// # Errors
+    /// As [`check_room`](Self::check_room).
+    #[doc(hidden)]
+    pub fn ask_for_room(&mut self, now: Time) -> Result<(), SendError> {
+        let room = self.check_room();
+        if let Err(SendError::QueueFull(_)) = room {
+            watch_full_queues(&mut self.cx, now);
+        }
+        room
     }
 
     /// Whether the send queue of a peer was full when this node last sent a broadcast.

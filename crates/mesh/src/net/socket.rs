@@ -397,7 +397,10 @@ impl MeshSocket {
         self.let_others_run().await;
         let mut send = Some(send);
         let attempt = |machine: &mut Hosting, now| match machine.mesh().check_room() {
-            Err(SendError::QueueFull(_)) => None,
+            Err(SendError::QueueFull(_)) => {
+                let _ = machine.with_mesh(now, |mesh| mesh.ask_for_room(now));
+                None
+            }
             Err(error) => Some(Err(error)),
             Ok(()) => {
                 let receipt = send.take()?(machine, now);

@@ -413,7 +413,7 @@ impl Trial for SyncLayer {
                 if let Some(Err(error)) = failed
                     && !self.is_at_limit(world, plan, &error)
                 {
-                    self.progress.on_failed(node, &error);
+                    self.progress.on_failed(world.sim.elapsed(), node, &error);
                 }
             }
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use rs2p_simnet::{Broken, NodeIndex, World};
-use rs2p_sync::{SyncNode, WriteError};
+use rs2p_sync::{SendError, SyncNode, WriteError};
 
 use super::Verdict;
 use super::replicas::Replicas;
@@ -23,6 +23,8 @@ pub(super) struct Progress {
     demand: Option<(Duration, Duration)>,
     spreading: VecDeque<(Key, WriteId)>,
     refused: Option<Broken>,
+    /// Since when a write of each node waits for room in the send queues.
+    waiting: BTreeMap<NodeIndex, Duration>,
     /// When the clock of each node was last wrong.
     wrong: BTreeMap<NodeIndex, Duration>,
     /// The life of each node, and until it is ready, the writes that all others held when that began.
@@ -34,6 +36,7 @@ impl Progress {
     pub(super) fn begin_phase(&mut self) {
         self.demand = None;
         self.spreading.clear();
+        self.waiting.clear();
     }
 
     pub(super) fn demand(&mut self, now: Duration, within: Duration) {
@@ -44,8 +47,14 @@ impl Progress {
         self.spreading.extend(self.demand.map(|_| (key, id)));
     }
 
-    pub(super) fn on_failed(&mut self, node: NodeIndex, error: &WriteError) {
-        if self.demand.is_some() {
+    pub(super) fn on_failed(&mut self, now: Duration, node: NodeIndex, error: &WriteError) {
+        if self.demand.is_none() {
+            return;
+        }
+        if let WriteError::Send(SendError::QueueFull(_)) = error {
+            // A socket repeats the write as soon as there is room.
+            self.waiting.entry(node).or_insert(now);
+        } else {
             self.refused = Some(Broken::at(node, format!("its write has failed: {error}")));
         }
     }
@@ -83,6 +92,12 @@ impl Progress {
         }
         world.sim.nodes().try_for_each(|node| self.check_start(world, (truth, replicas), node))?;
         let Some((since, within)) = self.demand else { return Ok(()) };
+        let is_full =
+            |sync: &SyncNode| matches!(sync.mesh().check_room(), Err(SendError::QueueFull(_)));
+        self.waiting.retain(|node, _| world.machine(*node).is_some_and(is_full));
+        if let Some((node, _)) = self.waiting.iter().find(|(_, at)| **at + within <= now) {
+            return Err((PROGRESS, Broken::at(*node, "its write still waits for room".to_owned())));
+        }
         while let Some((key, id)) =
             self.spreading.pop_front_if(|(_, id)| truth.write(*id).at + within <= now)
         {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use rs2p_base::LinkId;
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule, Sim};
-use rs2p_sync::{Replica, SyncConfig, SyncNode};
-use rs2p_wire::Value;
+use rs2p_sync::{Replica, SendError, SyncConfig, SyncNode, WriteError};
+use rs2p_wire::{SubFlag, Value};
 
 use crate::sync::bench::{ASK, BEGIN, Bench, Kind, RECORDS, STATE, TERM, records};
 use crate::sync::network::{SECOND, add, call, mesh_init};
@@ -216,4 +216,23 @@ fn a_peer_of_0_1_3_that_asks_for_a_key_again_and_again_gets_no_copy_for_each_que
     while bench.read(peer, 1) > 0 {}
     assert_eq!(bench.received(peer, RECORDS).len(), 2);
     assert_eq!(bench.received(peer, STATE).len(), 50);
+}
+
+#[test]
+fn a_writer_does_not_wait_for_dead_peers_whose_queues_relays_have_filled() {
+    let mut node = Bench::new(config());
+    let [sound, dead @ ..] = [(); 3].map(|()| node.join(Kind::Rs2p));
+    for peer in dead {
+        node.pause(peer);
+    }
+    for number in 0..40 {
+        let key = Value::Binary(number.to_string().into());
+        let store = [SubFlag::Store.into(), key, "x".repeat(10_000).into()];
+        node.write_by(sound, 9, 0, &store, [BEGIN << 20, BEGIN, 0, 0, 0]);
+    }
+    let refused = node.call(|sync, cx| sync.set(cx, "own", 1));
+    assert!(matches!(refused, Err(WriteError::Send(SendError::QueueFull(_)))), "{refused:?}");
+    node.seconds(2);
+    node.set("own", 1);
+    assert!(dead.iter().all(|peer| node.close_reason(*peer).is_some()));
 }
