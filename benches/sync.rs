@@ -35,7 +35,7 @@ fn main() {
         runtime().block_on(async {
             nodes::spread(3, 30, false).await;
             nodes::reads(100, 1_000).await;
-            nodes::delta(10, 3).await;
+            nodes::delta(10, 3, true).await;
             nodes::lock_hand_over(3).await;
         });
         nodes::join(100, 100);
@@ -74,13 +74,15 @@ fn main() {
         );
     }
 
-    println!("\nmilliseconds for a durable delta to a map of 100 entries; of 10,000; their ratio");
-    let [small, large] = [100, 10_000].map(|entries| {
-        1e3 * median(
-            (0..RUNS).map(|_| runtime().block_on(nodes::delta(entries, 500)).as_secs_f64()),
-        )
-    });
-    println!("{small:>8.2} {large:>8.2} {:>8.1}", large / small);
+    println!("\nmicroseconds for a delta to a map of 100 entries; of 10,000; their ratio");
+    for (name, has_store, rounds) in [("with a store", true, 500), ("without", false, 5_000)] {
+        let [small, large] = [100, 10_000].map(|entries| {
+            let times =
+                (0..RUNS).map(|_| runtime().block_on(nodes::delta(entries, rounds, has_store)));
+            1e6 * median(times.map(|took| took.as_secs_f64()))
+        });
+        println!("{name:>12} {small:>8.1} {large:>8.1} {:>8.1}", large / small);
+    }
 
     println!("\nmilliseconds to hand a lock to another node, with a key and stores");
     let times = (0..RUNS).map(|_| runtime().block_on(nodes::lock_hand_over(200)));

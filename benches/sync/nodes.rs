@@ -114,9 +114,12 @@ pub(crate) async fn durable_writes(count: usize, waits_for_each: bool) -> Durati
 }
 
 /// The mean time of a durable change of one entry, in a map of so many.
-pub(crate) async fn delta(entries: usize, rounds: u32) -> Duration {
-    let directory = tempfile::tempdir().unwrap();
-    let node = SyncSocket::builder().store(directory.path().join("file")).start().await.unwrap();
+pub(crate) async fn delta(entries: usize, rounds: u32, has_store: bool) -> Duration {
+    let (directory, mut builder) = (tempfile::tempdir().unwrap(), SyncSocket::builder());
+    if has_store {
+        builder = builder.store(directory.path().join("file"));
+    }
+    let node = builder.start().await.unwrap();
     let entry = |number, value: u32| (key(number).into(), value.into());
     node.set("map", Value::Map((0..entries).map(|it| entry(it, 0)).collect())).await.unwrap();
     let start = Instant::now();
