@@ -75,6 +75,7 @@ impl<P: Protocol> MeshNode<P> {
     /// Calls an operation of the mesh.
     pub fn with_mesh<R>(&mut self, now: Time, act: impl FnOnce(&mut Mesh) -> R) -> R {
         self.start(now);
+        self.enter(now, P::end_batch);
         let result = act(&mut self.mesh);
         self.settle(now);
         result

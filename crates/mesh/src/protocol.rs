@@ -144,6 +144,11 @@ pub trait Protocol: Sized + Send + 'static {
     /// peer has room again. The protocol can therefore keep what it cannot send now.
     fn flush(&mut self, _cx: &mut Context<'_, Self>) {}
 
+    /// Sends what earlier calls have collected for a common message. Called before each operation of the mesh or of
+    /// another protocol, so that messages leave the node in the order of the calls.
+    #[doc(hidden)]
+    fn end_batch(&mut self, _cx: &mut Context<'_, Self>) {}
+
     /// The request that an event completes, for operations that return a [`RequestId`].
     fn completes(_event: &Self::Event) -> Option<RequestId> {
         None
@@ -298,6 +303,13 @@ impl<P: Protocol> Context<'_, P> {
     pub fn set_timer(&mut self, timer: P::Timer, after: Duration) {
         let after = after.max(Duration::from_millis(1));
         self.host.set_timer(timer, Some(self.now + after));
+    }
+
+    /// As [`set_timer`](Self::set_timer), for the driver's next turn. Only for operations: from
+    /// [`Protocol::on_timer`] or [`Protocol::flush`], it would keep the driver busy for ever.
+    #[doc(hidden)]
+    pub fn set_timer_due(&mut self, timer: P::Timer) {
+        self.host.set_timer(timer, Some(self.now));
     }
 
     /// Cancels a timer, if it is set.

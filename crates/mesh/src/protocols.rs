@@ -79,6 +79,11 @@ impl Protocols {
         cx: &mut Context<'_, Self>,
         act: impl FnOnce(&mut P, &mut Context<'_, P>) -> R,
     ) -> Option<R> {
+        for (index, member) in self.members.iter_mut().enumerate() {
+            if !member.as_any().is::<Hosted<P>>() {
+                member.on(index, cx, Call::EndBatch);
+            }
+        }
         let mut members = self.members.iter_mut().enumerate();
         let (index, hosted) = members.find_map(|(index, member)| {
             Some((index, member.as_any_mut().downcast_mut::<Hosted<P>>()?))
@@ -110,6 +115,7 @@ enum Call<'a> {
     Event(&'a MeshEvent),
     Timers,
     Flush,
+    EndBatch,
 }
 
 struct Hosted<P: Protocol> {
@@ -190,6 +196,7 @@ impl<P: Protocol> Member for Hosted<P> {
                 cx.host.set_timer(index, self.timers.next());
             }
             Call::Flush => self.enter(index, cx, P::flush),
+            Call::EndBatch => self.enter(index, cx, P::end_batch),
         }
     }
 }
@@ -275,6 +282,10 @@ impl Protocol for Protocols {
 
     fn flush(&mut self, cx: &mut Context<'_, Self>) {
         self.on_all(cx, Call::Flush);
+    }
+
+    fn end_batch(&mut self, cx: &mut Context<'_, Self>) {
+        self.on_all(cx, Call::EndBatch);
     }
 
     fn set_identity(&mut self, identity: &Identity) {

@@ -21,7 +21,7 @@ use crate::stamp;
 /// | keys and bytes, for writes that come from a peer whose limits are no higher | twice the two limits above | two nodes can each fill the dictionary at the same time | they are dropped | `no_room` |
 /// | a map after concurrent deltas | twice `max_value` | each author has checked its own delta | the delta is dropped until the map shrinks | `no_room` |
 /// | entries that deltas have set | each counts in `max_bytes` a second time, with its key and 72 B more | it is a record of its own | as above (`Full`) | `no_room` |
-/// | staged records of all fetches | twice `max_bytes`, twice `max_tombstone_bytes`, and 64 B for each possible record (160 B with signatures) | a full replica fits | the largest fetch begins again; a repeated one, or one that exceeds the limit alone, is applied in parts | |
+/// | staged records of all fetches | twice `max_bytes`, twice `max_tombstone_bytes`, and 64 B for each possible record (256 B with signatures) | a full replica fits | the largest fetch begins again; a repeated one, or one that exceeds the limit alone, is applied in parts | |
 /// | copies of the records that have changed while a peer fetches | 131,072 for each peer, fixed | bounds memory | they are sent in rounds; if those do not shrink, the peer can get a part of an update | |
 /// | deletions and removed entries (`max_tombstones`, `max_tombstone_bytes`) | 100,000; 16 MiB; as much again for expired values | bounds memory; each is about as large as its key | the oldest are forgotten; a node that has missed them withholds its old records | `rs2p_sync_tombstones` |
 /// | date of a write (`max_ahead`) | 60 s ahead | clocks that the mesh has corrected differ by less | it is dropped | `ahead` |

@@ -28,6 +28,8 @@ pub enum Timer {
     Expire,
     /// Something about a lock is due.
     Locks,
+    /// Send the `set`s of this turn.
+    Batch,
 }
 
 /// The time of the network, in seconds.

@@ -5,7 +5,6 @@ mod histories;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rs2p_base::Signature;
 use rs2p_wire::{
     Element, Elements, IdEncoding, Limits, MessageError, RawValue, Value, write_values,
 };
@@ -16,7 +15,7 @@ use crate::fit;
 use crate::key::to_bytes;
 use crate::owner::{Owner, Owners};
 use crate::record::entry::Changes;
-use crate::record::{Base, Expired, Overlay, Record, Touch};
+use crate::record::{Base, Expired, Overlay, Proof, Record, Touch};
 use crate::source::Source;
 use crate::stamp::{PER_SECOND, Stamp, first_term, period};
 
@@ -49,6 +48,8 @@ const EXPIRED: u64 = 5;
 const OVERLAY: u64 = 8;
 /// The format of a [summary](write_summary), which no store has.
 const SUMMARY: u64 = 9;
+/// [`FORMAT`] with a signature that the record shares with others.
+const SHARED: u64 = 10;
 
 /// What a row of the store holds.
 #[derive(Debug)]
@@ -85,7 +86,8 @@ pub(crate) fn write_record(record: &Record) -> Vec<u8> {
         );
     }
     debug_assert!(record.overlay.is_none(), "an overlay has a row of its own");
-    write(FORMAT, record.live().map_or(NIL, RawValue::as_bytes), stamp, signature, &[false.into()])
+    let format = if record.shares_signature() { SHARED } else { FORMAT };
+    write(format, record.live().map_or(NIL, RawValue::as_bytes), stamp, signature, &[false.into()])
 }
 
 /// Where an overlay is written to.
@@ -132,7 +134,7 @@ fn write(
     format: u64,
     value: &[u8],
     stamp: &Stamp,
-    signature: Option<&Signature>,
+    signature: Option<&Proof>,
     rest: &[Value],
 ) -> Vec<u8> {
     let Stamp { term, start, ref owner, time, seq, lease, ttl } = *stamp;
@@ -140,7 +142,7 @@ fn write(
         (IdEncoding::Str, Ok(text)) => Value::from(text),
         _ => Value::from(owner.text()),
     };
-    let signature = signature.map_or(Value::Nil, |it| it.to_bytes()[..].into());
+    let signature = signature.map_or(Value::Nil, |it| Value::Binary(it.to_bytes()));
     let [term, start, time] = [term, start, time].map(Value::from);
     let stamp = [owner, term, start, time, seq.into(), lease.into(), ttl.into(), signature];
     let head = [0x9a + rest.len() as u8, format as u8];
@@ -222,7 +224,7 @@ fn parse<'a>(owners: &mut Owners, record: &'a RawValue) -> Option<Parsed<'a>> {
     let mut short = || u32::try_from(number()?).ok();
     let stamp = Stamp { term, start, owner, time, seq: short()?, lease: short()?, ttl: short()? };
     let signature = match fields.next()? {
-        Element::Bin(bytes) => Some(Box::new(Signature::from_bytes(bytes.as_array()?))),
+        Element::Bin(bytes) => Some(Proof::from_bytes(bytes)?),
         _ => None,
     };
     Some((format, Record { signature, ..Record::new(value, stamp, Source::OWN) }, fields))
@@ -230,7 +232,7 @@ fn parse<'a>(owners: &mut Owners, record: &'a RawValue) -> Option<Parsed<'a>> {
 
 /// A `set` or a deletion, and whether it still has a value that has expired. `None`: it is of another format.
 fn whole((format, mut record, mut rest): Parsed<'_>) -> Option<(Record, bool)> {
-    if !matches!((format, rest.len()), (FORMAT | MERGED, 1) | (CHOSEN | EXPIRED, 2)) {
+    if !matches!((format, rest.len()), (FORMAT | MERGED | SHARED, 1) | (CHOSEN | EXPIRED, 2)) {
         return None;
     }
     let Element::Bool(flag) = rest.next()? else { return None };

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use rs2p_mesh::SendError;
 use rs2p_wire::{Element, Limits, MapEditor, MessageError, RawValue, Value};
 
+use crate::config::SyncConfig;
 use crate::error::WriteError;
 use crate::key::entry_key;
 use crate::record::Record;
@@ -94,13 +95,15 @@ pub(crate) fn records_in_message(records: &[(&[u8], &Record)], limits: &Limits) 
     records.iter().take_while(fits).count().max(1)
 }
 
-/// How many things of so many bytes and items fit into a broadcast; at least one.
-pub(crate) fn count_in_broadcast(
-    (bytes, items): (usize, usize),
-    limits: &Limits,
-    max_broadcast: usize,
-) -> usize {
-    let by_bytes = longest(limits).min(max_broadcast).saturating_sub(HEAD) / bytes;
+/// The limits of a broadcast. The mesh allows one that is as long as the largest record.
+pub(crate) fn room_in_broadcast(limits: &Limits, config: &SyncConfig) -> Limits {
+    let largest = u32::try_from(config.max_value.saturating_add(config.max_key));
+    Limits { frame: limits.frame.min(largest.unwrap_or(u32::MAX)), ..*limits }
+}
+
+/// How many things of so many bytes and items fit into a message; at least one.
+pub(crate) fn count_in_message((bytes, items): (usize, usize), limits: &Limits) -> usize {
+    let by_bytes = longest(limits).saturating_sub(HEAD) / bytes;
     by_bytes.min(limits.items.saturating_sub(ITEMS_AROUND) as usize / items).max(1)
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::context::{Cx, check_peers_read, clock, limits};
 use crate::error::WriteError;
-use crate::fit::count_in_broadcast;
+use crate::fit::{count_in_message, room_in_broadcast};
 use crate::key::{Key, position};
 use crate::messages::{LEASE, LEASE_BYTES, MAX_LEASES, NewLease, size_of_leases, write_leases};
 use crate::options::WriteOptions;
@@ -118,6 +118,7 @@ pub(crate) fn release_unlocked(writer: &mut Writer<'_>, cx: &mut Cx<'_>, keys: &
 /// Ends the leases that this node has of these keys. The records change in nothing else: even with a later time,
 /// one from a backup would beat what this node has written since.
 fn release_own(writer: &mut Writer<'_>, cx: &mut Cx<'_>, keys: Vec<Key>) {
+    writer.store.send_batch(cx);
     let (me, clock) = (writer.store.me(cx), clock(cx));
     let released = keys.into_iter().filter_map(|key| {
         let held = writer.store.table.get(&key)?;
@@ -136,8 +137,7 @@ fn leasable(
     key: &[u8],
     force: bool,
 ) -> Result<(Record, u64), WriteError> {
-    cx.mesh().check_id()?;
-    check_peers_read(cx)?;
+    writer.begin(cx)?;
     let held = writer.store.table.live(key).is_some().then(|| writer.redate_if_wrong(cx, key));
     let held = held.flatten().filter(|held| held.live().is_some());
     let held = held.ok_or_else(|| no_such_key(key))?;
@@ -156,18 +156,12 @@ fn announce_leases(writer: &mut Writer<'_>, cx: &mut Cx<'_>, stamps: Vec<(Key, S
         }
         let mut record = Record::new(held.value, stamp.clone(), Source::OWN);
         writer.store.sign(cx, &key, &mut record);
-        let (content, signature) = (record.live().map_or(0, content), record.signature.as_deref());
-        leases.push(NewLease {
-            position: position(&key),
-            content,
-            stamp,
-            signature: signature.copied(),
-        });
+        let (content, signature) = (record.live().map_or(0, content), record.signature.clone());
+        leases.push(NewLease { position: position(&key), content, stamp, signature });
         records.push((key, record));
     }
-    // The mesh allows broadcasts of at least this length.
-    let max_broadcast = writer.store.config.max_value.saturating_add(writer.store.config.max_key);
-    let most = count_in_broadcast((LEASE_BYTES, LEASE), &limits(cx), max_broadcast);
+    let limits = room_in_broadcast(&limits(cx), &writer.store.config);
+    let most = count_in_message((LEASE_BYTES, LEASE), &limits);
     for leases in leases.chunks(most.min(MAX_LEASES)) {
         if check_peers_read(cx).is_err() {
             break;

@@ -5,18 +5,20 @@ mod delta;
 use std::collections::{BTreeMap, BTreeSet};
 
 use rs2p_base::{LinkId, Signature};
-use rs2p_mesh::Received;
-use rs2p_wire::{Element, Elements, Limits, MainFlag, Message, MessageWriter, RawValue, SubFlag};
+use rs2p_mesh::{Received, SendError};
+use rs2p_wire::{
+    Element, Elements, IdEncoding, Limits, MainFlag, Message, MessageWriter, RawValue, SubFlag,
+};
 
 pub(crate) use self::delta::{Delta, read_delta, write_delta};
-use crate::context::{Cx, limits};
+use crate::context::{Cx, clock, limits};
 use crate::details::Details;
 use crate::encoding::{Target, read_overlay, write_overlay};
 use crate::fit::{is_readable, records_in_message};
 use crate::key::is_reserved;
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::owner::{Owner, Owners};
-use crate::record::{Expired, Record};
+use crate::record::{Expired, Proof, Record};
 use crate::source::Source;
 use crate::stamp::Stamp;
 
@@ -51,7 +53,7 @@ pub(crate) struct Trailer {
     pub(crate) stamp: Stamp,
     /// The digest of the resulting value, if the message only has a part of it.
     pub(crate) content: u64,
-    pub(crate) signature: Option<Signature>,
+    pub(crate) signature: Option<Box<Proof>>,
 }
 
 impl Trailer {
@@ -75,26 +77,22 @@ impl Trailer {
     }
 }
 
-pub(crate) fn write_trailer(
-    writer: &mut MessageWriter,
-    stamp: &Stamp,
-    content: u64,
-    signature: Option<&Signature>,
-) {
-    let numbers = [stamp.term, stamp.start, stamp.seq.into(), stamp.lease.into(), content];
-    let is_extended = stamp.ttl > 0 || signature.is_some();
+/// The message has the whole value, and its signature is that of the record.
+fn write_trailer(writer: &mut MessageWriter, stamp: &Stamp) {
+    let numbers = [stamp.term, stamp.start, stamp.seq.into(), stamp.lease.into(), 0];
+    let is_extended = stamp.ttl > 0;
     writer.trailer(1, |writer| {
         writer.array(if is_extended { 7 } else { 5 }, |writer| {
             numbers.into_iter().for_each(|number| writer.unsigned(number));
             if is_extended {
                 writer.unsigned(stamp.ttl.into());
-                write_signature(writer, signature);
+                writer.nil();
             }
         });
     });
 }
 
-fn write_signature(writer: &mut MessageWriter, signature: Option<&Signature>) {
+fn write_signature(writer: &mut MessageWriter, signature: Option<&Proof>) {
     match signature {
         Some(signature) => writer.binary(&signature.to_bytes()),
         None => writer.nil(),
@@ -102,10 +100,10 @@ fn write_signature(writer: &mut MessageWriter, signature: Option<&Signature>) {
 }
 
 #[expect(clippy::option_option, reason = "the outer one says whether it makes sense")]
-fn read_signature(element: &Element<'_>) -> Option<Option<Signature>> {
+fn read_signature(element: &Element<'_>) -> Option<Option<Box<Proof>>> {
     match element {
         Element::Nil => Some(None),
-        Element::Bin(bytes) => Some(Some(Signature::from_bytes(bytes.as_array()?))),
+        Element::Bin(bytes) => Some(Some(Proof::from_bytes(bytes)?)),
         _ => None,
     }
 }
@@ -118,7 +116,7 @@ pub(crate) fn write_store(writer: &mut MessageWriter, key: &[u8], record: &Recor
         Some(value) => writer.raw(value),
         None => writer.nil(),
     }
-    write_trailer(writer, &record.stamp, 0, None);
+    write_trailer(writer, &record.stamp);
 }
 
 /// The message by which the owner announces a record. Its signature proves the record, also when the record
@@ -132,11 +130,19 @@ pub(crate) fn store_message(key: &[u8], record: &Record, limits: &Limits) -> Opt
     writer.finish(limits).ok()
 }
 
+/// The message that an owner signs for the root of several records. It is never sent.
+pub(crate) fn root_message(root: Hash, limits: &Limits) -> Option<Message> {
+    let mut writer = MessageWriter::new(MainFlag::Whisper, IdEncoding::Bin, "", 0, 2);
+    writer.unsigned(RECORDS);
+    writer.binary(&root);
+    writer.finish(limits).ok()
+}
+
 /// How many packets some records take, and about how many bytes.
 pub(crate) fn size_of_records(records: &[(&[u8], &Record)]) -> (usize, usize) {
     let bytes = records.iter().map(|(key, record)| {
         let once =
-            record.sent_size(key) + 64 + record.signature.as_ref().map_or(0, |_| Signature::BYTES);
+            record.sent_size(key) + 64 + record.signature.as_ref().map_or(0, |proof| proof.size());
         if record.is_expired() { 2 * once + size_of::<Hash>() } else { once }
     });
     let listed = records.iter().filter(|(key, record)| is_listed(key, record)).count();
@@ -253,7 +259,7 @@ fn read_listed<'a>(
             }
             (value, signature) => {
                 let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(&value));
-                let signature = read_signature(&signature)?.map(Box::new);
+                let signature = read_signature(&signature)?;
                 Record { signature, ..Record::new(value, stamp, source) }
             }
         };
@@ -269,7 +275,7 @@ pub(crate) struct NewLease {
     /// The digest of the value.
     pub(crate) content: u64,
     pub(crate) stamp: Stamp,
-    pub(crate) signature: Option<Signature>,
+    pub(crate) signature: Option<Box<Proof>>,
 }
 
 /// How many packets some new leases take, and about how many bytes.
@@ -282,7 +288,7 @@ pub(crate) fn write_leases(writer: &mut MessageWriter, leases: &[NewLease]) {
     for NewLease { position, content, stamp, signature } in leases {
         writer.unsigned(*position);
         write_stamp(writer, *content, stamp);
-        write_signature(writer, signature.as_ref());
+        write_signature(writer, signature.as_deref());
     }
 }
 
@@ -404,6 +410,17 @@ fn read_hashes(received: &Received, limits: &Limits) -> Option<Vec<(Part, [Hash;
     parts.iter().map(read).collect()
 }
 
+/// Broadcasts records in one message, which legacy peers do not read.
+pub(crate) fn broadcast_records(
+    cx: &mut Cx<'_>,
+    records: &[(&[u8], &Record)],
+) -> Result<(), SendError> {
+    let (now, time, (packets, room)) = (cx.now(), clock(cx), size_of_records(records));
+    let mut writer = cx.mesh().begin_broadcast(time, packets, room);
+    write_records(&mut writer, records);
+    cx.mesh().finish_broadcast(now, writer, |_, _| true).map(drop)
+}
+
 /// Sends a message to a peer.
 fn whisper(
     cx: &mut Cx<'_>,
@@ -463,11 +480,21 @@ pub(crate) fn send_hashes(cx: &mut Cx<'_>, link: LinkId, parts: &[(Part, [Hash; 
 /// Sends records in as many messages as the limits require. It leaves out those that no message can carry: the peer
 /// would end the link.
 pub(crate) fn send_records(cx: &mut Cx<'_>, link: LinkId, records: &[(&[u8], &Record)]) {
+    send_records_while(cx, link, records, |_| true);
+}
+
+/// As [`send_records`], but only as long as a condition holds before each message.
+pub(crate) fn send_records_while(
+    cx: &mut Cx<'_>,
+    link: LinkId,
+    records: &[(&[u8], &Record)],
+    holds: impl Fn(&mut Cx<'_>) -> bool,
+) {
     let limits = limits(cx);
     let readable = records.iter().copied().filter(|(_, record)| is_readable(record, &limits));
     let readable: Vec<_> = readable.collect();
     let mut rest = &readable[..];
-    while !rest.is_empty() {
+    while !rest.is_empty() && holds(cx) {
         let records;
         (records, rest) = rest.split_at(records_in_message(rest, &limits));
         whisper(cx, link, size_of_records(records), |writer| write_records(writer, records));

@@ -3,13 +3,14 @@
 //! The task that reads a link calls [`verify`], so that the node's lock is free meanwhile. Without its mark, as in
 //! the simulator or a browser, the store verifies each record that it is about to hold.
 
+use rs2p_base::{NodeId, Signature};
 use rs2p_wire::{Element, Limits, MainFlag, Message, RawValue, SubFlag};
 
 use crate::key::overlay_key;
-use crate::messages::{RECORDS, Trailer, read_delta, read_records, store_message};
+use crate::messages::{RECORDS, Trailer, read_delta, read_records, root_message, store_message};
 use crate::owner::Owners;
 use crate::record::entry::is_map;
-use crate::record::{Base, Overlay, Record};
+use crate::record::{Base, Hash, Overlay, Record};
 use crate::source::Source;
 
 /// Whether a message proves all that it contains: see [`Verifier`](rs2p_base::Verifier). That does not include the
@@ -23,27 +24,62 @@ pub(crate) fn verify(message: &Message, context: &str, limits: &Limits) -> bool 
         }
         Some(SubFlag::Other(RECORDS)) => {
             let records = read_records(message, limits, &mut Owners::default(), Source::OWN);
-            let is_proven = |(key, it): &(&[u8], Record)| is_signed(key, it, context, limits);
+            let mut prover = Prover::default();
+            let is_proven =
+                |(key, it): &(&[u8], Record)| prover.is_signed(key, it, context, limits);
             records.is_some_and(|all| all.iter().all(is_proven))
         }
         _ => false,
     }
 }
 
-/// Whether the author of each write in a record has signed it. Nothing can prove one that has expired.
-pub(crate) fn is_signed(key: &[u8], record: &Record, context: &str, limits: &Limits) -> bool {
-    if let Some(overlay) = &record.overlay {
-        let is_proven = |base: &Base| {
-            is_vouched_for(base, overlay) || is_signed(key, &base.record, context, limits)
-        };
-        let (name, mut touches) = (overlay_key(key), overlay.touches());
-        return touches.all(|touch| is_signed(&name, &touch.to_record(), context, limits))
-            && overlay.base.as_ref().is_none_or(is_proven);
+/// Verifies records, and a signature that consecutive ones share only once.
+#[derive(Debug, Default)]
+pub(crate) struct Prover {
+    /// The last root with a valid signature, and its signer.
+    last: Option<(Hash, Signature, NodeId)>,
+}
+
+impl Prover {
+    /// Whether the author of each write in a record has signed it. Nothing can prove one that has expired.
+    pub(crate) fn is_signed(
+        &mut self,
+        key: &[u8],
+        record: &Record,
+        context: &str,
+        limits: &Limits,
+    ) -> bool {
+        if let Some(overlay) = &record.overlay {
+            let (name, mut touches) = (overlay_key(key), overlay.touches());
+            let base = overlay.base.as_ref().filter(|base| !is_vouched_for(base, overlay));
+            return touches.all(|touch| self.is_signed(&name, &touch.to_record(), context, limits))
+                && base.is_none_or(|base| self.is_signed(key, &base.record, context, limits));
+        }
+        let is_owner = |signer: NodeId| record.stamp.owner.text() == signer.to_text().as_bytes();
+        record.is_expired() || self.signer(key, record, context, limits).is_some_and(is_owner)
     }
-    let signer =
-        || record.signature.as_ref()?.signer(context, store_message(key, record, limits)?.body());
-    record.is_expired()
-        || signer().is_some_and(|signer| record.stamp.owner.text() == signer.to_text().as_bytes())
+
+    fn signer(
+        &mut self,
+        key: &[u8],
+        record: &Record,
+        context: &str,
+        limits: &Limits,
+    ) -> Option<NodeId> {
+        let proof = record.signature.as_ref()?;
+        if !proof.is_shared() {
+            return proof.signature.signer(context, store_message(key, record, limits)?.body());
+        }
+        let root = proof.root(record.digest(key));
+        if let Some((known, signature, signer)) = self.last
+            && (known, signature) == (root, proof.signature)
+        {
+            return Some(signer);
+        }
+        let signer = proof.signature.signer(context, root_message(root, limits)?.body())?;
+        self.last = Some((root, proof.signature, signer));
+        Some(signer)
+    }
 }
 
 /// Only its removed entries could prove a base that has lost some. Readers see the author of the deltas as its owner.
@@ -55,10 +91,10 @@ fn is_vouched_for(base: &Base, overlay: &Overlay) -> bool {
 fn is_delta_signed(message: &Message, context: &str, limits: &Limits) -> Option<bool> {
     let owner = Owners::default().intern(message.sender(), message.sender_encoding())?;
     let (key, delta) = read_delta(message, limits, &owner, Source::OWN)?;
-    let mut entries = delta.entries.iter();
+    let (mut prover, mut entries) = (Prover::default(), delta.entries.iter());
     Some(
-        is_signed(key, &delta.to_record(Source::OWN), context, limits)
-            && entries.all(|(key, entry)| is_signed(key, entry, context, limits)),
+        prover.is_signed(key, &delta.to_record(Source::OWN), context, limits)
+            && entries.all(|(key, entry)| prover.is_signed(key, entry, context, limits)),
     )
 }
 
@@ -82,6 +118,7 @@ mod tests {
     use super::*;
     use crate::messages::write_records;
     use crate::owner::Owner;
+    use crate::record::Proof;
     use crate::stamp::Write;
 
     /// A record of the node 1, which the node `signer` has signed for the key `key`.
@@ -91,7 +128,7 @@ mod tests {
         let stamp = Write { owner: &owner, time: 1_500_000_000, lease: 0, ttl: 0 }.first();
         let mut record = Record::new(None, stamp, Source::OWN);
         let message = store_message(b"key", &record, &Limits::default()).unwrap();
-        record.signature = Some(Box::new(signer.sign("context", message.body())));
+        record.signature = Some(Proof::single(signer.sign("context", message.body())));
         record
     }
 
@@ -116,7 +153,7 @@ mod tests {
     #[test]
     fn a_broadcast_proves_its_record_only_in_the_form_that_others_rebuild() {
         let (limits, record) = (Limits::default(), record(1));
-        let signature = record.signature.as_ref().unwrap().to_bytes();
+        let signature = record.signature.as_ref().unwrap().signature.to_bytes();
         let verifies = |message: &Message| {
             verify(&message.with_signature(&signature, &limits).unwrap(), "context", &limits)
         };

@@ -2,13 +2,14 @@
 
 pub(crate) mod entry;
 mod overlay;
+mod proof;
 
 use std::sync::Arc;
 
-use rs2p_base::Signature;
 use rs2p_wire::{Limits, RawValue, Sha256};
 
 pub(crate) use self::overlay::{Base, Choice, Overlay, Touch};
+pub(crate) use self::proof::{MAX_SHARING, Proof};
 use crate::placeholder;
 use crate::source::Source;
 use crate::stamp::{Lease, Stamp};
@@ -26,7 +27,7 @@ pub(crate) struct Record {
     pub(crate) value: Option<RawValue>,
     pub(crate) stamp: Stamp,
     /// By the owner, in networks that sign.
-    pub(crate) signature: Option<Box<Signature>>,
+    pub(crate) signature: Option<Box<Proof>>,
     /// Who brought it.
     pub(crate) source: Source,
     /// If deltas or `expire` have changed the key. The value is then the result of all writes, and the stamp that of the last.
@@ -174,6 +175,11 @@ impl Record {
     pub(crate) fn is_unsigned(&self) -> bool {
         let signature = self.overlay.as_ref().map_or(&self.signature, |it| &it.last.signature);
         signature.is_none() && !self.expired.is_some_and(|it| it.is_signed)
+    }
+
+    /// Whether its signature also covers other records.
+    pub(crate) fn shares_signature(&self) -> bool {
+        self.signature.as_ref().is_some_and(|proof| proof.is_shared())
     }
 
     /// This record as a network without signatures holds it.

@@ -4,7 +4,7 @@ mod fetched;
 
 use std::collections::BTreeMap;
 
-use rs2p_base::NodeId;
+use rs2p_base::{NodeId, Signature};
 use rs2p_mesh::Received;
 use rs2p_wire::{Element, MainFlag, Message, RawValue, Value};
 
@@ -20,7 +20,7 @@ use crate::messages::{
 use crate::older::{Older, needs_translation};
 use crate::owner::Owner;
 use crate::record::entry::Entry;
-use crate::record::{Record, content};
+use crate::record::{Proof, Record, content};
 use crate::source::Source;
 use crate::store::{Store, Verdict};
 
@@ -73,9 +73,8 @@ impl Remote<'_> {
             return;
         };
         let mut record = Record::new(value, stamp, self.store.source(received));
-        let own = received.message().signature().map(|(_, own)| own);
-        let signature = signature.or_else(|| own.map(rs2p_base::Signature::from_bytes));
-        record.signature = signature.map(Box::new);
+        let own = received.message().signature().map(|(_, own)| Signature::from_bytes(own));
+        record.signature = signature.or_else(|| own.map(Proof::single));
         let verdict = self.adopt(cx, key, (record, Vec::new()), received.message().is_verified());
         self.count_broadcast(key, verdict);
     }
@@ -211,7 +210,6 @@ impl Remote<'_> {
             let is_news = held.stamp.cmp(&stamp).is_lt();
             let values = [Some(&held), held.base()].into_iter().flatten().filter_map(Record::live);
             let record = values.into_iter().find(|value| content(value) == digest).map(|value| {
-                let signature = signature.map(Box::new);
                 Record { signature, ..Record::new(Some(value.clone()), stamp, source) }
             });
             let Some(record) = record else {

@@ -204,6 +204,7 @@ impl Protocol for Replica {
     fn on_message(&mut self, cx: &mut Context<'_, Self>, received: &Received) {
         let is_broadcast = received.kind() == MainFlag::Broadcast;
         let Self { store, legacy, comparisons, .. } = self;
+        store.send_batch(cx);
         store.on_time_of_peer(cx, received.time());
         let compares = comparisons.includes(received.neighbour());
         let mut remote = Remote { store, legacy, comparisons };
@@ -226,6 +227,7 @@ impl Protocol for Replica {
     }
 
     fn on_connected(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {
+        self.store.send_batch(cx);
         self.store.sources.insert(peer.id, Source::peer(peer.id));
         self.locks.on_connected(cx, peer);
         let compares = can(cx, peer.link, Self::CAPABILITY);
@@ -245,6 +247,7 @@ impl Protocol for Replica {
     }
 
     fn on_disconnected(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
+        self.store.send_batch(cx);
         self.store.sources.remove(&peer);
         self.store.peer_limits.remove(&Source::peer(peer));
         self.store.older_peers.remove(&peer);
@@ -255,20 +258,29 @@ impl Protocol for Replica {
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {
+        self.store.send_batch(cx);
         match timer {
             Timer::Compare => self.comparisons.compare_with_random_peer(cx, &mut self.store),
             Timer::Spread => self.comparisons.spread(cx, &mut self.store),
             Timer::Fetch(peer) => self.comparisons.on_fetch_due(cx, &mut self.store, peer),
             Timer::CatchUp(peer) => self.comparisons.catch_up.on_silence(cx, peer),
             // `flush` follows.
-            Timer::Locks => {}
+            Timer::Locks | Timer::Batch => {}
             Timer::Check => self.comparisons.end_check(),
             Timer::Report => self.store.report_more(cx),
             Timer::Expire => self.store.expire(cx),
         }
     }
 
+    fn end_batch(&mut self, cx: &mut Context<'_, Self>) {
+        self.store.send_batch(cx);
+    }
+
     fn flush(&mut self, cx: &mut Context<'_, Self>) {
+        // Answers and the mirror must get no record without its signature.
+        if self.comparisons.busy() > 0 || (self.store.signs && !self.store.older_peers.is_empty()) {
+            self.store.send_batch(cx);
+        }
         // Values can have expired while the node was offline.
         if self.store.table.next_expiry().is_some() && cx.timer(Timer::Expire).is_none() {
             self.store.expire(cx);

@@ -277,7 +277,7 @@ impl SyncSocket {
         options: WriteOptions,
     ) -> Result<(), SyncError> {
         let (key, value) = (key.as_ref(), value.into());
-        self.write(|sync, cx| sync.writer().write_value(cx, key, &value, &self.options(options)))
+        self.write(|sync, cx| sync.writer().write_in_batch(cx, key, &value, &self.options(options)))
             .await
     }
 
@@ -321,7 +321,7 @@ impl SyncSocket {
     ) -> Result<Saved, SyncError> {
         let (key, value, options) = (key.as_ref(), value.into(), self.options(options));
         let set = |sync: &mut Replica, cx: &mut Context<'_, Replica>| {
-            sync.writer().write_value(cx, key, &value, &options)
+            sync.writer().write_in_batch(cx, key, &value, &options)
         };
         let ((), count) = self.make(set).await?;
         Ok(self.saved(count))

@@ -1,10 +1,13 @@
 //! The records of a replica, and the rules for replacing them. Every change passes [`Store::put`].
 
 mod adopt;
+#[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only a socket adds to a batch"))]
+mod batch;
 mod clocks;
 mod forgetting;
 mod redate;
 mod room;
+mod signing;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,9 +15,10 @@ use std::time::Duration;
 use rs2p_base::{NodeId, Time, VecMap};
 use rs2p_mesh::Received;
 
+use self::batch::Batch;
 pub(crate) use self::redate::Rank;
 use crate::config::SyncConfig;
-use crate::context::{Cx, Timer, clock, limits};
+use crate::context::{Cx, Timer, clock};
 use crate::difference::DifferenceCause;
 use crate::event::{Meta, SyncEvent};
 use crate::horizon::Horizon;
@@ -22,10 +26,10 @@ use crate::journal::Journal;
 use crate::jumps::Jumps;
 use crate::key::{Key, is_reserved, overlay_key, position, to_bytes};
 use crate::merge_rule::{Joined, resolve};
-use crate::messages::store_message;
 use crate::owner::{Owner, Owners};
 use crate::placeholder;
-use crate::record::{Record, Touch};
+use crate::proof::Prover;
+use crate::record::Record;
 use crate::source::Source;
 use crate::stamp::{Stamp, Write, ceiling};
 use crate::status::SyncCounts;
@@ -40,7 +44,9 @@ pub(crate) struct Store {
     pub(crate) config: SyncConfig,
     /// Whether owners sign their records.
     pub(crate) signs: bool,
+    prover: Prover,
     pub(crate) table: Table,
+    batch: Batch,
     pub(crate) owners: Owners,
     /// All peers.
     pub(crate) sources: VecMap<NodeId, Source>,
@@ -126,7 +132,9 @@ impl Store {
             id: None,
             config,
             signs: false,
+            prover: Prover::default(),
             table: Table::new(0),
+            batch: Batch::default(),
             owners: Owners::default(),
             sources: VecMap::new(),
             peer_limits: VecMap::new(),
@@ -399,24 +407,6 @@ impl Store {
         let (id, encoding) = (cx.id(), cx.mesh().broadcast_encoding());
         let owner = self.owners.intern(cx.mesh().local().id_text().as_bytes(), encoding);
         owner.unwrap_or_else(|| Owner::new(id, encoding))
-    }
-
-    /// Signs a record of this node, if the network does that.
-    pub(crate) fn sign(&self, cx: &mut Cx<'_>, key: &[u8], record: &mut Record) {
-        if self.signs {
-            let message = store_message(key, record, &limits(cx));
-            let signature = message.and_then(|message| cx.mesh().signature_for(&message));
-            record.signature = signature.map(Box::new);
-        }
-    }
-
-    pub(crate) fn sign_touch(&self, cx: &mut Cx<'_>, key: &[u8], touch: Touch) -> Touch {
-        if !self.signs {
-            return touch;
-        }
-        let mut record = touch.to_record();
-        self.sign(cx, &overlay_key(key), &mut record);
-        Touch { signature: record.signature, ..touch }
     }
 
     /// The sender of a broadcast, as the owner of what it writes.

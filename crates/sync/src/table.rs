@@ -14,6 +14,7 @@ use hashbrown::HashTable;
 use rs2p_wire::{MapEditor, RawValue};
 
 use self::mirror::Mirror;
+pub(crate) use self::mirror::needs_mirror;
 use self::watched::Watched;
 use crate::key::{Key, is_reserved, overlay_key, position};
 use crate::merkle::Tree;
@@ -206,7 +207,7 @@ impl Table {
 
     pub(crate) fn insert(&mut self, key: Key, record: Record) {
         let (position, new) = (position(&key), Listing::of(&key, &record));
-        if record.overlay.is_some() {
+        if needs_mirror(&record) {
             self.note_unmirrored(&key);
         } else if self.mirror.is_some() && !new.is_entry {
             self.set_mirror(&key, Some(record.clone()));

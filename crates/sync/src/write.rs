@@ -8,18 +8,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::{NodeId, Signature, Time};
+use rs2p_mesh::SendError;
 use rs2p_wire::{MessageWriter, RawValue, Value};
 
 use crate::context::{Cx, check_peers_read, clock, is_revoked, limits};
 use crate::error::WriteError;
 use crate::fit;
-use crate::key::{is_reserved, position};
+use crate::key::{Key, is_reserved, position};
 use crate::legacy::{Hazards, Legacy, WriteKind};
-use crate::messages::{size_of_records, write_records, write_store};
+use crate::messages::{broadcast_records, write_store};
 use crate::options::{Expiry, WriteOptions};
 use crate::owner::Owner;
 use crate::placeholder;
-use crate::record::{Choice, Record};
+use crate::record::{Choice, Proof, Record};
 use crate::source::Source;
 use crate::stamp::{LONGEST_LEASE, Stamp, Write};
 use crate::store::Store;
@@ -45,6 +46,36 @@ pub(crate) struct Writer<'a> {
 }
 
 impl Writer<'_> {
+    /// Checks that this node can make a write, and sends those that come before it.
+    pub(crate) fn begin(&mut self, cx: &mut Cx<'_>) -> Result<(), WriteError> {
+        self.store.send_batch(cx);
+        cx.mesh().check_id()?;
+        Ok(check_peers_read(cx)?)
+    }
+
+    /// As [`write_value`](Self::write_value), in one message with the other writes of this turn.
+    #[cfg(feature = "plain")]
+    pub(crate) fn write_in_batch(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        value: &Value,
+        options: &WriteOptions,
+    ) -> Result<(), WriteError> {
+        let edit = edit_to(cx, value)?;
+        cx.mesh().check_id()?;
+        check_peers_read(cx)?;
+        let mut record = self.prepare(cx, key, &edit, options)?;
+        // Legacy peers only read single writes.
+        if self.legacy.has_peers() || !self.store.add_to_batch(cx, key, &record) {
+            self.store.send_batch(cx);
+            self.send_store(cx, key, &mut record)?;
+            self.store.put(cx, key, record);
+        }
+        self.store.counts.written += 1;
+        Ok(())
+    }
+
     pub(crate) fn write_value(
         &mut self,
         cx: &mut Cx<'_>,
@@ -62,25 +93,31 @@ impl Writer<'_> {
         items: &BTreeMap<Bytes, Value>,
         options: &WriteOptions,
     ) -> Result<(), WriteError> {
-        cx.mesh().check_id()?;
-        check_peers_read(cx)?;
+        self.begin(cx)?;
         let mut records = Vec::with_capacity(items.len());
         let (mut keys, mut bytes) = (0, 0);
         for (key, value) in items {
             let edit = edit_to(cx, value)?;
-            let mut record = self.prepare(cx, key, &edit, options)?;
-            self.store.sign(cx, key, &mut record);
+            let record = self.prepare(cx, key, &edit, options)?;
             let held = self.store.table.get(key).filter(|held| held.live().is_some());
             keys += usize::from(held.is_none() && record.value.is_some());
             bytes += record.size(key).saturating_sub(held.map_or(0, |held| held.size(key)));
-            records.push((key.clone(), record));
+            records.push((Key::from(&key[..]), record));
         }
         self.store.check_own_room(keys, bytes)?;
         if records.is_empty() {
             return Ok(());
         }
-        let listed: Vec<_> = records.iter().map(|(key, record)| (&key[..], record)).collect();
-        send_records(cx, &listed)?;
+        self.store.sign_together(cx, &mut records);
+        let mut sent = broadcast_update(cx, &records);
+        if sent.is_err() && records.iter().any(|(_, record)| record.shares_signature()) {
+            // With a signature for each record, the message is shorter.
+            for (key, record) in &mut records {
+                self.store.sign(cx, key, record);
+            }
+            sent = broadcast_update(cx, &records);
+        }
+        sent?;
         for (key, record) in records {
             self.store.counts.written += 1;
             let before = self.legacy.before_change(self.store, &key);
@@ -98,8 +135,7 @@ impl Writer<'_> {
         edit: &Edit,
         options: &WriteOptions,
     ) -> Result<(), WriteError> {
-        cx.mesh().check_id()?;
-        check_peers_read(cx)?;
+        self.begin(cx)?;
         let mut record = self.prepare(cx, key, edit, options)?;
         self.send_store(cx, key, &mut record)?;
         self.store.counts.written += 1;
@@ -195,7 +231,7 @@ impl Writer<'_> {
         let mut writer = cx.mesh().begin_broadcast(record.stamp.time, 3, record.size(key) + 64);
         write_store(&mut writer, key, record);
         let signature = self.send_write(cx, key, told, &record.stamp, writer)?;
-        record.signature = signature.map(Box::new);
+        record.signature = signature.map(Proof::single);
         Ok(())
     }
 
@@ -254,13 +290,8 @@ impl Writer<'_> {
     }
 }
 
-/// Broadcasts records in one message, which legacy peers do not read.
-fn send_records(cx: &mut Cx<'_>, records: &[(&[u8], &Record)]) -> Result<(), WriteError> {
-    let (now, time, (packets, room)) = (cx.now(), clock(cx), size_of_records(records));
-    let mut writer = cx.mesh().begin_broadcast(time, packets, room);
-    write_records(&mut writer, records);
-    cx.mesh().finish_broadcast(now, writer, |_, _| true)?;
-    Ok(())
+fn broadcast_update(cx: &mut Cx<'_>, records: &[(Key, Record)]) -> Result<(), SendError> {
+    broadcast_records(cx, &Vec::from_iter(records.iter().map(|(key, record)| (&key[..], record))))
 }
 
 /// Setting a value, or deleting the key if it is `nil`.

@@ -585,6 +585,11 @@ impl Driver {
     pub(super) fn shut_down(self: &Arc<Self>) {
         self.change(|state| {
             let now = self.clock.now();
+            // The machine can have put off a message until the timer's next turn.
+            if !state.links.is_empty() && state.hosted.poll_timeout().is_some_and(|at| at <= now) {
+                state.hosted.handle_timeout(now);
+                self.drain(state, now);
+            }
             let links: Vec<LinkId> = state.links.keys().copied().collect();
             for link in links {
                 self.close(state, now, link, CloseReason::Shutdown);

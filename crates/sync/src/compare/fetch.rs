@@ -144,7 +144,7 @@ fn room(limits: &Limits) -> usize {
 pub(super) fn max_staged(store: &Store) -> usize {
     let (config, signs) = (&store.config, store.signs);
     let records = config.max_tombstones.saturating_mul(2).saturating_add(config.max_keys);
-    let around = records.saturating_mul(if signs { 160 } else { 64 });
+    let around = records.saturating_mul(if signs { 256 } else { 64 });
     let dead = config.max_tombstone_bytes.saturating_mul(2);
     // The stamps and signatures of entries take more bytes in messages than they count.
     config.max_bytes.saturating_mul(2).saturating_add(dead).saturating_add(around)

@@ -6,7 +6,7 @@ use rs2p_wire::{Element, Limits, Message, MessageWriter, RawValue, SubFlag};
 use crate::fit;
 use crate::owner::Owner;
 use crate::record::entry::{Changes, Entry};
-use crate::record::{Choice, Overlay, Record, Touch};
+use crate::record::{Choice, Overlay, Proof, Record, Touch};
 use crate::source::Source;
 use crate::stamp::Stamp;
 
@@ -35,7 +35,7 @@ impl Delta {
         self.changes.entries.len() + self.changes.removed.len() + signatures + 64
     }
 
-    fn signatures(&self) -> impl Iterator<Item = &Signature> {
+    fn signatures(&self) -> impl Iterator<Item = &Proof> {
         let entries = self.entries.iter().map(|(_, entry)| &entry.signature);
         [&self.touch.signature].into_iter().chain(entries).filter_map(Option::as_deref)
     }
@@ -44,7 +44,7 @@ impl Delta {
 /// Writes the three packets and the trailer.
 pub(crate) fn write_delta(writer: &mut MessageWriter, key: &[u8], delta: &Delta) {
     let Touch { stamp, follows, choice, .. } = &delta.touch;
-    let signatures: Vec<u8> = delta.signatures().flat_map(|it| it.to_bytes()).collect();
+    let signatures: Vec<u8> = delta.signatures().flat_map(Proof::to_bytes).collect();
     let is_extended = choice.is_some() || !signatures.is_empty();
     writer.unsigned(SubFlag::Delta.into());
     writer.binary(key);
@@ -105,7 +105,7 @@ pub(crate) fn read_delta<'a>(
         .0
         .iter()
         .map(Signature::from_bytes)
-        .map(Box::new);
+        .map(Proof::single);
     delta.touch.signature = signatures.next();
     for (_, entry) in &mut delta.entries {
         entry.signature = signatures.next();

@@ -2,12 +2,14 @@
 //!
 //! They exist only in memory, and only while such a peer is connected. Each is marked as the result of deltas and as
 //! borrowed, so a node of this release that gets one back does not take it for a `set`.
+//!
+//! The mirror also has a copy with a signature of its own for each record that shares one.
 
 use super::{in_own_name, name_of};
 use crate::context::{Cx, clock, has_bulk_room};
 use crate::key::{Key, position};
 use crate::merge_rule::order;
-use crate::messages::send_records;
+use crate::messages::send_records_while;
 use crate::record::{Base, Record, Touch};
 use crate::source::Source;
 use crate::stamp::{Kind, Stamp};
@@ -35,11 +37,12 @@ pub(crate) fn update_mirror(cx: &mut Cx<'_>, writer: &mut Writer<'_>) -> Vec<(Ke
 
 /// Older peers understand no delta of this node, so they get its result. What finds no room on a link, they fetch.
 pub(crate) fn send_changed_maps(cx: &mut Cx<'_>, writer: &mut Writer<'_>) {
-    for (key, whole) in update_mirror(cx, writer) {
-        for peer in writer.store.older_peers.keys().filter(|_| !writer.store.withholds(&key)) {
-            if let Some(link) = cx.mesh().link_to(*peer).filter(|link| has_bulk_room(cx, *link)) {
-                send_records(cx, link, &[(&key[..], &whole)]);
-            }
+    let mut changed = update_mirror(cx, writer);
+    changed.retain(|(key, _)| !writer.store.withholds(key));
+    let changed = Vec::from_iter(changed.iter().map(|(key, whole)| (&key[..], whole)));
+    for peer in writer.store.older_peers.keys() {
+        if let Some(link) = cx.mesh().link_to(*peer) {
+            send_records_while(cx, link, &changed, |cx| has_bulk_room(cx, link));
         }
     }
 }
@@ -47,6 +50,9 @@ pub(crate) fn send_changed_maps(cx: &mut Cx<'_>, writer: &mut Writer<'_>) {
 /// Returns the new whole map, unless the one that older peers have still serves.
 fn update(cx: &mut Cx<'_>, writer: &mut Writer<'_>, key: &Key) -> Option<Record> {
     let (held, clock) = (writer.store.table.get(key)?, clock(cx));
+    if held.overlay.is_none() {
+        return update_copy(cx, writer.store, key, held);
+    }
     let Some(mut whole) = whole_map(cx, writer.store, key, &held) else {
         writer.store.table.set_mirror(key, None);
         return None;
@@ -76,6 +82,32 @@ fn update(cx: &mut Cx<'_>, writer: &mut Writer<'_>, key: &Key) -> Option<Record>
     }
     writer.store.table.set_mirror(key, Some(whole.clone()));
     Some(whole)
+}
+
+/// As [`update`], for a record that shares its signature. Only its owner can sign the same record. The copy of another
+/// node ranks just below it, so that it is replaced wherever the two meet.
+fn update_copy(cx: &mut Cx<'_>, store: &mut Store, key: &Key, held: Record) -> Option<Record> {
+    if !held.shares_signature() {
+        return None;
+    }
+    let (me, mut copy) = (store.me(cx), held.clone());
+    if held.stamp.owner != me {
+        copy.stamp = held.stamp.just_below(&me);
+    }
+    let shown = store.table.mirrored(key).filter(|it| !store.is_ahead(it, clock(cx)));
+    if let Some(shown) = shown.filter(|shown| order(shown, &copy).is_ge()) {
+        if shown.value != held.value {
+            // A concurrent write ranks between the two, so this node has to write the value again.
+            copy.stamp = Stamp { start: held.stamp.start.saturating_sub(1), ..copy.stamp };
+            store.sign(cx, key, &mut copy);
+            store.put(cx, key, copy.clone());
+            return Some(copy);
+        }
+        return None;
+    }
+    store.sign(cx, key, &mut copy);
+    store.table.set_mirror(key, Some(copy.clone()));
+    Some(copy)
 }
 
 /// Makes the last write of a key beat the map that older peers have. That is due if an entry has arrived after a higher one.

@@ -18,6 +18,7 @@ use crate::source::Source;
 use crate::stamp::marks::NO_BASE;
 use crate::stamp::{Kind, Stamp};
 use crate::store::{Store, Verdict};
+use crate::table::needs_mirror;
 
 /// For so many seconds, the author of a whole map may not have received a write.
 const UNDER_WAY: u64 = 10;
@@ -26,7 +27,7 @@ const UNDER_WAY: u64 = 10;
 pub(crate) fn needs_translation(store: &Store, key: &[u8], new: &Record) -> bool {
     let is_whole = |record: &Record| record.base().is_some_and(Record::is_whole_map);
     store.table.get(key).is_some_and(|held| {
-        is_whole(&held) || is_whole(new) || (held.overlay.is_some() && store.is_older(new.source))
+        is_whole(&held) || is_whole(new) || (needs_mirror(&held) && store.is_older(new.source))
     })
 }
 
@@ -50,7 +51,7 @@ impl Older<'_> {
         if fit::check(&result, &limits(cx)).is_err() {
             return Some(Verdict::Lost);
         }
-        let (is_exact, signature) = (content(&result) == digest, signature.map(Box::new));
+        let is_exact = content(&result) == digest;
         let whole = Record { signature, ..Record::new(Some(result), stamp.clone(), source) };
         let wins = held.as_ref().is_none_or(|held| held.stamp.cmp(&stamp).is_lt());
         if is_exact && wins && held.as_ref().is_none_or(|held| held.overlay.is_none()) {
@@ -137,7 +138,7 @@ impl Older<'_> {
     /// An older peer has this record. The mirror keeps it if it has the right value, and has to beat it otherwise.
     fn show(&mut self, key: &[u8], whole: Record) {
         let table = &mut self.store.table;
-        if self.store.older_peers.is_empty() || table.get(key).is_none_or(|it| it.overlay.is_none())
+        if self.store.older_peers.is_empty() || !table.get(key).is_some_and(|it| needs_mirror(&it))
         {
             return;
         }

@@ -3,10 +3,9 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use rs2p_base::Signature;
 use rs2p_wire::{Limits, RawValue, Sha256, Value};
 
-use crate::record::{Hash, Record, first};
+use crate::record::{Hash, Proof, Record, first};
 use crate::source::Source;
 use crate::stamp::{Stamp, first_term};
 
@@ -39,7 +38,7 @@ pub(crate) struct Touch {
     pub(crate) follows: Option<u64>,
     /// If it chooses or restarts an expiry. The time to live is that of the stamp.
     pub(crate) choice: Option<Choice>,
-    pub(crate) signature: Option<Box<Signature>>,
+    pub(crate) signature: Option<Box<Proof>>,
 }
 
 /// The stamp of an expiry. The default is the one that a `set` has given its value.

@@ -26,6 +26,7 @@ impl Replica {
         wait: Option<Duration>,
     ) -> Result<RequestId, LockRefusal> {
         self.check_leases()?;
+        self.store.send_batch(cx);
         self.locks.request(cx, key.as_ref(), lease, wait)
     }
 
@@ -37,6 +38,7 @@ impl Replica {
 
     /// Ends a request: releases its lock, or leaves the queue.
     pub fn unlock(&mut self, cx: &mut Context<'_, Self>, request: RequestId) {
+        self.store.send_batch(cx);
         let mut writer = Writer { store: &mut self.store, legacy: &mut self.legacy };
         self.locks.unlock(cx, &mut writer, request);
     }
@@ -51,6 +53,7 @@ impl Replica {
     /// Announces that this node is about to stop, so that other nodes wait neither for its answers nor for its waiters.
     /// Locks that it holds stay until their leases end. If the node keeps running, its waiters queue again.
     pub fn announce_stop(&mut self, cx: &mut Context<'_, Self>) {
+        self.store.send_batch(cx);
         self.locks.announce_stop(cx);
     }
 

@@ -6,7 +6,6 @@ use crate::context::{Cx, clock};
 use crate::event::SyncEvent;
 use crate::key::{is_reserved, to_bytes, user_key};
 use crate::merge_rule::{Joined, join, order, order_of_entries};
-use crate::proof::is_signed;
 use crate::record::entry::{self, Entry};
 use crate::record::{Choice, Record};
 use crate::stamp::{Stamp, highest_term};
@@ -117,9 +116,9 @@ impl Store {
         let local = cx.mesh().local();
         let mut all =
             [(key, record)].into_iter().chain(entries.iter().map(|it| (&it.0[..], &it.1)));
-        let is_proven = !self.signs
-            || all
-                .all(|(key, it)| is_signed(key, it, local.protocol_text(), &local.config().limits));
+        let (context, limits) = (local.protocol_text(), &local.config().limits);
+        let is_proven =
+            !self.signs || all.all(|(key, it)| self.prover.is_signed(key, it, context, limits));
         self.counts.unsigned += u64::from(!is_proven);
         is_proven
     }

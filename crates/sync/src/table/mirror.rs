@@ -6,11 +6,16 @@ use super::Table;
 use crate::key::{Key, is_reserved};
 use crate::record::Record;
 
+/// Whether older releases cannot read or verify a record.
+pub(crate) fn needs_mirror(record: &Record) -> bool {
+    record.overlay.is_some() || record.shares_signature()
+}
+
 /// A copy of all other records, which shares their keys and values.
 #[derive(Debug)]
 pub(super) struct Mirror {
     pub(super) table: Table,
-    /// The keys with an overlay whose whole maps are out of date.
+    /// The keys whose records in this table are out of date.
     outdated: BTreeSet<Key>,
 }
 
@@ -30,13 +35,14 @@ impl Table {
 
     /// Starts to mirror, unless all records have a form that older releases know.
     pub(crate) fn open_mirror(&mut self) {
-        if self.mirror.is_some() || !self.tree.slots.has_overlays() {
+        let slots = &self.tree.slots;
+        if self.mirror.is_some() || !(slots.has_overlays() || slots.has_shared_signatures()) {
             return;
         }
         let (mut table, mut outdated) = (Self::new(self.seed), BTreeSet::new());
         for id in self.tree.ids() {
             let (key, record) = (self.tree.slots.key(id).clone(), self.tree.slots.record(id));
-            if record.overlay.is_some() {
+            if needs_mirror(&record) {
                 outdated.insert(key);
             } else if !is_reserved(&key) {
                 table.insert(key, record);

@@ -25,8 +25,7 @@ impl Writer<'_> {
         (entries, removed): (&[(Value, Value)], &[Value]),
         options: &WriteOptions,
     ) -> Result<(), WriteError> {
-        cx.mesh().check_id()?;
-        check_peers_read(cx)?;
+        self.begin(cx)?;
         self.check_key(key)?;
         let held = self.redate_if_wrong(cx, key);
         let time = self.check_lease(cx, key, held.as_ref(), options.force)?;

@@ -20,6 +20,7 @@ impl Writer<'_> {
 
     /// It does not wait for peers to read. They fetch what was not sent.
     pub(crate) fn redate(&mut self, cx: &mut Cx<'_>, key: &[u8]) {
+        self.store.send_batch(cx);
         // A node whose id is taken makes no writes.
         let Some(held) = self.store.table.get(key).filter(|_| cx.mesh().check_id().is_ok()) else {
             return;

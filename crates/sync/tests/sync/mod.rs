@@ -34,6 +34,7 @@ mod recorded;
 mod releases;
 mod renewals;
 mod room;
+mod shared_signatures;
 mod signatures;
 mod slow_lines;
 mod thresholds;

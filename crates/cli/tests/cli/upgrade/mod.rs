@@ -9,6 +9,7 @@ mod load;
 mod machine;
 mod replicas;
 mod rolling;
+mod signatures;
 
 use std::env;
 use std::path::{self, PathBuf};

@@ -1,0 +1,79 @@
+//! What shows that a record is of its owner: a signature of that record alone, or one that it shares with others.
+//!
+//! A shared signature covers the root of a hash tree whose leaves are the digests of records. Each record keeps its path
+//! to that root, so it can be proven without the others.
+
+use rs2p_base::Signature;
+use rs2p_wire::Sha256;
+
+use crate::record::{Hash, first};
+
+/// The most records that share a signature. A deeper tree would save little time, and make each record longer.
+pub(crate) const MAX_SHARING: usize = 1 << MAX_DEPTH;
+const MAX_DEPTH: usize = 6;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Proof {
+    pub(crate) signature: Signature,
+    /// The siblings on the way from the record to the root. Empty if the record has a signature of its own.
+    path: Box<[Hash]>,
+}
+
+impl Proof {
+    pub(crate) fn single(signature: Signature) -> Box<Self> {
+        Box::new(Self { signature, path: Box::default() })
+    }
+
+    /// A proof for each of at least two digests. `sign` signs the root of their tree.
+    pub(crate) fn shared(
+        digests: &[Hash],
+        sign: impl FnOnce(Hash) -> Option<Signature>,
+    ) -> Option<Vec<Self>> {
+        debug_assert!((2..=MAX_SHARING).contains(&digests.len()));
+        // Node `n` has the children `2n` and `2n + 1`, and the leaves are the second half.
+        let leaves = digests.len();
+        let mut tree = [vec![Hash::default(); leaves], digests.to_vec()].concat();
+        for node in (1..leaves).rev() {
+            tree[node] = parent(tree[2 * node], tree[2 * node + 1]);
+        }
+        let signature = sign(tree[1])?;
+        let proofs = (leaves..2 * leaves).map(|leaf| {
+            let path = (0..leaf.ilog2()).map(|level| tree[(leaf >> level) ^ 1]).collect();
+            Self { signature, path }
+        });
+        Some(proofs.collect())
+    }
+
+    pub(crate) fn is_shared(&self) -> bool {
+        !self.path.is_empty()
+    }
+
+    /// The root that the path leads to from the digest of a record.
+    pub(crate) fn root(&self, digest: Hash) -> Hash {
+        self.path.iter().fold(digest, |node, sibling| parent(node, *sibling))
+    }
+
+    /// The length of [`to_bytes`](Self::to_bytes).
+    pub(crate) fn size(&self) -> usize {
+        Signature::BYTES + size_of_val(&*self.path)
+    }
+
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        [&self.signature.to_bytes(), self.path.as_flattened()].concat()
+    }
+
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Box<Self>> {
+        let (signature, path) = bytes.split_first_chunk()?;
+        let (path, []) = path.as_chunks() else { return None };
+        if path.len() > MAX_DEPTH {
+            return None;
+        }
+        Some(Box::new(Self { signature: Signature::from_bytes(signature), path: path.into() }))
+    }
+}
+
+/// The children are sorted, so a path needs no directions. The digest of a record covers more than these 32 bytes, so
+/// an inner node cannot pass for a leaf.
+fn parent(one: Hash, other: Hash) -> Hash {
+    first(&Sha256::digest([one.min(other), one.max(other)].as_flattened()))
+}

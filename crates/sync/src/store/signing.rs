@@ -1,0 +1,58 @@
+//! Signs the writes of this node, in networks that sign.
+
+use super::Store;
+use crate::context::{Cx, limits};
+use crate::key::{Key, overlay_key};
+use crate::messages::{root_message, store_message};
+use crate::record::{MAX_SHARING, Proof, Record, Touch};
+
+impl Store {
+    pub(crate) fn sign(&self, cx: &mut Cx<'_>, key: &[u8], record: &mut Record) {
+        if self.signs {
+            let message = store_message(key, record, &limits(cx));
+            let signature = message.and_then(|message| cx.mesh().signature_for(&message));
+            record.signature = signature.map(Proof::single);
+        }
+    }
+
+    pub(crate) fn sign_touch(&self, cx: &mut Cx<'_>, key: &[u8], touch: Touch) -> Touch {
+        if !self.signs {
+            return touch;
+        }
+        let mut record = touch.to_record();
+        self.sign(cx, &overlay_key(key), &mut record);
+        Touch { signature: record.signature, ..touch }
+    }
+
+    /// Signs `set`s and deletions with as few signatures as possible.
+    pub(crate) fn sign_together(&self, cx: &mut Cx<'_>, records: &mut [(Key, Record)]) {
+        if !self.signs {
+            return;
+        }
+        // Older peers need a signature for each record. And `max_bytes` bounds the file without counting paths.
+        let may_share = self.older_peers.is_empty()
+            && self.check_own_room(0, self.config.max_bytes / 2).is_ok();
+        let mut sharing = Vec::new();
+        for (key, record) in records {
+            // A copy for older peers would lose against an earlier write in the same term.
+            if may_share && !record.stamp.may_share_term() {
+                sharing.push((&*key, record));
+            } else {
+                self.sign(cx, key, record);
+            }
+        }
+        let limits = limits(cx);
+        for records in sharing.chunks_mut(MAX_SHARING) {
+            if let [(key, record)] = records {
+                self.sign(cx, key, record);
+                continue;
+            }
+            let digests = Vec::from_iter(records.iter().map(|(key, record)| record.digest(key)));
+            let sign = |root| cx.mesh().signature_for(&root_message(root, &limits)?);
+            let proofs = Proof::shared(&digests, sign).unwrap_or_default();
+            for ((_, record), proof) in records.iter_mut().zip(proofs) {
+                record.signature = Some(Box::new(proof));
+            }
+        }
+    }
+}
