@@ -3,14 +3,14 @@
 //! The task that reads a link calls [`verify`], so that the node's lock is free meanwhile. Without its mark, as in
 //! the simulator or a browser, the store verifies each record that it is about to hold.
 
-use rs2p_base::{NodeId, Signature};
+use rs2p_base::Signature;
 use rs2p_wire::{Element, Limits, MainFlag, Message, RawValue, SubFlag};
 
 use crate::key::overlay_key;
 use crate::messages::{RECORDS, Trailer, read_delta, read_records, root_message, store_message};
-use crate::owner::Owners;
+use crate::owner::{Owner, Owners};
 use crate::record::entry::is_map;
-use crate::record::{Base, Hash, Overlay, Record};
+use crate::record::{Base, Hash, Overlay, Paths, Record};
 use crate::source::Source;
 
 /// Whether a message proves all that it contains: see [`Verifier`](rs2p_base::Verifier). That does not include the
@@ -37,7 +37,8 @@ pub(crate) fn verify(message: &Message, context: &str, limits: &Limits) -> bool 
 #[derive(Debug, Default)]
 pub(crate) struct Prover {
     /// The last root with a valid signature, and its signer.
-    last: Option<(Hash, Signature, NodeId)>,
+    proven: Option<(Hash, Signature, Owner)>,
+    paths: Paths,
 }
 
 impl Prover {
@@ -55,30 +56,33 @@ impl Prover {
             return touches.all(|touch| self.is_signed(&name, &touch.to_record(), context, limits))
                 && base.is_none_or(|base| self.is_signed(key, &base.record, context, limits));
         }
-        let is_owner = |signer: NodeId| record.stamp.owner.text() == signer.to_text().as_bytes();
-        record.is_expired() || self.signer(key, record, context, limits).is_some_and(is_owner)
+        record.is_expired() || self.is_of_owner(key, record, context, limits) == Some(true)
     }
 
-    fn signer(
+    fn is_of_owner(
         &mut self,
         key: &[u8],
         record: &Record,
         context: &str,
         limits: &Limits,
-    ) -> Option<NodeId> {
-        let proof = record.signature.as_ref()?;
+    ) -> Option<bool> {
+        let (proof, owner) = (record.signature.as_ref()?, &record.stamp.owner);
+        let is_signed = |message: Message| {
+            let signer = proof.signature.signer(context, message.body());
+            signer.is_some_and(|signer| owner.text() == signer.to_text().as_bytes())
+        };
         if !proof.is_shared() {
-            return proof.signature.signer(context, store_message(key, record, limits)?.body());
+            return Some(is_signed(store_message(key, record, limits)?));
         }
-        let root = proof.root(record.digest(key));
-        if let Some((known, signature, signer)) = self.last
-            && (known, signature) == (root, proof.signature)
-        {
-            return Some(signer);
+        let root = self.paths.root(proof, record.digest(key));
+        let claim = (root, proof.signature, owner.clone());
+        if self.proven.as_ref() != Some(&claim) {
+            if !is_signed(root_message(root, limits)?) {
+                return Some(false);
+            }
+            self.proven = Some(claim);
         }
-        let signer = proof.signature.signer(context, root_message(root, limits)?.body())?;
-        self.last = Some((root, proof.signature, signer));
-        Some(signer)
+        Some(true)
     }
 }
 
@@ -117,7 +121,6 @@ mod tests {
 
     use super::*;
     use crate::messages::write_records;
-    use crate::owner::Owner;
     use crate::record::Proof;
     use crate::stamp::Write;
 

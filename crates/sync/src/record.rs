@@ -9,7 +9,7 @@ use std::sync::Arc;
 use rs2p_wire::{Limits, RawValue, Sha256};
 
 pub(crate) use self::overlay::{Base, Choice, Overlay, Touch};
-pub(crate) use self::proof::{MAX_SHARING, Proof};
+pub(crate) use self::proof::{MAX_SHARING, Paths, Proof};
 use crate::placeholder;
 use crate::source::Source;
 use crate::stamp::{Lease, Stamp};

@@ -34,7 +34,7 @@ impl Proof {
         let leaves = digests.len();
         let mut tree = [vec![Hash::default(); leaves], digests.to_vec()].concat();
         for node in (1..leaves).rev() {
-            tree[node] = parent(tree[2 * node], tree[2 * node + 1]);
+            tree[node] = parent(children(tree[2 * node], tree[2 * node + 1]));
         }
         let signature = sign(tree[1])?;
         let proofs = (leaves..2 * leaves).map(|leaf| {
@@ -46,11 +46,6 @@ impl Proof {
 
     pub(crate) fn is_shared(&self) -> bool {
         !self.path.is_empty()
-    }
-
-    /// The root that the path leads to from the digest of a record.
-    pub(crate) fn root(&self, digest: Hash) -> Hash {
-        self.path.iter().fold(digest, |node, sibling| parent(node, *sibling))
     }
 
     /// The length of [`to_bytes`](Self::to_bytes).
@@ -72,8 +67,38 @@ impl Proof {
     }
 }
 
-/// The children are sorted, so a path needs no directions. The digest of a record covers more than these 32 bytes, so
-/// an inner node cannot pass for a leaf.
-fn parent(one: Hash, other: Hash) -> Hash {
-    first(&Sha256::digest([one.min(other), one.max(other)].as_flattened()))
+/// Follows paths. Neighbouring records have most inner nodes in common, so it keeps the last one of each depth.
+#[derive(Debug, Default)]
+pub(crate) struct Paths {
+    known: [Option<(Children, Hash)>; MAX_DEPTH],
+}
+
+impl Paths {
+    /// The root that a proof leads to from the digest of a record.
+    pub(crate) fn root(&mut self, proof: &Proof, digest: Hash) -> Hash {
+        let mut node = digest;
+        for (sibling, known) in
+            proof.path.iter().zip(self.known[..proof.path.len()].iter_mut().rev())
+        {
+            let pair = children(node, *sibling);
+            node = match *known {
+                Some((last, parent)) if last == pair => parent,
+                _ => parent(pair),
+            };
+            *known = Some((pair, node));
+        }
+        node
+    }
+}
+
+type Children = [Hash; 2];
+
+/// They are sorted, so a path needs no directions.
+fn children(one: Hash, other: Hash) -> Children {
+    [one.min(other), one.max(other)]
+}
+
+/// The digest of a record covers more than these 32 bytes, so an inner node cannot pass for a leaf.
+fn parent(children: Children) -> Hash {
+    first(&Sha256::digest(children.as_flattened()))
 }
