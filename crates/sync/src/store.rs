@@ -4,6 +4,7 @@ mod adopt;
 #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only a socket adds to a batch"))]
 mod batch;
 mod clocks;
+mod dates;
 mod forgetting;
 mod redate;
 mod room;
@@ -16,6 +17,7 @@ use rs2p_base::{NodeId, Time, VecMap};
 use rs2p_mesh::Received;
 
 use self::batch::Batch;
+use self::dates::Dates;
 pub(crate) use self::redate::Rank;
 use crate::config::SyncConfig;
 use crate::context::{Cx, Timer, clock};
@@ -84,25 +86,6 @@ pub(crate) struct Store {
     pub(crate) counts: SyncCounts,
     /// The counts when the replica was last equal to those of all peers.
     pub(crate) counts_when_same: SyncCounts,
-}
-
-/// The latest times of records, in seconds.
-#[derive(Debug, Default)]
-pub(crate) struct Dates {
-    pub(crate) latest: u64,
-    /// Among those of this node.
-    pub(crate) latest_own: u64,
-    /// This second has come by the clocks of this node and of another one.
-    confirmed: u64,
-}
-
-impl Dates {
-    pub(crate) fn note(&mut self, time: u64, is_own: bool) {
-        self.latest = self.latest.max(time);
-        if is_own {
-            self.latest_own = self.latest_own.max(time);
-        }
-    }
 }
 
 /// What became of a write of another node.

@@ -15,8 +15,8 @@ const PROGRAMS: &[(&str, &str)] = &[
 
 const INTERNAL: &str = "they script or list messages between rs2p nodes, which no application sees; \
     the upgrades check that both versions understand each other";
-const HISTORIES: &str = "their scripted peers announce the histories of maps, or they inspect the stored \
-    form of those; today's copies announce entries";
+const HISTORIES: &str = "their scripted peers announce the histories of maps, or they inspect or edit \
+    stored bytes; today's copies announce entries";
 const SEEDS: &str = "they run the scenarios of today's crate with seeds that suited the release's; \
     `cargo xtask test` runs them with today's";
 
@@ -50,6 +50,7 @@ const MODULES: &[(&str, &[&str], &str)] = &[
             "sync::maps::a_delta_to_a_large_map_saves_only_itself",
             "sync::maps::a_map_that_an_older_release_has_changed",
             "sync::maps::removed_entries_do_not_add_up",
+            "sync::whole_updates::a_file_with_a_part_of_the_first_fetch",
             "sync::whole_updates::a_peer_that_never_completes_its_answer",
             "sync::wrong_clocks::a_delta_that_is_dated_ahead",
         ],
@@ -68,8 +69,6 @@ const CORRECTED: &[(&str, &str, &str)] = &[
     ("rs2p-cli/cli", "the_folder_has_the_shipped_files", SELF_CREATED),
     ("rs2p-sync/sync", "a_peer_that_sends_nothing_is_waited_for", "silence counts as caught up"),
     ("rs2p-sync/sync", "a_new_expiry_loses_against_a_delta", "an earlier delta cancels an expiry"),
-    ("rs2p-sync/sync", "a_renewal_beats_its_value_as_that_was_redated", TERM_AHEAD),
-    ("rs2p-sync/sync", "a_write_from_the_future_in_a_backup", TERM_AHEAD),
     ("rs2p-sync/sync", "a_write_in_a_backup_does_not_beat_its_deletion", TERM_AHEAD),
 ];
 

@@ -7,7 +7,7 @@ use rs2p_sync::SyncNode;
 use rs2p_wire::Value;
 
 use super::model::{Change, Map, Model};
-use super::truth::{Key, NUMBER, Truth, WriteId, bits};
+use super::truth::{Key, NUMBER, Record, Truth, WriteId, bits};
 use super::users::{Operation, Plan};
 
 /// The models of all keys.
@@ -16,6 +16,8 @@ pub(super) struct Expected {
     keys: BTreeMap<Key, Model>,
     /// For each key, the latest expiry that a node has acted on. A wrong clock can be early.
     expired: BTreeMap<Key, u64>,
+    /// The writes that no node has with a right date yet, with their authors and the lives of those.
+    misdated: Vec<(Key, WriteId, NodeIndex, u64)>,
 }
 
 /// What a user saw of a key before a write.
@@ -46,6 +48,9 @@ impl Expected {
         let now = world.sim.now().as_secs();
         // A write takes the date of the value that it replaces, if that is later.
         let (first, last) = (clock.min(now), clock.max(now).max(date));
+        if date > now + Truth::TOLERANCE {
+            self.misdated.push((plan.key, id, plan.node, world.sim.lives(plan.node)));
+        }
         let held = BTreeSet::from_iter(before.entries.values().copied());
         let (entries, removed) = plan.delta(id, &before.entries);
         let mut change = Change {
@@ -71,6 +76,21 @@ impl Expected {
             change.ttl = Some(ttl.as_secs() + 1);
         }
         self.keys.entry(plan.key).or_default().note(id, change, first..=last);
+    }
+
+    /// A node that restarts with a misdated write cannot know when that was made.
+    pub(super) fn note_restarts(&mut self, world: &World<SyncNode>) {
+        let now = world.sim.now().as_secs();
+        self.misdated.retain(|(key, id, node, life)| {
+            if world.sim.lives(*node) != *life {
+                self.keys.entry(*key).or_default().undate(*id);
+                return false;
+            }
+            let Some(sync) = world.machine(*node) else { return true };
+            let record = sync.record(Truth::name(*key));
+            let record = record.as_deref().and_then(Record::read);
+            record.is_some_and(|record| record.time > now + Truth::TOLERANCE)
+        });
     }
 
     /// The keys whose value on the first of these nodes no user expects, each with the reason.

@@ -473,6 +473,7 @@ impl Trial for SyncLayer {
         }
         self.traffic.check(world).map_err(|broken| (ENDLESS, broken))?;
         self.truth.now = world.sim.now().as_secs();
+        self.expected.note_restarts(world);
         self.progress.check(world, (&self.truth, &self.replicas), &self.locks)?;
         let are_alike = verdict::share_alike(world, &self.replicas) >= 1.0;
         self.phase.look(world.sim.elapsed(), are_alike);

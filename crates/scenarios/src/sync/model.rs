@@ -49,6 +49,13 @@ impl Model {
         self.0.insert(id, (change, *clocks.start(), *clocks.end()));
     }
 
+    /// Nothing tells any more when a change was made, so it only has to beat what its author had seen.
+    pub(crate) fn undate(&mut self, id: Id) {
+        if let Some((_, first, _)) = self.0.get_mut(&id) {
+            *first = 0;
+        }
+    }
+
     /// Judges the value on which all nodes agree. `now` is the latest second by which a node has let it expire.
     ///
     /// A change need not count unless it `is_kept`, because no design restores one whose copies are all destroyed.

@@ -108,6 +108,7 @@ impl Replica {
             store.forgotten.into(),
             write_locked(&store.locked),
             store.horizons(),
+            store.dates.to_saved(),
         ])
     }
 
@@ -151,7 +152,7 @@ impl Replica {
         self.store.locked = read_locked(memory, 3);
         // Earlier releases wrote fewer values.
         let read =
-            |bytes| (3..=5).rev().find_map(|count| read_values(bytes, count, &OWN_FILE).ok());
+            |bytes| (3..=6).rev().find_map(|count| read_values(bytes, count, &OWN_FILE).ok());
         let memory = memory.and_then(read);
         if let Some([format, synced, forgotten, rest @ ..]) = memory.as_deref() {
             // Otherwise, the first comparison would compute all hashes under the node's lock.
@@ -166,6 +167,7 @@ impl Replica {
                 (_, term) => term,
             };
             self.store.restore_horizons(rest.get(1));
+            self.store.dates.restore(rest.get(2));
         }
         Ok(())
     }

@@ -17,6 +17,27 @@ pub(crate) enum Rank {
 }
 
 impl Store {
+    /// The second in whose terms a misdated write ranks: the present one, unless the write is from the node's file.
+    ///
+    /// That file can be a backup, so the write may have been redated before, and replaced since. It must not beat its
+    /// successors then. So it only beats what its author had seen. `None`: that was nothing.
+    fn second_of_rank(&self, stamp: &Stamp, clock: u64) -> Option<u64> {
+        if !self.dates.is_restored(stamp.time) {
+            return Some(clock);
+        }
+        let seen = self.dates.latest_restored(self.latest(clock))?;
+        Some(seen.saturating_add(1).min(clock))
+    }
+
+    /// The highest term that a misdated write keeps.
+    pub(crate) fn highest_kept(&self, stamp: &Stamp, clock: u64) -> u64 {
+        let leasing = self.config.leasing;
+        match self.second_of_rank(stamp, clock) {
+            Some(second) => ceiling(second, leasing),
+            None => self.forgotten.min(ceiling(clock, leasing)) + 1,
+        }
+    }
+
     /// The stamp of a misdated write, as a write of this node with at most this term.
     pub(crate) fn redated(&mut self, cx: &mut Cx<'_>, stamp: &Stamp, highest: u64) -> Stamp {
         let me = self.me(cx);
@@ -30,7 +51,7 @@ impl Store {
         let time = clock(cx);
         let highest = |store: &Self, stamp: &Stamp| match rank {
             Rank::Lowest if !store.is_own(stamp) => 0,
-            _ => ceiling(time, store.config.leasing),
+            _ => store.highest_kept(stamp, time),
         };
         let mut base = before.base.clone();
         if let Some(base) = &mut base
@@ -70,8 +91,9 @@ impl Store {
                 true => top.max(highest(self, &touch.stamp).max(base_term) + 1),
                 false => base_term,
             };
+            let second = self.second_of_rank(&touch.stamp, time).unwrap_or(0);
             let choice = touch.choice.map(|Choice { term, since }| Choice {
-                term: term.min(Choice::first_term(time + 1)),
+                term: term.min(Choice::first_term(second + 1)),
                 // Only the wrong clock has ended those entries.
                 since: if since > time { 0 } else { since },
             });

@@ -4,7 +4,6 @@ use super::Writer;
 use crate::context::{Cx, check_peers_read, clock};
 use crate::record::Record;
 use crate::source::Source;
-use crate::stamp::ceiling;
 use crate::store::Rank;
 
 impl Writer<'_> {
@@ -29,7 +28,7 @@ impl Writer<'_> {
         if held.overlay.is_some() {
             self.store.redate_overlay(cx, key, Rank::Kept);
         } else {
-            let highest = ceiling(clock(cx), self.store.config.leasing);
+            let highest = self.store.highest_kept(&held.stamp, clock(cx));
             let mut stamp = self.store.redated(cx, &held.stamp, highest);
             if held.live().is_none() {
                 stamp.ttl = 0;

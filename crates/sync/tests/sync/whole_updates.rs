@@ -168,9 +168,11 @@ fn a_file_with_a_part_of_the_first_fetch_opens_with_only_the_own_writes() {
     two.nodes[1].set("own", 1);
     let mut file = two.nodes[1].save();
     file.records.drain(..KEYS / 2);
-    // The last value of the memory marks a file whose batches are not all written.
-    assert_eq!(file.memory.pop(), Some(0xc2));
-    file.memory.push(0xc3);
+    // The end of the fifth value of the memory marks a file whose batches are not all written.
+    let mut memory = rs2p_wire::read_values(&file.memory, 6, &Default::default()).unwrap();
+    let rs2p_wire::Value::Array(horizons) = &mut memory[4] else { unreachable!("{memory:?}") };
+    assert_eq!(std::mem::replace(&mut horizons[2], true.into()), false.into());
+    file.memory = rs2p_wire::write_values(&memory);
     let mut init = mesh_init(rs2p_testkit::address(2), 1, true);
     init.id = crate::sync::bench::id(2);
     let mut node = SyncNode::new(init, Replica::new(SyncConfig::default()));

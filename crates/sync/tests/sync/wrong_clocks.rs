@@ -122,23 +122,30 @@ fn a_write_beats_its_predecessor_also_as_that_was_redated_before_a_crash() {
 }
 
 #[test]
-fn a_renewal_beats_its_value_as_that_was_redated_before_a_restore() {
+fn a_renewal_beats_its_value_as_that_was_redated_before_a_restore_but_no_later_write() {
     let [mut node, _] = Two::meet([start(1, BEGIN + 200, None), start(3, BEGIN + 200, None)]).nodes;
-    node.set("renewed", 1);
+    for key in ["renewed", "replaced"] {
+        node.set(key, 1);
+    }
     let backup = node.save();
     let mut two = Two::meet([start(1, BEGIN, Some(&backup)), start(2, BEGIN, None)]);
+    two.nodes[0].set("replaced", 2);
+    two.talk();
     let mut theirs = two.nodes[1].save();
 
-    // With a peer, the node redates the value before it renews it.
+    // With a peer, the node redates the values before it renews them.
     for (now, has_peer) in [(BEGIN + 30, true), (BEGIN + 40, false), (BEGIN + 50, true)] {
         let mut node = start(1, now, Some(&backup));
         if has_peer {
             node.join_as(id(3), Kind::Rs2p);
         }
-        node.call(|sync, cx| sync.renew(cx, "renewed", 7_200 * SECOND)).unwrap();
+        for key in ["renewed", "replaced"] {
+            node.call(|sync, cx| sync.renew(cx, key, 7_200 * SECOND)).unwrap();
+        }
         let mut two = Two::meet([node, start(2, now, Some(&theirs))]);
         let end = two.nodes[1].sync().entry("renewed").unwrap().meta.lease_end;
         assert!(end > Some(Time::from_secs(now + 7_200)), "{end:?} after {} s", now - BEGIN);
+        assert_eq!(two.nodes[1].value("replaced").as_deref(), Some("2"));
         theirs.records.extend(two.nodes[1].save().records);
         theirs.records = BTreeMap::from_iter(theirs.records).into_iter().collect();
     }
@@ -236,4 +243,54 @@ fn a_clock_that_is_put_right_is_not_corrected_as_well() {
         assert_eq!(sim.machine(wrong).unwrap().mesh().network_time(clock), clock);
         sim.run_for(SECOND / 10);
     }
+}
+
+#[test]
+fn a_write_from_the_future_in_a_backup_beats_none_of_the_later_ones() {
+    let mut node = start(1, BEGIN, None);
+    node.set("key", 1);
+    let mut node = start(1, BEGIN + 200, Some(&node.save()));
+    node.set("key", 2);
+    let backup = node.save();
+    let mut two = Two::meet([start(1, BEGIN + 10, Some(&backup)), start(2, BEGIN + 10, None)]);
+    two.nodes[0].set("key", 3);
+    two.talk();
+
+    let peer = start(2, BEGIN + 30, Some(&two.nodes[1].save()));
+    let two = Two::meet([start(1, BEGIN + 30, Some(&backup)), peer]);
+    assert_eq!(two.nodes[0].value("key").as_deref(), Some("3"));
+}
+
+#[test]
+fn several_misdated_writes_in_a_backup_beat_what_they_had_seen_and_no_successor() {
+    // More pauses than a node tells apart.
+    let mut node = start(1, BEGIN - 10_000, None);
+    for _ in 0..20 {
+        node.seconds(100);
+        node.set("other", 1);
+    }
+    let mut node = start(1, BEGIN, Some(&node.save()));
+    for key in ["kept", "replaced", "k"] {
+        node.set(key, map(&["a"]));
+    }
+    let before = node.save();
+    let mut node = start(1, BEGIN + 7_200, Some(&before));
+    for value in [1, 2] {
+        node.set("kept", value);
+        node.set("replaced", value);
+        node.call(|s, cx| put(s, cx, "a", value + 1)).unwrap();
+    }
+    let backup = node.save();
+    let mut two =
+        Two::meet([start(1, BEGIN + 10, Some(&backup)), start(2, BEGIN + 10, Some(&before))]);
+    assert_eq!(two.nodes[1].value("kept").as_deref(), Some("2"));
+    assert_eq!(two.nodes[1].value("k").as_deref(), Some(r#"{"a": 3}"#));
+    two.nodes[0].del("replaced");
+    two.nodes[0].call(|s, cx| put(s, cx, "a", 9)).unwrap();
+    two.talk();
+
+    let peer = start(2, BEGIN + 500, Some(&two.nodes[1].save()));
+    let two = Two::meet([start(1, BEGIN + 500, Some(&backup)), peer]);
+    assert_eq!(two.nodes[0].value("replaced"), None);
+    assert_eq!(two.nodes[0].value("k").as_deref(), Some(r#"{"a": 9}"#));
 }

@@ -1,0 +1,66 @@
+//! The times at which the records of this node were written, including those that it has replaced since.
+
+use rs2p_wire::Value;
+
+/// Times that are closer than this belong to one span. A clock that is no further ahead misdates nothing by default.
+const GAP: u64 = 60;
+const MAX_SPANS: usize = 16;
+
+/// All times are in seconds.
+#[derive(Debug, Default)]
+pub(crate) struct Dates {
+    pub(crate) latest: u64,
+    /// Among the records of this node.
+    pub(crate) latest_own: u64,
+    /// This second has come by the clocks of this node and of another one.
+    pub(super) confirmed: u64,
+    /// The first and the last time of each span, in order. A clock that jumps ahead begins a new one.
+    spans: Vec<[u64; 2]>,
+    /// The spans that the node has started with.
+    restored: Vec<[u64; 2]>,
+}
+
+impl Dates {
+    pub(crate) fn note(&mut self, time: u64, is_own: bool) {
+        self.latest = self.latest.max(time);
+        if is_own {
+            self.latest_own = self.latest_own.max(time);
+        }
+        let next = self.spans.partition_point(|[_, last]| last.saturating_add(GAP) < time);
+        match self.spans.get_mut(next) {
+            Some([first, last]) if *first <= time.saturating_add(GAP) => {
+                (*first, *last) = (time.min(*first), time.max(*last));
+            }
+            _ => self.spans.insert(next, [time, time]),
+        }
+        if self.spans.len() > MAX_SPANS {
+            let [first, _] = self.spans.remove(0);
+            self.spans[0][0] = first;
+        }
+    }
+
+    /// Whether a record with this time can be from the node's file.
+    pub(super) fn is_restored(&self, time: u64) -> bool {
+        self.restored.last().is_some_and(|[_, last]| time <= *last)
+    }
+
+    /// No write that the node knew before its start, and that is dated up to `credible`, is later than this.
+    pub(super) fn latest_restored(&self, credible: u64) -> Option<u64> {
+        self.restored.iter().rfind(|[first, _]| *first <= credible).map(|[_, last]| *last)
+    }
+
+    /// What the file keeps: 16 bytes for each span.
+    pub(crate) fn to_saved(&self) -> Value {
+        Value::Binary(self.spans.as_flattened().iter().flat_map(|it| it.to_be_bytes()).collect())
+    }
+
+    /// After the records. In the file of an earlier release, the replaced ones can have had any time.
+    pub(crate) fn restore(&mut self, saved: Option<&Value>) {
+        self.spans = vec![[0, self.latest]];
+        if let Some(Value::Binary(bytes)) = saved {
+            let times = Vec::from_iter(bytes.as_chunks().0.iter().copied().map(u64::from_be_bytes));
+            self.spans = times.as_chunks().0.to_vec();
+        }
+        self.restored.clone_from(&self.spans);
+    }
+}
