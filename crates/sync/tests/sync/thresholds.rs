@@ -17,12 +17,15 @@
 //! | `leases`, `socket/leases` | `SMALL_VALUE`; `MAX_LEASES`, `MAX_UNSAVED` | `leases`; here |
 //! | `legacy/repeat` | `MAX_DELETED` | here |
 //! | `locking` | `MAX_PER_LOCK`, `MAX_LOCKS`, the timeouts of peers; `MAX_REQUESTS`, `MAX_NODES` | `locks`; here |
-//! | `locking/token`, `locking/waves` | `MAX_AHEAD`, `MAX_PER_PEER`, `MAX_WAVES` | here |
+//! | `locking/peers`, `locking/token` | `MAX_QUESTIONS`, `MAX_AHEAD` | here |
+//! | `locking/waves` | `MAX_PER_PEER`, `MAX_WAVES`, `MAX_INHERITED`, `WAVE_TIMEOUT` | here |
 //! | `messages` | `MAX_PARTS`, `MAX_KNOWN` | `nonsense` |
 //! | `owner` | `MAX_LEN`; `KEPT` | `nonsense`; here |
+//! | `record/proof`, `store/signing` | `MAX_SHARING`, a half of `max_bytes` | `shared_signatures` |
 //! | `remote/fetched`, `store` | `EVENTS_AT_ONCE` | `whole_updates` |
 //! | `replica/export`, `replica/withheld`, `watch` | their pages, `OFFERED_AT_ONCE`, `QUEUED_BYTES` | here |
 //! | `socket`, `socket/scan` | `JOINING`, `PAGE` | `tests/socket.rs`, `tests/dictionary.rs` |
+//! | `store/batch`; `store/dates` | `FULL`, `SMALL`; `GAP`, `MAX_SPANS` | `tests/batches.rs`; `wrong_clocks` |
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -260,6 +263,30 @@ fn claims_beyond_the_open_questions_are_denied() {
         let is_denial = |message: &&Vec<Value>| message[0] == 3.into() && message[4] == 1.into();
         assert_eq!(bench.payloads(peer, LOCKS).iter().filter(is_denial).count(), expected);
         bench.clear();
+    }
+}
+
+#[test]
+fn many_claims_wait_a_minute_for_a_peer_that_acknowledges_them_and_never_answers() {
+    const CLAIMS: usize = 70;
+    let (mut bench, [asker, slow]) = locking::<2>();
+    let awaited = Vec::from_iter((0..300_u64).flat_map(u64::to_be_bytes));
+    for lock in 0..CLAIMS as u64 {
+        let mut claim = Vec::from([LOCKS, 1, lock, 1, 1, 2, 1, 1, 300_000].map(Value::from));
+        claim.extend([id(50).to_bytes().to_vec(), awaited.clone()].map(Value::Binary));
+        bench.whisper(asker, &claim);
+    }
+    let questions = bench.payloads(slow, LOCKS);
+    assert_eq!(questions.len(), CLAIMS);
+    for question in questions {
+        // The slow peer, and as many of the others as a question repeats.
+        assert_eq!(question[9].as_slice().unwrap().len(), 8 * (1 + 256));
+        bench.whisper(slow, &[&[LOCKS.into(), 2.into()], &question[1..4]].concat());
+    }
+    let is_denial = |message: &&Vec<Value>| message[0] == 3.into() && message[4] == 1.into();
+    for (seconds, denied) in [(59, 0), (2, CLAIMS)] {
+        bench.seconds(seconds);
+        assert_eq!(bench.payloads(asker, LOCKS).iter().filter(is_denial).count(), denied);
     }
 }
 
