@@ -69,9 +69,12 @@ fn at(table: &mut Table, key: &[u8], mut record: Record, now: Time) -> Option<Re
         record.expire_at(key, now.as_secs());
         return Some(record);
     };
-    (overlay.last.base_term() <= overlay.base_term()).then(|| {
-        resolve(table, key, None, (overlay, Vec::new()), now.as_secs(), Source::OWN).record
-    })
+    if overlay.last.base_term() > overlay.base_term() {
+        return None;
+    }
+    // An earlier time would give a new map the expiry of the one before it.
+    let clock = now.as_secs().max(overlay.ended);
+    Some(resolve(table, key, None, (overlay, Vec::new()), clock, Source::OWN).record)
 }
 
 /// The horizon that covers the withheld records, as `Replica::restore` reads it.

@@ -133,3 +133,18 @@ fn an_export_without_keys_keeps_the_last_file_that_has_some() {
     }
     assert!(read("ring.kept-1").unwrap().contains("first") && read("ring.kept-3").is_none());
 }
+
+#[test]
+fn a_map_that_a_delta_has_begun_after_an_expiry_is_imported_from_a_backup() {
+    let mut node = Node::start_sync(&[]);
+    run(&node, &["set", "map", r#"json:{"old":1}"#, "--expire=1s"], b"");
+    node.ask_until("get map", |reply| reply["value"].is_null());
+    run(&node, &["patch", "map", r#"{"new":1}"#], b"");
+    let backup = node.directory().join("backup").to_str().unwrap().to_owned();
+    assert_eq!(run(&node, &["backup", &backup], b"").0, 0);
+
+    let other = Node::start_sync(&["--memory"]);
+    assert_eq!(run(&other, &["import", &backup], b"").0, 0);
+    let (_, entry, _) = run(&other, &["entry", "map"], b"");
+    assert_eq!((&entry["value"], &entry["expiry"]), (&json!({"new": 1}), &Value::Null));
+}
