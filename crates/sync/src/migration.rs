@@ -7,7 +7,7 @@ use crate::context::Cx;
 use crate::key::{is_reserved, overlay_key};
 use crate::owner::Owner;
 use crate::record::{Record, Touch};
-use crate::stamp::{Lease, Stamp, TERMS, period};
+use crate::stamp::{Kind, Lease, Stamp, TERMS, period};
 use crate::store::Store;
 
 /// Signs the records that a node brings into a network that signs. Peers accept only the signature of a record's
@@ -28,7 +28,7 @@ pub(crate) fn sign_all(cx: &mut Cx<'_>, store: &mut Store) {
         let Some(mut record) = store.table.get(&key) else { continue };
         if let Some(overlay) = &record.overlay {
             let mut overlay = overlay.with_touches(|touch| {
-                let stamp = take_over(&touch.stamp, true, &me, leasing);
+                let stamp = take_over(&borrowed(&touch.stamp, &me), true, &me, leasing);
                 store.sign_touch(cx, &key, Touch { stamp, ..touch.clone() })
             });
             let base = overlay.base.as_mut().filter(|base| base.original.is_none());
@@ -51,9 +51,17 @@ fn sign(cx: &mut Cx<'_>, store: &Store, (key, record): (&[u8], &mut Record), me:
         // Its digest covers the former owner.
         *record = record.to_deletion();
     }
+    if is_reserved(key) {
+        record.stamp = borrowed(&record.stamp, me);
+    }
     let has_lease = record.value.is_some() && !is_reserved(key);
     record.stamp = take_over(&record.stamp, has_lease, me, store.config.leasing);
     store.sign(cx, key, record);
+}
+
+/// The delta of another node does not become a write of this one, which could lose a conflict.
+fn borrowed(stamp: &Stamp, me: &Owner) -> Stamp {
+    if stamp.owner == *me { stamp.clone() } else { stamp.clone().with_kind(Kind::Borrowed) }
 }
 
 /// Within a term, the owner counts before the time, and each node names itself. So the time moves into `start`,

@@ -16,6 +16,7 @@ use rs2p_wire::{MapEditor, RawValue};
 use self::mirror::Mirror;
 pub(crate) use self::mirror::needs_mirror;
 use self::watched::Watched;
+use crate::horizon::Horizon;
 use crate::key::{Key, is_reserved, overlay_key, position};
 use crate::merkle::Tree;
 use crate::order::Order;
@@ -119,6 +120,22 @@ impl Table {
         let ids = self.entries.starting_at(move |id| slots.key(id)[..].cmp(&first));
         ids.take_while(move |id| slots.key(*id).starts_with(&prefix))
             .map(|id| (slots.key(id).clone(), slots.record(id)))
+    }
+
+    /// Whether a node with this horizon may have forgotten a deletion of the value in a record.
+    pub(crate) fn is_covered(&self, key: &[u8], record: &Record, horizon: &Horizon) -> bool {
+        if record.live().is_none() || horizon.time() == 0 {
+            return false;
+        }
+        if horizon.covers(record.origin()) {
+            return true;
+        }
+        if record.overlay.is_none() || record.base().is_some_and(|base| base.live().is_some()) {
+            return false;
+        }
+        // A map of nothing but deltas is as old as its entries, whenever its lease or its expiry has changed.
+        let mut entries = self.entries_of(key).filter(|(_, it)| it.live().is_some()).peekable();
+        entries.peek().is_some() && entries.all(|(_, entry)| horizon.covers(&entry.stamp))
     }
 
     /// How many records there are, including entries.

@@ -161,10 +161,10 @@ impl Answers {
                         break;
                     };
                     // Whether the peer has a changed record is not known, so an old one is no suspect.
-                    if !is_old(&record, theirs)
-                        && !store.withheld.contains(position)
-                        && !(is_older && store.withholds(&key))
-                    {
+                    let is_old = record.live().is_some() && theirs.covers(record.origin());
+                    let is_withheld =
+                        store.withheld.contains(position) || (is_older && store.withholds(&key));
+                    if !is_old && !is_withheld {
                         bytes += record.sent_size(&key);
                         records.push((key, record));
                     }
@@ -205,7 +205,7 @@ impl Answers {
                     // A whole map would bring its withheld entries along.
                     && !(is_older && store.withholds(&item.key) && !store.withheld.contains(item.position))
                 {
-                    let is_covered = is_old(&record, theirs);
+                    let is_covered = table.is_covered(&item.key, &record, theirs);
                     if is_covered && !is_held {
                         self.probes.on_covered(item.position);
                     } else if (is_covered && !store.withheld.is_certain(item.position))
@@ -228,8 +228,8 @@ impl Answers {
         }
         // A part can take several messages, and its keys can be written in between.
         suspects.retain(|at| {
-            let record = store.key_at(*at).and_then(|key| table.get(&key));
-            record.is_some_and(|record| is_old(&record, theirs))
+            let Some(key) = store.key_at(*at) else { return false };
+            table.get(&key).is_some_and(|record| table.is_covered(&key, &record, theirs))
         });
         if !suspects.is_empty() {
             self.has_withheld = true;
@@ -237,11 +237,6 @@ impl Answers {
         }
         send(cx, link, &records);
     }
-}
-
-/// Whether the peer may have forgotten a deletion of this value.
-fn is_old(record: &Record, theirs: &Horizon) -> bool {
-    record.live().is_some() && theirs.covers(record.origin())
 }
 
 fn send(cx: &mut Cx<'_>, link: LinkId, records: &[(Key, Record)]) {

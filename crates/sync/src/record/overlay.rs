@@ -93,7 +93,14 @@ impl Overlay {
 
     /// The second in which the base expires, with the entries that are dated before it.
     pub(crate) fn deadline(&self) -> Option<u64> {
-        self.chosen()?.1.expiry()
+        let (_, chosen) = self.chosen()?;
+        let (end, last) = (chosen.expiry()?, &self.last.stamp);
+        // The author of the last delta knew of no expiry, or took it for past. Each delta restarts the time all the same.
+        let is_unaware = self.last.choice.is_none() && self.has_deltas() && !last.is_borrowed();
+        if is_unaware && last.time < end {
+            return Some(end.max(last.time.saturating_add(chosen.ttl.into())));
+        }
+        Some(end)
     }
 
     /// A record of these fields, with the value that results from them and the entries.

@@ -13,7 +13,10 @@ use crate::key::{Key, is_reserved, to_bytes, user_key};
 use crate::merge_rule::resolve;
 use crate::options::WriteOptions;
 use crate::record::entry::entries_of;
+use crate::record::{Overlay, Touch};
 use crate::replica::Replica;
+use crate::source::Source;
+use crate::stamp::Write;
 use crate::write::Edit;
 
 impl Replica {
@@ -60,7 +63,7 @@ impl Replica {
     }
 
     /// Removes the [withheld](Self::withheld) records from this node, and returns how many there were. Other nodes
-    /// are not changed.
+    /// are not changed. A map keeps its other entries.
     ///
     /// # Errors
     /// [`WriteError::NotCompared`]. Nothing was removed then.
@@ -70,11 +73,14 @@ impl Replica {
         }
         let keys: Vec<Key> = self.store.withheld_keys().collect();
         let mut maps = BTreeSet::new();
-        for key in &keys {
-            let Some(record) = self.store.remove(key) else { continue };
-            if is_reserved(key) {
-                maps.insert(user_key(key));
-            } else {
+        for key in keys.iter().filter(|key| is_reserved(key)) {
+            self.store.remove(key);
+            maps.insert(user_key(key));
+        }
+        for key in keys.iter().filter(|key| !is_reserved(key)) {
+            if self.store.table.entries_of(key).any(|(_, entry)| entry.live().is_some()) {
+                self.drop_base(cx, key);
+            } else if let Some(record) = self.store.remove(key) {
                 cx.emit(SyncEvent::Delete { key: to_bytes(key), meta: self.store.meta(&record) });
             }
         }
@@ -83,6 +89,20 @@ impl Replica {
             self.on_decided(cx);
         }
         Ok(keys.len())
+    }
+
+    /// Leaves a map with only the entries that deltas have set since, as a deletion before those would have.
+    fn drop_base(&mut self, cx: &mut Context<'_, Self>, key: &[u8]) {
+        let Some(held) = self.store.table.get(key) else { return };
+        // The last write names the base, so a new one takes its place.
+        let (me, time) = (self.store.me(cx), clock(cx));
+        let write = Write { owner: &me, time, lease: self.store.config.leasing.into(), ttl: 0 };
+        let touch = Touch::new(write.over(&held.stamp, false), Some(0), None);
+        let overlay = Overlay::of(self.store.sign_touch(cx, key, touch));
+        let joined =
+            resolve(&mut self.store.table, key, None, (overlay, Vec::new()), time, Source::OWN);
+        self.store.put(cx, key, joined);
+        self.store.stop_withholding(key);
     }
 
     /// Builds the value of a map anew, after some of its entries were dropped.

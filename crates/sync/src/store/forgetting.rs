@@ -172,8 +172,11 @@ impl Store {
         };
         self.horizon = read(0).unwrap_or_else(|| self.horizon_of_tombstones());
         if let Some(theirs) = read(1) {
-            let covered =
-                self.table.records_where(|it| it.live().is_some() && theirs.covers(it.origin()));
+            let table = &self.table;
+            let mut covered =
+                table.records_where(|it| it.overlay.is_some() || theirs.covers(&it.stamp));
+            covered
+                .retain(|key| table.get(key).is_some_and(|it| table.is_covered(key, &it, &theirs)));
             let covered = covered.iter().map(|key| position(key)).collect();
             self.withheld = Withheld::estimate(theirs, covered);
         }

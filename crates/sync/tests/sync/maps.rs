@@ -102,6 +102,37 @@ fn a_map_that_deltas_keep_alive_outlasts_its_expiry_on_an_absent_node() {
 }
 
 #[test]
+fn a_delta_restarts_the_time_of_a_map_that_has_expired_only_on_its_own_node() {
+    for mut machines in sharing(EXPIRING) {
+        machines.wait(HOUR / 2);
+        machines.alone(1, |s, cx| put(s, cx, "b", 1));
+        machines.wait(HOUR * 3 / 4);
+        machines.alone(0, |s, cx| put(s, cx, "c", 1));
+        // The first delta's hour has passed, and that of the second has not.
+        machines.wait(HOUR / 2);
+        assert!(machines.meet(&[0, 1, 2]).unwrap().contains(r#""c": 1"#));
+        machines.wait(HOUR / 2);
+        assert_eq!(machines.meet(&[0, 1, 2]), None);
+    }
+}
+
+#[test]
+fn a_node_that_signs_the_deltas_of_others_loses_no_conflict_with_them() {
+    let mut machines = Machines::new(false, false);
+    machines.alone(0, |s, cx| put(s, cx, "a", 1));
+    machines.meet(&[0, 1]);
+    machines.signs = true;
+    machines.wait(10 * SECOND);
+    machines.alone(0, |s, cx| put(s, cx, "a", 2));
+    machines.run(&[0, 1], |sim| {
+        sim.run_for(20 * SECOND);
+        let idle = sim.machine(rs2p_simnet::NodeIndex(1)).unwrap();
+        assert_eq!(idle.get("k").unwrap().to_string(), r#"{"a": 2}"#);
+        assert_eq!(idle.status().counts.conflicts, 0);
+    });
+}
+
+#[test]
 fn a_map_of_nothing_but_deltas_gets_an_expiry_and_loses_it() {
     for mut machines in sharing(|s, cx| put(s, cx, "a", 1)) {
         machines.alone(1, |s, cx| put(s, cx, "b", 1));
@@ -367,6 +398,42 @@ fn an_entry_whose_removal_is_forgotten_is_withheld_until_the_operator_decides() 
         assert_eq!(two.nodes[1].call(decide), Ok(1));
         two.settle();
         assert_eq!(two.nodes[0].value("k").unwrap(), expected);
+    }
+}
+
+#[test]
+fn dropping_a_map_whose_deletion_is_forgotten_leaves_only_the_later_deltas() {
+    let creations: [Act; 2] = [|s, cx| s.set(cx, "k", map(&["eve"])), |s, cx| put(s, cx, "eve", 1)];
+    let offline: [(Act, _); 2] = [
+        (|s, cx| s.expire(cx, "k", &WriteOptions::new().expire_after(HOUR)).map(drop), None),
+        (|s, cx| put(s, cx, "cy", 1), Some(r#"{"cy": 1}"#)),
+    ];
+    for (create, (change, expected)) in
+        creations.into_iter().flat_map(|it| offline.map(|o| (it, o)))
+    {
+        let config = SyncConfig { leasing: false, max_tombstones: 2, ..SyncConfig::default() };
+        let mut two = Two::with([config.clone(), config]);
+        two.nodes[1].call(|sync, _| sync.keep_changes());
+        two.nodes[0].call(create).unwrap();
+        two.seconds(5);
+        two.nodes[0].del("k");
+        for key in ["a", "b", "c"] {
+            two.nodes.iter_mut().for_each(|node| node.seconds(5));
+            two.nodes[0].set(key, 1);
+            two.nodes[0].del(key);
+        }
+        two.nodes[1].call(change).unwrap();
+        two.reconnect();
+        two.seconds(10);
+        assert!(two.nodes[0].value("k").is_none_or(|it| Some(&*it) == expected));
+        assert_eq!(two.nodes[1].sync().withheld(9), ["k"]);
+        two.nodes[1].call(Replica::drop_withheld).unwrap();
+        two.settle();
+        assert_eq!(two.nodes[0].value("k").as_deref(), expected);
+
+        let mut restarted = Bench::new(SyncConfig { leasing: false, ..SyncConfig::default() });
+        restarted.restore(&two.nodes[1].save());
+        assert_eq!(restarted.value("k").as_deref(), expected);
     }
 }
 

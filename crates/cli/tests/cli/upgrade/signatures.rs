@@ -35,7 +35,7 @@ fn a_released_node_gets_the_writes_that_share_a_signature_while_their_author_is_
 
 fn await_value(machine: &Machine, key: &str, value: &str) -> serde_json::Value {
     until("the value", || {
-        let reply = ask(&machine.socket(), &["get", key])?;
+        let reply = ask(&machine.socket(), &["entry", key])?;
         if reply["value"] == value { Ok(reply) } else { Err(reply.to_string()) }
     })
 }
