@@ -52,8 +52,13 @@ impl Store {
     /// credible. `sent`: the time of the message.
     pub(crate) fn has_expired_early(&self, cx: &mut Cx<'_>, record: &Record, sent: u64) -> bool {
         let clock = clock(cx);
-        let time = if sent <= self.latest(clock) { clock.max(sent) } else { clock };
-        record.is_early(time.saturating_add(1))
+        if sent <= self.latest(clock) {
+            return record.is_early(clock.max(sent).saturating_add(1));
+        }
+        // The parts of a map do not say when they have expired.
+        let is_part = record.overlay.is_some() || record.stamp.ttl == 0;
+        (is_part && record.base().is_some_and(Record::is_expired))
+            || record.is_early(clock.saturating_add(1))
     }
 
     /// The latest second at which a write of another node may be dated.

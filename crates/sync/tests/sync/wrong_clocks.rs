@@ -262,6 +262,23 @@ fn a_write_from_the_future_in_a_backup_beats_none_of_the_later_ones() {
 }
 
 #[test]
+fn a_clock_that_is_ahead_takes_no_entry_from_the_map_of_another_node() {
+    let mut node = start(1, BEGIN, None);
+    let expiring = WriteOptions::new().expire_after(100 * SECOND);
+    node.call(|sync, cx| sync.set_with(cx, "k", map(&["a", "b"]), &expiring)).unwrap();
+    let before = node.save();
+    node.call(|s, cx| put(s, cx, "a", 2)).unwrap();
+    let after = node.save();
+
+    let mut nodes = [start(1, BEGIN + 3_000, Some(&after)), start(2, BEGIN + 5, Some(&before))];
+    let peers = [0, 1].map(|at| nodes[at].join_as(id(2 - at as u8), Kind::Rs2p));
+    let mut two = Two::linked(nodes, peers);
+    two.seconds(3);
+    assert_eq!(two.nodes[0].value("k"), None);
+    assert_eq!(two.nodes[1].sync().get("k"), Some(map(&["a", "b"])));
+}
+
+#[test]
 fn several_misdated_writes_in_a_backup_beat_what_they_had_seen_and_no_successor() {
     // More pauses than a node tells apart.
     let mut node = start(1, BEGIN - 10_000, None);
