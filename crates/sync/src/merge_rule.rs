@@ -174,7 +174,7 @@ fn shown(overlay: &Overlay, map: RawValue) -> Option<RawValue> {
 }
 
 /// Whether a write counts beside this base. A new lease or expiry has the term of the value that it keeps.
-fn outlasts(touch: &Touch, base: &Record) -> bool {
+pub(crate) fn outlasts(touch: &Touch, base: &Record) -> bool {
     let is_value = base.is_expired() || (base.live().is_some() && !base.is_placeholder());
     let term = base.stamp.term;
     touch.stamp.term > term || (touch.stamp.term == term && touch.follows == Some(term) && is_value)

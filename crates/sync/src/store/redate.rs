@@ -2,7 +2,7 @@
 
 use super::Store;
 use crate::context::{Cx, clock};
-use crate::merge_rule::resolve;
+use crate::merge_rule::{outlasts, resolve};
 use crate::record::{Choice, Record, Touch};
 use crate::source::Source;
 use crate::stamp::{Lease, Stamp, Write, ceiling};
@@ -100,6 +100,11 @@ impl Store {
             let stamp = self.redated(cx, &touch.stamp, highest);
             self.sign_touch(cx, key, Touch::new(stamp, follows, choice))
         });
+        if let Some(base) = base.as_ref().filter(|base| !outlasts(&overlay.last, &base.record)) {
+            // The value had expired, and is a deletion now, which has neither a lease nor an expiry.
+            self.has_unsent = true;
+            return self.put(cx, key, base.record.clone());
+        }
         overlay.base = base;
         // They would beat their new forms.
         entries.iter().for_each(|(key, _)| drop(self.remove(key)));

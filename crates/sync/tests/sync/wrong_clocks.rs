@@ -279,6 +279,19 @@ fn a_clock_that_is_ahead_takes_no_entry_from_the_map_of_another_node() {
 }
 
 #[test]
+fn a_misdated_value_whose_new_expiry_has_passed_is_redated_as_a_deletion() {
+    let [mut node, mut peer] = [start(1, BEGIN + 3_000, None), start(2, BEGIN, None)];
+    peer.call(|s, cx| put(s, cx, "a", 1)).unwrap();
+    node.set("k", 1);
+    let soon = WriteOptions::new().expire_after(SECOND);
+    node.call(|sync, cx| sync.expire(cx, "k", &soon)).unwrap();
+    node.seconds(5);
+    let two = Two::meet([start(1, BEGIN + 5, Some(&node.save())), peer]);
+    assert!(two.agree());
+    assert_eq!(two.nodes[0].sync().record("k"), two.nodes[1].sync().record("k"));
+}
+
+#[test]
 fn several_misdated_writes_in_a_backup_beat_what_they_had_seen_and_no_successor() {
     // More pauses than a node tells apart.
     let mut node = start(1, BEGIN - 10_000, None);
