@@ -266,6 +266,7 @@ impl Truth {
             return Some(id);
         }
         let known = self.by_mark.get(&mark).copied();
+        let known = known.or_else(|| self.redated_by_author(key, mark));
         let known = known.or_else(|| self.stamped(key, mark, record));
         known.or_else(|| self.redated(key, mark, record.term)).or_else(|| self.with_result(mark))
     }
@@ -296,6 +297,22 @@ impl Truth {
         let known = self.by_mark.range(with_value(0)..=with_value(u64::MAX));
         let mut known = known.map(|(_, id)| *id).filter(|id| !self.write(*id).is_deletion);
         known.next().or_else(|| self.stamped(key, mark, record))
+    }
+
+    /// The misdated write that its author has made again. Renewals and new expiries have the value of other writes, and
+    /// the new date can be that of one of these.
+    fn redated_by_author(&mut self, key: Key, mark: Mark) -> Option<WriteId> {
+        const REDATED: u64 = 1 << 20;
+        let (_, owner, (_, start), time, _, value) = mark;
+        if start > REDATED || value == digest(&Value::Nil) {
+            return None;
+        }
+        let id = self.of_key(key).iter().rev().copied().find(|id| {
+            let (_, wrote, _, before, _, what) = self.write(*id).mark;
+            wrote == owner && what == value && before > time + Self::TOLERANCE
+        })?;
+        self.by_mark.insert(mark, id);
+        Some(id)
     }
 
     /// The write that a node has made again, because the first one was dated in the future.
