@@ -44,6 +44,8 @@ proptest! {
                 Step::Insert { key, value, time, ttl, source: number } => {
                     let key = Key::from(format!("key {key}").as_bytes());
                     let mut record = record(value, time);
+                    // No node holds a deletion with an expiry.
+                    let ttl = if value.is_some() { ttl } else { 0 };
                     (record.stamp.ttl, record.stamp.term, record.stamp.seq) = (ttl, !time, time as u32);
                     record.source = source(number);
                     table.insert(key.clone(), record.clone());
