@@ -3,6 +3,7 @@
 use super::Store;
 use crate::context::{Cx, clock};
 use crate::merge_rule::{outlasts, resolve};
+use crate::record::entry::Entry;
 use crate::record::{Choice, Record, Touch};
 use crate::source::Source;
 use crate::stamp::{Lease, Stamp, Write, ceiling};
@@ -47,8 +48,20 @@ impl Store {
     }
 
     pub(crate) fn redate_overlay(&mut self, cx: &mut Cx<'_>, key: &[u8], rank: Rank) {
-        let Some(before) = self.table.get(key).and_then(|held| held.overlay) else { return };
+        let Some(held) = self.table.get(key) else { return };
+        let Some(before) = held.overlay.clone() else { return };
         let time = clock(cx);
+        let is_lost =
+            |(_, entry): Entry| entry.is_expired() && self.is_stamp_ahead(&entry.stamp, time);
+        if held.live().is_none() && rank == Rank::Kept && self.table.entries_of(key).any(is_lost) {
+            // The map has expired after these entries were set. A new date would bring it back without them.
+            let stamp = self.redated(cx, &held.stamp, self.highest_kept(&held.stamp, time));
+            let term = stamp.term.max(held.base_term().min(ceiling(time, self.config.leasing)) + 1);
+            let mut deletion = Record::new(None, Stamp { term, ttl: 0, ..stamp }, Source::OWN);
+            self.sign(cx, key, &mut deletion);
+            self.has_unsent = true;
+            return self.put(cx, key, deletion);
+        }
         let highest = |store: &Self, stamp: &Stamp| match rank {
             Rank::Lowest if !store.is_own(stamp) => 0,
             _ => store.highest_kept(stamp, time),

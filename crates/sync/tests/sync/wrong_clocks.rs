@@ -292,6 +292,21 @@ fn a_misdated_value_whose_new_expiry_has_passed_is_redated_as_a_deletion() {
 }
 
 #[test]
+fn a_map_that_has_expired_after_a_misdated_delta_does_not_return_in_part() {
+    let mut node = start(1, BEGIN, None);
+    node.set("k", map(&["a", "b"]));
+    let before = node.save();
+    let mut node = start(1, BEGIN + 3_000, Some(&before));
+    let soon = WriteOptions::new().expire_after(10 * SECOND);
+    node.call(|sync, cx| sync.expire(cx, "k", &soon)).unwrap();
+    node.call(|s, cx| put(s, cx, "a", 2)).unwrap();
+    node.seconds(20);
+    let two =
+        Two::meet([start(1, BEGIN + 30, Some(&node.save())), start(2, BEGIN + 30, Some(&before))]);
+    assert_eq!(two.nodes[1].value("k"), None);
+}
+
+#[test]
 fn several_misdated_writes_in_a_backup_beat_what_they_had_seen_and_no_successor() {
     // More pauses than a node tells apart.
     let mut node = start(1, BEGIN - 10_000, None);
