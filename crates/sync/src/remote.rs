@@ -114,8 +114,10 @@ impl Remote<'_> {
             return;
         };
         let delta = read_delta(received.message(), &limits, &owner, self.store.source(received));
-        let held = self.store.table.live(key);
-        let told = delta.as_ref().map_or(WriteKind::Delta, |(_, delta)| WriteKind::of(delta, held));
+        let held = self.store.table.get(key);
+        let told = delta
+            .as_ref()
+            .map_or(WriteKind::Delta, |(_, delta)| WriteKind::of(delta, held.as_ref()));
         self.relay(cx, received, (key, &written), told, &owner);
         let verdict = if let Some((_, delta)) = delta {
             self.on_entries(cx, received, key, delta)

@@ -7,7 +7,6 @@ use super::HandOver;
 use crate::key::position;
 use crate::messages::Delta;
 use crate::owner::Owner;
-use crate::placeholder;
 use crate::record::Record;
 
 /// What a write does to a key.
@@ -19,13 +18,17 @@ pub(crate) enum WriteKind<'a> {
     Delta,
     /// A delta whose entries are records.
     Entries,
-    /// A delta that legacy peers cannot apply: it has no entries, or replaces the placeholder of a lock.
+    /// A delta that legacy peers cannot apply: it only changes the lease or the expiry, or replaces the placeholder of a lock.
     Touch,
 }
 
 impl WriteKind<'_> {
-    pub(crate) fn of(delta: &Delta, held: Option<&RawValue>) -> Self {
-        let is_touch = delta.changes.is_empty() || held.is_some_and(placeholder::is);
+    pub(crate) fn of(delta: &Delta, held: Option<&Record>) -> Self {
+        // A delta without entries is a write, too. Unlike a new lease or expiry, it takes a new term.
+        let (stamp, known) = (&delta.touch.stamp, held.map(|held| held.stamp.term));
+        let has_new_term = known.or(delta.touch.follows) < Some(stamp.term) && !stamp.is_borrowed();
+        let is_touch =
+            (delta.changes.is_empty() && !has_new_term) || held.is_some_and(Record::is_placeholder);
         if is_touch { Self::Touch } else { Self::Entries }
     }
 

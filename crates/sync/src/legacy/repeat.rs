@@ -67,7 +67,7 @@ impl Legacy {
     /// that has crossed the lease of another node.
     pub(crate) fn before_delta(&self, store: &Store, key: &[u8], delta: &Delta) -> Option<Before> {
         let (stamp, held) = (&delta.touch.stamp, self.has_peers().then(|| store.table.get(key))?);
-        let is_unheard = match WriteKind::of(delta, store.table.live(key)) {
+        let is_unheard = match WriteKind::of(delta, held.as_ref()) {
             WriteKind::Touch => stamp.to_lease() != Lease::Released,
             _ => {
                 delta.changes.removes()

@@ -111,7 +111,7 @@ impl Writer<'_> {
         let stamp = &delta.touch.stamp;
         let mut writer = cx.mesh().begin_broadcast(stamp.time, 3, key.len() + delta.size());
         write_delta(&mut writer, key, delta);
-        let told = WriteKind::of(delta, self.store.table.live(key));
+        let told = WriteKind::of(delta, self.store.table.get(key).as_ref());
         self.send_write(cx, key, told, stamp, writer).map(drop)
     }
 
