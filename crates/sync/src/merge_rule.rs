@@ -246,7 +246,7 @@ pub(crate) fn order(one: &Record, other: &Record) -> Ordering {
     })
 }
 
-/// The same for the records of an entry.
+/// The order of the records of an entry. Greater means that it wins.
 pub(crate) fn order_of_entries(one: &Record, other: &Record) -> Ordering {
     let [own, theirs] =
         [one, other].map(|entry| (entry.live().map(RawValue::as_bytes), entry.is_expired()));

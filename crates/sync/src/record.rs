@@ -106,7 +106,7 @@ impl Record {
         self.overlay.as_deref().map_or(Some(self), Overlay::base)
     }
 
-    /// The same, as it is below an overlay.
+    /// The last `set` or deletion, as it is below an overlay.
     pub(crate) fn to_base(&self, key: &[u8]) -> Option<Base> {
         match &self.overlay {
             Some(overlay) => overlay.base.clone(),

@@ -206,7 +206,7 @@ impl Table {
         keys
     }
 
-    /// The same, with the keys of entries.
+    /// The keys of all records that meet a condition, including entries, in order.
     pub(crate) fn records_where(&self, mut meets: impl FnMut(&Record) -> bool) -> Vec<Key> {
         let slots = &self.tree.slots;
         let ids = self.tree.ids().filter(|id| meets(&slots.record(*id)));

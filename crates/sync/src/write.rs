@@ -320,7 +320,7 @@ fn ttl_from_now(cx: &Cx<'_>, duration: Duration) -> u32 {
     whole.saturating_add(has_second_begun(cx).into())
 }
 
-/// The same for a value whose time restarts, with the choice that this keeps. It was rounded up when it was set, and must
+/// The choice and the time to live that a restart of a value keeps. That time was rounded up when it was set, and must
 /// not grow each time.
 pub(crate) fn restart(cx: &Cx<'_>, live: Option<&Record>) -> (Option<Choice>, u32) {
     match live.and_then(Record::restart) {

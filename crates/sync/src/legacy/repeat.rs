@@ -63,8 +63,8 @@ impl Legacy {
         has_peers.then(|| Before(store.table.get(key).as_ref().and_then(Theirs::same)))
     }
 
-    /// The same before a delta, unless its broadcast tells them all. They know no removal and no release, and reject a delta
-    /// that has crossed the lease of another node.
+    /// What legacy peers know of a key before a delta, unless its broadcast tells them all. They know no removal and no
+    /// release, and reject a delta that has crossed the lease of another node.
     pub(crate) fn before_delta(&self, store: &Store, key: &[u8], delta: &Delta) -> Option<Before> {
         let (stamp, held) = (&delta.touch.stamp, self.has_peers().then(|| store.table.get(key))?);
         let is_unheard = match WriteKind::of(delta, held.as_ref()) {

@@ -24,7 +24,7 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
-    /// Those of a write that only changes the lease or the expiry.
+    /// The changes of a write that only changes the lease or the expiry.
     pub(crate) fn none() -> Self {
         let empty = RawValue::with_entries(None, []);
         Self { entries: empty.clone(), removed: empty }

@@ -217,7 +217,7 @@ impl Store {
         }
     }
 
-    /// The same for an entry. `new` is `None` if a base replaces it.
+    /// Keeps the horizon and the withheld records up to date, before an entry changes. `new` is `None` if a base replaces it.
     pub(super) fn on_replacing_entry(&mut self, key: &[u8], new: Option<&Record>) {
         let Some(held) = self.table.get(key) else { return };
         let stays = new.is_some_and(|new| new.stamp == held.stamp);
