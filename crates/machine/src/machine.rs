@@ -4,6 +4,7 @@ use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -43,6 +44,11 @@ pub trait Machine {
 
     /// Handles the deadlines that have passed.
     fn handle_timeout(&mut self, now: Time);
+
+    /// Learns by how much `now` is ahead of the host's clock, which happens when that is set back.
+    ///
+    /// Either of the two can be the right time. A driver may repeat the call. It causes no output.
+    fn handle_clock_lead(&mut self, _lead: Duration) {}
 
     /// The next action for the driver, or event for the user.
     #[must_use]

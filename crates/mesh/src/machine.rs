@@ -20,6 +20,7 @@ mod peers;
 mod sending;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng as _};
@@ -411,6 +412,10 @@ impl Machine for Mesh {
             self.on_timer(now, timer);
             self.drain(now);
         }
+    }
+
+    fn handle_clock_lead(&mut self, lead: Duration) {
+        self.cx.clock.set_lead(lead);
     }
 
     #[inline]

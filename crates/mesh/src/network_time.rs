@@ -15,6 +15,10 @@
 //! than the node's own clock: a peer that fails, or whose clock goes as wrong, does not undo it. It ends at once when the
 //! clock steps forward by as much, because the node would otherwise announce a time that is as far ahead as it
 //! was behind.
+//!
+//! A node's own time never goes back, so it stays ahead when its host's clock is set back. Where the peers do not
+//! decide, the node takes the time of that clock as soon as more of them agree with it than with the node's own. So one
+//! peer is enough, and even a majority of nodes returns to the right time.
 
 use std::time::Duration;
 
@@ -39,6 +43,8 @@ const MAX_CORRECTION: u64 = 3_600 + TOLERATED;
 pub(crate) struct Clock {
     /// By how many seconds most peers' clocks are ahead of it, if they are far off.
     off: i64,
+    /// The correction that would give the time of the host's clock, in seconds.
+    host: i64,
     /// The last difference that was reported, also if it is too large to follow.
     reported: i64,
     /// When that was last looked at.
@@ -55,6 +61,11 @@ impl Clock {
         }
         let off = self.off.saturating_mul(1_000);
         Time::from_millis(now.as_millis().saturating_add_signed(off))
+    }
+
+    /// The node's time is so far ahead of its host's clock.
+    pub(crate) fn set_lead(&mut self, lead: Duration) {
+        self.host = 0i64.saturating_sub_unsigned(lead.as_secs());
     }
 
     /// The node runs, and will do so again when its next timer is `due`.
@@ -107,6 +118,8 @@ impl Clock {
         let do_all_object = do_all_object(&all);
         let confirming = |off: i64| all.values().filter(|it| it.abs_diff(off) <= TOLERATED).count();
         let is_upheld = confirming(self.off) > confirming(0);
+        let is_host_right =
+            self.host.unsigned_abs() > TOLERATED && confirming(self.host) > confirming(0);
         let peers = if do_all_object {
             all
         } else {
@@ -124,7 +137,16 @@ impl Clock {
         let is_confirmed = agreeing >= 2;
         let is_followed =
             is_confirmed && difference.unsigned_abs() <= MAX_CORRECTION || do_most_agree;
-        let off = if is_followed { difference } else { self.off * i64::from(is_upheld) };
+        let (off, difference) = if is_followed {
+            (difference, difference)
+        } else if is_host_right {
+            // The host's clock has been set, so there is nothing to report.
+            (self.host, 0)
+        } else if is_upheld {
+            (self.off, difference)
+        } else {
+            (0, difference)
+        };
         if difference.abs_diff(self.reported) <= INEXACT && off.abs_diff(self.off) <= INEXACT {
             return;
         }

@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::ops::{Deref, DerefMut};
+use std::time::Duration;
 
 use rs2p_base::{Deadlines, Input, LinkId, Machine, NodeId, OutFrame, Output, RequestId, Time};
 use rs2p_wire::MessageId;
@@ -173,6 +174,10 @@ impl<P: Protocol> Machine for MeshNode<P> {
             self.enter(now, |protocol, cx| protocol.on_timer(cx, timer));
         }
         self.settle(now);
+    }
+
+    fn handle_clock_lead(&mut self, lead: Duration) {
+        self.mesh.handle_clock_lead(lead);
     }
 
     fn poll_output(&mut self) -> Option<Output<Self::Event>> {

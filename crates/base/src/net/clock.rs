@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rs2p_machine::Time;
 use tokio::runtime::Handle;
@@ -62,6 +62,13 @@ impl Clock {
             elapsed = self.compare();
         }
         Time::from_millis(self.offset.load(Ordering::Relaxed) + elapsed)
+    }
+
+    /// By how much this clock is ahead of the system's, after that was set back.
+    pub(crate) fn lead(&self) -> Duration {
+        // In this order, an interruption in between does not count as a step back.
+        let now = self.now();
+        now.since(self.system.time_of_day())
     }
 
     /// By the clock of the caller's runtime.
@@ -159,8 +166,6 @@ const LOOK_EVERY: u64 = 100;
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     const HOUR: u64 = 3_600_000;
@@ -234,5 +239,6 @@ mod tests {
         clock.look.store(0, Ordering::Relaxed);
         let ahead = clock.now();
         assert!(ahead >= start + Duration::from_secs(60) && clock.now() >= ahead);
+        assert!((90..=120).contains(&clock.lead().as_secs()), "{:?}", clock.lead());
     }
 }

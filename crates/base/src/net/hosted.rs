@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use rs2p_machine::{LinkId, Machine, RequestId, Time};
 use rs2p_wire::RawFrame;
@@ -19,6 +20,8 @@ pub(super) trait AnyHosted: Send + 'static {
     fn handle_input(&self, now: Time, input: Input);
 
     fn handle_timeout(&self, now: Time);
+
+    fn handle_clock_lead(&self, lead: Duration);
 
     /// The next output of the machine. An event goes to its readers first.
     fn poll_output(&self) -> Option<Output<Emitted>>;
@@ -115,6 +118,10 @@ where
 
     fn handle_timeout(&self, now: Time) {
         self.machine.borrow_mut().handle_timeout(now);
+    }
+
+    fn handle_clock_lead(&self, lead: Duration) {
+        self.machine.borrow_mut().handle_clock_lead(lead);
     }
 
     fn poll_output(&self) -> Option<Output<Emitted>> {

@@ -178,6 +178,12 @@ impl Machine for Node {
         }
     }
 
+    fn handle_clock_lead(&mut self, lead: Duration) {
+        if let Kind::Full(chord) = &mut self.kind {
+            chord.handle_clock_lead(lead);
+        }
+    }
+
     fn is_established(&self, link: LinkId) -> bool {
         match &self.kind {
             Kind::Full(chord) => chord.is_established(link),

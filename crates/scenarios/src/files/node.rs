@@ -102,6 +102,10 @@ impl Machine for Node {
         self.mesh.is_duplicate(claimed)
     }
 
+    fn handle_clock_lead(&mut self, lead: Duration) {
+        self.mesh.handle_clock_lead(lead);
+    }
+
     fn is_established(&self, link: LinkId) -> bool {
         self.mesh.is_established(link)
     }

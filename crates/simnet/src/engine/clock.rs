@@ -1,5 +1,7 @@
 //! The clocks of simulated nodes, with skew and drift.
 
+use std::time::Duration;
+
 use rs2p_machine::Time;
 
 /// The clock of a node's host, and the time that its machine is told.
@@ -67,6 +69,11 @@ impl Clock {
         self.skew += -(-self.ahead(now)).div_euclid(1_000);
         self.drift = Drift { ppm, since: now };
         self.set(self.set, is_running);
+    }
+
+    /// By how much the machine's time is ahead of its host's clock.
+    pub(crate) fn lead(&self) -> Duration {
+        Duration::from_millis(self.skew.abs_diff(self.set))
     }
 
     /// The machine starts.

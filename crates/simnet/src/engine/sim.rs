@@ -159,7 +159,8 @@ impl<M: Machine> Sim<M> {
     /// Sets the clock of a node's host, which keeps running from there. `sim.now()` corrects it.
     ///
     /// A running machine follows a forward step immediately, as after a suspend. After a
-    /// backward step, its time continues unchanged until the node restarts.
+    /// backward step, its time continues unchanged until the node restarts, and it is told its
+    /// [lead](Machine::handle_clock_lead).
     pub fn set_clock(&mut self, node: NodeIndex, time: Time) {
         let skew = i128::from(time.as_millis()) - i128::from(self.now().as_millis());
         self.set_skew(node, i64::try_from(skew).unwrap_or(i64::MAX));
@@ -169,6 +170,14 @@ impl<M: Machine> Sim<M> {
     pub(crate) fn set_skew(&mut self, node: NodeIndex, millis: i64) {
         let slot = &mut self.nodes[node.0 as usize];
         slot.clock.set(millis, slot.machine.is_some());
+        self.on_clock_changed(node);
+    }
+
+    fn on_clock_changed(&mut self, node: NodeIndex) {
+        let slot = &mut self.nodes[node.0 as usize];
+        if let Some(machine) = &mut slot.machine {
+            machine.handle_clock_lead(slot.clock.lead());
+        }
         self.set_timer(node);
     }
 
@@ -179,7 +188,7 @@ impl<M: Machine> Sim<M> {
     pub fn set_drift(&mut self, node: NodeIndex, ppm: i32) {
         let slot = &mut self.nodes[node.0 as usize];
         slot.clock.drift(self.now, ppm.clamp(-500_000, 500_000), slot.machine.is_some());
-        self.set_timer(node);
+        self.on_clock_changed(node);
     }
 
     /// Returns the region of a node.

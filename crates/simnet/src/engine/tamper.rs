@@ -275,6 +275,10 @@ impl<M: Machine> Machine for Tampered<M> {
         }
     }
 
+    fn handle_clock_lead(&mut self, lead: Duration) {
+        self.machine.handle_clock_lead(lead);
+    }
+
     fn poll_output(&mut self) -> Option<OutputOf<M>> {
         let Some(tampering) = &mut self.tampering else { return self.machine.poll_output() };
         let due = tampering.due.pop_front();

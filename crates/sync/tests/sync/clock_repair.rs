@@ -8,7 +8,7 @@ use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_sync::SyncConfig;
 
 use crate::sync::bench::{BEGIN, Bench, Kind, id, records};
-use crate::sync::network::{SECOND, agree, call, networks};
+use crate::sync::network::{SECOND, agree, call, network, networks};
 
 const DAY: u64 = 24 * 3_600;
 
@@ -45,6 +45,42 @@ fn of_two_writes_dated_ahead_the_last_one_counts() {
         sim.run_for(120 * SECOND);
         assert!(agree(&sim));
         assert_eq!(sim.machine(NodeIndex(0)).unwrap().get("key"), Some("second".into()));
+    }
+}
+
+#[test]
+fn nodes_return_to_the_right_time_without_a_majority_when_their_clocks_are_set_back() {
+    for leads in [&[600][..], &[600, 1_500]] {
+        let mut sim = network(leads.len() as u32 + 1, &SyncConfig::default());
+        let wrong = (1..).map(NodeIndex).zip(leads);
+        for (node, lead) in wrong.clone() {
+            sim.set_clock(node, sim.now() + Duration::from_secs(*lead));
+            call(&mut sim, node, |sync, cx| sync.set(cx, lead.to_string(), 1)).unwrap().unwrap();
+        }
+        sim.run_for(30 * SECOND);
+        assert!(!agree(&sim), "nobody can tell the time");
+
+        for (node, _) in wrong {
+            sim.set_clock(node, sim.now());
+        }
+        sim.run_for(120 * SECOND);
+        assert!(agree(&sim));
+        for node in sim.nodes() {
+            let sync = sim.machine(node).unwrap();
+            assert_eq!(sync.mesh().network_time(sim.clock_of(node)), sim.now());
+            assert_eq!(sync.len(), leads.len());
+        }
+    }
+}
+
+#[test]
+fn a_clock_that_is_set_back_wrongly_changes_no_time() {
+    for nodes in [1, 2] {
+        let (mut sim, wrong) = (network(nodes, &SyncConfig::default()), NodeIndex(0));
+        sim.set_clock(wrong, sim.now() - 600 * SECOND);
+        sim.run_for(120 * SECOND);
+        let mesh = sim.machine(wrong).unwrap().mesh();
+        assert_eq!(mesh.network_time(sim.clock_of(wrong)), sim.now());
     }
 }
 

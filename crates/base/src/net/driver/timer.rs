@@ -47,6 +47,7 @@ impl Driver {
             let now = self.clock.now();
             state.timer_at = Some(Time::from_millis(0));
             if state.hosted.poll_timeout().is_some_and(|deadline| deadline <= now) {
+                state.hosted.handle_clock_lead(self.clock.lead());
                 state.hosted.handle_timeout(now);
                 debug_assert!(state.hosted.poll_timeout().is_none_or(|next| next > now));
                 self.drain(state, now);
