@@ -127,7 +127,7 @@ impl Client {
     ) -> Result<RequestId, ReadError> {
         let op = match (prefix, counts) {
             ([], false) => Op::List { from },
-            _ => Op::Scan { from, prefix: checked(cx, prefix)?, counts, order: None },
+            _ => Op::Scan { from, prefix: checked(cx, prefix)?, counts, order: None, values: None },
         };
         let operation =
             self.admit::<ReadError>(cx, if counts { Kind::Count } else { Kind::List })?;
@@ -144,7 +144,24 @@ impl Client {
     ) -> Result<RequestId, ReadError> {
         let after = after.map(|key| checked(cx, key)).transpose()?;
         let order = Some(Order { after, limit: limit as u64 });
-        let op = Op::Scan { from, prefix: checked(cx, prefix)?, counts: false, order };
+        let op =
+            Op::Scan { from, prefix: checked(cx, prefix)?, counts: false, order, values: None };
+        let operation = self.admit::<ReadError>(cx, Kind::Sorted)?;
+        Ok(self.run(cx, calls, operation, op))
+    }
+
+    /// Lists the keys with a prefix in the order of the ring, and asks for their `values`.
+    #[cfg(feature = "plain")]
+    pub(crate) fn list_items(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        from: NodeId,
+        prefix: &[u8],
+        values: bool,
+    ) -> Result<RequestId, ReadError> {
+        let (prefix, values) = (checked(cx, prefix)?, Some(values));
+        let op = Op::Scan { from, prefix, counts: false, order: None, values };
         let operation = self.admit::<ReadError>(cx, Kind::Sorted)?;
         Ok(self.run(cx, calls, operation, op))
     }
@@ -507,10 +524,11 @@ fn write_result(
     }
 }
 
-/// The answer to a listing in the order of the keys, or to an ordinary one, which older owners send instead.
+/// The answer to a listing with values, or to an ordinary one, which older owners send instead.
 fn sorted(op: &Op, answer: Answer) -> Option<SortedKeys> {
-    let Op::Scan { prefix, order: Some(Order { after, .. }), .. } = op else { return None };
-    let follows = |key: &Bytes| key.starts_with(prefix) && after.as_ref().is_none_or(|it| key > it);
+    let Op::Scan { prefix, order, .. } = op else { return None };
+    let after = order.as_ref().and_then(|order| order.after.as_ref());
+    let follows = |key: &Bytes| key.starts_with(prefix) && after.is_none_or(|it| key > it);
     let entry = |Item { key, value, expiry }| {
         let (value, expiry) =
             (value.filter(|it| it.len() <= Op::SMALL), expiry.and_then(Expiry::time));
@@ -526,7 +544,9 @@ fn sorted(op: &Op, answer: Answer) -> Option<SortedKeys> {
         _ => return None,
     };
     items.retain(|(key, _)| follows(key));
-    items.sort_by(|a, b| a.0.cmp(&b.0));
+    if order.is_some() {
+        items.sort_by(|a, b| a.0.cmp(&b.0));
+    }
     until.as_ref().is_none_or(follows).then_some(SortedKeys { items, until, next })
 }
 

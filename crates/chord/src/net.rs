@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod builder;
+mod bulk;
 mod counter;
 mod dictionary;
 #[cfg(feature = "net")]
@@ -10,12 +11,13 @@ mod error;
 mod expiry;
 mod lock;
 mod memory;
+mod pages;
 mod place;
 mod ready;
 mod recovery;
 mod seeds;
 mod socket;
-mod sorted;
+mod streams;
 mod transfer;
 #[cfg(feature = "serde")]
 mod typed;
@@ -27,6 +29,7 @@ pub use bootstrap::{Bootstrap, BootstrapError, Enlisted};
 pub use builder::{ChordBuilder, ChordStartError};
 pub use error::ChordError;
 pub use expiry::KeyGuard;
+pub use pages::Page;
 pub use socket::ChordSocket;
-pub use walk::{Items, Keys, Page, Values};
+pub use streams::{Items, Keys, Values};
 pub use watch::Watch;

@@ -37,6 +37,8 @@ mod recovery;
 mod replicas;
 mod standing;
 mod view;
+#[cfg(feature = "plain")]
+mod walks;
 mod watches;
 
 use rs2p_base::{NodeId, Time};
@@ -441,6 +443,9 @@ impl Node {
                     self.dispatch(cx, request, None);
                 } else if let Some((route, answer)) = self.replica.poll_answer() {
                     self.answer(cx, route, answer);
+                } else if let Some((from, fetch)) = self.parked.poll_fetch(cx, self.replica.store())
+                {
+                    self.replica.on_message(cx, &mut self.peers, from, fetch);
                 } else if !self.flush_legacy(cx) && !self.publisher.is_due(&mut self.replica) {
                     self.standing.flush(cx, &self.replica);
                     self.tombstones.flush(cx, &self.replica);

@@ -1,14 +1,17 @@
-//! Requests and messages that wait for the disk: for a value, or until earlier values are saved.
+//! Requests and messages that wait for the disk: for a value, or until earlier values are saved. The requests of a
+//! transfer also wait for room in their link.
 //!
 //! They wait before they have had any effect, so the rest of the node sees only a slower network.
 
+use std::collections::{BTreeMap, VecDeque};
+
 use rs2p_base::NodeId;
 
-use crate::context::Cx;
+use crate::context::{Cx, LARGE};
 use crate::error::Refusal;
-use crate::replica::{PAGE_BYTES, Replica, ReplicaMessage};
+use crate::replica::{MAX_REQUESTS, PAGE_BYTES, PAGE_RECORDS, Replica, ReplicaMessage};
 use crate::route::{Answer, Op, Route};
-use crate::space::{Slot, Wire};
+use crate::space::{Range, Slot, Wire, ZERO};
 use crate::storage::{Store, Unloaded, encoded_len};
 
 /// Requests must not take the room of the rounds that owners send, so each kind has its own queue.
@@ -16,6 +19,17 @@ use crate::storage::{Store, Unloaded, encoded_len};
 pub(crate) struct Parked {
     requests: Queue<Route, Op>,
     messages: Queue<NodeId, ReplicaMessage>,
+    /// By their senders. No queue is empty.
+    fetches: BTreeMap<NodeId, VecDeque<Fetch>>,
+}
+
+/// A request for the records of a transfer.
+#[derive(Debug)]
+struct Fetch {
+    number: u64,
+    slots: Vec<Slot>,
+    /// Whether it follows other requests of its transfer.
+    follows: bool,
 }
 
 /// Items with their senders and their sizes in bytes.
@@ -64,6 +78,17 @@ impl Parked {
         from: NodeId,
         message: ReplicaMessage,
     ) -> Option<ReplicaMessage> {
+        if let ReplicaMessage::FetchRecords { number, mut slots, ahead: Some(ahead) } = message {
+            slots.truncate(PAGE_RECORDS);
+            slots.shrink_to_fit();
+            let queue = self.fetches.entry(from).or_default();
+            if queue.len() < MAX_FETCHES {
+                queue.push_back(Fetch { number, slots, follows: ahead > 0 });
+            } else {
+                cx.counts.dropped += 1;
+            }
+            return None;
+        }
         if !message_waits(store, &message) {
             return Some(message);
         }
@@ -86,8 +111,31 @@ impl Parked {
         self.messages.take(|_, message| !message_waits(store, message))
     }
 
+    /// A request for records that can be answered now. Send the answer before the next call.
+    pub(crate) fn poll_fetch(
+        &mut self,
+        cx: &Cx<'_>,
+        store: &Store,
+    ) -> Option<(NodeId, ReplicaMessage)> {
+        let (from, index) = self.fetches.iter().find_map(|(from, queue)| {
+            // A stream adds its pages one at a time, so that other messages find room. A single request can be the
+            // last one of a claim, and does not wait for the stream of another range.
+            let is_idle = cx.queued(*from) < LARGE;
+            let index = queue.iter().position(|fetch| is_idle || !fetch.follows)?;
+            let is_due = cx.has_room(*from) && !is_page_loading(store, &queue[index].slots);
+            is_due.then_some((*from, index))
+        })?;
+        let queue = self.fetches.get_mut(&from)?;
+        let Fetch { number, slots, .. } = queue.remove(index)?;
+        if queue.is_empty() {
+            self.fetches.remove(&from);
+        }
+        Some((from, ReplicaMessage::FetchRecords { number, slots, ahead: None }))
+    }
+
     /// The peer may return as another incarnation.
     pub(crate) fn on_disconnected(&mut self, peer: NodeId) {
+        self.fetches.remove(&peer);
         self.messages.take(|from, _| *from == peer);
     }
 }
@@ -125,6 +173,9 @@ fn request_waits(store: &Store, op: &Op) -> bool {
             store.has_values_on_disk()
                 && store.load_to_replace(*slot, *id) == Err(Unloaded::Pending)
         }
+        Op::Scan { from, prefix, values: Some(true), .. } => {
+            is_listing_loading(store, *from, prefix)
+        }
         _ => op.loads().is_some_and(|slot| store.is_loading(slot)),
     };
     store.is_congested() && op.adds_values() || is_loading()
@@ -138,6 +189,29 @@ fn message_waits(store: &Store, message: &ReplicaMessage) -> bool {
         ReplicaMessage::FetchRecords { slots, .. } => is_page_loading(store, slots),
         _ => false,
     }
+}
+
+/// As [`is_page_loading`], for the values that the answer to a listing can carry. Its client would read each alone.
+fn is_listing_loading(store: &Store, from: NodeId, prefix: &[u8]) -> bool {
+    if !store.has_values_on_disk() {
+        return false;
+    }
+    let candidates = store.candidates(Range { from, to: ZERO }, prefix).take(MAX_SCANNED);
+    let listed = candidates.filter_map(|(slot, held)| {
+        let key = held.listed().filter(|key| key.starts_with(prefix))?;
+        Some((slot, held.size() - key.len()))
+    });
+    let (mut bytes, mut is_first_loading) = (0, None);
+    for (slot, length) in listed.take(PAGE_RECORDS) {
+        if (Store::LARGE..=Op::SMALL).contains(&length) {
+            is_first_loading = is_first_loading.or(Some(store.is_loading(slot)));
+        }
+        bytes += length.min(Op::SMALL);
+        if bytes >= PAGE_BYTES {
+            break;
+        }
+    }
+    is_first_loading == Some(true)
 }
 
 /// Requests the values for the first page of a transfer. Only its first record is awaited, because
@@ -154,6 +228,10 @@ fn is_page_loading(store: &Store, slots: &[Slot]) -> bool {
     is_loading == Some(true)
 }
 
+/// Records that a listing looks at for values to load.
+const MAX_SCANNED: usize = 8_192;
+/// Of one peer, which can copy several ranges at a time.
+const MAX_FETCHES: usize = 4 * MAX_REQUESTS;
 /// Of the requests, and again of the messages.
 const MAX_BYTES: usize = 16 << 20;
 /// What each counts besides its encoding, so that at most 4,096 wait.

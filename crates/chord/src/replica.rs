@@ -66,7 +66,7 @@ use self::pacing::Pacing;
 pub(crate) use self::permit::Permit;
 use self::promises::Group;
 pub use self::recovery::Recovered;
-pub(crate) use self::transfer::MAX_BYTES as PAGE_BYTES;
+pub(crate) use self::transfer::{MAX_REQUESTS, PAGE_BYTES, PAGE_RECORDS};
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
 use crate::marks::Mark;
@@ -264,8 +264,9 @@ impl Replica {
         acceptor.leases.on_tick();
         let me = claimant.claim.is_some().then_some(cx.id);
         acceptor.transfers.on_tick(out, me, |id| peers.is_transferring(cx.now, id));
-        self.pacing.on_tick();
-        self.send_paced(cx);
+        for (to, request) in self.pacing.on_tick() {
+            cx.send(to, REPLICA, &request);
+        }
     }
 
     pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, peers: &Peers, calls: &mut Calls) {
@@ -308,7 +309,9 @@ impl Replica {
         self.intake.has_legacy_peers = has_legacy_peers;
         let is_open = self.pacing.is_open(|change| self.acceptor.disk.has(change));
         if is_open {
-            self.send_paced(cx);
+            for (to, request) in self.pacing.requests.drain(..) {
+                cx.send(to, REPLICA, &request);
+            }
         }
         loop {
             if let Some(owner) = &mut self.owner {
@@ -334,7 +337,8 @@ impl Replica {
             self.acceptor.disk.update(cx, &mut self.store, self.acceptor.promises.forgotten);
         }
         for slot in self.store.take_unreadable() {
-            let request = ReplicaMessage::FetchRecords { number: UNAWAITED, slots: vec![slot] };
+            let request =
+                ReplicaMessage::FetchRecords { number: UNAWAITED, slots: vec![slot], ahead: None };
             let (me, group) = (cx.id, self.acceptor.promises.at(slot.point()).committed.iter());
             for id in group.flat_map(Group::ids).filter(|id| *id != me) {
                 cx.send(id, REPLICA, &request);
@@ -364,12 +368,6 @@ impl Replica {
     /// Whether a group has changed since the last call.
     pub(crate) fn take_regrouped(&mut self) -> bool {
         mem::take(&mut self.has_regrouped)
-    }
-
-    fn send_paced(&mut self, cx: &mut Cx<'_>) {
-        for (to, request) in self.pacing.requests.drain(..) {
-            cx.send(to, REPLICA, &request);
-        }
     }
 
     /// Starts a claim if one is needed, and advances it.

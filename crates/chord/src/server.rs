@@ -131,13 +131,17 @@ fn run(
             }
             (Some(slot), answer)
         }
-        Op::List { from } => (None, listing::list(permit, from, &[], false)),
+        Op::List { from } => (None, listing::keys(permit, from, &[])),
         Op::Scan { from, prefix, order: Some(order), .. } => {
             (None, permit.qualify(ZERO, listing::sorted(cx, permit, from, &prefix, &order)))
         }
-        Op::Scan { from, prefix, counts, .. } => {
-            (None, listing::list(permit, from, &prefix, counts))
+        Op::Scan { from, prefix, counts: true, .. } => {
+            (None, listing::count(permit, from, &prefix))
         }
+        Op::Scan { from, prefix, values: Some(true), .. } => {
+            (None, listing::items(cx, permit, from, &prefix))
+        }
+        Op::Scan { from, prefix, .. } => (None, listing::keys(permit, from, &prefix)),
         Op::Write { slot, key, change, earlier: Some(earlier), .. }
             if !execute::may_precede(slot, key.as_deref(), &earlier, &change) =>
         {

@@ -39,10 +39,12 @@ pub(crate) const CLOGGED: u32 = 4;
 
 /// A range is out of service for one step, or for a replica that is not known to have failed.
 pub(crate) const LONGEST_OUTAGE: u32 = 20 * SUSPECT;
-/// A step lasts while the range is in service.
-pub(crate) const LONGEST_STEP: u32 = 2_400;
+/// Other large messages no longer excuse the missing answer to a request of a transfer.
+pub(crate) const LONGEST_PAGE: u32 = 4 * LONGEST_OUTAGE;
 /// A transfer that no claim has needed is forgotten.
 pub(crate) const IDLE_TRANSFER: u32 = 40;
+/// The records of a transfer that has ended midway stay. It is longer than its claimant avoids the receiver.
+pub(crate) const INTERRUPTED_TRANSFER: u32 = 6 * IDLE_TRANSFER;
 /// A leaving node waits for the proposal of a claim that it has granted.
 pub(crate) const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Other replicas are preferred to one that has stalled a claim or a write.

@@ -9,6 +9,7 @@ mod page;
 mod places;
 mod socket;
 mod vectors;
+mod walks;
 mod watch;
 
 /// With Wine's own allocator, these simulations take ten times as long.

@@ -9,11 +9,11 @@ use tokio::task::JoinSet;
 
 use crate::error::{ReadError, WriteError};
 use crate::event::{Acknowledgement, ChordEvent, Entry};
+use crate::net::bulk::{clear, set_all};
 use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
-use crate::net::walk::{AT_ONCE, outcome, set_all};
+use crate::net::walk::{AT_ONCE, Query, Walk, outcome};
 use crate::options::WriteOptions;
-use crate::space::Signed;
 
 impl ChordSocket {
     /// The value of a key; or `default` if there is none, or the owner does not answer within `timeout`. This is
@@ -83,7 +83,7 @@ impl ChordSocket {
     /// ```
     ///
     /// # Errors
-    /// As [`set`](Self::set). A [signed](Signed) record cannot expire.
+    /// As [`set`](Self::set). A [signed](crate::Signed) record cannot expire.
     pub async fn set_with(
         &self,
         key: impl AsRef<[u8]>,
@@ -185,7 +185,7 @@ impl ChordSocket {
         }
     }
 
-    /// How many keys there are. One owner after the other counts its own, so this is no snapshot. Cancel safe.
+    /// How many keys there are. Each owner counts its own, so this is no snapshot. Cancel safe.
     ///
     /// # Errors
     /// As [`get`](Self::get), for the first owner that does not answer.
@@ -206,21 +206,14 @@ impl ChordSocket {
     /// # Errors
     /// As [`len`](Self::len).
     pub async fn count_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, ChordError> {
-        let (prefix, mut from, mut total) = (prefix.as_ref(), None, 0_u64);
-        loop {
-            let part = self.request(|chord, cx| chord.count(cx, prefix, from)).await?;
-            let ChordEvent::Counted { result, .. } = part else { return Err(Stopped.into()) };
-            let (count, next) = result?;
-            total = total.saturating_add(count);
-            // Stop after one pass around the ring.
-            if next <= from {
-                return Ok(usize::try_from(total).unwrap_or(usize::MAX));
-            }
-            from = next;
+        let (mut walk, mut total) = (Walk::new(self, prefix.as_ref(), Query::Count), 0_u64);
+        while let Some(part) = walk.next().await? {
+            total = total.saturating_add(part.count);
         }
+        Ok(usize::try_from(total).unwrap_or(usize::MAX))
     }
 
-    /// Deletes all keys, some of them at the same time, and returns their number. [Signed](Signed) records and locks
+    /// Deletes all keys, some of them at the same time, and returns their number. [Signed](crate::Signed) records and locks
     /// stay, and so can keys that are set meanwhile. If the future is dropped, some of the keys may be deleted.
     ///
     /// # Errors
@@ -234,25 +227,6 @@ impl ChordSocket {
     /// # Errors
     /// As [`clear`](Self::clear).
     pub async fn clear_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, ChordError> {
-        let (mut keys, mut deleting, mut count) = (self.keys_with(prefix), JoinSet::new(), 0);
-        loop {
-            while deleting.len() < AT_ONCE
-                && let Some(key) = keys.next().await.transpose()?
-            {
-                if !Signed::is_key(&key) {
-                    deleting.spawn_on(self.clone().discard(key), self.mesh().node().runtime());
-                }
-            }
-            let Some(deleted) = deleting.join_next().await else { return Ok(count) };
-            count += usize::from(outcome(deleted)?);
-        }
-    }
-
-    /// Deletes a key. Returns whether it had a value.
-    async fn discard(self, key: Bytes) -> Result<bool, ChordError> {
-        match self.del(key).await {
-            Err(ChordError::Write(WriteError::Absent)) => Ok(false),
-            result => result.map(|_| true),
-        }
+        clear(self, prefix.as_ref()).await
     }
 }

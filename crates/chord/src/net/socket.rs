@@ -23,7 +23,7 @@ use crate::error::{ReadError, WriteError};
 use crate::event::{Acknowledgement, ChordEvent, Path};
 use crate::net::builder::ChordBuilder;
 use crate::net::error::ChordError;
-use crate::net::walk::{Items, Keys, Values};
+use crate::net::streams::{Items, Keys, Values};
 use crate::node::Chord;
 use crate::options::WriteOptions;
 use crate::ring::Ring;
@@ -287,7 +287,7 @@ impl ChordSocket {
     /// As [`set`](Self::set).
     pub async fn popitem(&self) -> Result<Option<(Bytes, Acknowledgement<Value>)>, ChordError> {
         // Each node begins with its own range, so that they seldom compete for a key.
-        for mut keys in [Keys::starting_at(self.clone(), self.id()), self.keys()] {
+        for mut keys in [Keys::starting_at(self, self.id()), self.keys()] {
             while let Some(key) = keys.next().await.transpose()? {
                 if Signed::permits(&key, None)
                     && let Some(popped) = self.pop(&key).await?
@@ -299,7 +299,7 @@ impl ChordSocket {
         Ok(None)
     }
 
-    /// All keys, from one owner after the other. This is no snapshot: keys that are added or deleted
+    /// All keys, in the order of the ring. This is no snapshot: keys that are added or deleted
     /// meanwhile may or may not appear.
     #[must_use]
     pub fn keys(&self) -> Keys {

@@ -3,7 +3,6 @@
 #[cfg(feature = "net")]
 use std::path::PathBuf;
 
-use bytes::Bytes;
 #[cfg(feature = "net")]
 use rs2p_mesh::SaveError;
 use rs2p_wire::Value;
@@ -11,8 +10,8 @@ use rs2p_wire::Value;
 use crate::error::{Refusal, WriteError};
 use crate::event::Acknowledgement;
 use crate::net::error::ChordError;
+use crate::net::pages::{self, Page};
 use crate::net::socket::ChordSocket;
-use crate::net::walk::{self, Page};
 use crate::options::WriteOptions;
 use crate::space::Signed;
 
@@ -27,7 +26,7 @@ impl ChordSocket {
     /// # Errors
     /// As [`get`](Self::get), for the first that fails.
     pub async fn page(&self, after: Option<&[u8]>) -> Result<Page, ChordError> {
-        walk::page(self, after.map(Bytes::copy_from_slice)).await
+        pages::page(self, after).await
     }
 
     /// Writes an exported item, as [`set`](Self::set) does. A [signed](Signed) record stays valid,

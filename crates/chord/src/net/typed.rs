@@ -17,7 +17,7 @@ use crate::event::Acknowledgement;
 use crate::net::error::ChordError;
 use crate::net::expiry::KeyGuard;
 use crate::net::socket::ChordSocket;
-use crate::net::walk::Items;
+use crate::net::streams::Items;
 use crate::net::watch::Watch;
 use crate::options::WriteOptions;
 

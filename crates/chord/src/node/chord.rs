@@ -28,7 +28,7 @@ use crate::status::{ChordCounts, ChordStatus, Membership};
 pub struct Chord {
     pub(super) node: Node,
     pub(super) signer: Option<Box<Identity>>,
-    config: ChordConfig,
+    pub(super) config: ChordConfig,
     options: ChordOptions,
     incarnation: u64,
     rng: Xoshiro256PlusPlus,
@@ -150,12 +150,6 @@ impl Chord {
         self.enter(cx, |_, cx| {
             PERIODIC.into_iter().for_each(|timer| cx.wake(timer, Duration::ZERO))
         });
-    }
-
-    /// Whether a further operation would take the second half of those that may be in progress.
-    #[cfg(feature = "plain")]
-    pub(crate) fn is_busy(&self) -> bool {
-        self.node.client.len() >= self.config.max_operations / 2
     }
 
     /// Whether the loaded store is a copy, by its own mark or by the options.

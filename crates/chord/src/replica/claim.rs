@@ -27,8 +27,7 @@ use crate::ring::{Peers, Reach};
 use crate::space::{Contact, FORCED_EPOCHS, Range, ceiling};
 use crate::storage::Store;
 use crate::timeouts::{
-    GRACE, IDLE_TRANSFER, LATE, LONG_DELAY, LONGEST_OUTAGE, LONGEST_STEP, STALLED, SUSPECT,
-    UNREACHABLE,
+    GRACE, IDLE_TRANSFER, LATE, LONG_DELAY, LONGEST_OUTAGE, STALLED, SUSPECT, UNREACHABLE,
 };
 
 #[derive(Debug)]
@@ -551,9 +550,9 @@ impl Claim {
         unfinished
     }
 
+    /// While the range is in service, only a lack of progress ends a step: another receiver would be no faster.
     fn has_timed_out(&self) -> bool {
-        let max_age = if self.has_claimed() { LONGEST_OUTAGE } else { LONGEST_STEP };
-        self.wait.ticks >= STALLED || self.wait.age >= max_age
+        self.wait.ticks >= STALLED || self.has_claimed() && self.wait.age >= LONGEST_OUTAGE
     }
 
     /// Also asks the groups that the reports name. Returns whether that adds a voter.

@@ -5,7 +5,7 @@ use rs2p_base::NodeId;
 use super::acceptor::AcceptRequest;
 use super::message::{Ack, ReplicaMessage, Spares};
 use super::numbers::{Epoch, RoundNumber};
-use super::transfer::{self, Extent, MAX_LISTED, Page};
+use super::transfer::{self, Extent, Fetched, Page};
 use super::{DiskState, Recovered, Replica};
 use crate::context::Cx;
 use crate::marks::Mark;
@@ -137,7 +137,14 @@ impl Replica {
             }
             // The request is repeated, and may be a repetition itself.
             ReplicaMessage::FetchRecords { .. } if !cx.has_room(from) => cx.counts.dropped += 1,
-            ReplicaMessage::ListChanges { number, range, since, mut checkpoints, survey } => {
+            ReplicaMessage::ListChanges {
+                number,
+                range,
+                since,
+                mut checkpoints,
+                survey,
+                limit,
+            } => {
                 // Legacy peers turn single copies into records that the replicas lack.
                 if intake.has_legacy_peers {
                     checkpoints.clear();
@@ -158,14 +165,14 @@ impl Replica {
                     (since, survey.as_ref()),
                     spares,
                     revision,
-                    MAX_LISTED,
+                    transfer::list_limit(cx, limit),
                 );
                 out.push_back((from, changes));
                 if from == range.from {
                     self.on_working(from);
                 }
             }
-            ReplicaMessage::FetchRecords { number, slots } => {
+            ReplicaMessage::FetchRecords { number, slots, .. } => {
                 acceptor.send_records(cx, out, store, (from, number), &slots);
                 self.on_working(from);
             }
@@ -192,34 +199,30 @@ impl Replica {
                 let extent = Extent::Surveyed { head, parts };
                 self.on_page(cx, peers, (from, number), Page { listed, extent, horizons });
             }
-            ReplicaMessage::Records { number, records, count } => {
-                self.on_records(cx, (from, number), records, count);
+            ReplicaMessage::Records { number, records, count, window } => {
+                self.on_records(cx, (from, number), Fetched { records, count, window });
             }
         }
     }
 
-    fn on_records(
-        &mut self,
-        cx: &mut Cx<'_>,
-        reply @ (from, _): (NodeId, u64),
-        records: Vec<(Slot, Record)>,
-        count: u64,
-    ) {
+    fn on_records(&mut self, cx: &mut Cx<'_>, reply @ (from, _): (NodeId, u64), fetched: Fetched) {
+        let Fetched { records, count, .. } = &fetched;
         let Self { store, owner, acceptor, intake, pacing, .. } = self;
-        for (slot, record) in &records {
+        for (slot, record) in records {
             store.repair(*slot, record);
         }
         let Some(range) = acceptor.transfers.requested_range(reply) else { return };
         cx.counts.transferred += records.len() as u64;
-        if (records.len() as u64) < count {
+        if (records.len() as u64) < *count {
             cx.counts.marks.hit(Mark::Vanished);
         }
         acceptor.copies.on_mixed(range);
+        let now = cx.now;
         let bytes = records.iter().map(|(_, record)| record.size()).sum();
         let absorb = |store: &mut Store, slot, record| {
             intake.absorb(cx, store, owner.as_mut(), slot, record).is_ok()
         };
-        if acceptor.transfers.on_records(store, reply, records, count, absorb) {
+        if acceptor.transfers.on_records(now, store, reply, fetched, absorb) {
             if pacing.on_page(bytes, store.head()) {
                 acceptor.disk.request_save(cx, store);
             }
@@ -238,7 +241,7 @@ impl Replica {
         if page.horizons.is_some() && !peers.is_live_member(from) && self.claimant.claim.is_none() {
             return;
         }
-        if self.acceptor.transfers.on_changes(&self.store, reply, page) {
+        if self.acceptor.transfers.on_changes(cx.now, &self.store, reply, page) {
             self.on_transferred(cx, from);
         }
     }

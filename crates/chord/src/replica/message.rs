@@ -132,6 +132,8 @@ pub(crate) enum ReplicaMessage {
         since: u64,
         checkpoints: Vec<Checkpoint>,
         survey: Option<Query>,
+        /// The most records that the answer may list, if not the usual number.
+        limit: Option<u64>,
     },
     /// Answers the survey of a `ListChanges`. `head`: the last change in the sender's store.
     Surveyed {
@@ -152,12 +154,17 @@ pub(crate) enum ReplicaMessage {
     FetchRecords {
         number: u64,
         slots: Vec<Slot>,
+        /// The unanswered requests of its transfer before it. With this field, it waits for room in the link. A
+        /// repetition lacks it, and is dropped without room, because the first answer may be what fills the link.
+        ahead: Option<u64>,
     },
     /// The records in the first `count` slots.
     Records {
         number: u64,
         records: Vec<(Slot, Record)>,
         count: u64,
+        /// How many requests may wait at the sender. Releases up to 0.1.3 leave it out, and would drop them.
+        window: Option<u64>,
     },
     /// An operator has given up the unreachable members. So many members have continued without them.
     Recover {
@@ -225,10 +232,10 @@ wire_enum!(ReplicaMessage {
     6 => Commit { end, epoch },
     7 => Replicate { number, end, epoch, batch },
     8 => Replicated { number, epoch, ack },
-    9 => ListChanges { number, range, since, checkpoints; survey },
+    9 => ListChanges { number, range, since, checkpoints; survey, limit },
     10 => Changes { number, changes, until, is_last; horizons },
-    11 => FetchRecords { number, slots },
-    12 => Records { number, records, count },
+    11 => FetchRecords { number, slots; ahead },
+    12 => Records { number, records, count; window },
     14 => Recover { number, members, forced; emptied },
     20 => Poll { number, epoch },
     21 => Polled { number, epoch },
@@ -246,6 +253,8 @@ wire_enum!(Ack {
 });
 
 impl Wire for Listed {
+    const MAX_IN_LIST: usize = 8_192;
+
     fn write(&self, writer: &mut MessageWriter) {
         writer.array(2 + self.stamp.iter().len(), |writer| {
             self.slot.write(writer);

@@ -1,9 +1,9 @@
 //! Limits the rate at which this node fetches records, so that copies leave its line and its disk to the rounds.
 //!
 //! A reply to a round waits until all earlier changes are saved. Behind a copy that outruns the disk, it
-//! would wait so long that a sound member withdraws. A request waits here until the next tick at most.
+//! would wait so long that a sound member withdraws. Even then, a copy gets a page with each tick.
 
-use super::message::Outbox;
+use super::message::{Outbox, ReplicaMessage};
 
 #[derive(Debug, Default)]
 pub(super) struct Pacing {
@@ -34,8 +34,20 @@ impl Pacing {
         self.since_tick < PER_TICK && is_saved(self.ends[0])
     }
 
-    pub(super) fn on_tick(&mut self) {
+    /// Returns the requests that leave even if the disk is behind: those that follow no other, and one more for each
+    /// sender. The rest take so long then that their windows shrink.
+    pub(super) fn on_tick(&mut self) -> Outbox {
         self.since_tick = 0;
+        let mut due = Outbox::new();
+        for (to, request) in std::mem::take(&mut self.requests) {
+            let follows = matches!(request, ReplicaMessage::FetchRecords { ahead: Some(1..), .. });
+            if follows && due.iter().any(|(sender, _)| *sender == to) {
+                self.requests.push_back((to, request));
+            } else {
+                due.push_back((to, request));
+            }
+        }
+        due
     }
 }
 

@@ -1,7 +1,7 @@
 //! Fetches the records of a range from another node.
 //!
-//! The receiver asks for one page of the sender's changes, and then for the records that it lacks.
-//! The sender keeps no state. A transfer continues where it has stopped, so most records move while
+//! The receiver asks for lists of the sender's changes, and for the records that it lacks, as many at a time as its
+//! [`Window`] permits. The sender only keeps the requests that wait for room in the link. A transfer continues where it has stopped, so most records move while
 //! the range is in service, and only the last changes while it is not. It skips what the receiver's
 //! [checkpoints](Checkpoint) cover. Without one, as after a restart, a receiver that has many records begins with a [`Survey`].
 //!
@@ -12,27 +12,35 @@
 //!
 //! Horizons say that a missing record was deleted, so they are only true beside all records that their sender had
 //! with them. A sender can also lose records by handing its range off, at any time. A transfer therefore ends only
-//! with a last page all of whose records have arrived, and uses the horizons of that page and no others.
+//! when all listed records have arrived, with a last page that it has requested after the last record that failed to.
+//! It uses the horizons of that page and no others.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod sender;
+mod window;
 
-use rs2p_base::NodeId;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use rs2p_base::{NodeId, Time};
+
+pub(super) use self::sender::{fetch_records, list_changes, list_limit};
+use self::window::Window;
+pub(crate) use self::window::{MAX_REQUESTS, PAGE_BYTES, PAGE_RECORDS};
 use super::copies::{Checkpoint, Copies};
-use super::message::{Listed, Outbox, ReplicaMessage, Spares};
-use super::survey::{Part, Query, Survey};
+use super::message::{Listed, Outbox, ReplicaMessage};
+use super::survey::{Part, Survey};
 use crate::config::Partition;
 use crate::context::Cx;
-use crate::ring::Revision;
 use crate::space::{HorizonList, Horizons, Range, Rank, Record, Slot};
 use crate::storage::Store;
-use crate::timeouts::{CLOGGED, IDLE_TRANSFER, LATE};
+use crate::timeouts::{IDLE_TRANSFER, INTERRUPTED_TRANSFER, LATE, LONGEST_PAGE};
 
 /// By the sender, and the node that claims the range: the sender or this one.
 #[derive(Debug, Default)]
 pub(super) struct Transfers {
     transfers: BTreeMap<(NodeId, NodeId), Transfer>,
     count: u64,
+    /// The ranges of transfers that have ended midway, and the ticks for which their records stay for the next one.
+    interrupted: Vec<(Range, u32)>,
 }
 
 #[derive(Debug)]
@@ -45,13 +53,16 @@ struct Transfer {
     survey: Option<Survey>,
     /// Whether the sender had no later ones then, and has lost no record of that page since.
     is_last: bool,
-    missing: Vec<(Slot, Rank)>,
+    /// Listed records that no request has asked for yet.
+    missing: VecDeque<(Slot, Rank)>,
     checkpoints: Vec<Checkpoint>,
-    /// The number of the unanswered request, and its age in ticks.
-    request: Option<(u64, u32)>,
-    /// The most slots in a request for records, and the ticks that the last request has taken.
-    page: usize,
-    took: u32,
+    /// The unanswered ones, oldest first. At most one asks for a list.
+    requests: Vec<Request>,
+    window: Window,
+    /// Ticks for which no request was answered, and those of them in which no large message was arriving.
+    unanswered: u32,
+    silent: u32,
+    has_fetched: bool,
     /// Ticks since it was last needed.
     idle: u32,
     has_progressed: bool,
@@ -59,6 +70,24 @@ struct Transfer {
     horizons: Option<HorizonList>,
     /// While the whole range is listed: the horizons at its beginning, and the slots for which the sender has records.
     listing: Option<(Horizons, BTreeSet<Slot>)>,
+}
+
+#[derive(Debug)]
+struct Request {
+    number: u64,
+    /// Empty if it asks for a list.
+    records: Vec<(Slot, Rank)>,
+    sent: Time,
+    /// The unanswered requests before it at that time.
+    ahead: usize,
+}
+
+/// An answer to [`ReplicaMessage::FetchRecords`].
+pub(super) struct Fetched {
+    /// Those in the first `count` of the requested slots, as far as the sender still had them.
+    pub(super) records: Vec<(Slot, Record)>,
+    pub(super) count: u64,
+    pub(super) window: Option<u64>,
 }
 
 /// An answer to [`ReplicaMessage::ListChanges`].
@@ -76,12 +105,13 @@ pub(super) enum Extent {
 
 impl Transfers {
     pub(super) fn is_empty(&self) -> bool {
-        self.transfers.is_empty()
+        self.transfers.is_empty() && self.interrupted.is_empty()
     }
 
     /// Records in these ranges must stay: the transfers count on having them.
     pub(super) fn ranges(&self) -> impl Iterator<Item = Range> {
-        self.transfers.values().map(|transfer| transfer.range)
+        let interrupted = self.interrupted.iter().map(|(range, _)| *range);
+        self.transfers.values().map(|transfer| transfer.range).chain(interrupted)
     }
 
     /// Whether this node has what `from` had in a range at its change `head`. If not, fetches more.
@@ -104,11 +134,13 @@ impl Transfers {
             cursor: 0,
             survey: Survey::new(store, range),
             is_last: false,
-            missing: Vec::new(),
+            missing: VecDeque::new(),
             checkpoints: Vec::new(),
-            request: None,
-            page: MAX_LISTED,
-            took: 0,
+            requests: Vec::new(),
+            window: Window::default(),
+            unanswered: 0,
+            silent: 0,
+            has_fetched: false,
             idle: 0,
             has_progressed: false,
             horizons: None,
@@ -117,26 +149,26 @@ impl Transfers {
         let transfer = self.transfers.entry((from, range.from)).or_insert_with(new);
         if range.exceeds(transfer.range) {
             *transfer = new();
+        } else if range != transfer.range {
+            transfer.missing.retain(|(slot, _)| range.contains(slot.point()));
         }
         transfer.range = range;
         transfer.idle = 0;
-        let is_done = transfer.has_reached(head);
-        if !is_done && transfer.request.is_none() {
-            self.count += 1;
-            let number = (cx.incarnation >> 16) + self.count;
-            // On a thin line, pings wait behind a page, and its sender would become suspect.
-            if transfer.took >= CLOGGED {
-                transfer.page = SMALL_PAGE;
-            } else if transfer.took == 0 {
-                transfer.page = MAX_LISTED;
-            }
-            transfer.took = 0;
-            transfer.request = Some((number, 0));
-            transfer.checkpoints =
-                if transfer.listing.is_some() { Vec::new() } else { copies.checkpoints(range) };
-            out.push_back((from, transfer.request(number)));
+        if transfer.has_reached(head) {
+            return true;
         }
-        is_done
+        while let Some(records) = transfer.next_request() {
+            self.count += 1;
+            let (number, ahead) = ((cx.incarnation >> 16) + self.count, transfer.requests.len());
+            if records.is_empty() {
+                transfer.checkpoints =
+                    if transfer.listing.is_some() { Vec::new() } else { copies.checkpoints(range) };
+            }
+            let request = Request { number, records, sent: cx.now, ahead };
+            out.push_back((from, transfer.message(&request, Some(ahead as u64))));
+            transfer.requests.push(request);
+        }
+        false
     }
 
     /// Makes the transfers for a claimant continue up to the latest changes of their senders.
@@ -153,11 +185,20 @@ impl Transfers {
     }
 
     /// Returns `false` if the page was not requested.
-    pub(super) fn on_changes(&mut self, store: &Store, reply: (NodeId, u64), page: Page) -> bool {
-        let Some(transfer) = self.awaiting(reply) else { return false };
+    pub(super) fn on_changes(
+        &mut self,
+        now: Time,
+        store: &Store,
+        reply: (NodeId, u64),
+        page: Page,
+    ) -> bool {
+        let Some((transfer, index)) = self.awaiting(reply) else { return false };
+        if !transfer.requests[index].is_list() {
+            return false;
+        }
         let Some(equal) = transfer.advance(store, page.extent) else { return false };
-        transfer.request = None;
-        transfer.has_progressed = true;
+        let request = transfer.on_answered(index);
+        transfer.window.on_listed(page.listed.len(), now.since(request.sent));
         let theirs = page.horizons.as_ref().map(|list| Horizons::of(transfer.range, list));
         let is_news = |theirs: &Horizons| {
             store.horizons().lack(theirs)
@@ -170,9 +211,9 @@ impl Transfers {
             transfer.horizons = None;
             transfer.listing = Some((theirs, BTreeSet::new()));
             transfer.missing.clear();
+            transfer.requests.clear();
             return true;
         }
-        transfer.missing.clear();
         transfer.horizons = page.horizons;
         let range = transfer.range;
         if transfer.listing.is_some() {
@@ -185,7 +226,7 @@ impl Transfers {
             if store.get(slot).is_some_and(|held| held.surely_beats(rank, stamp)) {
                 transfer.note_listed(slot, rank);
             } else if !transfer.is_outdated(store, slot, rank) {
-                transfer.missing.push((slot, rank));
+                transfer.missing.push_back((slot, rank));
             }
         }
         true
@@ -193,20 +234,20 @@ impl Transfers {
 
     /// The range for which a reply may contain records.
     pub(super) fn requested_range(&mut self, reply: (NodeId, u64)) -> Option<Range> {
-        self.awaiting(reply).map(|transfer| transfer.range)
+        self.awaiting(reply).map(|(transfer, _)| transfer.range)
     }
 
-    /// Passes the first `count` of the requested records to `absorb`, as far as the sender still had them. Returns
-    /// `false` if that refuses one, or they were not requested.
+    /// Passes the records to `absorb`. Returns `false` if that refuses one, or they were not requested.
     pub(super) fn on_records(
         &mut self,
+        now: Time,
         store: &mut Store,
         reply: (NodeId, u64),
-        mut records: Vec<(Slot, Record)>,
-        count: u64,
+        Fetched { mut records, count, window }: Fetched,
         mut absorb: impl FnMut(&mut Store, Slot, Record) -> bool,
     ) -> bool {
-        let Some(transfer) = self.awaiting(reply) else { return false };
+        let Some((transfer, index)) = self.awaiting(reply) else { return false };
+        let (sent, bytes) = (records.len(), records.iter().map(|(_, record)| record.size()).sum());
         // A record that the sender no longer has is not listed, even if another node has sent it meanwhile.
         let mut has_lost = (records.len() as u64) < count;
         records.retain(|(slot, it)| {
@@ -219,17 +260,23 @@ impl Transfers {
             }
             transfer.note_listed(slot, rank);
         }
-        if !(1..=transfer.missing.len() as u64).contains(&count) {
+        if !(1..=transfer.requests[index].records.len() as u64).contains(&count) {
             return false;
         }
-        transfer.request = None;
-        transfer.has_progressed = true;
-        for (slot, rank) in Vec::from_iter(transfer.missing.drain(..count as usize)) {
+        let mut request = transfer.on_answered(index);
+        let took = now.since(request.sent);
+        transfer.window.on_answered(request.ahead + 1, took, window.unwrap_or(1));
+        transfer.window.on_page(sent, bytes, took);
+        transfer.has_fetched = true;
+        transfer.put_back(request.records.split_off(count as usize));
+        for (slot, rank) in request.records {
             has_lost |= !has(store, slot, rank) && !transfer.is_outdated(store, slot, rank);
         }
         if has_lost {
-            // Only another page shows whether the sender has purged it, or handed it off.
+            // Only a later page shows whether the sender has purged it, or handed it off. One that is on its way can
+            // be older than this answer.
             transfer.is_last = false;
+            transfer.requests.retain(|request| !request.is_list());
         }
         true
     }
@@ -237,8 +284,7 @@ impl Transfers {
     /// Gives the store the horizons of a sender whose records it has. Returns the ranges that have lost records by that.
     pub(super) fn settle(&mut self, cx: &Cx<'_>, store: &mut Store) -> Vec<Range> {
         let mut reduced = Vec::new();
-        for transfer in self.transfers.values_mut().filter(|it| it.is_last && it.missing.is_empty())
-        {
+        for transfer in self.transfers.values_mut().filter(|transfer| transfer.is_complete()) {
             let listing = transfer.listing.take();
             let Some(list) = transfer.horizons.take() else { continue };
             let horizons = Horizons::of(transfer.range, &list);
@@ -254,16 +300,18 @@ impl Transfers {
 
     /// The peer may return as another incarnation, which numbers its changes anew.
     pub(super) fn on_disconnected(&mut self, peer: NodeId) {
-        self.transfers.retain(|(from, _), _| *from != peer);
+        self.end(|from, _| from == peer);
     }
 
     /// A claim has ended.
     pub(super) fn on_commit(&mut self, claimant: NodeId) {
         self.transfers.retain(|_, transfer| transfer.range.from != claimant);
+        self.interrupted.retain(|(range, _)| range.from != claimant);
     }
 
     pub(super) fn forget_finished(&mut self) {
-        self.transfers.retain(|_, transfer| transfer.request.is_some());
+        self.transfers.retain(|_, transfer| !transfer.requests.is_empty());
+        self.interrupted.clear();
     }
 
     /// Repeats requests, and forgets idle transfers other than those of a `claimant`.
@@ -273,40 +321,116 @@ impl Transfers {
         claimant: Option<NodeId>,
         is_moving: impl Fn(NodeId) -> bool,
     ) {
-        self.transfers.retain(|(from, _), transfer| {
-            if transfer.request.is_some() && is_moving(*from) {
-                // The reply is on its way, or behind another large message.
-                transfer.has_progressed = true;
-            } else if let Some((number, ticks)) = transfer.request {
-                transfer.request = Some((number, ticks + 1));
-                // A page can take long, and each repetition is answered in full. But the range may be out of
-                // service until the last few records arrive. Pauses must not grow, since a transfer outlives a claim.
-                let is_urgent = transfer.is_last
-                    && transfer.missing.len() <= FEW
-                    && transfer.idle < IDLE_TRANSFER;
-                if is_urgent && ticks >= LATE || ticks > 0 && ticks.is_multiple_of(REPEAT_EVERY) {
-                    out.push_back((*from, transfer.request(number)));
-                }
-            }
-            if transfer.request.is_some() {
-                transfer.took = transfer.took.saturating_add(1);
-            }
-            transfer.idle += 1;
-            transfer.idle < IDLE_TRANSFER || Some(transfer.range.from) == claimant
+        for ((from, _), transfer) in &mut self.transfers {
+            out.extend(transfer.on_tick(is_moving(*from)).map(|request| (*from, request)));
+        }
+        self.interrupted.retain_mut(|(_, ticks)| {
+            *ticks -= 1;
+            *ticks > 0
+        });
+        self.end(|_, transfer| {
+            transfer.idle >= IDLE_TRANSFER && Some(transfer.range.from) != claimant
         });
     }
 
-    fn awaiting(&mut self, (from, number): (NodeId, u64)) -> Option<&mut Transfer> {
-        let mut transfers =
-            self.transfers.iter_mut().filter(|((sender, _), _)| *sender == from).map(|(_, it)| it);
-        transfers.find(|it| it.request.is_some_and(|(request, _)| request == number))
+    /// Ends the transfers for which this holds, given their senders.
+    fn end(&mut self, ends: impl Fn(NodeId, &Transfer) -> bool) {
+        let ended = self.transfers.extract_if(.., |(from, _), transfer| ends(*from, transfer));
+        for (_, transfer) in ended {
+            if transfer.has_fetched && !transfer.is_complete() {
+                self.interrupted.retain(|(range, _)| range.from != transfer.range.from);
+                self.interrupted.push((transfer.range, INTERRUPTED_TRANSFER));
+            }
+        }
+    }
+
+    /// The transfer that waits for a reply, and the index of its request.
+    fn awaiting(&mut self, (from, number): (NodeId, u64)) -> Option<(&mut Transfer, usize)> {
+        let mut transfers = self.transfers.iter_mut().filter(|((sender, _), _)| *sender == from);
+        transfers.find_map(|(_, transfer)| {
+            let index = transfer.requests.iter().position(|request| request.number == number)?;
+            Some((transfer, index))
+        })
+    }
+}
+
+impl Request {
+    fn is_list(&self) -> bool {
+        self.records.is_empty()
     }
 }
 
 impl Transfer {
     /// A record that changes again moves to the end of the list, so only the end proves anything.
     fn has_reached(&self, head: u64) -> bool {
-        self.is_last && self.cursor >= head && self.missing.is_empty()
+        self.is_complete() && self.cursor >= head
+    }
+
+    /// Whether the last page and all listed records have arrived.
+    fn is_complete(&self) -> bool {
+        self.is_last && self.missing.is_empty() && self.requests.iter().all(Request::is_list)
+    }
+
+    /// The records of the next request, or none for a list. `None` if the transfer has to wait for an answer.
+    fn next_request(&mut self) -> Option<Vec<(Slot, Rank)>> {
+        let Window { requests, fetched, .. } = self.window;
+        if self.requests.len() >= requests {
+            return None;
+        }
+        let needs_list = if self.is_last {
+            self.is_complete()
+        } else {
+            // The next list should arrive before the window runs out of records.
+            self.missing.len() <= (requests - 1) * fetched
+        };
+        if needs_list && !self.requests.iter().any(Request::is_list) {
+            Some(Vec::new())
+        } else if self.missing.is_empty() {
+            None
+        } else {
+            Some(self.missing.drain(..fetched.min(self.missing.len())).collect())
+        }
+    }
+
+    fn on_answered(&mut self, index: usize) -> Request {
+        (self.unanswered, self.silent) = (0, 0);
+        self.has_progressed = true;
+        self.requests.remove(index)
+    }
+
+    /// These records need another request.
+    fn put_back(&mut self, records: Vec<(Slot, Rank)>) {
+        for record in records.into_iter().rev() {
+            self.missing.push_front(record);
+        }
+    }
+
+    /// Returns a request that has to be repeated. `is_moving`: whether large messages of the sender are arriving.
+    fn on_tick(&mut self, is_moving: bool) -> Option<ReplicaMessage> {
+        let was_needed = self.idle < IDLE_TRANSFER;
+        self.idle = self.idle.saturating_add(1);
+        let oldest = self.requests.first()?.records.len();
+        self.unanswered = self.unanswered.saturating_add(1);
+        if is_moving && self.unanswered < LONGEST_PAGE {
+            // The reply is on its way, or behind another large message.
+            self.has_progressed = true;
+            return None;
+        }
+        let ticks = self.silent;
+        self.silent = ticks.wrapping_add(1);
+        // A page can take long, and each repetition is answered in full. But the range may be out of
+        // service until the last few records arrive. Pauses must not grow, since a transfer outlives a claim.
+        let left = oldest + self.missing.len();
+        let is_urgent = self.is_last && self.requests.len() == 1 && left <= FEW && was_needed;
+        if !(is_urgent && ticks >= LATE || ticks > 0 && ticks.is_multiple_of(REPEAT_EVERY)) {
+            return None;
+        }
+        // The sender would drop most of a whole window of repetitions.
+        for request in self.requests.split_off(1) {
+            self.put_back(request.records);
+        }
+        self.window.requests = 1;
+        Some(self.message(&self.requests[0], None))
     }
 
     /// Returns the parts whose records count as listed, or `None` if the page is no progress.
@@ -318,7 +442,7 @@ impl Transfer {
                     Vec::new()
                 }),
             Extent::Surveyed { head, parts } => {
-                let survey = self.survey.as_mut().filter(|_| self.missing.is_empty())?;
+                let survey = self.survey.as_mut()?;
                 let equal = survey.on_parts(store, head, &parts)?;
                 if let Some(head) = survey.result() {
                     (self.cursor, self.survey) = (head, None);
@@ -346,14 +470,20 @@ impl Transfer {
         }
     }
 
-    fn request(&self, number: u64) -> ReplicaMessage {
-        if self.missing.is_empty() {
-            let (range, checkpoints) = (self.range, self.checkpoints.clone());
-            let survey = self.survey.as_ref().and_then(Survey::query);
-            ReplicaMessage::ListChanges { number, range, since: self.cursor, checkpoints, survey }
+    fn message(&self, request: &Request, ahead: Option<u64>) -> ReplicaMessage {
+        let number = request.number;
+        if request.is_list() {
+            ReplicaMessage::ListChanges {
+                number,
+                range: self.range,
+                since: self.cursor,
+                checkpoints: self.checkpoints.clone(),
+                survey: self.survey.as_ref().and_then(Survey::query),
+                limit: (self.window.listed != PAGE_RECORDS).then_some(self.window.listed as u64),
+            }
         } else {
-            let slots = self.missing.iter().take(self.page).map(|(slot, _)| *slot).collect();
-            ReplicaMessage::FetchRecords { number, slots }
+            let slots = request.records.iter().map(|(slot, _)| *slot).collect();
+            ReplicaMessage::FetchRecords { number, slots, ahead }
         }
     }
 }
@@ -363,63 +493,9 @@ fn has(store: &Store, slot: Slot, rank: Rank) -> bool {
     store.get(slot).is_some_and(|held| held.rank() >= rank)
 }
 
-/// Answers `ListChanges`, for a receiver of this revision.
-pub(super) fn list_changes(
-    store: &Store,
-    number: u64,
-    range: Range,
-    (since, survey): (u64, Option<&Query>),
-    spares: Spares,
-    revision: Revision,
-    limit: usize,
-) -> ReplicaMessage {
-    let horizons = (revision >= Revision::Horizons).then(|| store.horizons().list(range));
-    let horizons = horizons.filter(|list| list.iter().any(|(_, it)| *it != Default::default()));
-    let survey = survey.filter(|_| since == 0);
-    if let Some((parts, listed)) = survey.and_then(|query| query.answer(store, spares, limit)) {
-        return ReplicaMessage::Surveyed { number, head: store.head(), parts, listed, horizons };
-    }
-    let (mut changes, mut until, mut is_last) = (Vec::new(), store.head(), true);
-    for (scanned, held) in store.changes_after(since).enumerate() {
-        if changes.len() == limit || scanned == MAX_SCANNED {
-            until = held.change() - 1;
-            is_last = false;
-            break;
-        }
-        if range.contains(held.slot().point()) && spares.includes(held) {
-            let stamp = held.stamp().filter(|_| revision >= Revision::Branches);
-            changes.push(Listed { stamp, ..Listed::of(held) });
-        }
-    }
-    ReplicaMessage::Changes { number, changes, until, is_last, horizons }
-}
-
-/// Answers `FetchRecords`.
-pub(super) fn fetch_records(store: &Store, number: u64, slots: &[Slot]) -> ReplicaMessage {
-    let (mut records, mut bytes, mut count) = (Vec::new(), 0, 0);
-    for slot in slots.iter().take(MAX_LISTED) {
-        let Ok(record) = store.load(*slot) else { break };
-        if let Some(record) = record {
-            bytes += record.size();
-            if bytes > MAX_BYTES && !records.is_empty() {
-                break;
-            }
-            records.push((*slot, record));
-        }
-        count += 1;
-    }
-    ReplicaMessage::Records { number, records, count }
-}
-
 /// Ticks between the repetitions of a request that is not urgent.
 const REPEAT_EVERY: u32 = 2 * LATE;
 const FEW: usize = 16;
-pub(super) const MAX_LISTED: usize = 512;
-const SMALL_PAGE: usize = MAX_LISTED / 4;
-const MAX_SCANNED: usize = 8_192;
-/// Bytes of keys and values in a message, unless a single record is larger. One page is in flight,
-/// so it is nearly as large as the soft limit of a send queue.
-pub(crate) const MAX_BYTES: usize = 224 << 10;
 
 #[cfg(test)]
 mod tests;

@@ -110,6 +110,8 @@ pub(crate) enum Op {
         counts: bool,
         /// Asks for [`Answer::Sorted`]. Owners that do not know it answer as if it were missing.
         order: Option<Order>,
+        /// Without an order, asks for that answer in the order of the ring. Owners that do not know it list the keys.
+        values: Option<bool>,
     },
     /// A step of a request for the lock `name`, whose record is in the slot.
     Lock {
@@ -262,7 +264,7 @@ pub(crate) enum Answer {
     Changes {
         changes: Changes,
     },
-    /// All keys of the owner up to the key `until`, or without exception. `next` is as in [`Listed`](Self::Listed).
+    /// All keys of the owner up to the key `until`, or without exception up to `next`, which is as in [`Listed`](Self::Listed).
     Sorted {
         items: Vec<Item>,
         until: Option<Bytes>,
@@ -336,7 +338,7 @@ wire_enum!(Op {
     7 => Flush { slot, version },
     9 => Supersede { point, epoch },
     10 => Watch { poll },
-    14 => Scan { from, prefix, counts; order },
+    14 => Scan { from, prefix, counts; order, values },
     15 => Lock { slot, name, ticket, step },
     28 => Inquire { point, attempt },
     29 => Check { slot, key },

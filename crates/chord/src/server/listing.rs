@@ -9,38 +9,66 @@ use rs2p_wire::RawValue;
 
 use super::execute::needs_confirmation;
 use crate::context::Cx;
-use crate::replica::Permit;
+use crate::replica::{PAGE_BYTES, Permit};
 use crate::route::{Answer, Item, Op, Order};
 use crate::space::{Expiry, Range, Signed, ZERO};
+use crate::storage::Held;
 
-/// Lists the keys with a prefix, or `counts` them, from a point up to the end of the owner's range or of the ring, or up
-/// to a part with unknown keys.
-pub(super) fn list(permit: &Permit<'_>, from: NodeId, prefix: &[u8], counts: bool) -> Answer {
-    let store = permit.store();
-    let mut next = Some(permit.end_of_known()).filter(|end| *end > from);
-    let (mut keys, mut bytes, mut count): (Vec<Bytes>, _, _) = (Vec::new(), 0, 0);
-    for (scanned, (slot, record)) in
-        store.candidates(Range { from, to: next.unwrap_or(ZERO) }, prefix).enumerate()
-    {
-        if (keys.len() >= MAX_KEYS || bytes >= MAX_BYTES || scanned >= MAX_SCANNED)
-            && slot.point() > from
-        {
-            next = Some(slot.point());
-            break;
+/// Lists the keys with a prefix in the order of the ring.
+pub(super) fn keys(permit: &Permit<'_>, from: NodeId, prefix: &[u8]) -> Answer {
+    let (mut keys, mut bytes) = (Vec::new(), 0);
+    let next = walk(permit, from, prefix, |key, _| {
+        bytes += key.len();
+        keys.push(Bytes::copy_from_slice(key));
+        keys.len() < MAX_KEYS && bytes < MAX_BYTES
+    });
+    permit.qualify(next.unwrap_or(ZERO), Answer::Listed { keys, next })
+}
+
+/// As [`keys`], with the values that need no wait.
+pub(super) fn items(cx: &Cx<'_>, permit: &Permit<'_>, from: NodeId, prefix: &[u8]) -> Answer {
+    let (mut items, mut bytes) = (Vec::new(), 0);
+    let next = walk(permit, from, prefix, |key, held| {
+        // Values that are left out count too, because the client reads only some of them for a page.
+        bytes += ITEM_BYTES + held.size().min(key.len() + Op::SMALL);
+        items.push(item(cx, permit, key, held));
+        items.len() < MAX_KEYS && bytes < PAGE_BYTES
+    });
+    permit.qualify(next.unwrap_or(ZERO), Answer::Sorted { items, until: None, next })
+}
+
+pub(super) fn count(permit: &Permit<'_>, from: NodeId, prefix: &[u8]) -> Answer {
+    let mut count = 0;
+    let next = walk(permit, from, prefix, |_, _| {
+        count += 1;
+        true
+    });
+    permit.qualify(next.unwrap_or(ZERO), Answer::Counted { count, next })
+}
+
+/// Visits the keys with a prefix, from a point up to the end of the owner's range or of the ring, or up to a part with
+/// unknown keys. `visit` returns whether the answer has room for more. Returns the point at which to continue.
+fn walk(
+    permit: &Permit<'_>,
+    from: NodeId,
+    prefix: &[u8],
+    mut visit: impl FnMut(&[u8], Held<'_>) -> bool,
+) -> Option<NodeId> {
+    let end = Some(permit.end_of_known()).filter(|end| *end > from);
+    let candidates = permit.store().candidates(Range { from, to: end.unwrap_or(ZERO) }, prefix);
+    let mut has_room = true;
+    for (scanned, (slot, held)) in candidates.enumerate() {
+        if (!has_room || scanned >= MAX_SCANNED) && slot.point() > from {
+            return Some(slot.point());
         }
-        if let Some(key) = record.listed()
+        if let Some(key) = held.listed()
             && key.starts_with(prefix)
-            && record.expiry() != Some(Expiry::LOCK)
+            && held.expiry() != Some(Expiry::LOCK)
         {
-            count += 1;
-            if !counts {
-                bytes += key.len();
-                keys.push(Bytes::copy_from_slice(key));
-            }
+            has_room = visit(key, held);
         }
     }
-    let page = if counts { Answer::Counted { count, next } } else { Answer::Listed { keys, next } };
-    permit.qualify(next.unwrap_or(ZERO), page)
+    end
 }
 
 /// Lists the keys of the same part of the ring in their own order, with the values that need no wait.
@@ -54,25 +82,30 @@ pub(super) fn sorted(
     let store = permit.store();
     let next = Some(permit.lease().range.to).filter(|end| *end > from);
     let range = Range { from, to: next.unwrap_or(ZERO) };
-    let (most, now) = (share(range, order.limit), cx.mesh.network_time(cx.now));
+    let most = share(range, order.limit);
     let (mut items, mut bytes, mut last) = (Vec::new(), 0, None);
     for (scanned, (slot, held)) in store.sorted(prefix, order.after.as_deref()).enumerate() {
-        let expiry = held.expiry();
-        let is_listed = range.contains(slot.point()) && expiry != Some(Expiry::LOCK);
+        let is_listed = range.contains(slot.point()) && held.expiry() != Some(Expiry::LOCK);
         if is_listed && (items.len() >= most || bytes >= 4 * MAX_BYTES) || scanned >= MAX_SCANNED {
             return Answer::Sorted { items, until: last.map(Bytes::copy_from_slice), next };
         }
         last = held.key();
         let Some(key) = last.filter(|_| is_listed) else { continue };
-        // A read does more for these.
-        let needs_read = Signed::is_key(key)
-            || expiry.is_some_and(|it| it.has_passed(now))
-            || needs_confirmation(permit, slot, held.version());
-        let value = store.peek(held).filter(|value| value.len() <= Op::SMALL && !needs_read);
-        bytes += key.len() + value.as_ref().map_or(0, RawValue::len);
-        items.push(Item { key: Bytes::copy_from_slice(key), value, expiry });
+        let item = item(cx, permit, key, held);
+        bytes += key.len() + item.value.as_ref().map_or(0, RawValue::len);
+        items.push(item);
     }
     Answer::Sorted { items, until: None, next }
+}
+
+fn item(cx: &Cx<'_>, permit: &Permit<'_>, key: &[u8], held: Held<'_>) -> Item {
+    let expiry = held.expiry();
+    // A read does more for these.
+    let needs_read = Signed::is_key(key)
+        || expiry.is_some_and(|expiry| expiry.has_passed(cx.mesh.network_time(cx.now)))
+        || needs_confirmation(permit, held.slot(), held.version());
+    let value = permit.store().peek(held).filter(|value| value.len() <= Op::SMALL && !needs_read);
+    Item { key: Bytes::copy_from_slice(key), value, expiry }
 }
 
 /// How many of so many keys a range has, with room for chance.
@@ -84,4 +117,6 @@ fn share(range: Range, limit: u64) -> usize {
 
 const MAX_KEYS: usize = 512;
 const MAX_BYTES: usize = 32 << 10;
+/// What an item takes in an answer besides its key and its value.
+const ITEM_BYTES: usize = 16;
 const MAX_SCANNED: usize = 8_192;

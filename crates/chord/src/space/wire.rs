@@ -9,6 +9,9 @@ use rs2p_wire::{Element, Limits, MessageWriter, RawValue};
 
 /// A part of a message.
 pub(crate) trait Wire: Sized {
+    /// The most of these in a list.
+    const MAX_IN_LIST: usize = MAX_ITEMS;
+
     /// Writes one element.
     fn write(&self, writer: &mut MessageWriter);
 
@@ -53,19 +56,26 @@ macro_rules! wire_struct {
 }
 pub(crate) use wire_struct;
 
-/// Implements [`Wire`] for an enum with these numbers and variants. A field after a semicolon is an `Option`, and is
-/// left out if it is `None`.
+/// Implements [`Wire`] for an enum with these numbers and variants. The fields after a semicolon are `Option`s, and
+/// those at the end are left out if they are `None`.
 macro_rules! wire_enum {
-    ($name:ident { $($number:literal => $variant:ident { $($field:ident),* $(; $added:ident)? },)* }) => {
+    ($name:ident { $($number:literal => $variant:ident { $($field:ident),* $(; $($added:ident),*)? },)* }) => {
         impl $crate::space::Wire for $name {
             fn write(&self, writer: &mut rs2p_wire::MessageWriter) {
                 match self {
-                    $(Self::$variant { $($field,)* $($added)? } => {
+                    $(Self::$variant { $($field,)* $($($added),*)? } => {
                         let fields = ["number", $(stringify!($field)),*].len();
-                        writer.array(fields $(+ usize::from($added.is_some()))?, |writer| {
+                        let are_present: &[bool] = &[$($($added.is_some()),*)?];
+                        let added = are_present.iter().rposition(|is| *is).map_or(0, |last| last + 1);
+                        writer.array(fields + added, |writer| {
                             writer.unsigned($number);
                             $($crate::space::Wire::write($field, writer);)*
-                            $($added.iter().for_each(|it| $crate::space::Wire::write(it, writer));)?
+                            $(
+                                let mut written = 0..added;
+                                $(if written.next().is_some() {
+                                    $crate::space::Wire::write($added, writer);
+                                })*
+                            )?
                         })
                     })*
                 }
@@ -73,8 +83,8 @@ macro_rules! wire_enum {
 
             fn weight(&self) -> usize {
                 match self {
-                    $(Self::$variant { $($field,)* $($added)? } => 2 $(+ $crate::space::Wire::weight($field))*
-                        $(+ $added.as_ref().map_or(0, $crate::space::Wire::weight))?,)*
+                    $(Self::$variant { $($field,)* $($($added),*)? } => 2 $(+ $crate::space::Wire::weight($field))*
+                        $($(+ $added.as_ref().map_or(0, $crate::space::Wire::weight))*)?,)*
                 }
             }
 
@@ -83,7 +93,7 @@ macro_rules! wire_enum {
                 match fields.next()?.as_u64()? {
                     $($number => Some(Self::$variant {
                         $($field: $crate::space::Wire::read(fields.next()?)?,)*
-                        $($added: fields.next().map_or(Some(None), $crate::space::Wire::read)?,)?
+                        $($($added: fields.next().map_or(Some(None), $crate::space::Wire::read)?,)*)?
                     }),)*
                     _ => None,
                 }
@@ -218,7 +228,7 @@ impl<T: Wire> Wire for Vec<T> {
     }
 
     fn read(element: Element<'_>) -> Option<Self> {
-        let elements = element.as_array().filter(|items| items.len() <= MAX_ITEMS)?;
+        let elements = element.as_array().filter(|items| items.len() <= T::MAX_IN_LIST)?;
         let mut items = Self::with_capacity(elements.len());
         for element in elements {
             items.push(T::read(element)?);

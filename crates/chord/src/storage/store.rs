@@ -58,6 +58,9 @@ pub(super) struct Dead {
 }
 
 impl Store {
+    /// The length in bytes from which a value is large. A reference would save little on smaller ones.
+    pub(crate) const LARGE: usize = 256;
+
     pub(crate) fn get(&self, slot: Slot) -> Option<Held<'_>> {
         self.records.get(slot)
     }
@@ -329,7 +332,7 @@ impl Store {
 
     /// Stores a whole record, in a new row by default.
     pub(super) fn insert(&mut self, slot: Slot, row: Option<u64>, mut record: Record) {
-        let large = record.value.take_if(|value| value.len() >= LARGE).map(|value| {
+        let large = record.value.take_if(|value| value.len() >= Self::LARGE).map(|value| {
             let key = record.key.as_ref();
             let (id, value) = self.values.add(&record, value, self.head + 1);
             let large = Large { id, length: value.len() };
@@ -408,7 +411,5 @@ impl Store {
     }
 }
 
-/// The length in bytes from which a value is large. A reference would save little on smaller ones.
-const LARGE: usize = 256;
 /// The keys in one answer to a listing.
 const PAGE: usize = 512;

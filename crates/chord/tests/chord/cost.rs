@@ -254,7 +254,7 @@ fn a_leave_lasts_while_records_move_and_a_join_stops_no_range_meanwhile() {
     let first = net.ring()[0];
     net.write_all(first, 16_000, 0);
     let (from, to) = (NodeSet::all(), NodeSet::all());
-    // A page of a transfer takes a round trip.
+    // A transfer takes many round trips.
     net.sim.add_rule(Rule { from, to, effect: Effect::Delay(SECOND / 10) });
     let newcomer = net.join(&config);
     for number in 0..200 {

@@ -8,6 +8,7 @@ mod cost;
 mod creation;
 mod dialling;
 mod disks;
+mod distance;
 mod duplicate_id;
 mod durability;
 mod expiry;

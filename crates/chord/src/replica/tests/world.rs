@@ -326,7 +326,7 @@ impl<'a, 'b> World<'a, 'b> {
         let (cx, Node { replica, peers, .. }) = self.at(to);
         match message {
             // The dispatcher would wait for room in a link.
-            ReplicaMessage::FetchRecords { number, slots } => {
+            ReplicaMessage::FetchRecords { number, slots, .. } => {
                 let Replica { acceptor, outbox, store, .. } = replica;
                 acceptor.send_records(cx, outbox, store, (from, number), &slots);
             }

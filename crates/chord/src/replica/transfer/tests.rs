@@ -1,7 +1,7 @@
 //! A model of a transfer between two real stores, with one change or record in each page.
 //!
 //! Meanwhile the sender writes, deletes, purges, hands its records off one by one, and gets them back. A request and its
-//! reply can each arrive at any later time. The receiver can restart, and begins with none, some or all of the old records.
+//! reply can each arrive at any later time, and so overtake another. The receiver can restart, and begins with none, some or all of the old records.
 //! It can also get one record, or the whole range, from another node.
 
 use std::cell::RefCell;
@@ -14,6 +14,8 @@ use rs2p_wire::RawValue;
 use super::*;
 use crate::context::with_cx;
 use crate::model::{Model, explore};
+use crate::replica::message::Spares;
+use crate::ring::Revision;
 use crate::space::{Record, Table, Version, ZERO};
 
 /// One is overwritten, one is deleted, and one was deleted and purged before.
@@ -24,8 +26,8 @@ const SENDER: NodeId = ZERO;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Action {
     Request,
-    Answer,
-    Receive,
+    Answer { request: usize },
+    Receive { request: usize },
     Restart,
     Overwrite,
     Delete,
@@ -45,6 +47,8 @@ struct Setup<'a> {
     events: &'a [Action],
     /// Whether the sender knows surveys.
     surveys: bool,
+    /// The most unanswered requests.
+    window: usize,
 }
 
 struct World<'a, 'b> {
@@ -56,8 +60,8 @@ struct World<'a, 'b> {
     sender: Store,
     receiver: Store,
     transfers: Transfers,
-    request: Option<ReplicaMessage>,
-    reply: Option<ReplicaMessage>,
+    /// The unanswered requests with their numbers, and the replies that are on their way.
+    exchanges: Vec<(u64, ReplicaMessage, Option<ReplicaMessage>)>,
     /// The keys that the receiver has had at any time.
     received: [bool; 3],
 }
@@ -71,8 +75,7 @@ impl<'a, 'b> World<'a, 'b> {
             sender: Store::default(),
             receiver: Store::default(),
             transfers: Transfers::default(),
-            request: None,
-            reply: None,
+            exchanges: Vec::new(),
             received: [false; 3],
         };
         world.fill_sender();
@@ -138,10 +141,17 @@ impl<'a, 'b> World<'a, 'b> {
                     RANGE,
                     self.sender.head(),
                 );
-                self.request = out.pop_front().map(|(_, request)| request);
+                for (_, request) in out {
+                    let (ReplicaMessage::ListChanges { number, .. }
+                    | ReplicaMessage::FetchRecords { number, .. }) = request
+                    else {
+                        unreachable!()
+                    };
+                    self.exchanges.push((number, request, None));
+                }
             }
-            Action::Answer => {
-                self.reply = Some(match self.request.as_ref().unwrap() {
+            Action::Answer { request } => {
+                self.exchanges[request].2 = Some(match &self.exchanges[request].1 {
                     ReplicaMessage::ListChanges { number, range, since, survey, .. } => {
                         list_changes(
                             &self.sender,
@@ -153,13 +163,13 @@ impl<'a, 'b> World<'a, 'b> {
                             1,
                         )
                     }
-                    ReplicaMessage::FetchRecords { number, slots } => {
+                    ReplicaMessage::FetchRecords { number, slots, .. } => {
                         fetch_records(&self.sender, *number, slots)
                     }
                     _ => unreachable!(),
                 })
             }
-            Action::Receive => self.receive(),
+            Action::Receive { request } => self.receive(request),
             Action::Restart => self.transfers.on_disconnected(SENDER),
             Action::Overwrite => self.write(0, Some(record(0, self.epoch()))),
             Action::Delete => self.write(1, Some(Record { value: None, ..record(1, 2) })),
@@ -181,31 +191,32 @@ impl<'a, 'b> World<'a, 'b> {
             }
         }
         // No later request has the same number.
-        if self.transfer().is_none_or(|it| it.request.is_none()) {
-            self.request = None;
-            self.reply = None;
+        self.exchanges.retain(|(number, ..)| self.transfers.awaiting((SENDER, *number)).is_some());
+        for Transfer { window, .. } in self.transfers.transfers.values_mut() {
+            (window.requests, window.fetched) = (self.setup.window, 1);
         }
         for (received, slot) in self.received.iter_mut().zip(self.setup.slots) {
             *received |= self.receiver.get(slot).is_some();
         }
     }
 
-    fn receive(&mut self) {
+    fn receive(&mut self, request: usize) {
         let (cx, store) = (&mut *self.setup.cx.borrow_mut(), &mut self.receiver);
-        match self.reply.take().unwrap() {
+        match self.exchanges[request].2.take().unwrap() {
             ReplicaMessage::Changes { number, changes, until, is_last, horizons } => {
                 let extent = Extent::Changes { until, is_last };
                 let page = Page { listed: changes, extent, horizons };
-                self.transfers.on_changes(store, (SENDER, number), page);
+                self.transfers.on_changes(cx.now, store, (SENDER, number), page);
             }
             ReplicaMessage::Surveyed { number, head, parts, listed, horizons } => {
                 let page = Page { listed, extent: Extent::Surveyed { head, parts }, horizons };
-                self.transfers.on_changes(store, (SENDER, number), page);
+                self.transfers.on_changes(cx.now, store, (SENDER, number), page);
             }
-            ReplicaMessage::Records { number, records, count } => {
+            ReplicaMessage::Records { number, records, count, window } => {
+                let (now, fetched) = (cx.now, Fetched { records, count, window });
                 let absorb =
                     |store: &mut Store, slot, record| store.merge(cx, slot, record).is_ok();
-                self.transfers.on_records(store, (SENDER, number), records, count, absorb);
+                self.transfers.on_records(now, store, (SENDER, number), fetched, absorb);
             }
             _ => unreachable!(),
         }
@@ -232,11 +243,15 @@ impl Model for World<'_, '_> {
             Action::GetBack => !self.is_replica(),
             _ => true,
         }));
-        match (&self.request, &self.reply) {
-            (None, _) => actions.push(Action::Request),
+        if self.exchanges.len() < self.setup.window {
+            actions.push(Action::Request);
+        }
+        for (request, (.., reply)) in self.exchanges.iter().enumerate() {
             // Only one reply takes effect, so an answer at each moment covers their repetitions.
-            (Some(_), None) => actions.push(Action::Answer),
-            (Some(_), _) => actions.push(Action::Receive),
+            actions.push(match reply {
+                None => Action::Answer { request },
+                Some(_) => Action::Receive { request },
+            });
         }
         let step = |action| {
             let mut next = Self::new(self.setup);
@@ -293,25 +308,30 @@ impl Hash for World<'_, '_> {
             self.receiver.get(slot).map(|it| it.version()).hash(state);
         }
         [&self.sender, &self.receiver].map(|it| covered(it.horizons())).hash(state);
-        (self.sender.head(), self.received, self.request.is_some()).hash(state);
+        (self.sender.head(), self.received, self.exchanges.len()).hash(state);
         if let Some(it) = self.transfer() {
-            (it.cursor, it.is_last, versions(&it.missing), listed(&it.horizons)).hash(state);
+            let missing = Vec::from(it.missing.clone());
+            (it.cursor, it.is_last, versions(&missing), listed(&it.horizons)).hash(state);
+            it.requests.iter().for_each(|request| versions(&request.records).hash(state));
             it.survey.hash(state);
             it.listing.as_ref().map(|(horizons, slots)| (covered(horizons), slots)).hash(state);
         }
-        match &self.reply {
-            Some(ReplicaMessage::Changes { changes, until, is_last, horizons, .. }) => {
-                let changes = Vec::from_iter(changes.iter().map(|it| (it.slot, it.rank)));
-                (versions(&changes), until, is_last, listed(horizons)).hash(state);
+        for (.., reply) in &self.exchanges {
+            reply.is_some().hash(state);
+            match reply {
+                Some(ReplicaMessage::Changes { changes, until, is_last, horizons, .. }) => {
+                    let changes = Vec::from_iter(changes.iter().map(|it| (it.slot, it.rank)));
+                    (versions(&changes), until, is_last, listed(horizons)).hash(state);
+                }
+                Some(ReplicaMessage::Surveyed { head, parts, listed: all, horizons, .. }) => {
+                    let all = Vec::from_iter(all.iter().map(|it| (it.slot, it.rank)));
+                    (head, parts, versions(&all), listed(horizons)).hash(state);
+                }
+                Some(ReplicaMessage::Records { records, .. }) => {
+                    records.first().map(|it| it.1.version).hash(state)
+                }
+                _ => {}
             }
-            Some(ReplicaMessage::Surveyed { head, parts, listed: all, horizons, .. }) => {
-                let all = Vec::from_iter(all.iter().map(|it| (it.slot, it.rank)));
-                (head, parts, versions(&all), listed(horizons)).hash(state);
-            }
-            Some(ReplicaMessage::Records { records, .. }) => {
-                records.first().map(|it| it.1.version).hash(state)
-            }
-            _ => {}
         }
     }
 }
@@ -327,12 +347,16 @@ fn record(key: usize, epoch: u64) -> Record {
 
 /// Explores all states, in some of which the transfer has to end after all events.
 fn check(events: &[Action]) {
+    check_window(events, 1);
+}
+
+fn check_window(events: &[Action], window: usize) {
     let mut states = 0;
     let olds = [&[][..], &[0, 2], &[1], &[0, 1, 2]];
     for (old, surveys) in olds.into_iter().flat_map(|old| [(old, false), (old, true)]) {
         with_cx(|cx| {
             let slots = KEYS.map(|key| Slot::of(Table::HOME, key.as_bytes()));
-            let setup = Setup { cx: RefCell::new(cx), slots, old, events, surveys };
+            let setup = Setup { cx: RefCell::new(cx), slots, old, events, surveys, window };
             let mut has_ended = false;
             states += explore(World::new(&setup), usize::MAX, |world| {
                 has_ended |= world.is_done() && events.iter().all(|it| world.has_done(*it));
@@ -362,14 +386,23 @@ fn a_record_that_another_node_has_sent_stays_although_the_sender_hands_it_off() 
 }
 
 #[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_list_that_a_later_answer_overtakes_deletes_no_key_of_the_receiver() {
+    check_window(&[Action::HandOff { key: 0 }], 2);
+}
+
+#[test]
 fn a_later_purge_overrules_one_that_has_not_known_of_a_write() {
     with_cx(|cx| {
         let slots = KEYS.map(|key| Slot::of(Table::HOME, key.as_bytes()));
-        let setup = Setup { cx: RefCell::new(cx), slots, old: &[], events: &[], surveys: true };
+        let setup =
+            Setup { cx: RefCell::new(cx), slots, old: &[], events: &[], surveys: true, window: 1 };
         let mut world = World::new(&setup);
         let earlier = world.sender.horizons().clone();
         world.receiver.change_horizons(|it| it.unite(&earlier));
-        let exchanges = [Action::Request, Action::Answer, Action::Receive].repeat(9);
+        let exchanges =
+            [Action::Request, Action::Answer { request: 0 }, Action::Receive { request: 0 }]
+                .repeat(9);
         for action in [Action::Delete, Action::Purge].into_iter().chain(exchanges) {
             if !world.is_done() {
                 world.apply(action);
@@ -407,6 +440,14 @@ mod long {
     #[ignore = "slow: cargo xtask ci long runs it"]
     fn a_transfer_is_safe_beside_a_purge_and_a_handoff() {
         super::check(&[Delete, Purge, HandOff { key: 0 }, HandOff { key: 1 }, GetBack]);
+    }
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn several_requests_at_a_time_are_safe_beside_a_purge_or_a_handoff() {
+        super::check_window(&[Learn { key: 1 }, HandOff { key: 1 }], 2);
+        super::check_window(&[HandOff { key: 0 }, GetBack], 2);
+        super::check_window(&[Delete, Purge], 2);
     }
 
     #[test]

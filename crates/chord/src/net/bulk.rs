@@ -1,0 +1,106 @@
+//! Writes and deletions of many keys.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use rs2p_base::{Retry, Retryable as _};
+use rs2p_wire::Value;
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::Instant;
+
+use crate::error::WriteError;
+use crate::net::error::ChordError;
+use crate::net::socket::ChordSocket;
+use crate::net::streams::Keys;
+use crate::net::walk::{AT_ONCE, Query, Walk, outcome};
+use crate::options::WriteOptions;
+use crate::space::Signed;
+
+/// Deletes the keys with a prefix, and returns their number.
+///
+/// Each deletion that takes little longer than the fastest one makes room for three more. So a long line fills within
+/// a few round trips, and deletions queue up neither on a thin line, nor before a slow disk.
+pub(crate) async fn clear(socket: &ChordSocket, prefix: &[u8]) -> Result<usize, ChordError> {
+    let mut keys = Keys::of(Walk::new(socket, prefix, Query::Keys));
+    let most = socket.chord.read(|chord| chord.max_operations() / 4)?.clamp(AT_ONCE, MAX_DELETIONS);
+    let (mut deleting, mut count) = (JoinSet::new(), 0);
+    let (mut at_once, mut fastest) = (AT_ONCE, Duration::MAX);
+    loop {
+        while deleting.len() < at_once
+            && let Some(key) = keys.next().await.transpose()?
+        {
+            if !Signed::is_key(&key) {
+                deleting.spawn_on(discard(socket.clone(), key), socket.mesh().node().runtime());
+            }
+        }
+        let Some(deleted) = deleting.join_next().await else { return Ok(count) };
+        let (had_value, took) = outcome(deleted)?;
+        count += usize::from(had_value);
+        fastest = fastest.min(took);
+        // The first deletions take twice as long as the fastest, because they follow a check.
+        at_once = if took <= 2 * fastest + QUEUEING {
+            (at_once + 3).min(most)
+        } else {
+            (at_once - 1).max(AT_ONCE)
+        };
+    }
+}
+
+/// Deletes a key. Returns whether it had a value, and how long that took.
+async fn discard(socket: ChordSocket, key: Bytes) -> Result<(bool, Duration), ChordError> {
+    let began = Instant::now();
+    match socket.del(key).await {
+        Err(ChordError::Write(WriteError::Absent)) => Ok((false, began.elapsed())),
+        result => result.map(|_| (true, began.elapsed())),
+    }
+}
+
+/// Returns the lowest number of replicas, or the first error.
+pub(crate) async fn set_all(
+    socket: &ChordSocket,
+    items: impl Iterator<Item = (Bytes, Value)>,
+    options: WriteOptions,
+) -> Result<Option<usize>, ChordError> {
+    let mut writing = JoinSet::new();
+    let mut total = Total { replicas: Ok(None), may_have_written: false };
+    for (key, value) in items {
+        if writing.len() >= AT_ONCE {
+            total.note(writing.join_next().await);
+        }
+        if total.replicas.is_err() {
+            break;
+        }
+        let (runtime, socket) = (socket.mesh().node().runtime(), socket.clone());
+        let set = async move { Ok(socket.set_with(&key, value, options).await?.replicas) };
+        writing.spawn_on(set, runtime);
+    }
+    while let Some(result) = writing.join_next().await {
+        total.note(Some(result));
+    }
+    match total.replicas {
+        Err(ChordError::Write(cause)) if total.may_have_written && cause.retry() == Retry::Safe => {
+            Err(ChordError::Partial { cause })
+        }
+        result => result,
+    }
+}
+
+/// The results of several writes.
+struct Total {
+    replicas: Result<Option<usize>, ChordError>,
+    may_have_written: bool,
+}
+
+impl Total {
+    fn note(&mut self, result: Option<Result<Result<usize, ChordError>, JoinError>>) {
+        let Some(result) = result.map(outcome) else { return };
+        self.may_have_written |=
+            result.as_ref().err().is_none_or(|it| it.retry() == Retry::IfIdempotent);
+        if let Ok(lowest) = self.replicas {
+            self.replicas = result.map(|count| Some(count.min(lowest.unwrap_or(count))));
+        }
+    }
+}
+
+const MAX_DELETIONS: usize = 1_024;
+const QUEUEING: Duration = Duration::from_millis(25);

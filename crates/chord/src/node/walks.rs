@@ -1,0 +1,48 @@
+//! What a socket needs for a walk around the ring.
+
+use std::collections::BTreeSet;
+
+use rs2p_base::{NodeId, RequestId};
+use rs2p_mesh::Context;
+
+use super::chord::Chord;
+use crate::error::ReadError;
+
+impl Chord {
+    /// As [`list_prefix`](Self::list_prefix), with small values. Ends with [`Sorted`](crate::ChordEvent::Sorted), whose
+    /// keys are in the order of the ring.
+    pub(crate) fn list_items(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        prefix: &[u8],
+        from: NodeId,
+    ) -> Result<RequestId, ReadError> {
+        // Only a read finds the later value of a legacy peer.
+        let values = !self.node.legacy.is_present();
+        self.enter(cx, |node, cx| node.client.list_items(cx, &mut node.calls, from, prefix, values))
+    }
+
+    /// The points at which a range probably begins.
+    pub(crate) fn known_members(&self) -> BTreeSet<NodeId> {
+        let mut members = BTreeSet::from_iter(self.node.peers.members());
+        if let Some(ring) = self.ring() {
+            members.insert(ring.me());
+            members.extend(ring.successors());
+        }
+        members
+    }
+
+    /// The records of this node, if it is a member. Other members have about as many.
+    pub(crate) fn stored_records(&self) -> Option<usize> {
+        self.ring().map(|_| self.node.replica.store().len())
+    }
+
+    pub(crate) fn max_operations(&self) -> usize {
+        self.config.max_operations
+    }
+
+    /// Whether a further operation would take the second half of those that may be in progress.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.node.client.len() >= self.config.max_operations / 2
+    }
+}

@@ -1,0 +1,96 @@
+//! The round trips of listings and bulk commands between distant members, in virtual time.
+#![cfg(feature = "net")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rs2p_base::net::sim::{self, Sim};
+use rs2p_chord::{ChordSocket, Partition, Value};
+use tokio::time::{Instant, sleep};
+
+const ROUND_TRIP: Duration = Duration::from_millis(200);
+
+/// Five members of a consistent ring, which holds these items.
+async fn ring(sim: &Sim, items: &BTreeMap<Bytes, Value>) -> Vec<ChordSocket> {
+    let mut members = Vec::<ChordSocket>::new();
+    for name in ["a", "b", "c", "d", "e"] {
+        let builder = ChordSocket::builder().partition(Partition::Consistency);
+        let builder = builder.seeds(members.first().and_then(ChordSocket::address));
+        let member = sim.host(name).run(builder.start()).await.unwrap();
+        member.joined().await.unwrap();
+        members.push(member);
+    }
+    sleep(Duration::from_secs(10)).await;
+    members[0].update(items.clone()).await.unwrap();
+    sim.set_latency(ROUND_TRIP / 2..=ROUND_TRIP / 2);
+    members
+}
+
+fn items(prefix: &str, count: usize, bytes: impl Fn(usize) -> usize) -> BTreeMap<Bytes, Value> {
+    let item = |number| (format!("{prefix}{number}").into(), "x".repeat(bytes(number)).into());
+    (0..count).map(item).collect()
+}
+
+#[expect(clippy::print_stdout, reason = "`--nocapture` shows the measurements")]
+async fn round_trips<T>(what: &str, work: impl Future<Output = T>) -> (f64, T) {
+    let began = Instant::now();
+    let result = work.await;
+    let round_trips = began.elapsed().div_duration_f64(ROUND_TRIP);
+    println!("{what}: {round_trips:.1} round trips");
+    (round_trips, result)
+}
+
+/// The items of all pages, none of which may appear twice.
+async fn export(node: &ChordSocket) -> BTreeMap<Bytes, Value> {
+    let (mut all, mut after) = (BTreeMap::new(), None);
+    loop {
+        let page = node.page(after.as_deref()).await.unwrap();
+        assert!(page.items.len() <= 512);
+        for (key, value) in page.items {
+            assert_eq!(all.insert(key, value), None);
+        }
+        after = page.next;
+        if after.is_none() {
+            return all;
+        }
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn listings_ask_all_owners_at_once_and_get_the_values_with_the_keys() {
+    sim::run(1, async |sim| {
+        let (config, mut all) = (items("config/", 20, |_| 100), items("item/", 1_980, |_| 100));
+        all.extend(config.clone());
+        let members = ring(&sim, &all).await;
+        let node = &members[1];
+
+        let (sorted, page) = round_trips("sorted", node.sorted_page("config/", None, 100)).await;
+        assert_eq!(page.unwrap().items, Vec::from_iter(config));
+        let (counting, count) = round_trips("len", node.len()).await;
+        assert_eq!(count.unwrap(), 2_000);
+        let (copying, copy) = round_trips("copy", node.copy()).await;
+        assert_eq!(copy.unwrap(), all);
+        let (exporting, exported) = round_trips("export", export(node)).await;
+        assert_eq!(exported, all);
+        let (clearing, cleared) = round_trips("clear", node.clear()).await;
+        assert_eq!((cleared.unwrap(), node.len().await.unwrap()), (2_000, 0));
+
+        assert!(sorted <= 3.0 && counting <= 3.0 && copying <= 7.0);
+        assert!(exporting <= 11.0 && clearing <= 15.0);
+    });
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn pages_have_each_item_once_whatever_the_sizes_of_the_values() {
+    sim::run(1, async |sim| {
+        // Owners end their answers for the small values, and leave the large ones out.
+        let all = items("item/", 600, |number| if number % 20 == 0 { 70_000 } else { 4_000 });
+        let members = ring(&sim, &all).await;
+        assert_eq!(export(&members[1]).await, all);
+        assert_eq!(members[2].copy().await.unwrap(), all);
+    });
+}
