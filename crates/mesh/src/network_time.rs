@@ -117,9 +117,11 @@ impl Clock {
         let all = votes(peers());
         let do_all_object = do_all_object(&all);
         let confirming = |off: i64| all.values().filter(|it| it.abs_diff(off) <= TOLERATED).count();
-        let is_upheld = confirming(self.off) > confirming(0);
-        let is_host_right =
-            self.host.unsigned_abs() > TOLERATED && confirming(self.host) > confirming(0);
+        let is_set_back = self.host.unsigned_abs() > TOLERATED;
+        let is_host_right = is_set_back && confirming(self.host) > confirming(0);
+        // The only peer can be corrected itself, and then confirms nothing in its pongs.
+        let host_confirms = is_set_back && self.host.abs_diff(self.off) <= TOLERATED;
+        let is_upheld = confirming(self.off) + usize::from(host_confirms) > confirming(0);
         let peers = if do_all_object {
             all
         } else {

@@ -70,6 +70,13 @@ fn nodes_return_to_the_right_time_without_a_majority_when_their_clocks_are_set_b
             assert_eq!(sync.mesh().network_time(sim.clock_of(node)), sim.now());
             assert_eq!(sync.len(), leads.len());
         }
+
+        sim.crash(NodeIndex(0), Crash::Process);
+        for _ in 0..120 {
+            sim.run_for(SECOND);
+            let mesh = sim.machine(NodeIndex(1)).unwrap().mesh();
+            assert_eq!(mesh.network_time(sim.clock_of(NodeIndex(1))), sim.now());
+        }
     }
 }
 
