@@ -41,7 +41,7 @@ use redb::{ReadableDatabase as _, ReadableTable as _};
 use self::checkpoint::{Progress, State};
 use self::deferred::{CHUNKS, Chunks, Deferred};
 pub(crate) use self::log::LOG_BYTES;
-use self::log::Log;
+use self::log::{Draft, Log};
 use self::op::Op;
 use self::tree::{Editor, INDEX, Place};
 pub(crate) use self::view::DamagedValue;
@@ -178,7 +178,6 @@ impl Current {
         let view = self.view();
         // The next opening would find the damage that a deferred change has left behind.
         let is_repair = view.damage().keys.iter().any(|key| batch.contains_key(key));
-        let mut frame = Vec::new();
         for (key, _) in batch.iter().filter(|it| it.1.is_none() && view.state.counts.heavy > 0) {
             writing.freeing +=
                 usize::from(Place::of(&view.tables.index, key).is_ok_and(|it| it.is_heavy));
@@ -186,10 +185,11 @@ impl Current {
         if changes.bytes() <= LOG_BYTES / 2 && writing.freeing <= MAX_FREEING && !is_repair {
             // The memory of a node comes with each write, and seldom changes.
             batch.retain(|key, value| view.recent.get(key) != Some(value));
-            borrowed(&batch).for_each(|(key, value)| Op::Change(key, value).encode(&mut frame));
+            let mut frame = Draft::with_room(changes.bytes());
+            borrowed(&batch).for_each(|(key, value)| frame.push(Op::Change(key, value)));
             if writing.log.has_room(frame.len()) {
                 drop(view);
-                writing.log.append(&frame)?;
+                writing.log.append(frame)?;
                 Arc::make_mut(&mut self.view_mut().recent).extend(batch);
                 return Ok(());
             }

@@ -35,6 +35,26 @@ pub(super) struct Log {
     pages: usize,
 }
 
+/// The changes of a frame, behind room for its head.
+pub(super) struct Draft(Vec<u8>);
+
+impl Draft {
+    pub(super) fn with_room(bytes: usize) -> Self {
+        let mut frame = Vec::with_capacity(HEAD + bytes);
+        frame.resize(HEAD, 0);
+        Self(frame)
+    }
+
+    pub(super) fn push(&mut self, op: Op<'_>) {
+        op.encode(&mut self.0);
+    }
+
+    /// The bytes of its changes.
+    pub(super) fn len(&self) -> usize {
+        self.0.len() - HEAD
+    }
+}
+
 impl Log {
     /// Allocates its part of a new file, so that a sync has no metadata to write.
     pub(super) fn reserve(file: &StoreFile, salt: u64) -> io::Result<()> {
@@ -88,11 +108,14 @@ impl Log {
         Ok(!self.is_tagged || self.file.has(self.offset(), &tag)?)
     }
 
-    /// Makes encoded changes durable.
-    pub(super) fn append(&mut self, changes: &[u8]) -> io::Result<()> {
-        let (tag, length) = (self.tag(self.checkpoint, self.end), changes.len() as u32);
-        let sum = checksum(tag, changes);
-        let frame = [&tag[..], &length.to_le_bytes(), &sum.to_le_bytes(), changes].concat();
+    /// Makes changes durable.
+    pub(super) fn append(&mut self, draft: Draft) -> io::Result<()> {
+        let (length, Draft(mut frame)) = (draft.len(), draft);
+        let (head, changes) = frame.split_at_mut(HEAD);
+        let tag = self.tag(self.checkpoint, self.end);
+        head[..TAG].copy_from_slice(&tag);
+        head[TAG..TAG + 4].copy_from_slice(&(length as u32).to_le_bytes());
+        head[TAG + 4..].copy_from_slice(&checksum(tag, changes).to_le_bytes());
         if let Err(error) = self.file.write(self.offset(), &frame).and_then(|()| self.file.sync()) {
             // The system can show a frame that it will never write.
             let _ = self.file.write(self.offset() + TAG as u64, &[0; HEAD - TAG]);
@@ -100,7 +123,7 @@ impl Log {
         }
         // A page in which this frame has only zeros could be lost without breaking the frame.
         let last = self.end + frame.iter().rposition(|byte| *byte != 0).unwrap_or(0);
-        self.end += framed(changes.len());
+        self.end += framed(length);
         self.write_tag();
         self.write_extent(last / PAGE + 1);
         Ok(())
@@ -108,7 +131,7 @@ impl Log {
 
     /// Pages of the database have moved, so an earlier copy of the file must not pass for [ours](Self::is_ours).
     pub(super) fn advance(&mut self) -> io::Result<()> {
-        if self.has_room(0) { self.append(&[]) } else { Ok(()) }
+        if self.has_room(0) { self.append(Draft::with_room(0)) } else { Ok(()) }
     }
 
     /// A checkpoint with all its changes is on the disk.
