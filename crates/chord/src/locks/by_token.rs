@@ -2,6 +2,9 @@
 //!
 //! The node reads the record of the lock, and takes the step with the ticket that it finds there. The owner checks the
 //! ticket again, so the step cannot affect a later holder.
+//!
+//! A release needs nothing else from the record, so it first lets the owner compare the token. Owners of 0.1.3 decline
+//! that as they decline a wrong token. Only then does the node read.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,8 +33,18 @@ struct Operation {
     name: Bytes,
     token: u64,
     step: LockStep,
-    /// The deadline that a confirmation gives the holder. `None` while the record is being read.
-    until: Option<Time>,
+    stage: Stage,
+}
+
+/// The answer that an operation waits for.
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    ReleaseByToken,
+    Read,
+    /// The step with the holder's ticket. A confirmation gives the holder this deadline.
+    Step {
+        until: Time,
+    },
 }
 
 impl ByToken {
@@ -47,11 +60,17 @@ impl ByToken {
         if self.running.len() >= MAX_OPERATIONS {
             return Err(LockError::TooManyWaiters);
         }
-        let (request, key) = (cx.mesh.request_id(), lock_key(name));
-        let op = Op::Get { slot: Slot::of(Table::HOME, &key), key: Some(key) };
+        let (request, name) = (cx.mesh.request_id(), Bytes::copy_from_slice(name));
+        let (op, stage) = if step == LockStep::Release {
+            // No request for a lock has this ticket, because those of this node have its fingerprint.
+            let client = !Ticket::fingerprint(cx.id);
+            let ticket = Ticket { client, number: cx.incarnation.wrapping_add(request.0) };
+            (lock_op(&name, ticket, step, Some(token)), Stage::ReleaseByToken)
+        } else {
+            (read_op(&name), Stage::Read)
+        };
         let call = calls.start(cx, Caller::Client, op, cx.config.timeout);
-        let name = Bytes::copy_from_slice(name);
-        self.running.insert(call, Operation { request, name, token, step, until: None });
+        self.running.insert(call, Operation { request, name, token, step, stage });
         Ok(request)
     }
 
@@ -61,51 +80,61 @@ impl ByToken {
 
     pub(super) fn on_completed(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, call: Completed) {
         let Some(operation) = self.running.remove(&call.number) else { return };
-        let Operation { request, token, step, .. } = operation;
-        let state = match operation.until {
-            None => match self.on_read(cx, calls, operation, call) {
-                Some(state) => state,
-                None => return,
-            },
-            Some(until) => match answer_of(cx, call.result) {
-                Ok(_) if step == LockStep::Release => LockState::Ended,
-                Ok(answer) if answer == (LockAnswer::Held { token }) => {
-                    LockState::Held { token, until }
+        let Operation { request, token, step, stage, .. } = operation;
+        let (held, left) = (LockAnswer::Held { token }, call.deadline.since(cx.now));
+        let state = match stage {
+            Stage::ReleaseByToken => match answer_of(cx, call.result) {
+                Ok(answer) if answer == held => LockState::Ended,
+                Ok(_) => {
+                    let call = calls.start(cx, Caller::Client, read_op(&operation.name), left);
+                    self.running.insert(call, Operation { stage: Stage::Read, ..operation });
+                    return;
                 }
+                Err(error) => LockState::Failed(error),
+            },
+            Stage::Read => match holder_in(cx, call, token) {
+                Ok(Some((ticket, lease))) => {
+                    let op = lock_op(&operation.name, ticket, step, None);
+                    let call = calls.start(cx, Caller::Client, op, left);
+                    let stage = Stage::Step { until: deadline(cx.now, lease) };
+                    self.running.insert(call, Operation { stage, ..operation });
+                    return;
+                }
+                Ok(None) => LockState::Lost,
+                Err(error) => LockState::Failed(error),
+            },
+            Stage::Step { until } => match answer_of(cx, call.result) {
+                Ok(_) if step == LockStep::Release => LockState::Ended,
+                Ok(answer) if answer == held => LockState::Held { token, until },
                 Ok(_) => LockState::Lost,
                 Err(error) => LockState::Failed(error),
             },
         };
         cx.events.push(ChordEvent::LockChanged { request, state });
     }
+}
 
-    /// Sends the step if the token has the lock, and otherwise returns the result.
-    fn on_read(
-        &mut self,
-        cx: &Cx<'_>,
-        calls: &mut Calls,
-        operation: Operation,
-        call: Completed,
-    ) -> Option<LockState> {
-        let (ticket, lease) = match call.result.map(|reply| reply.answer) {
-            Ok(Answer::Expiring { value, expiry: Expiry::LOCK })
-                if let Some(holder) = holder(&value, operation.token) =>
-            {
-                holder
-            }
-            Ok(Answer::Absent | Answer::Value { .. } | Answer::Expiring { .. }) => {
-                return Some(LockState::Lost);
-            }
-            other => {
-                let reason = other.err().unwrap_or(Unavailable::InvalidReply);
-                return Some(LockState::Failed(unavailable(cx, reason)));
-            }
-        };
-        let (name, step) = (operation.name.clone(), operation.step);
-        let op = Op::Lock { slot: Slot::of(Table::HOME, &lock_key(&name)), name, ticket, step };
-        let call = calls.start(cx, Caller::Client, op, call.deadline.since(cx.now));
-        self.running.insert(call, Operation { until: Some(deadline(cx.now, lease)), ..operation });
-        None
+fn read_op(name: &[u8]) -> Op {
+    let key = lock_key(name);
+    Op::Get { slot: Slot::of(Table::HOME, &key), key: Some(key) }
+}
+
+fn lock_op(name: &Bytes, ticket: Ticket, step: LockStep, token: Option<u64>) -> Op {
+    let slot = Slot::of(Table::HOME, &lock_key(name));
+    Op::Lock { slot, name: name.clone(), ticket, step, token }
+}
+
+/// The ticket and the lease that a read has found, if the token has the lock.
+fn holder_in(
+    cx: &Cx<'_>,
+    read: Completed,
+    token: u64,
+) -> Result<Option<(Ticket, Duration)>, LockError> {
+    match read.result.map(|reply| reply.answer) {
+        Ok(Answer::Expiring { value, expiry: Expiry::LOCK }) => Ok(holder(&value, token)),
+        Ok(Answer::Absent | Answer::Value { .. } | Answer::Expiring { .. }) => Ok(None),
+        Ok(_) => Err(unavailable(cx, Unavailable::InvalidReply)),
+        Err(reason) => Err(unavailable(cx, reason)),
     }
 }
 

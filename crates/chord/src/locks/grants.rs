@@ -70,7 +70,7 @@ impl Grants {
         route: Route,
         op: Op,
     ) -> Option<(Route, Op)> {
-        let Op::Lock { slot, ref name, ticket, step } = op else { return Some((route, op)) };
+        let Op::Lock { slot, ref name, ticket, step, token } = op else { return Some((route, op)) };
         self.follow_lease(cx, replica);
         let Some(mut owned) = Owned::of(cx, replica, slot) else {
             let follows_others = !self.parked.is_empty() && replica.lease().is_none();
@@ -84,6 +84,9 @@ impl Grants {
         owned.set_key(key);
         let answer = match (step, holder) {
             (LockStep::Acquire { .. }, None) if owned.has_value() => Err(Refusal::Invalid),
+            (LockStep::Release, _) if let Some(token) = token => {
+                self.release_by_token(cx, &mut owned, ticket, token, holder)
+            }
             (LockStep::Release, _) => self.release(cx, &mut owned, ticket, holder),
             (_, Some(holder)) if holder.ticket == ticket => self.renew(cx, &mut owned, holder),
             (LockStep::Acquire { lease, turn, waits }, _) if !self.ended.contains(&ticket) => {
@@ -105,7 +108,9 @@ impl Grants {
             _ => Ok(LockAnswer::NotHeld),
         };
         self.review(&owned);
-        if let (Ok(LockAnswer::Held { .. }), Some(node)) = (answer, route.hops.first()) {
+        if step != LockStep::Release
+            && let (Ok(LockAnswer::Held { .. }), Some(node)) = (answer, route.hops.first())
+        {
             self.note_node(ticket, *node);
         }
         let refused = |reason| Answer::Refused { reason };
@@ -281,6 +286,27 @@ impl Grants {
             self.nodes.remove(&ticket);
         }
         Ok(self.end(ticket))
+    }
+
+    /// Answers whether the token had the lock when the `release` first arrived.
+    fn release_by_token(
+        &mut self,
+        cx: &mut Cx<'_>,
+        owned: &mut Owned<'_>,
+        release: Ticket,
+        token: u64,
+        holder: Option<Holder>,
+    ) -> Result<LockAnswer, Refusal> {
+        if let Some(holder) = holder
+            && holder.token == token
+        {
+            self.release(cx, owned, holder.ticket, Some(holder))?;
+            // If the answer gets lost, the next attempt has to get the same one.
+            self.end(release);
+        } else if !self.ended.contains(&release) {
+            return Ok(LockAnswer::NotHeld);
+        }
+        Ok(LockAnswer::Held { token })
     }
 
     fn enqueue(&mut self, cx: &mut Cx<'_>, slot: Slot, waiter: Waiter) -> LockAnswer {

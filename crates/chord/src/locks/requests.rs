@@ -256,7 +256,7 @@ impl Request {
         if self.sent.is_none() {
             (self.sent, self.is_woken) = (Some(cx.now), false);
             let (slot, name) = (Slot::of(Table::HOME, &lock_key(&self.name)), self.name.clone());
-            let op = Op::Lock { slot, name, ticket: self.ticket, step };
+            let op = Op::Lock { slot, name, ticket: self.ticket, step, token: None };
             calls.start(cx, Caller::Client, op, timeout);
         }
     }

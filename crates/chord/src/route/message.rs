@@ -119,6 +119,9 @@ pub(crate) enum Op {
         name: Bytes,
         ticket: Ticket,
         step: LockStep,
+        /// A release ends the grant with this token, and its ticket only identifies the release. The answer is
+        /// [`Held`](LockAnswer::Held) if it has. Owners that do not know the field find no such ticket.
+        token: Option<u64>,
     },
     /// Asks for the changes of keys. The owner can hold it until it has some.
     Watch {
@@ -339,7 +342,7 @@ wire_enum!(Op {
     9 => Supersede { point, epoch },
     10 => Watch { poll },
     14 => Scan { from, prefix, counts; order, values },
-    15 => Lock { slot, name, ticket, step },
+    15 => Lock { slot, name, ticket, step; token },
     28 => Inquire { point, attempt },
     29 => Check { slot, key },
 });

@@ -76,7 +76,12 @@ fn change(
     node: NodeIndex,
     begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, LockError>,
 ) -> LockState {
-    let (begun, until) = (net.call(node, begin).unwrap().unwrap(), net.sim.elapsed() + 11 * SECOND);
+    let begun = net.call(node, begin).unwrap().unwrap();
+    outcome(net, node, begun)
+}
+
+fn outcome(net: &mut Net, node: NodeIndex, begun: RequestId) -> LockState {
+    let until = net.sim.elapsed() + 11 * SECOND;
     let ended = std::iter::from_fn(|| net.next_event(until)).find_map(|(at, event)| match event {
         ChordEvent::LockChanged { request, state } if (at, request) == (node, begun) => Some(state),
         _ => None,
@@ -358,6 +363,47 @@ fn an_owner_of_an_earlier_release_gets_a_read_and_a_step_with_the_holders_ticket
         let is_expected = |it: &ChordEvent| matches!(it, ChordEvent::LockChanged { state, .. } if *state == expected);
         assert!(bench.take_events().iter().any(is_expected));
     }
+}
+
+#[test]
+fn a_release_by_token_reads_the_ticket_only_if_the_owner_declines_the_token() {
+    for is_known in [true, false] {
+        let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
+        let owner = bench.join_as(id(101), Kind::Rs2p);
+        bench.stores(owner, true);
+        let request = bench.call(|chord, cx| chord.release_lock(cx, "job", 77)).unwrap();
+        let release = bench.requests(owner, 15).remove(0);
+        assert_eq!([&release[2][4], &release[2][5]], [&list![2], &77.into()]);
+        if is_known {
+            bench.reply(owner, &release, list![18, list![0, 77]]);
+        } else {
+            bench.reply(owner, &release, list![18, list![2]]);
+            let read = bench.requests(owner, 1).remove(0);
+            bench.reply(owner, &read, list![16, encoded(list![5, 6, 77, 10_000]), u64::MAX]);
+            let step = bench.requests(owner, 15).remove(0);
+            assert_eq!([&step[2][3], &step[2][4]], [&list![5, 6], &list![2]]);
+            bench.reply(owner, &step, list![18, list![2]]);
+        }
+        let ended = bench.take_events().into_iter().find_map(|event| match event {
+            ChordEvent::LockChanged { request, state } => Some((request, state)),
+            _ => None,
+        });
+        assert_eq!(ended, Some((request, LockState::Ended)));
+    }
+}
+
+#[test]
+fn a_release_by_token_that_is_repeated_still_reports_that_it_has_ended_the_lock() {
+    let (mut net, ring) = ring(3, 18);
+    let token = hand_out(&mut net, ring[1]);
+    // The request is repeated after a second, and the owner then gets both copies.
+    net.sim.pause(ring[0]);
+    let begun = net.call(ring[1], |chord, cx| chord.release_lock(cx, "job", token));
+    let begun = begun.unwrap().unwrap();
+    net.run_for(SECOND * 11 / 10);
+    net.sim.resume(ring[0]);
+    assert_eq!(outcome(&mut net, ring[1], begun), LockState::Ended);
+    assert_eq!(release(&mut net, ring[1], token), LockState::Lost);
 }
 
 #[test]
