@@ -43,11 +43,15 @@ async fn round_trips<T>(what: &str, work: impl Future<Output = T>) -> (f64, T) {
 }
 
 /// The items of all pages, none of which may appear twice.
-async fn export(node: &ChordSocket) -> BTreeMap<Bytes, Value> {
+async fn export(node: &ChordSocket, is_long: bool) -> BTreeMap<Bytes, Value> {
     let (mut all, mut after) = (BTreeMap::new(), None);
     loop {
-        let page = node.page(after.as_deref()).await.unwrap();
-        assert!(page.items.len() <= 512);
+        let page = if is_long {
+            node.long_page(after.as_deref()).await.unwrap()
+        } else {
+            node.page(after.as_deref()).await.unwrap()
+        };
+        assert!(page.items.len() <= if is_long { 4_096 } else { 512 });
         for (key, value) in page.items {
             assert_eq!(all.insert(key, value), None);
         }
@@ -73,13 +77,29 @@ fn listings_ask_all_owners_at_once_and_get_the_values_with_the_keys() {
         assert_eq!(count.unwrap(), 2_000);
         let (copying, copy) = round_trips("copy", node.copy()).await;
         assert_eq!(copy.unwrap(), all);
-        let (exporting, exported) = round_trips("export", export(node)).await;
+        let (exporting, exported) = round_trips("export", export(node, true)).await;
         assert_eq!(exported, all);
+        assert_eq!(export(node, false).await, all);
         let (clearing, cleared) = round_trips("clear", node.clear()).await;
         assert_eq!((cleared.unwrap(), node.len().await.unwrap()), (2_000, 0));
 
         assert!(sorted <= 3.0 && counting <= 3.0 && copying <= 7.0);
-        assert!(exporting <= 11.0 && clearing <= 15.0);
+        assert!(exporting < 6.5 && clearing <= 10.0);
+    });
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_release_by_token_takes_two_round_trips_on_any_member() {
+    sim::run(1, async |sim| {
+        let members = ring(&sim, &BTreeMap::new()).await;
+        for member in &members {
+            let guard = members[0].lock("job", Duration::from_secs(30)).await.unwrap();
+            let token = guard.token();
+            guard.abandon();
+            let (took, was_held) = round_trips("release", member.release_lock("job", token)).await;
+            assert!(was_held.unwrap() && took < 2.5);
+        }
     });
 }
 
@@ -90,7 +110,8 @@ fn pages_have_each_item_once_whatever_the_sizes_of_the_values() {
         // Owners end their answers for the small values, and leave the large ones out.
         let all = items("item/", 600, |number| if number % 20 == 0 { 70_000 } else { 4_000 });
         let members = ring(&sim, &all).await;
-        assert_eq!(export(&members[1]).await, all);
+        assert_eq!(export(&members[1], false).await, all);
+        assert_eq!(export(&members[1], true).await, all);
         assert_eq!(members[2].copy().await.unwrap(), all);
     });
 }

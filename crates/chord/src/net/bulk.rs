@@ -24,7 +24,7 @@ pub(crate) async fn clear(socket: &ChordSocket, prefix: &[u8]) -> Result<usize, 
     let mut keys = Keys::of(Walk::new(socket, prefix, Query::Keys));
     let most = socket.chord.read(|chord| chord.max_operations() / 4)?.clamp(AT_ONCE, MAX_DELETIONS);
     let (mut deleting, mut count) = (JoinSet::new(), 0);
-    let (mut at_once, mut fastest) = (AT_ONCE, Duration::MAX);
+    let (mut at_once, mut fastest) = (FIRST_DELETIONS.min(most), Duration::MAX);
     loop {
         while deleting.len() < at_once
             && let Some(key) = keys.next().await.transpose()?
@@ -102,5 +102,7 @@ impl Total {
     }
 }
 
+/// About 50 kB of requests, which share the syncs of their replicas.
+const FIRST_DELETIONS: usize = 256;
 const MAX_DELETIONS: usize = 1_024;
 const QUEUEING: Duration = Duration::from_millis(25);

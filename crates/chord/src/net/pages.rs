@@ -111,19 +111,23 @@ impl ChordSocket {
 }
 
 /// See [`ChordSocket::page`].
-pub(crate) async fn page(socket: &ChordSocket, after: Option<&[u8]>) -> Result<Page, ChordError> {
+pub(crate) async fn page(
+    socket: &ChordSocket,
+    after: Option<&[u8]>,
+    max_items: usize,
+) -> Result<Page, ChordError> {
     // Where one owner fills many pages, the parts of the next ones would be fetched in vain for each.
     let is_sparse = socket.chord.read(Chord::stored_records)?.is_some_and(|count| count <= SPARSE);
     let from = after.map_or(ZERO, |key| Slot::of(Table::HOME, key).point());
     let mut walk = Walk::new(socket, &[], Query::Items).starting_at(from).eager(is_sparse).ahead(3);
-    let mut draft = Draft::new(after, PAGE_KEYS, PAGE_BYTES);
+    let mut draft = Draft::new(after, max_items, PAGE_BYTES);
     while let Some(mut part) = walk.next().await? {
         part.items.retain(|(key, _)| Some(&key[..]) != after);
         if !draft.add(socket, part.items).await? {
             return Ok(draft.page);
         }
         // Most of a further part would not fit.
-        let is_half_full = draft.page.items.len() >= PAGE_KEYS / 2 || draft.bytes >= PAGE_BYTES / 2;
+        let is_half_full = draft.page.items.len() >= max_items / 2 || draft.bytes >= PAGE_BYTES / 2;
         if is_half_full && walk.needs_request() {
             return Ok(draft.page);
         }
@@ -175,10 +179,9 @@ impl Draft {
     }
 }
 
-const PAGE_KEYS: usize = 512;
 const PAGE_BYTES: usize = 256 << 10;
 /// Records of a member, with those that it replicates, up to which a page often spans several ranges.
-const SPARSE: usize = 8 * PAGE_KEYS;
+const SPARSE: usize = 4_096;
 const PASS_KEYS: usize = 4_096;
 const MAX_PASSES: usize = 1_024;
 const SORTED_BYTES: usize = 4 << 20;

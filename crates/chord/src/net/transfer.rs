@@ -26,7 +26,13 @@ impl ChordSocket {
     /// # Errors
     /// As [`get`](Self::get), for the first that fails.
     pub async fn page(&self, after: Option<&[u8]>) -> Result<Page, ChordError> {
-        pages::page(self, after).await
+        pages::page(self, after, 512).await
+    }
+
+    /// As [`page`](Self::page), with up to 4,096 items. Each page costs two round trips.
+    #[doc(hidden)]
+    pub async fn long_page(&self, after: Option<&[u8]>) -> Result<Page, ChordError> {
+        pages::page(self, after, 4_096).await
     }
 
     /// Writes an exported item, as [`set`](Self::set) does. A [signed](Signed) record stays valid,

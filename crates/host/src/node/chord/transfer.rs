@@ -19,7 +19,7 @@ use crate::node::dictionary::{Outcome, Page, Transfer};
 impl Transfer for ChordNode {
     async fn page(&self, after: Option<&[u8]>, force: bool) -> Result<Page, Error> {
         let socket = if force { self.socket.known() } else { self.socket.clone() };
-        let page = socket.page(after).await.map_err(|it| self.refused(it))?;
+        let page = socket.long_page(after).await.map_err(|it| self.refused(it))?;
         let records = page.items.into_iter().map(|(key, value)| {
             // An export has whole seconds, and a value never ends early.
             let seconds = page.expiries.get(&key).map(|time| time.as_millis().div_ceil(1_000));
