@@ -52,10 +52,10 @@ fn check(workspace: &Workspace) -> Vec<Finding> {
     findings.extend(links::check(workspace));
     findings.extend(listings::check(workspace));
     findings.extend(flags::check(&workspace.files(), |file| workspace.text(file)));
+    findings.extend(modules::check(&workspace.files(), |file| workspace.text(file)));
     for file in workspace.files() {
         let Some(text) = workspace.text(&file) else { continue };
         findings.extend(sources::check(&file, &text));
-        findings.extend(modules::check(&file, &text));
         findings.extend(texts::check(&file, &text));
         findings.extend(tutorials::check(&file, &text, |example| workspace.text(example)));
     }
