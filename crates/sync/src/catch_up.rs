@@ -60,7 +60,8 @@ impl CatchUp {
     /// A peer has sent something that it held.
     pub(crate) fn on_progress(&mut self, now: Time, peer: NodeId) {
         if let Some(pending) = self.pending.get_mut(&peer) {
-            (pending.silence, pending.counted) = (Duration::ZERO, now);
+            pending.silence = Duration::ZERO;
+            pending.counted = now;
         }
     }
 

@@ -52,15 +52,17 @@ impl ClockRepair {
         let clock = clock(cx);
         for key in store.table.keys_where(|record| record.is_early(clock)) {
             let Some(mut record) = store.table.get(&key) else { continue };
-            record.expired.iter_mut().for_each(|it| it.digest = Expired::TOO_EARLY);
+            if let Some(expired) = &mut record.expired {
+                expired.digest = Expired::TOO_EARLY;
+            }
             store.journal.note(&key);
             store.table.insert(key, record);
             self.searches_until = Some(cx.now() + SEARCH);
         }
         // The digests of these already differ from those with the values.
-        for key in
-            store.table.keys_where(|it| it.overlay.as_ref().is_some_and(|it| it.ended > clock))
-        {
+        let has_ended_early =
+            |record: &Record| record.overlay.as_ref().is_some_and(|overlay| overlay.ended > clock);
+        for key in store.table.keys_where(has_ended_early) {
             store.resolve_at(cx, &key, clock);
         }
         store.expire(cx);
@@ -74,12 +76,16 @@ impl ClockRepair {
             self.searches_until = Some(now + SEARCH);
         }
         if self.searches_until.take_if(|until| now >= *until).is_some() {
-            let is_marked =
-                |it: &Record| it.expired.is_some_and(|it| it.digest == Expired::TOO_EARLY);
-            for key in store.table.keys_where(|it| is_marked(it) && it.is_early(clock)) {
-                let own =
-                    store.table.remove(&key).filter(|it| it.stamp.owner.node_id() == store.id);
-                if let Some(mut deletion) = own.map(|it| it.to_deletion()) {
+            let is_marked = |record: &Record| {
+                record.expired.is_some_and(|expired| expired.digest == Expired::TOO_EARLY)
+            };
+            for key in store.table.keys_where(|record| is_marked(record) && record.is_early(clock))
+            {
+                let own = store
+                    .table
+                    .remove(&key)
+                    .filter(|record| record.stamp.owner.node_id() == store.id);
+                if let Some(mut deletion) = own.map(|record| record.to_deletion()) {
                     store.sign(cx, &key, &mut deletion);
                     store.table.insert(key.clone(), deletion);
                 }
@@ -105,7 +111,7 @@ impl ClockRepair {
             return Vec::new();
         }
         store.dates.latest_own = clock;
-        let is_due = |it: &Stamp| it.time > latest && (is_right || it.owner == me);
+        let is_due = |stamp: &Stamp| stamp.time > latest && (is_right || stamp.owner == me);
         store.table.keys_where(|record| record.latest() > latest && record.stamps().any(is_due))
     }
 

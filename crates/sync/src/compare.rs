@@ -88,7 +88,10 @@ impl Comparisons {
 
     /// The peers whose replicas keep differing from this one.
     pub(crate) fn differences(&self, store: &Store) -> Vec<Difference> {
-        self.exchanges.iter().filter_map(|(peer, it)| it.difference(*peer, store)).collect()
+        self.exchanges
+            .iter()
+            .filter_map(|(peer, exchange)| exchange.difference(*peer, store))
+            .collect()
     }
 
     pub(crate) fn begin_exchange(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: &PeerInfo) {
@@ -98,10 +101,10 @@ impl Comparisons {
     }
 
     pub(crate) fn end_exchange(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
-        if self.exchanges.remove(&peer).is_some_and(|it| it.answers.has_withheld) {
+        if self.exchanges.remove(&peer).is_some_and(|exchange| exchange.answers.has_withheld) {
             store.confirm_withheld(cx, None);
         }
-        self.checker.take_if(|it| *it == peer);
+        self.checker.take_if(|checker| *checker == peer);
         cx.cancel_timer(Timer::Fetch(peer));
         if self.exchanges.is_empty() {
             cx.cancel_timer(Timer::Compare);
@@ -127,7 +130,7 @@ impl Comparisons {
             store.confirm_withheld(cx, None);
         }
         let random = peers[self.rng.random_range(0..peers.len())];
-        let differing = self.differences(store).into_iter().map(|it| it.peer);
+        let differing = self.differences(store).into_iter().map(|difference| difference.peer);
         for peer in differing.filter(|peer| *peer != random).chain([random]) {
             self.send_state(cx, store, peer, Occasion::Request);
         }
@@ -147,12 +150,16 @@ impl Comparisons {
             let root = store.table_for(*peer).tree.hash(Part::ALL);
             self.exchanges.get(peer).is_some_and(|exchange| exchange.theirs != Some(root))
         });
-        others.into_iter().for_each(|peer| self.send_state(cx, store, peer, Occasion::Notice));
+        for peer in others {
+            self.send_state(cx, store, peer, Occasion::Notice);
+        }
     }
 
     /// Compares the replica with those of all peers.
     pub(crate) fn compare_with_all(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
-        self.peers().into_iter().for_each(|peer| self.compare_with(cx, store, peer));
+        for peer in self.peers() {
+            self.compare_with(cx, store, peer);
+        }
     }
 
     /// Compares the replica with that of a peer.
@@ -174,7 +181,7 @@ impl Comparisons {
     }
 
     fn send_state(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId, occasion: Occasion) {
-        let is_busy = self.exchanges.values().any(|it| it.fetch.is_some());
+        let is_busy = self.exchanges.values().any(|exchange| exchange.fetch.is_some());
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         let progress = match occasion {
             Occasion::Completed => Progress::Completed,
@@ -240,7 +247,9 @@ impl Comparisons {
         let exchange = self.exchanges.get_mut(&peer)?;
         let is_first = exchange.theirs.replace(state.root).is_none();
         exchange.is_caught_up = state.is_caught_up;
-        let is_receipt = |it: &Details| it.progress == Progress::Completed && it.withheld.is_none();
+        let is_receipt = |details: &Details| {
+            details.progress == Progress::Completed && details.withheld.is_none()
+        };
         exchange.is_due |= state.answers == 0 && !state.details.as_ref().is_some_and(is_receipt);
         exchange.details = state.details;
         if let Some(details) = &mut exchange.details {
@@ -282,14 +291,16 @@ impl Comparisons {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         let was_differing = exchange.logged.take().is_some();
         exchange.history = history::History::default();
-        (exchange.is_same, exchange.is_due, exchange.lacks_value) = (true, false, false);
+        exchange.is_same = true;
+        exchange.is_due = false;
+        exchange.lacks_value = false;
         // The peer has all records after all.
         let has_withheld = std::mem::take(&mut exchange.answers.has_withheld);
         if has_withheld || store.withheld.is_settled_by(&exchange.horizon) {
             store.clear_withheld(cx);
         }
         exchange.pass_horizon_to(store, clock(cx));
-        self.checker.take_if(|it| *it == peer);
+        self.checker.take_if(|checker| *checker == peer);
         let is_caught_up = exchange.is_caught_up;
         store.counts.same += 1;
         let mut root = |peer: &NodeId| store.table_for(*peer).tree.hash(Part::ALL);

@@ -38,7 +38,7 @@ pub(crate) fn find(
         // A start names only a second, in which there can be several writes.
         let is_ambiguous =
             is_fetched && (winner.count() > 0 || (own.start == own.time && !own.is_first()));
-        let is_known = |it: &Stamp| (it.written()..=it.time).contains(&winner.start);
+        let is_known = |stamp: &Stamp| (stamp.written()..=stamp.time).contains(&winner.start);
         let has_seen = !is_certain && !is_ambiguous && held.stamps().chain([own]).any(is_known);
         (!has_seen).then(|| Conflict { winner: winner.owner.clone(), is_certain })
     };

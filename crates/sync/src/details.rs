@@ -68,7 +68,8 @@ impl Details {
     pub(crate) fn write(&self, writer: &mut MessageWriter) {
         writer.unsigned(self.progress as u64);
         writer.boolean(self.is_torn);
-        let index = DifferenceCause::REJECTIONS.iter().position(|it| Some(*it) == self.rejection);
+        let index =
+            DifferenceCause::REJECTIONS.iter().position(|cause| Some(*cause) == self.rejection);
         writer.unsigned(index.map_or(0, |index| index as u64 + 1));
         match self.withheld {
             Some(count) => writer.unsigned(count),

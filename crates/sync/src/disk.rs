@@ -24,7 +24,8 @@ impl Durable for Replica {
         }
         let Changes { records, memory, .. } =
             if changes.is_batch { self.take_batch() } else { self.take_changes() };
-        (changes.records, changes.memory) = (records, memory);
+        changes.records = records;
+        changes.memory = memory;
     }
 
     fn signals_change(event: &SyncEvent) -> bool {

@@ -109,7 +109,10 @@ pub(crate) fn write_overlay(overlay: &Overlay, target: Target) -> Vec<u8> {
     };
     write_values(&[Value::Array(vec![
         OVERLAY.into(),
-        overlay.base().filter(|_| target == Target::Message).map_or(Value::Nil, record),
+        match overlay.base() {
+            Some(base) if target == Target::Message => record(base),
+            _ => Value::Nil,
+        },
         overlay.base.as_ref().and_then(|base| base.original).map_or(Value::Nil, Value::from),
         record(&overlay.last.to_record()),
         expiry,
@@ -142,7 +145,7 @@ fn write(
         (IdEncoding::Str, Ok(text)) => Value::from(text),
         _ => Value::from(owner.text()),
     };
-    let signature = signature.map_or(Value::Nil, |it| Value::Binary(it.to_bytes()));
+    let signature = signature.map_or(Value::Nil, |proof| Value::Binary(proof.to_bytes()));
     let [term, start, time] = [term, start, time].map(Value::from);
     let stamp = [owner, term, start, time, seq.into(), lease.into(), ttl.into(), signature];
     let head = [0x9a + rest.len() as u8, format as u8];
@@ -166,7 +169,9 @@ pub(crate) fn read_row(
     let row = match format {
         Some(OVERLAY) => parse_overlay(key, &bytes, owners, &OWN_FILE)
             .map(|(overlay, original)| Row::Overlay { overlay, original }),
-        Some(MAP | PATCH) => parse(owners, &bytes).and_then(|it| histories::read(owners, it)),
+        Some(MAP | PATCH) => {
+            parse(owners, &bytes).and_then(|values| histories::read(owners, values))
+        }
         _ => parse(owners, &bytes)
             .and_then(whole)
             .map(|(record, has_expired)| Row::Record { record, has_expired }),
@@ -185,7 +190,7 @@ pub(crate) fn read_overlay(
     let (overlay, _) =
         parse_overlay(key, &RawValue::from_bytes(bytes, &around).ok()?, owners, &around)?;
     let fits =
-        overlay.base().and_then(Record::live).is_none_or(|it| fit::check(it, limits).is_ok());
+        overlay.base().and_then(Record::live).is_none_or(|value| fit::check(value, limits).is_ok());
     fits.then_some(Overlay { ended: 0, ..overlay })
 }
 

@@ -88,8 +88,10 @@ pub(crate) fn records_in_message(records: &[(&[u8], &Record)], limits: &Limits) 
         // The key of an expired record is sent twice.
         bytes +=
             record.sent_size(key) + AROUND_RECORD + if record.is_expired() { key.len() } else { 0 };
-        items += ITEMS_AROUND as usize
-            + record.live().filter(|_| record.overlay.is_none()).map_or(0, most_items);
+        items += ITEMS_AROUND as usize;
+        if record.overlay.is_none() {
+            items += record.live().map_or(0, most_items);
+        }
         bytes <= longest(limits) && items <= limits.items as usize
     };
     records.iter().take_while(fits).count().max(1)

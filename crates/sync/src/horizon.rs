@@ -111,7 +111,9 @@ impl Horizon {
     pub(crate) fn merge(&mut self, other: &Self) {
         self.time = self.time.max(other.time);
         self.floor = self.floor.max(other.floor);
-        other.all_spans().for_each(|(owner, first, last)| self.add(owner, first, last));
+        for (owner, first, last) in other.all_spans() {
+            self.add(owner, first, last);
+        }
     }
 
     fn all_spans(&self) -> impl Iterator<Item = (u64, u64, u64)> {
@@ -129,7 +131,8 @@ impl Horizon {
         spans.retain(|span| {
             let touches = span.0 <= last.saturating_add(1) && first <= span.1.saturating_add(1);
             if touches {
-                (first, last) = (first.min(span.0), last.max(span.1));
+                first = first.min(span.0);
+                last = last.max(span.1);
             }
             !touches
         });

@@ -173,7 +173,7 @@ fn announce_leases(writer: &mut Writer<'_>, cx: &mut Cx<'_>, stamps: Vec<(Key, S
         let _ = cx.mesh().finish_broadcast(now, message, |_, _| true);
     }
     for (key, new) in records {
-        let before = writer.legacy.before_change(writer.store, &key).filter(|_| !new.is_released());
+        let before = writer.legacy.before_new_lease(writer.store, &key, &new);
         writer.store.put(cx, &key, new);
         if before.is_some() {
             writer.legacy.pass_on(writer.store, &key, before, None);

@@ -48,9 +48,13 @@ pub(crate) fn join(
     let records = || held.into_iter().chain([new]);
     let overlays = || records().filter_map(|record| record.overlay.as_deref());
     if overlays().next().is_none() {
-        return held.is_none_or(|held| order(new, held).is_gt()).then(|| new.clone().into());
+        // Two plain values or deletions, which is the usual case: one of them wins whole.
+        let wins = held.is_none_or(|held| order(new, held).is_gt());
+        return if wins { Some(new.clone().into()) } else { None };
     }
+    // Rule 1.
     let base = records().filter_map(|record| record.to_base(key)).reduce(join_bases);
+    // Rules 2 and 3, for the lease and the expiry. `resolve` applies them to the entries.
     let lasts = overlays().map(|overlay| &overlay.last);
     let lasts = lasts.filter(|last| base.as_ref().is_none_or(|base| outlasts(last, &base.record)));
     let Some(last) = lasts.max_by(|one, two| one.cmp_as_last(two)).cloned() else {
@@ -65,7 +69,7 @@ pub(crate) fn join(
     let overlay = Overlay { base, last, expiry, ended: 0 };
     let joined = resolve(table, key, held, (overlay, entries), clock, new.source);
     let is_known = |held: &Record| joined.entries.is_empty() && is_same(held, &joined.record);
-    (!held.is_some_and(is_known)).then_some(joined)
+    if held.is_some_and(is_known) { None } else { Some(joined) }
 }
 
 /// Applies the clock to an overlay and its entries, and builds the value. With the `held` record that the table's entries
@@ -94,13 +98,19 @@ pub(crate) fn resolve(
 
     // The entries that are still to be applied to the value, and those that change in the table.
     let (mut deciding, mut entries) = (BTreeMap::new(), BTreeMap::new());
-    for (key, held) in table.entries_of(key).take_while(|_| unchanged.is_none()) {
-        let was_live = held.live().is_some();
-        let entry = remains(&overlay, &key, held);
-        if entry.as_ref().is_none_or(|entry| entry.live().is_some() != was_live) {
-            entries.insert(key.clone(), entry.clone());
+    if unchanged.is_none() {
+        // Another base or deadline can remove any entry that is held.
+        for (key, held) in table.entries_of(key) {
+            let was_live = held.live().is_some();
+            let Some(entry) = remains(&overlay, &key, held) else {
+                entries.insert(key, None);
+                continue;
+            };
+            if entry.live().is_some() != was_live {
+                entries.insert(key.clone(), Some(entry.clone()));
+            }
+            deciding.insert(key, entry);
         }
-        deciding.extend(entry.map(|entry| (key, entry)));
     }
     // An entry above the last write waits for the comparison that brings that write.
     for (key, new) in new.into_iter().filter(|(_, new)| new.stamp.term <= overlay.last.stamp.term) {
@@ -145,7 +155,9 @@ fn apply(
         base.shrink(editor.with_entries(Some(&rest), names));
     }
     let before = before.or(overlay.base().and_then(Record::live)).filter(|value| is_map(value));
-    if let Some(before) = before.filter(|_| named.is_empty()) {
+    if let Some(before) = before
+        && named.is_empty()
+    {
         return before.clone();
     }
     let changes = named.iter().map(|(name, entry)| {
@@ -197,7 +209,8 @@ fn join_bases(held: Base, new: Base) -> Base {
     {
         let encoded = |(name, value)| (RawValue::canonical(&name), RawValue::canonical(&value));
         let kept: Vec<_> = entries_of(other).map(encoded).collect();
-        let kept: BTreeMap<_, _> = kept.iter().map(|(name, it)| (name.as_bytes(), it)).collect();
+        let kept: BTreeMap<_, _> =
+            kept.iter().map(|(name, value)| (name.as_bytes(), value)).collect();
         let gone = entries_of(value).filter(|entry| {
             let (name, value) = encoded(*entry);
             kept.get(name.as_bytes()) != Some(&&value)
@@ -235,7 +248,7 @@ fn is_same_base(one: &Overlay, other: &Overlay) -> bool {
 
 /// The order of `set`s and deletions. Greater means that it wins. Equal records are the same on all nodes.
 pub(crate) fn order(one: &Record, other: &Record) -> Ordering {
-    let [own, theirs] = [one, other].map(|it| it.value.as_ref().map(RawValue::as_bytes));
+    let [own, theirs] = [one, other].map(|record| record.value.as_ref().map(RawValue::as_bytes));
     one.stamp.cmp(&other.stamp).then_with(|| match (one.expired, other.expired) {
         (None, None) => own.cmp(&theirs),
         (Some(own), Some(theirs)) => own.digest.cmp(&theirs.digest),

@@ -180,7 +180,8 @@ impl Tree {
         let first = self.root.first();
         let runs = std::iter::successors(Some(first), |run| {
             let Entry { position, id } = *run.last()?;
-            let is_past = |it: &Entry| it.cmp_to(position, self.slots.key(id), &self.slots).is_le();
+            let is_past =
+                |entry: &Entry| entry.cmp_to(position, self.slots.key(id), &self.slots).is_le();
             Some(self.root.run(position, &is_past, 0))
         });
         runs.flatten().map(|entry| entry.id)
@@ -189,10 +190,10 @@ impl Tree {
     fn run(&self, part: Part, after: Option<&(u64, Key)>) -> &[Entry] {
         let run = match after {
             Some((position, key)) => {
-                let is_past = |it: &Entry| it.cmp_to(*position, key, &self.slots).is_le();
+                let is_past = |entry: &Entry| entry.cmp_to(*position, key, &self.slots).is_le();
                 self.root.run(*position, &is_past, 0)
             }
-            None => self.root.run(part.start, &|it| it.position < part.start, 0),
+            None => self.root.run(part.start, &|entry| entry.position < part.start, 0),
         };
         within(run, part)
     }
@@ -208,7 +209,7 @@ impl Node {
         match &mut self.records {
             Records::Few(entries) => {
                 let key = slots.key(entry.id);
-                let at = entries.binary_search_by(|it| it.cmp_to(entry.position, key, slots));
+                let at = entries.binary_search_by(|held| held.cmp_to(entry.position, key, slots));
                 let Err(at) = at else { return };
                 if entries.len() == entries.capacity() {
                     entries.reserve_exact(GROWTH);
@@ -236,7 +237,7 @@ impl Node {
         self.hash = None;
         match &mut self.records {
             Records::Few(entries) => {
-                entries.retain(|it| it.id != entry.id);
+                entries.retain(|held| held.id != entry.id);
                 self.count = entries.len() as u32;
             }
             Records::Many(nodes) => {
@@ -246,7 +247,9 @@ impl Node {
                 self.count += node.count;
                 if self.count as usize <= LEAF {
                     let mut entries = Vec::with_capacity(self.count as usize);
-                    nodes.iter_mut().for_each(|node| node.take_all(&mut entries));
+                    for node in nodes.iter_mut() {
+                        node.take_all(&mut entries);
+                    }
                     self.records = Records::Few(entries);
                 }
             }
@@ -256,7 +259,11 @@ impl Node {
     fn take_all(&mut self, into: &mut Vec<Entry>) {
         match &mut self.records {
             Records::Few(entries) => into.append(entries),
-            Records::Many(nodes) => nodes.iter_mut().for_each(|node| node.take_all(into)),
+            Records::Many(nodes) => {
+                for node in nodes.iter_mut() {
+                    node.take_all(into);
+                }
+            }
         }
     }
 
@@ -268,7 +275,9 @@ impl Node {
             Records::Few(entries) => hash_of_few(entries, slots),
             Records::Many(nodes) => {
                 let mut hash = Sha256::new_with_prefix([1]);
-                nodes.iter_mut().for_each(|node| hash.update(node.hash(slots)));
+                for node in nodes.iter_mut() {
+                    hash.update(node.hash(slots));
+                }
                 first(&hash.finalize())
             }
         };
@@ -309,8 +318,8 @@ fn digit(position: u64, depth: u8) -> usize {
 
 /// The records of a part among those of a larger one.
 fn within(entries: &[Entry], part: Part) -> &[Entry] {
-    let from = entries.partition_point(|it| it.position < part.start);
-    let count = entries[from..].partition_point(|it| part.contains(it.position));
+    let from = entries.partition_point(|entry| entry.position < part.start);
+    let count = entries[from..].partition_point(|entry| part.contains(entry.position));
     &entries[from..from + count]
 }
 
@@ -319,7 +328,9 @@ fn hash_of_few(entries: &[Entry], slots: &Slots) -> Hash {
         return Hash::default();
     }
     let mut hash = Sha256::new_with_prefix([0]);
-    entries.iter().for_each(|entry| hash.update(slots.digest(entry.id)));
+    for entry in entries.iter() {
+        hash.update(slots.digest(entry.id));
+    }
     first(&hash.finalize())
 }
 

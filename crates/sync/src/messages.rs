@@ -83,7 +83,9 @@ fn write_trailer(writer: &mut MessageWriter, stamp: &Stamp) {
     let is_extended = stamp.ttl > 0;
     writer.trailer(1, |writer| {
         writer.array(if is_extended { 7 } else { 5 }, |writer| {
-            numbers.into_iter().for_each(|number| writer.unsigned(number));
+            for number in numbers {
+                writer.unsigned(number);
+            }
             if is_extended {
                 writer.unsigned(stamp.ttl.into());
                 writer.nil();
@@ -167,7 +169,9 @@ pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&[u8], &Reco
     }
     writer.unsigned(RECORDS);
     writer.array(owners.len(), |writer| {
-        owners.iter().for_each(|owner| writer.text_bytes(owner.text(), owner.encoding()));
+        for owner in owners.iter() {
+            writer.text_bytes(owner.text(), owner.encoding());
+        }
     });
     let write = |writer: &mut MessageWriter, key: &[u8], record: &Record| {
         writer.binary(key);
@@ -192,7 +196,9 @@ pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&[u8], &Reco
     if !expired.is_empty() {
         writer.trailer(1, |writer| {
             writer.array(RECORD * expired.len(), |writer| {
-                expired.iter().for_each(|(key, record)| write(writer, key, record));
+                for (key, record) in expired.iter() {
+                    write(writer, key, record);
+                }
             });
         });
     }
@@ -202,7 +208,9 @@ pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&[u8], &Reco
 fn write_stamp(writer: &mut MessageWriter, first: u64, stamp: &Stamp) {
     let Stamp { term, start, time, seq, lease, ttl, .. } = *stamp;
     let numbers = [first, term, start, time, seq.into(), lease.into(), ttl.into()];
-    numbers.into_iter().for_each(|number| writer.unsigned(number));
+    for number in numbers {
+        writer.unsigned(number);
+    }
 }
 
 fn read_stamp(payload: &mut Elements<'_>, owner: Owner) -> Option<Stamp> {
@@ -229,7 +237,11 @@ pub(crate) fn read_records<'a>(
     if let Some(trailer) = trailer.flatten().and_then(|trailer| trailer.as_array()) {
         let mut expired = read_listed(trailer, (&known, owners), limits, source)?;
         for (key, record) in &mut expired {
-            let value = record.value.take().filter(|_| record.stamp.ttl > 0 || is_reserved(key))?;
+            // Only a value with an expiry can have expired, or an entry, which has that of its map.
+            if record.stamp.ttl == 0 && !is_reserved(key) {
+                return None;
+            }
+            let value = record.value.take()?;
             let Element::Bin(digest) = value.element() else { return None };
             record.expired = Some(Expired { digest: *digest.as_array()?, is_signed: false });
             record.signature = None;
@@ -443,12 +455,14 @@ pub(crate) fn send_state(cx: &mut Cx<'_>, link: LinkId, state: &State) {
         writer.binary(&state.root);
         writer.boolean(state.is_caught_up);
         writer.boolean(state.asks_back);
-        state.details.iter().for_each(|details| details.write(writer));
+        if let Some(details) = &state.details {
+            details.write(writer);
+        }
     });
 }
 
 pub(crate) fn send_questions(cx: &mut Cx<'_>, link: LinkId, number: u64, questions: &[Question]) {
-    let known = questions.iter().filter_map(|it| it.known.as_ref()).map(Vec::len);
+    let known = questions.iter().filter_map(|question| question.known.as_ref()).map(Vec::len);
     let bytes = 16 * questions.len() + size_of::<Hash>() * known.sum::<usize>();
     whisper(cx, link, (2 + 3 * questions.len(), bytes), |writer| {
         writer.unsigned(ASK);

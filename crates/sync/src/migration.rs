@@ -32,7 +32,8 @@ pub(crate) fn sign_all(cx: &mut Cx<'_>, store: &mut Store) {
                 store.sign_touch(cx, &key, Touch { stamp, ..touch.clone() })
             });
             let base = overlay.base.as_mut().filter(|base| base.original.is_none());
-            if let Some(base) = base.filter(|it| it.record.is_unsigned() && !it.record.is_expired())
+            if let Some(base) =
+                base.filter(|held| held.record.is_unsigned() && !held.record.is_expired())
             {
                 sign(cx, store, (&key, &mut base.record), &me);
             }

@@ -26,7 +26,7 @@ pub(crate) fn verify(message: &Message, context: &str, limits: &Limits) -> bool 
             let records = read_records(message, limits, &mut Owners::default(), Source::OWN);
             let mut prover = Prover::default();
             let is_proven =
-                |(key, it): &(&[u8], Record)| prover.is_signed(key, it, context, limits);
+                |(key, record): &(&[u8], Record)| prover.is_signed(key, record, context, limits);
             records.is_some_and(|all| all.iter().all(is_proven))
         }
         _ => false,

@@ -155,7 +155,8 @@ impl Record {
         let is_signed = !self.is_unsigned();
         debug_assert!(self.overlay.is_none(), "an overlay expires in the join");
         self.expired = Some(Expired { digest: self.digest(key), is_signed });
-        (self.value, self.signature) = (None, None);
+        self.value = None;
+        self.signature = None;
     }
 
     /// A base or an entry whose value has expired. Its digest differs from that with the value, which can return.
@@ -173,8 +174,9 @@ impl Record {
 
     /// Whether it stems from a network without signatures.
     pub(crate) fn is_unsigned(&self) -> bool {
-        let signature = self.overlay.as_ref().map_or(&self.signature, |it| &it.last.signature);
-        signature.is_none() && !self.expired.is_some_and(|it| it.is_signed)
+        let signature =
+            self.overlay.as_ref().map_or(&self.signature, |overlay| &overlay.last.signature);
+        signature.is_none() && !self.expired.is_some_and(|expired| expired.is_signed)
     }
 
     /// Whether its signature also covers other records.
@@ -185,14 +187,19 @@ impl Record {
     /// This record as a network without signatures holds it.
     pub(crate) fn without_signatures(mut self) -> Self {
         self.signature = None;
-        self.expired.iter_mut().for_each(|expired| expired.is_signed = false);
+        if let Some(expired) = &mut self.expired {
+            expired.is_signed = false;
+        }
         let is_signed = |overlay: &&Arc<Overlay>| {
             overlay.touches().any(|touch| touch.signature.is_some())
                 || overlay.base().is_some_and(|base| base.signature.is_some())
         };
         if let Some(overlay) = self.overlay.as_ref().filter(is_signed) {
-            let mut overlay = overlay.with_touches(|it| Touch { signature: None, ..it.clone() });
-            overlay.base.iter_mut().for_each(|base| base.record.signature = None);
+            let mut overlay =
+                overlay.with_touches(|touch| Touch { signature: None, ..touch.clone() });
+            if let Some(base) = &mut overlay.base {
+                base.record.signature = None;
+            }
             self.overlay = Some(Arc::new(overlay));
         }
         self
@@ -212,7 +219,7 @@ impl Record {
     pub(crate) fn may_have_been_placeholder(&self, key: &[u8]) -> bool {
         let value = RawValue::new(&placeholder::value(), &Limits::default()).ok();
         let digest = Self::new(value, self.stamp.clone(), self.source).digest(key);
-        self.expired.is_some_and(|it| [Expired::TOO_EARLY, digest].contains(&it.digest))
+        self.expired.is_some_and(|expired| [Expired::TOO_EARLY, digest].contains(&expired.digest))
     }
 
     /// Bytes of a record of this key in a message, without its stamp.

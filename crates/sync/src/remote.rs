@@ -151,7 +151,8 @@ impl Remote<'_> {
             }
             let ended = match &held.overlay {
                 Some(overlay) => Some(overlay.ended),
-                None => held.expiry().filter(|_| held.is_expired()),
+                None if held.is_expired() => held.expiry(),
+                None => None,
             };
             touch.choice.is_some_and(|choice| Some(choice.since) < ended)
         });
@@ -161,7 +162,9 @@ impl Remote<'_> {
         let before = self.legacy.before_delta(self.store, key, &delta);
         let writes = (delta.to_record(self.store.source(received)), delta.entries);
         let verdict = self.store.adopt_with(cx, key, writes, received.message().is_verified());
-        self.legacy.pass_on(self.store, key, before.filter(|_| verdict == Verdict::Taken), None);
+        if verdict == Verdict::Taken {
+            self.legacy.pass_on(self.store, key, before, None);
+        }
         Some(verdict)
     }
 
@@ -176,10 +179,12 @@ impl Remote<'_> {
         let has_crossed = self.store.table.get(key).is_some_and(|held| {
             !self.store.may_write(&held, &trailer.stamp.owner, trailer.stamp.time)
         });
-        let before = self.legacy.before_change(self.store, key).filter(|_| has_crossed);
+        let before = if has_crossed { self.legacy.before_change(self.store, key) } else { None };
         let verdict =
             Older { store: self.store }.on_delta(cx, received, (key, entries), trailer)?;
-        self.legacy.pass_on(self.store, key, before.filter(|_| verdict == Verdict::Taken), None);
+        if verdict == Verdict::Taken {
+            self.legacy.pass_on(self.store, key, before, None);
+        }
         Some(verdict)
     }
 
@@ -196,7 +201,7 @@ impl Remote<'_> {
     pub(crate) fn on_leases(&mut self, cx: &mut Cx<'_>, received: &Received) {
         let owner = self.store.author(received);
         let leases = owner.and_then(|owner| read_leases(received, &limits(cx), &owner));
-        let Some(leases) = leases.filter(|it| it.len() <= MAX_LEASES) else {
+        let Some(leases) = leases.filter(|list| list.len() <= MAX_LEASES) else {
             self.store.counts.malformed += 1;
             return;
         };
@@ -218,8 +223,7 @@ impl Remote<'_> {
                 is_missing |= is_news;
                 continue;
             };
-            let before =
-                self.legacy.before_change(self.store, &key).filter(|_| !record.is_released());
+            let before = self.legacy.before_new_lease(self.store, &key, &record);
             let verdict = self.adopt(cx, &key, (record, Vec::new()), false);
             if before.is_some() && verdict == Verdict::Taken {
                 self.legacy.pass_on(self.store, &key, before, Some(peer));
@@ -254,7 +258,7 @@ impl Remote<'_> {
             let has_value = record.value.is_some()
                 || (record.overlay.is_some() && record.expiry().is_none_or(|end| end > clock(cx)));
             if has_value
-                && let Some(horizon) = horizon.filter(|it| it.covers(record.origin()))
+                && let Some(horizon) = horizon.filter(|theirs| theirs.covers(record.origin()))
                 && self.store.table.get(key).is_none_or(|held| horizon.bars(&record, &held))
             {
                 self.store.refuse_forgotten(cx, source);
@@ -281,8 +285,9 @@ impl Remote<'_> {
             } else {
                 Verdict::Forged
             };
-            taken += u64::from(verdict == Verdict::Taken);
-            if verdict == Verdict::Forged {
+            if verdict == Verdict::Taken {
+                taken += 1;
+            } else if verdict == Verdict::Forged {
                 // Each signature costs time, so the rest is not looked at.
                 if message.kind() != MainFlag::Broadcast {
                     let now = cx.now();
@@ -305,7 +310,9 @@ impl Remote<'_> {
             };
             if let Some(record) = record.or_else(held) {
                 let verdict = self.take(cx, &key, (record, entries), true, (peer, is_fetched));
-                taken += u64::from(verdict == Verdict::Taken);
+                if verdict == Verdict::Taken {
+                    taken += 1;
+                }
             }
         }
         taken

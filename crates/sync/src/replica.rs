@@ -121,6 +121,33 @@ impl Replica {
             counts: self.store.counts,
         }
     }
+
+    /// Undoes what a wrong clock has done, once it is right.
+    fn repair_dates(&mut self, cx: &mut Context<'_, Self>) {
+        let is_corrected = self.clock_repair.is_corrected(cx);
+        if std::mem::take(&mut self.clock_repair.has_restored) || is_corrected {
+            self.clock_repair.revive(cx, &mut self.store);
+        }
+        self.clock_repair.end_search(cx, &mut self.store);
+        if self.store.jumps.take_needs_times() || is_corrected {
+            // Until now, this node has dropped writes of others as too old or too new.
+            self.comparisons.compare_with_all(cx, &mut self.store);
+        }
+        for key in self.clock_repair.due(cx, &mut self.store) {
+            self.writer().redate(cx, &key);
+        }
+    }
+
+    /// Sends py2p and js2p peers the next keys that they lack. They cannot fetch them.
+    fn serve_legacy_peers(&mut self, cx: &mut Context<'_, Self>) {
+        if self.legacy.has_peers()
+            && !self.comparisons.is_checking()
+            && cx.mesh().peers().any(|peer| peer.kind != PeerKind::Rs2p)
+        {
+            self.legacy.hand_over_more(cx, &self.store);
+            self.legacy.repeat_more(cx, &self.store);
+        }
+    }
 }
 
 fn can(cx: &mut Context<'_, Replica>, link: LinkId, capability: Capability) -> bool {
@@ -204,6 +231,7 @@ impl Protocol for Replica {
     fn on_message(&mut self, cx: &mut Context<'_, Self>, received: &Received) {
         let is_broadcast = received.kind() == MainFlag::Broadcast;
         let Self { store, legacy, comparisons, .. } = self;
+        // Own writes that still wait are older than whatever this message causes.
         store.send_batch(cx);
         store.on_time_of_peer(cx, received.time());
         let compares = comparisons.includes(received.neighbour());
@@ -219,7 +247,10 @@ impl Protocol for Replica {
                 remote.on_comparison(cx, received, flag);
             }
             Some(SubFlag::Other(LOCKS)) => {
-                self.store.counts.malformed += u64::from(!self.locks.on_message(cx, received));
+                let is_well_formed = self.locks.on_message(cx, received);
+                if !is_well_formed {
+                    self.store.counts.malformed += 1;
+                }
             }
             _ => self.store.counts.malformed += 1,
         }
@@ -285,18 +316,7 @@ impl Protocol for Replica {
         if self.store.table.next_expiry().is_some() && cx.timer(Timer::Expire).is_none() {
             self.store.expire(cx);
         }
-        let is_corrected = self.clock_repair.is_corrected(cx);
-        if std::mem::take(&mut self.clock_repair.has_restored) || is_corrected {
-            self.clock_repair.revive(cx, &mut self.store);
-        }
-        self.clock_repair.end_search(cx, &mut self.store);
-        if self.store.jumps.take_needs_times() || is_corrected {
-            // Until now, this node has dropped writes of others as too old or too new.
-            self.comparisons.compare_with_all(cx, &mut self.store);
-        }
-        for key in self.clock_repair.due(cx, &mut self.store) {
-            self.writer().redate(cx, &key);
-        }
+        self.repair_dates(cx);
         send_changed_maps(cx, &mut self.writer());
         if std::mem::take(&mut self.store.has_unsent) {
             self.comparisons.plan_spreading(cx);
@@ -305,13 +325,7 @@ impl Protocol for Replica {
         if self.store.table.has_unreported() && cx.timer(Timer::Report).is_none() {
             self.store.report_more(cx);
         }
-        if self.legacy.has_peers()
-            && !self.comparisons.is_checking()
-            && cx.mesh().peers().any(|peer| peer.kind != PeerKind::Rs2p)
-        {
-            self.legacy.hand_over_more(cx, &self.store);
-            self.legacy.repeat_more(cx, &self.store);
-        }
+        self.serve_legacy_peers(cx);
         self.comparisons.answer_more(cx, &mut self.store);
         self.comparisons.catch_up.report(cx, &mut self.store);
         self.locks.advance(cx, &mut Writer { store: &mut self.store, legacy: &mut self.legacy });

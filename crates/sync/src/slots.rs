@@ -188,7 +188,7 @@ impl Slots {
         stamp.start ^= u64::from(low.start);
         stamp.time ^= u64::from(low.time);
         stamp.seq ^= u32::from(low.seq);
-        let expired = expired.map(|it| it.is_signed);
+        let expired = expired.map(|remains| remains.is_signed);
         let template = self.templates.share(Template { stamp, source, expired });
         *self.slot_mut(id) = Slot { key, value, template, low };
     }
@@ -237,7 +237,7 @@ impl Templates {
             Some(place) => *place = (new, 1),
             None => all.push((new, 1)),
         }
-        index.insert_unique(hash, number, |it| all[*it as usize].0.hash(*seed));
+        index.insert_unique(hash, number, |held| all[*held as usize].0.hash(*seed));
         number
     }
 
@@ -245,7 +245,8 @@ impl Templates {
         let (template, slots) = &mut self.all[number as usize];
         *slots -= 1;
         if *slots == 0
-            && let Ok(entry) = self.index.find_entry(template.hash(self.seed), |it| *it == number)
+            && let Ok(entry) =
+                self.index.find_entry(template.hash(self.seed), |held| *held == number)
         {
             entry.remove();
             self.vacant.push(number);

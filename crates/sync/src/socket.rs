@@ -435,7 +435,7 @@ impl SyncSocket {
         let hides_locks = self.hides_locks;
         let select = move |event: &NodeEvent<AnyEvent>| {
             let NodeEvent::Protocol(event) = event else { return None };
-            event.of::<Replica>().filter(|it| !(hides_locks && it.is_of_lock())).cloned()
+            event.of::<Replica>().filter(|ours| !(hides_locks && ours.is_of_lock())).cloned()
         };
         self.mesh().node().subscribe(config, select, SyncEvent::size)
     }
@@ -459,7 +459,7 @@ impl SyncSocket {
     /// The node has stopped.
     pub fn network_time(&self) -> Result<Time, Stopped> {
         let node = self.mesh().node();
-        node.read(|it| it.mesh().network_time(node.now()))
+        node.read(|machine| machine.mesh().network_time(node.now()))
     }
 
     /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node

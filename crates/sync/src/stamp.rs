@@ -183,7 +183,8 @@ impl Write<'_> {
         let is_own = held.owner == *self.owner;
         let time = if is_own { self.time.max(held.time) } else { self.time };
         let tick = first_term(time, self.lease > 0);
-        let seq = held.next_seq(time).filter(|_| is_own && held.marks() == 0).unwrap_or(0);
+        // Only an unbroken run of this owner's plain writes is counted.
+        let seq = if is_own && held.marks() == 0 { held.next_seq(time).unwrap_or(0) } else { 0 };
         if is_alike && seq >= BURST {
             return self.stamp(held.term, held.start, time, seq);
         }

@@ -182,7 +182,7 @@ impl Store {
     fn report(&mut self, cx: &mut Cx<'_>, cause: DifferenceCause, source: Source) {
         self.rejection = Some(cause);
         let Some(limit) = cause.limit() else { return };
-        let peer = self.sources.iter().find(|(_, it)| **it == source).map(|(peer, _)| *peer);
+        let peer = self.sources.iter().find(|(_, known)| **known == source).map(|(peer, _)| *peer);
         let now = cx.now();
         cx.mesh().report_limit(now, limit, peer);
     }
@@ -192,7 +192,9 @@ impl Store {
         let Joined { mut record, mut entries } = new.into();
         debug_assert!(!is_reserved(key), "an entry changes together with its map");
         debug_assert!(record.stamps().all(|stamp| stamp.start <= stamp.time));
-        debug_assert!(entries.values().flatten().all(|it| it.stamp.term > record.base_term()));
+        debug_assert!(
+            entries.values().flatten().all(|entry| entry.stamp.term > record.base_term())
+        );
         let expires = record.expiry().is_some();
         record.expire_at(key, clock(cx));
         let held = self.table.get(key);
@@ -201,39 +203,12 @@ impl Store {
             entries = self.table.entries_of(key).map(|(key, _)| (key, None)).collect();
         }
         self.on_replacing(key, held, &record);
-        let had_value = held.is_some_and(|held| held.live().is_some());
-        let is_same_value = held.is_some_and(|held| had_value && held.value == record.value);
-        let is_same_write = held.is_some_and(|held| {
-            let (one, two) = (&held.stamp, &record.stamp);
-            (&one.owner, one.time, one.seq) == (&two.owner, two.time, two.seq)
-        });
         let key = self.table.own_key(key);
-        let event = match record.live() {
-            Some(_) if record.is_released() && is_same_value => {
-                let is_known = is_same_write && held.is_some_and(Record::is_released);
-                (!is_known).then(|| SyncEvent::Released { key: to_bytes(&key) })
-            }
-            Some(value) => (!(is_same_value && is_same_write)).then(|| SyncEvent::Update {
-                key: to_bytes(&key),
-                value: placeholder::shown(value).clone(),
-                meta: self.meta(&record),
-            }),
-            None if had_value => {
-                Some(self.deletion(&key, &record, held.is_some_and(Record::is_placeholder)))
-            }
-            None => None,
-        };
-        if record.is_placeholder() && had_value && !is_same_value {
-            // This node has missed the deletion in between, which readers that hide locks need.
-            cx.emit(self.deletion(&key, &record, false));
-        }
-        let is_deferred = self.defers_events && matches!(event, Some(SyncEvent::Update { .. }));
-        if let Some(event) = event.filter(|_| !is_deferred) {
-            cx.emit(event);
-        }
+        let is_deferred = self.report_change(cx, &key, held, &record);
         self.dates.note(record.latest(), record.stamps().any(|stamp| self.is_own(stamp)));
-        let removes =
-            entries.values().any(|entry| entry.as_ref().is_none_or(|it| it.value.is_none()));
+        let removes = entries
+            .values()
+            .any(|entry| entry.as_ref().is_none_or(|record| record.value.is_none()));
         let is_saved = self.note_overlay(&key, held, &record, removes);
         let is_dead = record.live().is_none();
         self.hold(&key, record, is_saved);
@@ -252,6 +227,47 @@ impl Store {
         if expires && !is_dead {
             self.expire(cx);
         }
+    }
+
+    /// Emits the events for a record that replaces `held`. Returns whether its new value is to be reported later.
+    fn report_change(
+        &self,
+        cx: &mut Cx<'_>,
+        key: &Key,
+        held: Option<&Record>,
+        new: &Record,
+    ) -> bool {
+        let had_value = held.is_some_and(|held| held.live().is_some());
+        let Some(value) = new.live() else {
+            if had_value {
+                cx.emit(self.deletion(key, new, held.is_some_and(Record::is_placeholder)));
+            }
+            return false;
+        };
+        let is_same_value = had_value && held.is_some_and(|held| held.value == new.value);
+        let is_same_write = held.is_some_and(|held| {
+            held.stamp.is_of(&new.stamp.owner, new.stamp.time) && held.stamp.seq == new.stamp.seq
+        });
+        if is_same_value && new.is_released() {
+            let is_known = is_same_write && held.is_some_and(Record::is_released);
+            if !is_known {
+                cx.emit(SyncEvent::Released { key: to_bytes(key) });
+            }
+            return false;
+        }
+        if is_same_value && is_same_write {
+            return false;
+        }
+        if new.is_placeholder() && had_value && !is_same_value {
+            // This node has missed the deletion in between, which readers that hide locks need.
+            cx.emit(self.deletion(key, new, false));
+        }
+        if self.defers_events {
+            return true;
+        }
+        let value = placeholder::shown(value).clone();
+        cx.emit(SyncEvent::Update { key: to_bytes(key), value, meta: self.meta(new) });
+        false
     }
 
     /// `is_saved`: the row of this key stays as it is.
@@ -278,7 +294,10 @@ impl Store {
         if new.overlay.is_some() || held.is_some_and(|held| held.overlay.is_some()) {
             self.journal.note(&overlay_key(key).into());
         }
-        let Some(held) = held.filter(|_| new.overlay.is_some()) else { return false };
+        if new.overlay.is_none() {
+            return false;
+        }
+        let Some(held) = held else { return false };
         let (Some(before), Some(base)) = (held.base(), new.base()) else {
             return held.base().is_none() && new.base().is_none();
         };
@@ -366,8 +385,10 @@ impl Store {
         let replaced = match self.table.get(key) {
             Some(held) if !self.is_misdated(cx, &held) => {
                 // A `set` in the term of an overlay would inherit its expiry.
-                let is_alike =
-                    held.overlay.as_ref().map_or(!is_delta, |it| is_delta && it.has_deltas());
+                let is_alike = match &held.overlay {
+                    Some(overlay) => is_delta && overlay.has_deltas(),
+                    None => !is_delta,
+                };
                 return write.over(&held.stamp, is_alike);
             }
             // A record from the future has replaced others, which this node does not know any more.

@@ -94,7 +94,8 @@ impl Table {
 
     /// As for [`new`](Self::new).
     pub(crate) fn set_seed(&mut self, seed: u64) {
-        (self.seed, self.hasher) = (seed, hasher(seed));
+        self.seed = seed;
+        self.hasher = hasher(seed);
         self.tree.slots.set_seed(seed);
         self.index.clear();
         let hash = |id: &Id| self.hasher.hash_one(&self.tree.slots.key(*id)[..]);
@@ -110,7 +111,10 @@ impl Table {
 
     /// The value of a user's key, unless it is deleted or has expired.
     pub(crate) fn live(&self, key: &[u8]) -> Option<&RawValue> {
-        self.tree.slots.value(self.find(key).filter(|_| !is_reserved(key))?)
+        if is_reserved(key) {
+            return None;
+        }
+        self.tree.slots.value(self.find(key)?)
     }
 
     /// The records of the entries of a map.
@@ -134,7 +138,8 @@ impl Table {
             return false;
         }
         // A map of nothing but deltas is as old as its entries, whenever its lease or its expiry has changed.
-        let mut entries = self.entries_of(key).filter(|(_, it)| it.live().is_some()).peekable();
+        let mut entries =
+            self.entries_of(key).filter(|(_, entry)| entry.live().is_some()).peekable();
         entries.peek().is_some() && entries.all(|(_, entry)| horizon.covers(&entry.stamp))
     }
 

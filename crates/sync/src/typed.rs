@@ -90,7 +90,7 @@ impl KeyValueStore for SyncSocket {
             let held = sync.entry(key).filter(|held| !held.meta.is_lock);
             let expiry = held.as_ref().and_then(|held| held.meta.expiry);
             let (is_absent, is_expected) =
-                (held.is_none(), encoded(held.map(|it| it.value)) == expected);
+                (held.is_none(), encoded(held.map(|entry| entry.value)) == expected);
             if is_expected && !(is_absent && value.is_nil()) {
                 let expiry = expiry.map(|_| Expiry::Restarted);
                 let options = WriteOptions { expiry, force: self.forces, ..WriteOptions::new() };

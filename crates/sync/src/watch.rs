@@ -160,11 +160,14 @@ impl Watch {
 
     /// If the replica has not caught up yet, its event causes the next check.
     fn check_catch_up(&mut self) -> Result<(), Stopped> {
-        let (is_caught_up, gap) = self.replica.read(|it| (it.is_caught_up(), it.gap()))?;
+        let (is_caught_up, gap) =
+            self.replica.read(|replica| (replica.is_caught_up(), replica.gap()))?;
         if !is_caught_up {
             return Ok(());
         }
-        self.take_queued().into_iter().for_each(|event| self.on_event(event));
+        for event in self.take_queued() {
+            self.on_event(event);
+        }
         self.awaits_catch_up = self.has_lagged;
         if !self.has_lagged {
             self.ready.push_back(Report::CaughtUp(gap));
@@ -176,7 +179,7 @@ impl Watch {
         // One more for the report of a gap.
         let count = self.events.waiting() + 1;
         let queued = std::iter::from_fn(|| self.events.try_recv());
-        queued.take(count).take_while(|it| !matches!(it, Err(RecvError::Closed))).collect()
+        queued.take(count).take_while(|event| !matches!(event, Err(RecvError::Closed))).collect()
     }
 
     fn on_event(&mut self, event: Result<SyncEvent, RecvError>) {
@@ -209,12 +212,16 @@ impl Watch {
         let (events, (page, last)) = replica.read(|replica| {
             (self.take_queued(), page(replica, &self.prefix, after.as_deref(), self.hides_locks))
         })?;
-        events.into_iter().for_each(|event| self.on_event(event));
+        for event in events {
+            self.on_event(event);
+        }
         let range = (
             after.map_or(Bound::Unbounded, Bound::Excluded),
             last.clone().map_or(Bound::Unbounded, Bound::Included),
         );
-        let is_gone = |key: &Bytes, _: &mut u64| page.binary_search_by(|it| it.0.cmp(key)).is_err();
+        let is_gone = |key: &Bytes, _: &mut u64| {
+            page.binary_search_by(|(listed, ..)| listed.cmp(key)).is_err()
+        };
         let gone = self.known.extract_if(range, is_gone);
         self.ready.extend(gone.map(|(key, _)| Report::Gone(key)));
         // After a gap, any value can be a new one.

@@ -100,7 +100,9 @@ impl Writer<'_> {
             let edit = edit_to(cx, value)?;
             let record = self.prepare(cx, key, &edit, options)?;
             let held = self.store.table.get(key).filter(|held| held.live().is_some());
-            keys += usize::from(held.is_none() && record.value.is_some());
+            if held.is_none() && record.value.is_some() {
+                keys += 1;
+            }
             bytes += record.size(key).saturating_sub(held.map_or(0, |held| held.size(key)));
             records.push((Key::from(&key[..]), record));
         }
@@ -161,8 +163,11 @@ impl Writer<'_> {
             Edit::Delete => return Err(no_such_key(key)),
         };
         self.check_size(cx, key, value.as_ref())?;
-        let expiry = options.expiry.filter(|_| value.is_some());
-        let ttl = expiry.map_or(0, |expiry| ttl_of(cx, expiry, time, live));
+        let ttl = match options.expiry {
+            Some(expiry) if value.is_some() => ttl_of(cx, expiry, time, live),
+            // A deletion never expires.
+            _ => 0,
+        };
         let (me, clock) = (self.store.me(cx), clock(cx));
         let write =
             Write { owner: &me, time, lease: self.lease_of(key, options.lease, clock), ttl };
@@ -204,7 +209,7 @@ impl Writer<'_> {
         {
             let (key, owner) = (Bytes::copy_from_slice(key), known.stamp.owner.clone());
             let end = known.stamp.lease_end();
-            let until = Time::from_secs(known.expiry().map_or(end, |it| it.min(end)));
+            let until = Time::from_secs(known.expiry().map_or(end, |expiry| expiry.min(end)));
             return Err(WriteError::Leased { key, owner, until });
         }
         Ok(time)
@@ -214,7 +219,8 @@ impl Writer<'_> {
     /// default it ends with the lock, so that it does not outlast a holder that crashes.
     pub(crate) fn lease_of(&self, key: &[u8], asked: Option<Duration>, clock: u64) -> u32 {
         let Store { config, locked, .. } = &*self.store;
-        let end = (!locked.is_empty()).then(|| locked.get(&position(key))).flatten();
+        // The position is a hash, and most nodes hold no lock.
+        let end = if locked.is_empty() { None } else { locked.get(&position(key)) };
         let of_lock = end.and_then(|end| end.checked_sub(clock + 1)).map(Duration::from_secs);
         let lease = asked.max(of_lock).unwrap_or(config.lease);
         if config.leasing { seconds(lease).min(LONGEST_LEASE) } else { 0 }
@@ -257,8 +263,10 @@ impl Writer<'_> {
         } else {
             cx.mesh().finish_broadcast(now, writer, |id, _| reads(id))?
         };
-        let signature = message.signature().filter(|_| self.store.signs);
-        Ok(signature.map(|(_, signature)| Signature::from_bytes(signature)))
+        if !self.store.signs {
+            return Ok(None);
+        }
+        Ok(message.signature().map(|(_, signature)| Signature::from_bytes(signature)))
     }
 
     /// The time of a write, in seconds: not before that of the write it replaces, so that legacy peers accept it.

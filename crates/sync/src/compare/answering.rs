@@ -33,7 +33,9 @@ impl Comparisons {
     pub(crate) fn answer_more(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
         let changed = store.changed.take().unwrap_or_default();
         let (mut replaced, mut asking) = (Vec::new(), Vec::new());
-        self.exchanges.values_mut().for_each(|it| it.answers.on_changes(store, &changed));
+        for exchange in self.exchanges.values_mut() {
+            exchange.answers.on_changes(store, &changed);
+        }
         for (peer, exchange) in self.exchanges.iter() {
             if exchange.answers.follows_changes() {
                 store.changed = Some(Vec::new());
@@ -41,7 +43,7 @@ impl Comparisons {
             if let Some(link) = cx.mesh().link_to(*peer).filter(|link| *link != exchange.link) {
                 replaced.push((*peer, link));
             }
-            if !exchange.answers.is_empty() && self.checker.is_none_or(|it| it == *peer) {
+            if !exchange.answers.is_empty() && self.checker.is_none_or(|checker| checker == *peer) {
                 asking.push(*peer);
             }
         }
@@ -62,7 +64,8 @@ impl Comparisons {
             let old = std::mem::replace(exchange, Exchange::new(link));
             exchange.is_interrupted = old.is_interrupted || old.fetch.is_some();
             exchange.answers.has_withheld = old.answers.has_withheld;
-            (exchange.details, exchange.horizon) = (old.details, old.horizon);
+            exchange.details = old.details;
+            exchange.horizon = old.horizon;
             exchange.claimed_time = old.claimed_time;
             self.send_state(cx, store, peer, Occasion::Request);
         }
@@ -80,12 +83,13 @@ impl Comparisons {
 
     /// A new peer may have forgotten deletions that this node has missed.
     pub(super) fn plan_check(&mut self, cx: &mut Cx<'_>, store: &Store, peer: NodeId) {
-        let is_later = |it: &Exchange| it.horizon.time() > store.horizon.time();
+        let is_later = |exchange: &Exchange| exchange.horizon.time() > store.horizon.time();
         if self.exchanges.get(&peer).is_some_and(is_later)
             && store.table.len() > 0
             && cx.now() >= self.next_check
         {
-            (self.checker, self.next_check) = (Some(peer), cx.now() + BETWEEN_CHECKS);
+            self.checker = Some(peer);
+            self.next_check = cx.now() + BETWEEN_CHECKS;
             cx.set_timer(Timer::Check, LONGEST_CHECK);
         }
     }
@@ -99,8 +103,9 @@ impl Comparisons {
         theirs: &Record,
     ) {
         if let Some(exchange) = self.exchanges.get_mut(&peer)
-            && let Some(fetch) = exchange.fetch.as_ref().filter(|it| it.horizon.time() > 0)
-            && let Some(own) = store.table.get(key).filter(|it| it.live().is_some())
+            && let Some(fetch) =
+                exchange.fetch.as_ref().filter(|running| running.horizon.time() > 0)
+            && let Some(own) = store.table.get(key).filter(|record| record.live().is_some())
             && fetch.horizon.bars(&own, theirs)
         {
             exchange.answers.has_withheld = true;
@@ -114,7 +119,7 @@ impl Comparisons {
         if !exchange.was_fetched {
             return;
         }
-        self.checker.take_if(|it| *it == peer);
+        self.checker.take_if(|checker| *checker == peer);
         if !exchange.has_fetched || exchange.fetch.is_some() {
             return;
         }

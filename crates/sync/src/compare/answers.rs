@@ -59,12 +59,12 @@ impl Answers {
         if hashes.sum::<usize>() > MAX_KNOWN || self.queue.len() + questions.len() >= MAX_ANSWERS {
             return false;
         }
-        if is_staging && questions.iter().any(|it| it.part == Part::ALL) {
+        if is_staging && questions.iter().any(|question| question.part == Part::ALL) {
             self.changes = Some(Changes::default());
             self.probes.on_fetch_begun();
         }
-        let is_of_fetch =
-            self.probes.has_any() || questions.iter().any(|it| it.part.depth < Part::DEEPEST);
+        let is_of_fetch = self.probes.has_any()
+            || questions.iter().any(|question| question.part.depth < Part::DEEPEST);
         let mut split = Vec::new();
         for Question { part, known } in questions {
             match known {

@@ -88,13 +88,14 @@ impl Exchange {
 
     /// Whether the peer has fetched all that it is going to, since the last call.
     pub(super) fn has_peer_fetched(&mut self) -> bool {
-        let is_idle = |it: &Details| matches!(it.progress, Progress::Idle | Progress::Completed);
+        let is_idle =
+            |details: &Details| matches!(details.progress, Progress::Idle | Progress::Completed);
         std::mem::take(&mut self.has_peer_completed)
             || (self.answers.is_empty() && self.details.as_ref().is_none_or(is_idle))
     }
 
     pub(super) fn standing(&self, ours: Hash) -> Standing {
-        let withheld = self.details.as_ref().and_then(|it| it.withheld);
+        let withheld = self.details.as_ref().and_then(|details| details.withheld);
         Standing { ours, theirs: self.theirs.unwrap_or_default(), withheld }
     }
 
@@ -108,9 +109,9 @@ impl Exchange {
             (DifferenceCause::Withheld, true)
         } else if let Some(cause) = self.history.rejection() {
             (cause, true)
-        } else if details.and_then(|it| it.withheld).is_some_and(|count| count > 0) {
+        } else if details.and_then(|theirs| theirs.withheld).is_some_and(|count| count > 0) {
             (DifferenceCause::Withheld, false)
-        } else if let Some(cause) = details.and_then(|it| it.rejection) {
+        } else if let Some(cause) = details.and_then(|theirs| theirs.rejection) {
             (cause, false)
         } else {
             self.history.is_stuck().then_some((DifferenceCause::Unknown, false))?

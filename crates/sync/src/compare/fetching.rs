@@ -179,14 +179,19 @@ impl Comparisons {
     ) {
         if outcome.taken > 0 {
             self.catch_up.on_progress(cx.now(), peer);
-            let is_new = self.exchanges.get(&peer).is_some_and(|it| !it.has_fetched && !it.is_same);
+            let is_new = self
+                .exchanges
+                .get(&peer)
+                .is_some_and(|exchange| !exchange.has_fetched && !exchange.is_same);
             if is_new && store.table.tree.slots.has_overlays() {
                 // A map from a new peer can have more than the delta that is under way.
                 self.in_flight.on_news();
             }
             self.look_for_news(cx);
         }
-        let Some(fetch) = self.exchanges.get_mut(&peer).and_then(|it| it.fetch.as_mut()) else {
+        let Some(fetch) =
+            self.exchanges.get_mut(&peer).and_then(|exchange| exchange.fetch.as_mut())
+        else {
             return;
         };
         fetch.outcome.taken += outcome.taken;
@@ -201,7 +206,8 @@ impl Comparisons {
         let (now, root) = (cx.now(), store.table_for(peer).tree.hash(Part::ALL));
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         let Some(fetch) = exchange.fetch.take() else { return };
-        (exchange.is_interrupted, exchange.has_fetched) = (false, true);
+        exchange.is_interrupted = false;
+        exchange.has_fetched = true;
         if exchange.theirs == Some(root) {
             self.on_same(cx, store, peer);
         } else {
@@ -229,14 +235,17 @@ impl Comparisons {
             self.compare_with(cx, store, peer);
         }
         // It is the turn of the others.
-        let others = self.peers().into_iter().filter(|it| *it != peer);
-        others.for_each(|peer| self.fetch_if_different(cx, store, peer));
+        let others = self.peers().into_iter().filter(|other| *other != peer);
+        for peer in others {
+            self.fetch_if_different(cx, store, peer);
+        }
     }
 
     /// Drops what a fetch has brought, because it can be a part of an update. The next fetch begins after a pause.
     fn give_up(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
-        (exchange.fetch, exchange.is_interrupted) = (None, true);
+        exchange.fetch = None;
+        exchange.is_interrupted = true;
         exchange.history.on_given_up(cx.now(), store);
         self.send_state(cx, store, peer, Occasion::Notice);
         cx.set_timer(Timer::Fetch(peer), PAUSE);
@@ -244,7 +253,8 @@ impl Comparisons {
 
     /// It is time to fetch from a peer, or it has been silent.
     pub(crate) fn on_fetch_due(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
-        let Some(fetch) = self.exchanges.get(&peer).and_then(|it| it.fetch.as_ref()) else {
+        let Some(fetch) = self.exchanges.get(&peer).and_then(|exchange| exchange.fetch.as_ref())
+        else {
             return self.fetch_if_different(cx, store, peer);
         };
         let mut left = (fetch.heard + TIMEOUT).since(cx.now());

@@ -53,7 +53,7 @@ impl InFlight {
     /// Whether this node has got anything since the last call that no broadcast has carried.
     pub(super) fn take_news(&mut self, now: Time) -> bool {
         let has_news =
-            std::mem::take(&mut self.has_news) || self.fetched.values().any(|it| *it <= now);
+            std::mem::take(&mut self.has_news) || self.fetched.values().any(|due| *due <= now);
         if has_news {
             self.fetched.clear();
         }

@@ -71,7 +71,10 @@ impl Legacy {
 
 pub(super) fn tell_key(cx: &mut Cx<'_>, store: &Store, link: LinkId, key: &[u8], is_js: bool) {
     let now = cx.now();
-    let Some(record) = store.table.get(key).filter(|_| !store.withholds(key)) else { return };
+    if store.withholds(key) {
+        return;
+    }
+    let Some(record) = store.table.get(key) else { return };
     let Some(value) = store.table.live(key).cloned() else { return };
     if is_js && !js_survives(key, &value) {
         return;

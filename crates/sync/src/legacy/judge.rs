@@ -61,9 +61,10 @@ pub(crate) fn judge_legacy_delta(
     let map = held.as_ref().and_then(Record::live);
     let is_permitted = legacy_permits(store, held.as_ref(), true, owner, time, clock)
         && map.is_none_or(|map| matches!(map.element(), Element::Map(_)));
-    let Some(changes) = fit::encode_changes(&mut store.table.editor, map, entries, &[], &limits)
-        .ok()
-        .filter(|_| is_permitted)
+    if !is_permitted {
+        return Verdict::Lost;
+    }
+    let Ok(changes) = fit::encode_changes(&mut store.table.editor, map, entries, &[], &limits)
     else {
         return Verdict::Lost;
     };
@@ -202,7 +203,7 @@ impl Legacy {
         // told before it heard of this one.
         let before = self.before_change(store, key);
         let replaced = store.table.get(key).as_ref().and_then(Theirs::same);
-        let replaced = replaced.filter(|it| it.owner == owner && is_empty(&value));
+        let replaced = replaced.filter(|stamp| stamp.owner == owner && is_empty(&value));
         let verdict = take_legacy(cx, store, key, Some(value), (&owner, time), received);
         store.count(verdict);
         if verdict == Verdict::Taken {

@@ -63,6 +63,16 @@ impl Legacy {
         has_peers.then(|| Before(store.table.get(key).as_ref().and_then(Theirs::same)))
     }
 
+    /// What legacy peers know of a key before it gets the `new` lease. `None` for a release, which they do not know.
+    pub(crate) fn before_new_lease(
+        &self,
+        store: &Store,
+        key: &[u8],
+        new: &Record,
+    ) -> Option<Before> {
+        if new.is_released() { None } else { self.before_change(store, key) }
+    }
+
     /// What legacy peers know of a key before a delta, unless its broadcast tells them all. They know no removal and no
     /// release, and reject a delta that has crossed the lease of another node.
     pub(crate) fn before_delta(&self, store: &Store, key: &[u8], delta: &Delta) -> Option<Before> {
@@ -74,7 +84,7 @@ impl Legacy {
                     || held.is_some_and(|held| !store.may_write(&held, &stamp.owner, stamp.time))
             }
         };
-        self.before_change(store, key).filter(|_| is_unheard)
+        if is_unheard { self.before_change(store, key) } else { None }
     }
 
     /// A write has come by another way than a broadcast, so legacy peers have not heard of it. They hold what this
@@ -142,7 +152,7 @@ impl Legacy {
     /// Tells legacy peers more of what they have missed, as far as there is room on their links.
     pub(crate) fn repeat_more(&mut self, cx: &mut Cx<'_>, store: &Store) {
         let waits = |(_, repeats): &(&NodeId, &Repeats)| !repeats.waiting.is_empty();
-        if !self.repeats.iter().any(|it| waits(&it)) {
+        if !self.repeats.iter().any(|repeat| waits(&repeat)) {
             return;
         }
         let peers: Vec<NodeId> = self.repeats.iter().filter(waits).map(|(id, _)| *id).collect();
@@ -174,7 +184,10 @@ impl Legacy {
         theirs: &Theirs,
     ) {
         let now = cx.now();
-        let Some(held) = store.table.get(key).filter(|_| !store.withholds(key)) else { return };
+        if store.withholds(key) {
+            return;
+        }
+        let Some(held) = store.table.get(key) else { return };
         let version = held.stamp.clone();
         let is_same_second = version.owner == theirs.owner && version.time == theirs.time;
         // Of several writes of a second, they have heard of an earlier one. If this node knows of

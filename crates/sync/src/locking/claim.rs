@@ -141,8 +141,12 @@ impl Claim {
 
     /// A peer has stored a ticket. Every wave of another node reaches that peer, and is denied there.
     pub(super) fn confirm(&mut self, now: Time, number: u64) {
+        // The holder may have been told of the loss, which is final.
+        if now >= self.until || self.is_running_out() {
+            return;
+        }
         let index = self.unconfirmed.iter().position(|(sent, _)| *sent == number);
-        if let Some(index) = index.filter(|_| now < self.until && !self.is_running_out()) {
+        if let Some(index) = index {
             self.until = self.unconfirmed[index].1 + self.waiter.validity();
             self.unconfirmed.drain(..=index);
         }

@@ -123,7 +123,8 @@ impl Message {
                 let lease = Duration::from_millis(next()?).min(SyncConfig::LONGEST_LEASE);
                 let node = NodeId::from_bytes(*fields.next()?.text_bytes()?.as_array()?);
                 let ticket = Ticket { round, node, stage, turn, token, lease };
-                let awaited = fields.next().map_or(Some(Nodes::new()), |it| read_nodes(&it))?;
+                let awaited =
+                    fields.next().map_or(Some(Nodes::new()), |field| read_nodes(&field))?;
                 Some(if kind == 0 { Self::Ticket(ticket) } else { Self::Ask(ticket, awaited) })
             }
             2 => Some(Self::Ack(round)),

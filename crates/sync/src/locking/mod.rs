@@ -84,8 +84,9 @@ impl Locks {
         let queue = self.queues.entry(lock).or_default();
         // Behind all waiters that this node knows of, whatever their clocks say.
         let known = self.waves.tickets.of(lock).map(|ticket| ticket.turn).chain(queue.last_turn());
-        let turn =
-            known.map(|it| it.saturating_add(1)).fold(cx.network_time().as_millis(), u64::max);
+        let turn = known
+            .map(|number| number.saturating_add(1))
+            .fold(cx.network_time().as_millis(), u64::max);
         let lease = Duration::from_secs(lease.as_secs().max(1)).min(SyncConfig::LONGEST_LEASE);
         let (request, key) = (cx.request_id(), Bytes::copy_from_slice(key));
         queue.push(cx.now(), Waiter { request, key, lock, lease, turn, wait });
@@ -134,10 +135,10 @@ impl Locks {
     /// Returns `false` if the message is malformed.
     pub(crate) fn on_message(&mut self, cx: &mut Cx<'_>, received: &Received) -> bool {
         let (now, from) = (cx.now(), received.neighbour());
-        let message = Message::read(received, &limits(cx));
-        let Some(message) = message.filter(|_| self.waves.peers.contains(from)) else {
+        if !self.waves.peers.contains(from) {
             return false;
-        };
+        }
+        let Some(message) = Message::read(received, &limits(cx)) else { return false };
         self.waves.advance(cx);
         if !self.waves.on_message(cx, from, message) {
             cx.mesh().report_limit(now, &WAITERS, Some(from));

@@ -94,7 +94,7 @@ impl Peers {
     /// Replies arrive in the order of their questions.
     pub(super) fn on_reply(&mut self, now: Time, id: NodeId, round: Round) {
         if let Some(Peer { questions, .. }) = self.linked.get_mut(&id)
-            && let Some(index) = questions.iter().position(|(it, _)| *it == round)
+            && let Some(index) = questions.iter().position(|(asked, _)| *asked == round)
             && let Some((_, asked)) = questions.drain(..=index).next_back()
             && now.since(asked) < PROMPT
         {
@@ -111,7 +111,7 @@ impl Peers {
     /// A peer owes a message since this time.
     pub(super) fn expect(&mut self, id: NodeId, since: Time) {
         if let Some(peer) = self.linked.get_mut(&id) {
-            peer.silent_since = Some(peer.silent_since.map_or(since, |it| it.min(since)));
+            peer.silent_since = Some(peer.silent_since.map_or(since, |earlier| earlier.min(since)));
             self.is_waiting = true;
         }
     }
@@ -138,7 +138,9 @@ impl Peers {
 
     /// Whether no peer is left that could confirm a lease.
     pub(super) fn is_alone(&self, now: Time, lease: Duration) -> bool {
-        self.linked.values().all(|it| it.silent_since.is_some_and(|at| at + patience(lease) <= now))
+        self.linked
+            .values()
+            .all(|peer| peer.silent_since.is_some_and(|at| at + patience(lease) <= now))
     }
 
     /// Former peers that do not count as partitioned yet.
@@ -165,7 +167,9 @@ impl Peers {
         for id in self.ids() {
             if let Some(peer) = self.linked.get_mut(&id) {
                 peer.silent_since = peer.silent_since.map(|_| now);
-                peer.questions.iter_mut().for_each(|(_, asked)| *asked = now);
+                for (_, asked) in &mut peer.questions {
+                    *asked = now;
+                }
             }
         }
         for (since, _) in self.lost.values_mut() {

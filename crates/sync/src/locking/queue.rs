@@ -86,7 +86,8 @@ impl Queue {
             if let Some(waiter) = self.announced.take() {
                 waiter.publish(cx, waves, (Stage::Left, 0), false);
             }
-            (self.refresh_at, self.claim_at) = (cx.now() + STOPPING, cx.now() + STOPPING);
+            self.refresh_at = cx.now() + STOPPING;
+            self.claim_at = cx.now() + STOPPING;
         }
     }
 
@@ -139,12 +140,16 @@ impl Queue {
                 next.push(self.advance_claim(cx, writer, waves, reports));
             } else {
                 let request = |waiter: &Waiter| waiter.request;
-                let is_outdated = (self.announced.as_ref())
-                    .is_some_and(|it| Some(it.request) != self.waiters.front().map(request));
+                let is_outdated = (self.announced.as_ref()).is_some_and(|claimant| {
+                    Some(claimant.request) != self.waiters.front().map(request)
+                });
                 if is_outdated || now >= self.refresh_at {
                     self.announce(cx, waves, false);
                 }
-                next.extend([Some(self.refresh_at), is_turn.then_some(self.claim_at)]);
+                next.push(Some(self.refresh_at));
+                if is_turn {
+                    next.push(Some(self.claim_at));
+                }
             }
         }
         next.into_iter().flatten().min()
@@ -168,7 +173,8 @@ impl Queue {
         let (request, was_granted) = (claim.waiter.request, claim.is_granted());
         let result = claim.advance(cx, writer, waves);
         if claim.is_granted() {
-            (self.backoff, self.late) = (Duration::ZERO, 0);
+            self.backoff = Duration::ZERO;
+            self.late = 0;
             reports.push((request, LockState::Held { token: claim.token, until: claim.until }));
         } else if was_granted {
             reports.push((request, LockState::Lost));
@@ -221,7 +227,9 @@ impl Queue {
         self.busy_since = Some(now);
         self.waiters.retain(|waiter| {
             let is_up = waiter.wait == Some(Duration::ZERO);
-            reports.extend(is_up.then_some((waiter.request, LockState::Busy)));
+            if is_up {
+                reports.push((waiter.request, LockState::Busy));
+            }
             !is_up
         });
         let shortest = self.waiters.iter().filter_map(|waiter| waiter.wait).min()?;

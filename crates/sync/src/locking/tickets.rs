@@ -204,7 +204,7 @@ mod tests {
         let mut tickets = Tickets::default();
         let mut fill = |slots: &mut dyn Iterator<Item = (usize, usize)>, peer| {
             let stored = slots.map(|slot| store(&mut tickets, slot, peer, Stage::Waiting));
-            stored.filter(|it| *it == Stored::New).count()
+            stored.filter(|outcome| *outcome == Stored::New).count()
         };
         assert_eq!(fill(&mut (0..2_000).map(|instance| (0, instance)), 0), MAX_PER_LOCK);
         let mut others = |peer: u8| fill(&mut (1..10_000).map(|lock| (lock, peer.into())), peer);

@@ -236,7 +236,8 @@ impl Waves {
             };
         }
         let others = self.peers.ids().into_iter().filter(|peer| Some(*peer) != parent);
-        let (told, asked): (Vec<_>, Vec<_>) = others.partition(|it| awaited.contains(&name(*it)));
+        let (told, asked): (Vec<_>, Vec<_>) =
+            others.partition(|peer| awaited.contains(&name(*peer)));
         for peer in told {
             // Its timeout runs here, too, so that the next wave can go around it on all paths.
             Message::Ticket(ticket).send(cx, peer);

@@ -70,7 +70,11 @@ pub(crate) fn write_delta(writer: &mut MessageWriter, key: &[u8], delta: &Delta)
 }
 
 fn write_numbers(writer: &mut MessageWriter, numbers: &[u64]) {
-    writer.array(numbers.len(), |writer| numbers.iter().for_each(|it| writer.unsigned(*it)));
+    writer.array(numbers.len(), |writer| {
+        for number in numbers {
+            writer.unsigned(*number);
+        }
+    });
 }
 
 /// The key and the delta in a message of this owner. `None` if a legacy peer or an older release wrote it.
@@ -81,8 +85,8 @@ pub(crate) fn read_delta<'a>(
     source: Source,
 ) -> Option<(&'a [u8], Delta)> {
     let mut trailer = message.trailer(limits)?.as_array()?;
-    let [term, start, seq, lease, ttl] = trailer.next()?.as_array_of()?.map(|it| it.as_u64());
-    let [seq, lease, ttl] = [seq, lease, ttl].map(|it| u32::try_from(it?).ok());
+    let [term, start, seq, lease, ttl] = trailer.next()?.as_array_of()?.map(|field| field.as_u64());
+    let [seq, lease, ttl] = [seq, lease, ttl].map(|number| u32::try_from(number?).ok());
     let (owner, time) = (owner.clone(), message.time());
     let stamp =
         Stamp { term: term?, start: start?, owner, time, seq: seq?, lease: lease?, ttl: ttl? };
@@ -99,7 +103,7 @@ pub(crate) fn read_delta<'a>(
     [&entries, &removed].into_iter().try_for_each(|map| fit::check(map, limits)).ok()?;
     let touch = Touch::new(stamp, follows, choice);
     let mut delta = Delta::new(key, touch, Changes { entries, removed }, source);
-    let signatures = trailer.next().and_then(|it| it.text_bytes()).unwrap_or_default();
+    let signatures = trailer.next().and_then(|field| field.text_bytes()).unwrap_or_default();
     let mut signatures = signatures
         .as_chunks::<{ Signature::BYTES }>()
         .0

@@ -57,7 +57,7 @@ fn update(cx: &mut Cx<'_>, writer: &mut Writer<'_>, key: &Key) -> Option<Record>
         writer.store.table.set_mirror(key, None);
         return None;
     };
-    let shown = writer.store.table.mirrored(key).filter(|it| !writer.store.is_ahead(it, clock));
+    let shown = writer.store.table.mirrored(key).filter(|copy| !writer.store.is_ahead(copy, clock));
     if let Some(mut shown) = shown {
         shown.expire_at(key, clock);
         let is_alike = shown.value == whole.value
@@ -94,7 +94,7 @@ fn update_copy(cx: &mut Cx<'_>, store: &mut Store, key: &Key, held: Record) -> O
     if held.stamp.owner != me {
         copy.stamp = held.stamp.just_below(&me);
     }
-    let shown = store.table.mirrored(key).filter(|it| !store.is_ahead(it, clock(cx)));
+    let shown = store.table.mirrored(key).filter(|copy| !store.is_ahead(copy, clock(cx)));
     if let Some(shown) = shown.filter(|shown| order(shown, &copy).is_ge()) {
         if shown.value != held.value {
             // A concurrent write ranks between the two, so this node has to write the value again.
@@ -112,9 +112,11 @@ fn update_copy(cx: &mut Cx<'_>, store: &mut Store, key: &Key, held: Record) -> O
 
 /// Makes the last write of a key beat the map that older peers have. That is due if an entry has arrived after a higher one.
 fn raise(cx: &mut Cx<'_>, writer: &mut Writer<'_>, key: &[u8], held: &Record, shown: &Stamp) {
-    let Some(overlay) = held.overlay.as_ref().filter(|_| cx.mesh().check_id().is_ok()) else {
+    // A node whose id is taken makes no writes.
+    if cx.mesh().check_id().is_err() {
         return;
-    };
+    }
+    let Some(overlay) = &held.overlay else { return };
     let mut stamp = in_own_name(cx, writer.store, &held.stamp).with_kind(Kind::Borrowed);
     stamp.time = stamp.time.max(clock(cx));
     if overlay.has_deltas() {
@@ -137,7 +139,8 @@ fn whole_map(cx: &mut Cx<'_>, store: &mut Store, key: &[u8], held: &Record) -> O
     stamp.ttl = 0;
     if let Some(end) = held.expiry() {
         stamp.time = stamp.time.min(end - 1);
-        (stamp.start, stamp.ttl) = (stamp.start.min(stamp.time), (end - stamp.time) as u32);
+        stamp.start = stamp.start.min(stamp.time);
+        stamp.ttl = (end - stamp.time) as u32;
     }
     if overlay.has_deltas() {
         // A union with an earlier map would bring a removed entry back.

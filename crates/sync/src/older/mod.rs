@@ -18,7 +18,7 @@ use crate::store::Store;
 /// releases remove nothing, so they unite two maps with the same name.
 fn name_of(base: Option<&Base>) -> u32 {
     let Some(base) = base else { return NO_BASE };
-    let inherited = base.record.stamp.base().filter(|_| base.record.live().is_some());
+    let inherited = if base.record.live().is_some() { base.record.stamp.base() } else { None };
     inherited.unwrap_or(((base.content() >> 32) as u32 % BASES).max(NO_BASE + 1))
 }
 

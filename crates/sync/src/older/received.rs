@@ -47,7 +47,10 @@ impl Older<'_> {
     ) -> Option<Verdict> {
         let (held, source) = (self.store.table.get(key), self.store.source(received));
         let map = held.as_ref().and_then(Record::live);
-        let result = RawValue::with_entries(map, entries_of(entries).map(|it| (it.0, Some(it.1))));
+        let result = RawValue::with_entries(
+            map,
+            entries_of(entries).map(|(name, value)| (name, Some(value))),
+        );
         if fit::check(&result, &limits(cx)).is_err() {
             return Some(Verdict::Lost);
         }
@@ -75,9 +78,14 @@ impl Older<'_> {
                 Some(entry) => entry.stamp.term <= stamp.term,
                 None => !is_overtaken || self.value_in(&held, &name).is_none(),
             };
-            changes.extend(counts.then_some((name, Some(value))));
+            if counts {
+                changes.push((name, Some(value)));
+            }
         }
-        let restart = held.restart().filter(|_| stamp.ttl > 0).map(|(choice, _)| choice);
+        let restart = match held.restart() {
+            Some((choice, _)) if stamp.ttl > 0 => Some(choice),
+            _ => None,
+        };
         let verdict = self.write(cx, key, &whole, changes, restart);
         // Only a comparison proves the signature of the result.
         if is_exact && verdict == Verdict::Taken && !self.store.signs {
@@ -127,7 +135,7 @@ impl Older<'_> {
             }
             let united = self.unite(cx, key, &held, &new);
             let restamped = self.restamp(cx, key, &held, &new);
-            [united, restamped].into_iter().find(|it| *it == Verdict::Taken).unwrap_or(verdict)
+            [united, restamped].into_iter().find(|part| *part == Verdict::Taken).unwrap_or(verdict)
         };
         if verdict != Verdict::Refused && self.store.is_older(new.source) {
             self.show(key, new);
@@ -138,7 +146,8 @@ impl Older<'_> {
     /// An older peer has this record. The mirror keeps it if it has the right value, and has to beat it otherwise.
     fn show(&mut self, key: &[u8], whole: Record) {
         let table = &mut self.store.table;
-        if self.store.older_peers.is_empty() || !table.get(key).is_some_and(|it| needs_mirror(&it))
+        if self.store.older_peers.is_empty()
+            || !table.get(key).is_some_and(|held| needs_mirror(&held))
         {
             return;
         }
@@ -188,7 +197,9 @@ impl Older<'_> {
             true => is_later,
             false => !held.base().is_some_and(|base| self.is_under_way(&base.stamp, clock)),
         };
-        let gone = held.live().filter(|_| !is_sibling).into_iter().flat_map(entries_of);
+        // A sibling has never seen the other entries, so their absence removes none.
+        let replaced = if is_sibling { None } else { held.live() };
+        let gone = replaced.into_iter().flat_map(entries_of);
         let gone: Vec<_> = gone.filter(|(name, _)| self.value_in(whole, name).is_none()).collect();
         let present = entries_of(map).map(|(name, value)| (name, Some(value)));
         let mut changes = Vec::new();
@@ -206,7 +217,9 @@ impl Older<'_> {
                 }
                 None => takes_from_base,
             };
-            changes.extend(counts.then_some((name, value)));
+            if counts {
+                changes.push((name, value));
+            }
         }
         if changes.is_empty() && !self.is_restamped(&held, whole) {
             return Verdict::Known;
@@ -236,15 +249,20 @@ impl Older<'_> {
             && !(needs_date && self.store.is_ahead(held, clock(cx)))
             && one.live().zip(two.live()).is_some()
             && own.content() != theirs.content();
-        let winner = self.store.table.get(key).filter(|it| it.live().is_some_and(is_map));
-        let Some(winner) = winner.filter(|_| are_siblings) else { return Verdict::Lost };
+        if !are_siblings {
+            return Verdict::Lost;
+        }
+        let winner = self.store.table.get(key).filter(|held| held.live().is_some_and(is_map));
+        let Some(winner) = winner else { return Verdict::Lost };
         let has_won = winner.to_base(key).is_some_and(|base| base.content() == own.content());
         let loser = if has_won { two } else { held };
         let mut changes = Vec::new();
         for (name, value) in loser.live().into_iter().flat_map(entries_of) {
             let is_new = self.value_in(&winner, &name).is_none()
                 && self.store.table.get(&entry_key(key, &name)).is_none();
-            changes.extend(is_new.then_some((name, Some(value))));
+            if is_new {
+                changes.push((name, Some(value)));
+            }
         }
         if changes.is_empty() {
             return Verdict::Lost;
@@ -258,9 +276,9 @@ impl Older<'_> {
             && self.store.is_older(new.source)
             && new.stamp.term == held.base_term()
             && (new.live().is_some() || new.is_expired());
-        match self.choice_of(held, new).filter(|_| is_of_value) {
-            Some(choice) => self.write(cx, key, new, Vec::new(), Some(choice)),
-            None => Verdict::Lost,
+        match self.choice_of(held, new) {
+            Some(choice) if is_of_value => self.write(cx, key, new, Vec::new(), Some(choice)),
+            _ => Verdict::Lost,
         }
     }
 
@@ -307,7 +325,8 @@ impl Older<'_> {
         let mut last = if is_last { stamp } else { self.borrowed(cx, &held.stamp) };
         for (key, entry) in &mut entries {
             entry.stamp.term = entry.stamp.term.max(held.base_term().saturating_add(1));
-            let rival = self.store.table.get(key).filter(|it| order_of_entries(it, entry).is_gt());
+            let rival =
+                self.store.table.get(key).filter(|held| order_of_entries(held, entry).is_gt());
             if let Some(rival) = rival.filter(|rival| rival.value != entry.value) {
                 entry.stamp.term = rival.stamp.term.saturating_add(1);
             }

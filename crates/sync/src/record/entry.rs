@@ -72,7 +72,7 @@ pub(crate) fn is_well_formed(key: &[u8], record: &Record) -> bool {
 /// The entries of a value; none unless it is a map.
 pub(crate) fn entries_of(map: &RawValue) -> impl Iterator<Item = (Element<'_>, Element<'_>)> {
     let mut elements = if let Element::Map(it) = map.element() { Some(it) } else { None };
-    std::iter::from_fn(move || elements.as_mut().and_then(|it| it.next().zip(it.next())))
+    std::iter::from_fn(move || elements.as_mut().and_then(|rest| rest.next().zip(rest.next())))
 }
 
 pub(crate) fn is_map(value: &RawValue) -> bool {

@@ -162,7 +162,8 @@ impl Base {
     pub(crate) fn shrink(&mut self, rest: RawValue) {
         if self.record.live().is_some_and(|value| value.len() > rest.len()) {
             self.original = Some(self.content());
-            (self.record.value, self.record.signature) = (Some(rest), None);
+            self.record.value = Some(rest);
+            self.record.signature = None;
         }
     }
 

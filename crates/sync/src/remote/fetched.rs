@@ -31,7 +31,8 @@ impl Remote<'_> {
         // Tombstones among the records can move the horizon. That says nothing about the others.
         let horizon = self.store.horizon.clone();
         let (mut taken, unsigned) = (0, self.store.counts.unsigned);
-        (self.store.rejection, self.store.applies_fetch) = (None, true);
+        self.store.rejection = None;
+        self.store.applies_fetch = true;
         // Only a first fetch can be undone after a crash, so only that one is saved in batches.
         self.store.journal.is_fetching = self.store.table.len() + self.store.table.dead() == 0;
         let mut maps = Maps::new();
@@ -44,7 +45,8 @@ impl Remote<'_> {
         }
         self.store.defers_events |= maps.len() as u64 >= EVENTS_AT_ONCE;
         taken += self.take_maps(cx, maps, peer, true);
-        (self.store.defers_events, self.store.journal.is_fetching) = (false, false);
+        self.store.defers_events = false;
+        self.store.journal.is_fetching = false;
         self.store.applies_fetch = false;
         self.store.forget_deletions(cx);
         send_changed_maps(cx, &mut Writer { store: self.store, legacy: self.legacy });

@@ -83,7 +83,7 @@ impl Replica {
     pub(crate) fn take_batch(&mut self) -> Changes {
         let table = &mut self.store.table;
         let mut records =
-            Vec::from_iter(self.store.journal.obsolete.drain(..).map(|it| (it, None)));
+            Vec::from_iter(self.store.journal.obsolete.drain(..).map(|row| (row, None)));
         for key in self.store.journal.take() {
             table.undefer(&key);
             records.push((name_of(&key), row(table, &key)));

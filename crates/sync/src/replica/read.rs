@@ -31,7 +31,10 @@ impl Replica {
 
     /// As [`entry`](Self::entry), without decoding the value.
     pub(crate) fn raw_entry(&self, key: &[u8]) -> Option<(RawValue, Meta)> {
-        let record = self.store.table.get(key).filter(|_| !is_reserved(key))?;
+        if is_reserved(key) {
+            return None;
+        }
+        let record = self.store.table.get(key)?;
         Some((placeholder::shown(record.live()?).clone(), self.store.meta(&record)))
     }
 
@@ -128,7 +131,9 @@ impl<'a> View<'a> {
         prefix: &'a [u8],
         after: Option<&'a [u8]>,
     ) -> impl Iterator<Item = (&'a Key, &'a RawValue)> {
-        self.table.range(prefix, after).filter_map(move |(key, it)| Some((key, self.show(it)?)))
+        self.table
+            .range(prefix, after)
+            .filter_map(move |(key, record)| Some((key, self.show(record)?)))
     }
 
     fn show(self, value: &RawValue) -> Option<&RawValue> {

@@ -27,9 +27,11 @@ pub fn salvage<E>(
     mut emit: impl FnMut(&[u8], Value, Option<Time>, bool) -> Result<(), E>,
 ) -> Result<Omitted, E> {
     let (mut owners, mut omitted) = (Owners::default(), Omitted::default());
-    let horizons: Vec<_> = store.memories().iter().filter_map(|it| withheld(it)).collect();
+    let horizons: Vec<_> = store.memories().iter().filter_map(|memory| withheld(memory)).collect();
     let mut names = BTreeMap::<_, Vec<_>>::new();
-    store.keys().for_each(|name| names.entry(user_key(key_of(name))).or_default().push(name));
+    for name in store.keys() {
+        names.entry(user_key(key_of(name))).or_default().push(name);
+    }
     for (key, names) in names {
         let (mut loader, mut table) = (Loader::default(), Table::new(0));
         for name in &names {
@@ -50,9 +52,13 @@ pub fn salvage<E>(
         // A row that is lost can be an entry of any map.
         let is_confirmed = names.iter().all(|name| store.is_confirmed(name))
             && (record.overlay.is_none() || store.is_whole());
-        let Some(value) = record.live().filter(|_| !record.is_placeholder()) else { continue };
+        if record.is_placeholder() {
+            continue;
+        }
+        let Some(value) = record.live() else { continue };
         let is_withheld = |record: &Record| {
-            record.live().is_some() && horizons.iter().any(|it| it.covers(record.origin()))
+            record.live().is_some()
+                && horizons.iter().any(|horizon| horizon.covers(record.origin()))
         };
         if is_withheld(&record) || table.entries_of(key).any(|(_, entry)| is_withheld(&entry)) {
             omitted.withheld += 1;

@@ -84,7 +84,9 @@ impl Replica {
                 cx.emit(SyncEvent::Delete { key: to_bytes(key), meta: self.store.meta(&record) });
             }
         }
-        maps.into_iter().for_each(|key| self.rebuild(cx, key));
+        for key in maps {
+            self.rebuild(cx, key);
+        }
         if !keys.is_empty() {
             self.on_decided(cx);
         }
@@ -121,8 +123,9 @@ impl Replica {
         let Some(value) = record.live().cloned() else { return Ok(()) };
         let mut options = WriteOptions::new().force().lease(Duration::ZERO);
         if is_reserved(key) {
-            let entry =
-                Vec::from_iter(entries_of(&value).map(|it| (it.0.to_value(), it.1.to_value())));
+            let entry = Vec::from_iter(
+                entries_of(&value).map(|(name, value)| (name.to_value(), value.to_value())),
+            );
             return self.writer().patch(cx, user_key(key), (&entry, &[]), &options);
         }
         if let Some(expiry) = record.expiry() {

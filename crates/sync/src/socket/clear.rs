@@ -36,7 +36,8 @@ impl SyncSocket {
                 sync.writer().write(cx, &key, &Edit::Delete, &options).map(|()| 1)
             };
             let (count, so_far) = self.make(delete).await?;
-            (deleted, changes) = (deleted + count, so_far);
+            deleted += count;
+            changes = so_far;
         }
         self.saved(changes).wait().await?;
         Ok(deleted)

@@ -30,7 +30,7 @@ impl SyncSocket {
                 unsaved = 0;
             }
             let count = self.sync.with(|sync, _| {
-                let sizes = rest.iter().map(|key| sync.get_raw(key).map_or(0, |it| it.len()));
+                let sizes = rest.iter().map(|key| sync.get_raw(key).map_or(0, |value| value.len()));
                 let fitting = sizes.take(MAX_LEASES).take_while(|size| {
                     unsaved += size;
                     unsaved < MAX_UNSAVED

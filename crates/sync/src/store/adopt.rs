@@ -42,6 +42,7 @@ impl Store {
             entries.retain(|(key, entry)| !self.would_forget(key, entry));
         }
         let (held, clock) = (self.credible(cx, key), clock(cx));
+        // Nothing could beat a write in the highest term, so it replaces nothing.
         if held.is_some() && self.is_ahead(&record, clock) {
             return Verdict::Lost;
         }
@@ -115,11 +116,13 @@ impl Store {
     ) -> bool {
         let local = cx.mesh().local();
         let mut all =
-            [(key, record)].into_iter().chain(entries.iter().map(|it| (&it.0[..], &it.1)));
+            [(key, record)].into_iter().chain(entries.iter().map(|(key, entry)| (&key[..], entry)));
         let (context, limits) = (local.protocol_text(), &local.config().limits);
-        let is_proven =
-            !self.signs || all.all(|(key, it)| self.prover.is_signed(key, it, context, limits));
-        self.counts.unsigned += u64::from(!is_proven);
+        let is_proven = !self.signs
+            || all.all(|(key, record)| self.prover.is_signed(key, record, context, limits));
+        if !is_proven {
+            self.counts.unsigned += 1;
+        }
         is_proven
     }
 
@@ -135,7 +138,9 @@ impl Store {
         }
         let conflict = self.conflict(key, &joined);
         self.put(cx, key, joined);
-        conflict.into_iter().for_each(|event| cx.emit(event));
+        if let Some(event) = conflict {
+            cx.emit(event);
+        }
         Verdict::Taken
     }
 
@@ -144,25 +149,31 @@ impl Store {
             // An unverified signature would count as valid once the network signs.
             return record.without_signatures();
         }
-        record.expired.iter_mut().for_each(|expired| expired.is_signed = true);
+        if let Some(expired) = &mut record.expired {
+            expired.is_signed = true;
+        }
         record
     }
 
     fn is_well_formed(&self, record: &Record) -> bool {
-        let is_sound = |it: &Stamp| it.start <= it.time && (it.lease > 0) == self.config.leasing;
-        let deletion = record.base().filter(|it| it.value.is_none() && !it.is_expired());
+        let is_sound =
+            |stamp: &Stamp| stamp.start <= stamp.time && (stamp.lease > 0) == self.config.leasing;
+        let deletion = record.base().filter(|base| base.value.is_none() && !base.is_expired());
         let is_above_base = record.overlay.as_ref().is_none_or(|overlay| {
             overlay.last.stamp.term >= overlay.base_term()
                 && overlay.expiry.as_ref().is_none_or(|touch| touch.choice.is_some())
         });
         record.stamps().all(is_sound)
             && is_above_base
-            && deletion.is_none_or(|it| it.stamp.ttl == 0 && !it.is_released())
+            && deletion.is_none_or(|base| base.stamp.ttl == 0 && !base.is_released())
     }
 
     /// The event for a write of this node that is about to lose. The stamps of older releases do not tell.
     fn conflict(&mut self, key: &[u8], joined: &Joined) -> Option<SyncEvent> {
-        let held = self.table.get(key).filter(|_| self.older_peers.is_empty())?;
+        if !self.older_peers.is_empty() {
+            return None;
+        }
+        let held = self.table.get(key)?;
         let Conflict { winner, is_certain } =
             conflict::find(self.id?, &mut self.table, (key, &held), joined, self.applies_fetch)?;
         let key = to_bytes(key);

@@ -35,7 +35,8 @@ impl Store {
         let off = mesh.network_time(now).as_secs().cast_signed() - now.as_secs().cast_signed();
         let clocks = || mesh.peers().filter_map(|peer| mesh.link(peer.link)?.clock_skew());
         let agrees = |skew: &i64| skew.abs_diff(off) <= self.config.max_ahead.as_secs();
-        clocks().filter(agrees).count() > clocks().filter(|it| *it > off && !agrees(it)).count()
+        clocks().filter(agrees).count()
+            > clocks().filter(|skew| *skew > off && !agrees(skew)).count()
     }
 
     /// Whether a record is dated in the future, or has the highest term that nodes accept. It then has no lease.

@@ -29,7 +29,8 @@ impl Dates {
         let next = self.spans.partition_point(|[_, last]| last.saturating_add(GAP) < time);
         match self.spans.get_mut(next) {
             Some([first, last]) if *first <= time.saturating_add(GAP) => {
-                (*first, *last) = (time.min(*first), time.max(*last));
+                *first = time.min(*first);
+                *last = time.max(*last);
             }
             _ => self.spans.insert(next, [time, time]),
         }
@@ -51,7 +52,9 @@ impl Dates {
 
     /// What the file keeps: 16 bytes for each span.
     pub(crate) fn to_saved(&self) -> Value {
-        Value::Binary(self.spans.as_flattened().iter().flat_map(|it| it.to_be_bytes()).collect())
+        Value::Binary(
+            self.spans.as_flattened().iter().flat_map(|time| time.to_be_bytes()).collect(),
+        )
     }
 
     /// After the records. In the file of an earlier release, the replaced ones can have had any time.

@@ -31,7 +31,9 @@ impl Store {
                 self.horizon.on_forgotten(record.stamp.time);
                 // Legacy peers keep values that have expired.
                 if record.has_expired() {
-                    record.stamps().for_each(|stamp| self.horizon.on_replaced(stamp));
+                    for stamp in record.stamps() {
+                        self.horizon.on_replaced(stamp);
+                    }
                 }
             }
         }
@@ -57,7 +59,7 @@ impl Store {
             return Some(table.oldest_deleted()?.1);
         }
         let (_, key) = exceed(table.expired(), 0, 0).then(|| table.oldest_expired())??;
-        let is_confirmed = table.get(user_key(&key)).and_then(|it| it.expiry())
+        let is_confirmed = table.get(user_key(&key)).and_then(|map| map.expiry())
             <= Some(self.latest(self.dates.confirmed));
         let free_keys = config.max_keys.saturating_sub(table.len());
         let free_bytes = config.max_bytes.saturating_sub(table.live_bytes());
@@ -87,7 +89,8 @@ impl Store {
             for key in self.table.keys_where(|record| record.stamp.owner.node_id() != self.id) {
                 self.remove(&key);
             }
-            (self.horizon, self.synced) = (Horizon::default(), 0);
+            self.horizon = Horizon::default();
+            self.synced = 0;
         }
     }
 
@@ -173,10 +176,11 @@ impl Store {
         self.horizon = read(0).unwrap_or_else(|| self.horizon_of_tombstones());
         if let Some(theirs) = read(1) {
             let table = &self.table;
-            let mut covered =
-                table.records_where(|it| it.overlay.is_some() || theirs.covers(&it.stamp));
-            covered
-                .retain(|key| table.get(key).is_some_and(|it| table.is_covered(key, &it, &theirs)));
+            let mut covered = table
+                .records_where(|record| record.overlay.is_some() || theirs.covers(&record.stamp));
+            covered.retain(|key| {
+                table.get(key).is_some_and(|record| table.is_covered(key, &record, &theirs))
+            });
             let covered = covered.iter().map(|key| position(key)).collect();
             self.withheld = Withheld::estimate(theirs, covered);
         }
@@ -203,7 +207,11 @@ impl Store {
             return;
         };
         let base = held.base().filter(|base| base.value.is_some()).map(|base| &base.stamp);
-        let last = held.overlay.as_ref().filter(|it| it.has_deltas()).map(|it| &it.last.stamp);
+        let last = held
+            .overlay
+            .as_ref()
+            .filter(|overlay| overlay.has_deltas())
+            .map(|overlay| &overlay.last.stamp);
         for stamp in base.into_iter().chain(last) {
             if record.overlay.is_none() || !record.stamps().any(|kept| kept == stamp) {
                 self.horizon.on_replaced(stamp);

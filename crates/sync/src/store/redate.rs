@@ -120,7 +120,9 @@ impl Store {
         }
         overlay.base = base;
         // They would beat their new forms.
-        entries.iter().for_each(|(key, _)| drop(self.remove(key)));
+        for (key, _) in entries.iter() {
+            self.remove(key);
+        }
         let joined = resolve(&mut self.table, key, None, (overlay, entries), time, Source::OWN);
         self.has_unsent = true;
         self.put(cx, key, joined);

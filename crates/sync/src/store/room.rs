@@ -124,6 +124,7 @@ impl Store {
 
 /// The highest [`Record::sent_size`] among the records of a write.
 fn longest_record(key: &[u8], joined: &Joined) -> usize {
-    let entries = joined.entries.iter().filter_map(|(key, it)| Some(it.as_ref()?.sent_size(key)));
+    let entries =
+        joined.entries.iter().filter_map(|(key, entry)| Some(entry.as_ref()?.sent_size(key)));
     entries.fold(joined.record.sent_size(key), usize::max)
 }

@@ -22,7 +22,10 @@ pub(super) struct Mirror {
 impl Table {
     /// The records that are compared with a peer.
     pub(crate) fn seen_by(&self, is_older: bool) -> &Self {
-        self.mirror.as_ref().filter(|_| is_older).map_or(self, |mirror| &mirror.table)
+        match &self.mirror {
+            Some(mirror) if is_older => &mirror.table,
+            _ => self,
+        }
     }
 
     #[expect(clippy::unwrap_used, reason = "checked first; a single borrow would last too long")]

@@ -21,9 +21,10 @@ impl Writer<'_> {
     pub(crate) fn redate(&mut self, cx: &mut Cx<'_>, key: &[u8]) {
         self.store.send_batch(cx);
         // A node whose id is taken makes no writes.
-        let Some(held) = self.store.table.get(key).filter(|_| cx.mesh().check_id().is_ok()) else {
+        if cx.mesh().check_id().is_err() {
             return;
-        };
+        }
+        let Some(held) = self.store.table.get(key) else { return };
         let mut before = self.legacy.before_change(self.store, key);
         if held.overlay.is_some() {
             self.store.redate_overlay(cx, key, Rank::Kept);
