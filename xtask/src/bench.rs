@@ -31,7 +31,7 @@ use crate::workspace::Workspace;
     cargo xtask bench --peers files -- large=50  # with a file of 50 MB\n  \
     cargo xtask bench wire -- decode --quick     # words for criterion: a filter, a flag")]
 pub(crate) struct Args {
-    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, senders, presence, kademlia, etcd, scale, data or files.
+    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, senders, presence, kademlia, etcd, distance, scale, data or files.
     name: Option<String>,
     /// Compare nodes with rust-libp2p's gossipsub and Kademlia, iroh-gossip, chitchat, etcd and croc, in place of the others.
     ///
@@ -87,11 +87,10 @@ fn peers(args: &Args, root: &Path) -> Result<(), Box<dyn Error>> {
         Some("broadcasts" | "convergence" | "senders" | "presence" | "kademlia") => {
             (&["peers"], None)
         }
-        Some("etcd" | "scale" | "data") => (&[], Some("etcd")),
+        Some("etcd" | "distance" | "scale" | "data") => (&[], Some("etcd")),
         Some("files") => return files::Cases::parse(&words[1..])?.run(&program(root)?, root),
         Some(other) => {
-            let all =
-                "broadcasts, convergence, senders, presence, kademlia, etcd, scale, data, files";
+            let all = "broadcasts, convergence, senders, presence, kademlia, etcd, distance, scale, data, files";
             return Err(format!("no comparison `{other}`; there are: {all}").into());
         }
     };

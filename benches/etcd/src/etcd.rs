@@ -3,6 +3,7 @@
 use std::env;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
 use h2::SendStream;
@@ -10,10 +11,10 @@ use h2::client::{ResponseFuture, SendRequest};
 use http::Request;
 use tokio::net::TcpStream;
 
-use crate::Result;
 use crate::load::{Client, Store};
 use crate::servers::{MEMBERS, Servers, command, free_addresses};
 use crate::values::Values;
+use crate::{Result, line};
 
 pub(crate) struct Etcd {
     servers: Servers,
@@ -31,7 +32,7 @@ pub(crate) struct Channel {
 
 impl Etcd {
     /// Returns when every member accepts writes.
-    pub(crate) async fn start() -> Result<Self> {
+    pub(crate) async fn start(round_trip: Duration) -> Result<Self> {
         let program = env::var_os("ETCD_BIN").map_or_else(|| "etcd".into(), PathBuf::from);
         let version = command(&program, "ETCD_").arg("--version").output().map_err(|error| {
             format!(
@@ -44,7 +45,9 @@ impl Etcd {
         let version = version.lines().next().unwrap_or("etcd").replace(" Version:", "");
         let addresses = free_addresses(2 * MEMBERS)?;
         let (peers, fronts) = addresses.split_at(MEMBERS);
-        let cluster = peers.iter().enumerate().map(|(member, it)| format!("m{member}=http://{it}"));
+        let entrances = line::lead_to(peers, round_trip).await?;
+        let cluster =
+            entrances.iter().enumerate().map(|(member, it)| format!("m{member}=http://{it}"));
         let cluster = cluster.collect::<Vec<_>>().join(",");
         let mut servers = Servers::new()?;
         for (member, (peer, front)) in peers.iter().zip(fronts).enumerate() {
@@ -53,7 +56,7 @@ impl Etcd {
                 format!("--name=m{member}"),
                 format!("--initial-cluster={cluster}"),
                 format!("--listen-peer-urls=http://{peer}"),
-                format!("--initial-advertise-peer-urls=http://{peer}"),
+                format!("--initial-advertise-peer-urls=http://{}", entrances[member]),
                 format!("--listen-client-urls=http://{front}"),
                 format!("--advertise-client-urls=http://{front}"),
             ]);

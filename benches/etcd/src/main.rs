@@ -1,5 +1,6 @@
 //! Compares three `rs2p chord` processes with three etcd processes: `cargo xtask bench --peers -- etcd`.
 //! With `data GB...`, measures the former as their stores grow, and with `scale`, as their keys and members do.
+//! `distance` compares the two with members that are far apart.
 //!
 //! The clients differ, so the CPU time of the servers is the main figure. It comes from `/proc`.
 //!
@@ -11,7 +12,9 @@
 //! of rounds, where etcd has one. A listing asks all owners, and each confirms its answer
 //! with a round.
 
+mod distance;
 mod etcd;
+mod line;
 mod load;
 mod rs2p;
 mod scale;
@@ -20,6 +23,7 @@ mod values;
 
 use std::error::Error;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use crate::etcd::Etcd;
 use crate::load::{Cost, Load, Store, Verb};
@@ -49,14 +53,18 @@ async fn run(words: &[String]) -> Result<()> {
     match words {
         [] => compare().await,
         [name] if name == "etcd" => compare().await,
+        [name] if name == "distance" => distance::run().await,
         [name] if name == "scale" => scale::run().await,
         [name, sizes @ ..] if name == "data" && !sizes.is_empty() => grow(&bytes(sizes)?).await,
-        _ => Err("use `etcd`, `scale`, or `data` with sizes in GB, such as `data 1 10`".into()),
+        _ => {
+            Err("use `etcd`, `distance`, `scale`, or `data` with sizes in GB, such as `data 1 10`"
+                .into())
+        }
     }
 }
 
 async fn compare() -> Result<()> {
-    let (etcd, rs2p) = (Etcd::start().await?, Rs2p::start(MEMBERS).await?);
+    let (etcd, rs2p) = (Etcd::start(Duration::ZERO).await?, Rs2p::start(MEMBERS).await?);
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for round in 0..ROUNDS {
         eprintln!("round {} of {ROUNDS}", round + 1);

@@ -8,20 +8,33 @@ use std::{env, path};
 use rs2p_client::WriteOptions;
 use serde_json::Value;
 
-use crate::Result;
 use crate::load::{Client, Store};
 use crate::servers::{MEMBERS, Servers, free_addresses};
 use crate::values::Values;
+use crate::{Result, line};
 
-/// The addresses are those of the members, and of one more.
-pub(crate) struct Rs2p(Servers, Vec<SocketAddr>, Values);
+pub(crate) struct Rs2p {
+    servers: Servers,
+    /// Where the members listen, and one more.
+    addresses: Vec<SocketAddr>,
+    /// Where the others reach them.
+    entrances: Vec<SocketAddr>,
+    values: Values,
+}
 
 pub(crate) struct Control(rs2p_client::Client);
 
 impl Rs2p {
     /// Returns when every range has three replicas.
     pub(crate) async fn start(members: usize) -> Result<Self> {
-        let mut ring = Self(Servers::new()?, free_addresses(members + 1)?, Values::default());
+        Self::start_apart(members, Duration::ZERO).await
+    }
+
+    pub(crate) async fn start_apart(members: usize, round_trip: Duration) -> Result<Self> {
+        let addresses = free_addresses(members + 1)?;
+        let entrances = line::lead_to(&addresses, round_trip).await?;
+        let mut ring =
+            Self { servers: Servers::new()?, addresses, entrances, values: Values::default() };
         let created = ring.command()?.args(["network", "new", KEY]).output().map_err(|error| {
             format!("rs2p cannot be started: {error}. RS2P_BIN names the program")
         })?;
@@ -35,17 +48,18 @@ impl Rs2p {
     }
 
     pub(crate) async fn join(&mut self) -> Result<()> {
-        let (member, mut command) = (self.0.len(), self.command()?);
-        command.env("XDG_DATA_HOME", self.0.home(member));
+        let (member, mut command) = (self.servers.len(), self.command()?);
+        command.env("XDG_DATA_HOME", self.servers.home(member));
         command.args(["chord", "--quiet", "--partition", "consistency", "--key", KEY]);
-        command.args([format!("--name=m{member}"), format!("--listen={}", self.1[member])]);
-        command.args(self.1[..member].iter().map(|seed| format!("--connect={seed}")));
-        self.0.spawn(&mut command)?;
-        self.0.wait_for(async || self.probe().await).await
+        command.args([format!("--name=m{member}"), format!("--listen={}", self.addresses[member])]);
+        command.arg(format!("--advertise={}", self.entrances[member]));
+        command.args(self.entrances[..member].iter().map(|seed| format!("--connect={seed}")));
+        self.servers.spawn(&mut command)?;
+        self.servers.wait_for(async || self.probe().await).await
     }
 
     pub(crate) async fn stop_last(&mut self) {
-        self.0.stop_last().await;
+        self.servers.stop_last().await;
     }
 
     pub(crate) async fn restart_last(&mut self) -> Result<()> {
@@ -54,15 +68,15 @@ impl Rs2p {
     }
 
     pub(crate) async fn unjoin_last(&mut self) -> Result<()> {
-        self.ask(self.0.len() - 1, "unjoin").await?;
-        self.0.stop_last().await;
-        self.0.wait_for(async || self.probe().await).await
+        self.ask(self.servers.len() - 1, "unjoin").await?;
+        self.servers.stop_last().await;
+        self.servers.wait_for(async || self.probe().await).await
     }
 
     /// The bytes that the running members have sent since their starts.
     pub(crate) async fn sent(&self) -> Result<u64> {
         let mut total = 0;
-        for member in 0..self.0.len() {
+        for member in 0..self.servers.len() {
             let status = self.ask(member, "status").await?;
             total += status
                 .pointer("/traffic/bytes_sent")
@@ -75,7 +89,7 @@ impl Rs2p {
     fn command(&self) -> Result<Command> {
         // The members run in another directory.
         let program = env::var_os("RS2P_BIN").map_or_else(|| Ok("rs2p".into()), path::absolute)?;
-        Ok(rs2p_testkit::rs2p(&program, self.0.directory(), &[]))
+        Ok(rs2p_testkit::rs2p(&program, self.servers.directory(), &[]))
     }
 
     /// Runs a command for operators, while the clients go on.
@@ -91,11 +105,11 @@ impl Rs2p {
     }
 
     async fn probe(&self) -> Result<()> {
-        for member in 0..self.0.len() {
+        for member in 0..self.servers.len() {
             let status = self.ask(member, "status").await?["chord"].take();
             if status["replicas"]
                 .as_array()
-                .is_none_or(|replicas| replicas.len() < MEMBERS.min(self.0.len()))
+                .is_none_or(|replicas| replicas.len() < MEMBERS.min(self.servers.len()))
             {
                 return Err(format!("a range has too few replicas: {status}").into());
             }
@@ -108,16 +122,18 @@ impl Store for Rs2p {
     type Client = Control;
 
     fn servers(&self) -> &Servers {
-        &self.0
+        &self.servers
     }
 
     fn values(&self) -> &Values {
-        &self.2
+        &self.values
     }
 
     async fn connect(&self, member: usize) -> Result<Control> {
         let builder = rs2p_client::Client::builder().node(format!("m{member}"));
-        Ok(Control(builder.socket_directory(self.0.directory().join("rs2p")).connect().await?))
+        Ok(Control(
+            builder.socket_directory(self.servers.directory().join("rs2p")).connect().await?,
+        ))
     }
 }
 
