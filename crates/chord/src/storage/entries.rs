@@ -27,13 +27,16 @@ impl Entries {
     }
 
     pub(super) fn get(&self, slot: Slot) -> Option<Held<'_>> {
-        let recent =
-            self.packed.get(self.recent.load(Relaxed) as usize).filter(|it| !it.is_empty());
-        recent.map(|it| Held::of(it)).filter(|it| it.slot() == slot).or_else(|| {
-            let id = self.find(slot).1?;
-            self.recent.store(id, Relaxed);
-            Some(self.held(id))
-        })
+        if let Some(recent) = self.packed.get(self.recent.load(Relaxed) as usize)
+            && !recent.is_empty()
+            && Held::of(recent).slot() == slot
+        {
+            return Some(Held::of(recent));
+        }
+        let (_, found) = self.find(slot);
+        let id = found?;
+        self.recent.store(id, Relaxed);
+        Some(self.held(id))
     }
 
     /// Up to the last slot of the ring.
@@ -51,38 +54,71 @@ impl Entries {
 
     /// Its change has to be the latest. Returns the entry that its slot had.
     pub(super) fn insert(&mut self, packed: Box<[u8]>) -> Option<Box<[u8]>> {
-        let new = Held::of(&packed);
-        let (place, found) = self.find(new.slot());
-        let is_listed = found.is_some_and(|id| self.held(id).listed() == new.listed());
-        found.into_iter().for_each(|id| self.unlist(id, !is_listed));
-        let id = found.or_else(|| self.free.pop()).unwrap_or_else(|| {
-            self.packed.push(Box::default());
-            (self.packed.len() - 1) as u32
-        });
-        if found.is_none() {
-            self.by_slot.insert(place, slot_hint(new.slot()), id);
+        match self.find(Held::of(&packed).slot()) {
+            (_, Some(id)) => Some(self.replace(id, packed)),
+            (place, None) => {
+                self.add(place, packed);
+                None
+            }
         }
-        if let Some(key) = new.listed().filter(|_| !is_listed) {
-            self.by_key.insert(self.seek_key(key, id), key_hint(key), id);
-        }
-        self.by_change.insert(self.by_change.end(), change_hint(new.change()), id);
-        let replaced = mem::replace(&mut self.packed[id as usize], packed);
-        found.map(|_| replaced)
     }
 
     pub(super) fn remove(&mut self, slot: Slot) -> Option<Box<[u8]>> {
-        let (place, id) = self.find(slot);
-        self.unlist(id?, true);
+        let (place, found) = self.find(slot);
+        let id = found?;
+        self.unlist_key(id);
+        self.unlist_change(id);
         self.by_slot.remove(place);
-        self.free.extend(id);
-        Some(mem::take(&mut self.packed[id? as usize]))
+        self.free.push(id);
+        Some(mem::take(&mut self.packed[id as usize]))
     }
 
-    fn unlist(&mut self, id: u32, with_key: bool) {
-        let held = self.held(id);
-        let key = held.listed().filter(|_| with_key).map(|key| self.seek_key(key, id));
-        self.by_change.remove(self.seek_change(held.change()));
-        key.into_iter().for_each(|place| self.by_key.remove(place));
+    /// Adds the first record of a slot, at its `place` in `by_slot`.
+    fn add(&mut self, place: Place, packed: Box<[u8]>) {
+        let id = self.free.pop().unwrap_or_else(|| {
+            self.packed.push(Box::default());
+            (self.packed.len() - 1) as u32
+        });
+        debug_assert!(self.packed[id as usize].is_empty(), "a free id has no record");
+        let new = Held::of(&packed);
+        self.by_slot.insert(place, slot_hint(new.slot()), id);
+        self.list_key(id, new);
+        self.list_change(id, new);
+        self.packed[id as usize] = packed;
+    }
+
+    /// Replaces the record with this id, and returns the old one.
+    fn replace(&mut self, id: u32, packed: Box<[u8]>) -> Box<[u8]> {
+        let new = Held::of(&packed);
+        // Most overwrites keep their key, and so their place in `by_key`.
+        if self.held(id).listed() != new.listed() {
+            self.unlist_key(id);
+            self.list_key(id, new);
+        }
+        self.unlist_change(id);
+        self.list_change(id, new);
+        mem::replace(&mut self.packed[id as usize], packed)
+    }
+
+    fn list_key(&mut self, id: u32, new: Held<'_>) {
+        if let Some(key) = new.listed() {
+            self.by_key.insert(self.seek_key(key, id), key_hint(key), id);
+        }
+    }
+
+    fn unlist_key(&mut self, id: u32) {
+        if let Some(key) = self.held(id).listed() {
+            let place = self.seek_key(key, id);
+            self.by_key.remove(place);
+        }
+    }
+
+    fn list_change(&mut self, id: u32, new: Held<'_>) {
+        self.by_change.insert(self.by_change.end(), change_hint(new.change()), id);
+    }
+
+    fn unlist_change(&mut self, id: u32) {
+        self.by_change.remove(self.seek_change(self.held(id).change()));
     }
 
     fn held(&self, id: u32) -> Held<'_> {
