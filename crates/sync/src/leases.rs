@@ -52,7 +52,9 @@ pub(crate) fn expire(
         // The value fills a frame, and leaves no room for a second stamp.
         return restamp(writer, cx, key, &held, &write);
     }
-    let (stamp, choice) = (same_rank(writer, cx, &held, &write), Choice::over(&held, time));
+    let stamp = same_rank(writer, cx, &held, &write);
+    // Entries that have expired here can have lived on elsewhere, by an expiry that this node has missed.
+    let choice = Choice { since: 0, ..Choice::over(&held, time) };
     writer.touch(cx, key, Touch::new(stamp, Some(held.base_term()), Some(choice)));
     Ok(())
 }

@@ -213,6 +213,21 @@ fn a_map_that_has_expired_on_one_side_returns_without_what_that_side_had_changed
 }
 
 #[test]
+fn a_new_expiry_ends_no_entry_that_has_expired_only_on_its_own_node() {
+    let first: Act =
+        |s, cx| s.set_with(cx, "k", map(&["a"]), &WriteOptions::new().expire_after(HOUR));
+    let extend: Act =
+        |s, cx| s.expire(cx, "k", &WriteOptions::new().expire_after(9 * HOUR)).map(drop);
+    for mut machines in sharing(first) {
+        machines.alone(1, extend);
+        machines.wait(2 * HOUR);
+        machines.alone(0, |s, cx| put(s, cx, "b", 1));
+        machines.alone(0, extend);
+        assert_eq!(machines.meet(&[0, 1, 2]).unwrap(), r#"{"a": 1, "b": 1}"#);
+    }
+}
+
+#[test]
 fn a_removed_value_stays_in_no_store_and_reaches_no_later_node() {
     const SECRET: &str = "a secret";
     let writes: [Act; 3] = [
