@@ -81,6 +81,7 @@ mod horizon;
 mod journal;
 mod jumps;
 mod key;
+mod late;
 mod leases;
 mod legacy;
 mod limits;

@@ -72,11 +72,23 @@ impl Remote<'_> {
             self.store.count(verdict);
             return;
         };
+        if self.compares_instead(cx, received) {
+            return;
+        }
         let mut record = Record::new(value, stamp, self.store.source(received));
         let own = received.message().signature().map(|(_, own)| Signature::from_bytes(own));
         record.signature = signature.or_else(|| own.map(Proof::single));
         let verdict = self.adopt(cx, key, (record, Vec::new()), received.message().is_verified());
         self.count_broadcast(key, verdict);
+    }
+
+    /// Begins a comparison if a broadcast is [too late](crate::late) to be applied, and returns whether it is.
+    fn compares_instead(&mut self, cx: &mut Cx<'_>, received: &Received) -> bool {
+        let is_late = self.store.lateness.is_late(cx, &self.store.horizon, received.time());
+        if is_late {
+            self.comparisons.fetch_missing(cx, self.store, received.neighbour());
+        }
+        is_late
     }
 
     fn adopt(
@@ -120,6 +132,9 @@ impl Remote<'_> {
             .map_or(WriteKind::Delta, |(_, delta)| WriteKind::of(delta, held.as_ref()));
         self.relay(cx, received, (key, &written), told, &owner);
         let verdict = if let Some((_, delta)) = delta {
+            if self.compares_instead(cx, received) {
+                return;
+            }
             self.on_entries(cx, received, key, delta)
         } else if let Some(trailer) = Trailer::read(received.message(), &limits, &owner) {
             self.on_older_delta(cx, received, (key, &RawValue::canonical(&entries)), trailer)
@@ -190,6 +205,9 @@ impl Remote<'_> {
 
     /// Another node has set several keys at once.
     pub(crate) fn on_update(&mut self, cx: &mut Cx<'_>, received: &Received) {
+        if self.compares_instead(cx, received) {
+            return;
+        }
         let (mut maps, peer) = (Maps::new(), received.neighbour());
         if self.take_records(cx, received.message(), peer, None, &mut maps).is_none() {
             self.store.counts.malformed += 1;
@@ -199,6 +217,9 @@ impl Remote<'_> {
 
     /// Another node has renewed or ended leases of its own.
     pub(crate) fn on_leases(&mut self, cx: &mut Cx<'_>, received: &Received) {
+        if self.compares_instead(cx, received) {
+            return;
+        }
         let owner = self.store.author(received);
         let leases = owner.and_then(|owner| read_leases(received, &limits(cx), &owner));
         let Some(leases) = leases.filter(|list| list.len() <= MAX_LEASES) else {

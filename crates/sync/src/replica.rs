@@ -331,5 +331,6 @@ impl Protocol for Replica {
         self.locks.advance(cx, &mut Writer { store: &mut self.store, legacy: &mut self.legacy });
         // A lock can have renewed the lease of a map.
         send_changed_maps(cx, &mut self.writer());
+        self.store.lateness.on_step(cx);
     }
 }

@@ -27,6 +27,7 @@ use crate::horizon::Horizon;
 use crate::journal::Journal;
 use crate::jumps::Jumps;
 use crate::key::{Key, is_reserved, overlay_key, position, to_bytes};
+use crate::late::Lateness;
 use crate::merge_rule::{Joined, resolve};
 use crate::owner::{Owner, Owners};
 use crate::placeholder;
@@ -58,6 +59,7 @@ pub(crate) struct Store {
     pub(crate) was_complete: bool,
     pub(crate) dates: Dates,
     pub(crate) jumps: Jumps,
+    pub(crate) lateness: Lateness,
     /// Whether records have changed without a broadcast, so that peers have to fetch them.
     pub(crate) has_unsent: bool,
     /// The peers that run an [older release](crate::older).
@@ -124,6 +126,7 @@ impl Store {
             was_complete: false,
             dates: Dates::default(),
             jumps: Jumps::default(),
+            lateness: Lateness::default(),
             has_unsent: false,
             older_peers: VecMap::new(),
             met_older: (0, 0),

@@ -81,6 +81,22 @@ fn nodes_return_to_the_right_time_without_a_majority_when_their_clocks_are_set_b
 }
 
 #[test]
+fn a_misdated_write_that_has_waited_for_a_paused_node_beats_no_later_one() {
+    let mut sim = network(5, &SyncConfig { leasing: false, ..SyncConfig::default() });
+    let [paused, later, wrong] = [1, 2, 4].map(NodeIndex);
+    sim.pause(paused);
+    sim.set_clock(wrong, sim.now() + 90 * SECOND);
+    call(&mut sim, wrong, |sync, cx| sync.set(cx, "key", "first")).unwrap().unwrap();
+    sim.run_for(40 * SECOND);
+    call(&mut sim, later, |sync, cx| sync.set(cx, "key", "second")).unwrap().unwrap();
+    sim.run_for(5 * SECOND);
+    sim.resume(paused);
+    sim.run_for(120 * SECOND);
+    assert!(agree(&sim));
+    assert_eq!(sim.machine(paused).unwrap().get("key"), Some("second".into()));
+}
+
+#[test]
 fn a_clock_that_is_set_back_wrongly_changes_no_time() {
     for nodes in [1, 2] {
         let (mut sim, wrong) = (network(nodes, &SyncConfig::default()), NodeIndex(0));

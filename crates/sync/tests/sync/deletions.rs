@@ -5,9 +5,9 @@ use std::time::Duration;
 use rs2p_mesh::MeshConfig;
 use rs2p_simnet::{Crash, NodeIndex, Sim};
 use rs2p_sync::{Replica, SyncConfig, SyncNode, WriteOptions};
-use rs2p_wire::{IdEncoding, Value};
+use rs2p_wire::{IdEncoding, SubFlag, Value};
 
-use crate::sync::bench::{Bench, Kind, id, records};
+use crate::sync::bench::{Bench, Kind, id, records, term};
 use crate::sync::network::{SECOND, agree, call, held, mesh_init, network};
 
 fn config() -> SyncConfig {
@@ -36,6 +36,23 @@ fn of_too_many_deletions_the_oldest_are_forgotten() {
         bench.hand_over(peer, (7, IdEncoding::Bin), -10, &key(0), 1);
         assert_eq!((bench.value(&key(9)), bench.value(&key(0))), (None, Some("1".into())));
     }
+}
+
+#[test]
+fn a_broadcast_that_arrives_after_its_deletion_is_forgotten_brings_no_key_back() {
+    let mut bench = Bench::new(config());
+    let peer = bench.join(Kind::Rs2p);
+    let write = |bench: &mut Bench, key: &str, value: Value, seconds: i64| {
+        let (payload, time) = ([SubFlag::Store.into(), key.into(), value], bench.time(seconds));
+        bench.write_by(peer, 7, seconds, &payload, [term(time), time, 0, 3_600, 0]);
+    };
+    write(&mut bench, "deleted", Value::Nil, -40);
+    for key in ["a", "b", "c"] {
+        write(&mut bench, key, Value::Nil, 0);
+    }
+    write(&mut bench, "deleted", 1.into(), -50);
+    write(&mut bench, "later", 1.into(), -30);
+    assert_eq!((bench.value("deleted"), bench.value("later")), (None, Some("1".into())));
 }
 
 /// Nodes that save what they hold, and `keys` keys that all of them have.
