@@ -134,7 +134,8 @@ fn check(current: &Listing, without: &[String], root: &Path) -> Result<(), Box<d
 }
 
 /// The libraries that serve only our tests and our program.
-const INTERNAL: [&str; 4] = ["rs2p-control", "rs2p-host", "rs2p-http", "rs2p-testkit"];
+const INTERNAL: [&str; 5] =
+    ["rs2p-control", "rs2p-host", "rs2p-http", "rs2p-testkit", "rs2p-websocket"];
 const LISTINGS: &str = "xtask/api";
 const ACCEPTED: &str = "compatible.txt";
 const JSON_DIRECTORY: &str = "XTASK_RUSTDOC_JSON";

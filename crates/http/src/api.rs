@@ -29,7 +29,8 @@ struct Shared {
     phase: watch::Sender<Phase>,
     /// Each running request of `/v1` shares it.
     requests: RwLock<()>,
-
+    /// Each upgraded connection has a receiver.
+    tunnels: watch::Sender<()>,
     /// Whether the node has caught up with its network since it started.
     has_caught_up: AtomicBool,
 }
@@ -48,7 +49,7 @@ impl Api {
             bodies: Bodies::new(timeout),
             phase: watch::Sender::new(Phase::Serving),
             requests: RwLock::default(),
-
+            tunnels: watch::Sender::new(()),
             has_caught_up: AtomicBool::new(false),
         };
         Self { host, shared: Arc::new(shared) }
@@ -103,8 +104,15 @@ impl Api {
         drop(self.shared.requests.write().await);
     }
 
-    pub(crate) fn stop(&self) {
+    /// Counts an upgraded connection, which delays the server's end as long as the result exists.
+    pub(crate) fn begin_tunnel(&self) -> watch::Receiver<()> {
+        self.shared.tunnels.subscribe()
+    }
+
+    /// Ends the server, and waits until its upgraded connections are closed.
+    pub(crate) async fn stop(&self) {
         self.shared.phase.send_replace(Phase::Stopped);
+        self.shared.tunnels.closed().await;
     }
 
     /// Completes when the node begins to stop.

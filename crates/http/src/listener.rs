@@ -117,7 +117,7 @@ impl Server {
 
     /// After the node has closed: ends all connections.
     pub async fn stop(self) {
-        self.api.stop();
+        let _ = timeout(LAST_BYTES, self.api.stop()).await;
         // A panic has been printed.
         let _ = self.accepting.await;
     }

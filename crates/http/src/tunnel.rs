@@ -6,6 +6,7 @@
 mod metered;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{Extension, Request, State};
 use axum::http::StatusCode;
@@ -21,15 +22,16 @@ use rs2p_control::names::{
 };
 use rs2p_control::spec::Right;
 use rs2p_control::tables::by_url;
-use rs2p_control::websocket::{PATH, Side, WebSocket};
+use rs2p_control::websocket::{self, GOING_AWAY, PATH, Side};
 use rs2p_host::config::descriptors;
 use rs2p_host::config::url::LOCAL_ONLY;
 use rs2p_host::serve::calls::{self, Remote};
 use rs2p_host::serve::lines::{ARRIVAL, Lines};
 use rs2p_host::serve::serve_process;
 use rs2p_host::streams::input::{Input, Inputs, Typed};
+use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{Semaphore, mpsc};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::api::{Api, Routes};
 use crate::body::Reservation;
@@ -69,21 +71,37 @@ fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> R
         let text = format!("the node has {MAX_TUNNELS} clients by URL: try again later");
         return Problem::refusal(Limit::CONNECTIONS, text).into_response();
     };
-    let (revoked, response) = (caller.revoked(), upgrade.response());
+    let response = upgrade.response();
     tokio::spawn(async move {
+        let _held = (place, descriptor, api.begin_tunnel());
         let Ok(stream) = hyper::upgrade::on(request).await else { return };
-        let stream: Box<dyn Duplex> = match upgrade {
-            Upgrade::WebSocket { .. } => Box::new(WebSocket::new(TokioIo::new(stream), Side::Node)),
-            Upgrade::Plain => Box::new(TokioIo::new(stream)),
-        };
-        let _held = (place, descriptor);
-        tokio::select! {
-            biased;
-            () = revoked => {}
-            () = converse(api, caller, stream) => {}
+        match upgrade {
+            Upgrade::Plain => serve(api, caller, Box::new(TokioIo::new(stream))).await,
+            Upgrade::WebSocket { .. } => {
+                let (stream, mut writer) = websocket::open(TokioIo::new(stream), Side::Server);
+                serve(api, caller, Box::new(stream)).await;
+                // This changes nothing if the conversation has sent its own close frame.
+                if writer.close(GOING_AWAY).is_ok() {
+                    let _ = timeout(LAST_FRAME, writer.shutdown()).await;
+                }
+            }
         }
     });
     response
+}
+
+/// Ends with the conversation, with the client's token, or with the node.
+async fn serve(api: Api, caller: Caller, stream: Box<dyn Duplex>) {
+    let stopped = async {
+        api.stopped().await;
+        sleep(LAST_LINES).await;
+    };
+    tokio::select! {
+        biased;
+        () = caller.revoked() => {}
+        () = converse(api.clone(), caller.clone(), stream) => {}
+        () = stopped => {}
+    }
 }
 
 async fn converse(api: Api, caller: Caller, stream: Box<dyn Duplex>) {
@@ -199,6 +217,12 @@ const ONLY_AS_CALL: &str =
     "by URL, this command works only as a call: begin the connection with `hello`";
 
 const NO_BACKUP: &str = "this token is marked no-backup: use another one, or `rs2p export`";
+
+/// How long calls have to send their last lines when the node has stopped.
+const LAST_LINES: Duration = Duration::from_millis(50);
+
+/// How long a close frame waits for a client that does not read.
+const LAST_FRAME: Duration = Duration::from_millis(250);
 
 /// Connections at the same time, as on the control socket.
 const MAX_TUNNELS: usize = 4_096;

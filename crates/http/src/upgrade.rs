@@ -22,12 +22,19 @@ impl Upgrade {
         let headers = request.headers();
         listed(headers, UPGRADE).find_map(|name| match &*name.to_ascii_lowercase() {
             PROTOCOL => Some(Self::Plain),
-            "websocket" if headers.get(SEC_WEBSOCKET_VERSION)? == "13" => Some(Self::WebSocket {
-                accept: websocket::accept(headers.get(SEC_WEBSOCKET_KEY)?.as_bytes()),
-                has_subprotocol: listed(headers, SEC_WEBSOCKET_PROTOCOL).any(|it| it == PROTOCOL),
-            }),
+            "websocket" => Self::websocket(headers),
             _ => None,
         })
+    }
+
+    fn websocket(headers: &HeaderMap) -> Option<Self> {
+        let key = headers.get(SEC_WEBSOCKET_KEY)?.as_bytes();
+        let upgrades = listed(headers, CONNECTION).any(|name| name.eq_ignore_ascii_case("upgrade"));
+        if !upgrades || headers.get(SEC_WEBSOCKET_VERSION)? != "13" || !websocket::is_key(key) {
+            return None;
+        }
+        let has_subprotocol = listed(headers, SEC_WEBSOCKET_PROTOCOL).any(|name| name == PROTOCOL);
+        Some(Self::WebSocket { accept: websocket::accept(key), has_subprotocol })
     }
 
     pub(crate) fn response(&self) -> Response {

@@ -64,6 +64,16 @@ const CORRECTED: &[(&str, &str, &str)] = &[
     ("rs2p-base/base", "a_foreign_page_is_refused", "the library names a flag of the program"),
     ("rs2p-sync/sync", "is_waited_for_for_five_seconds", "a timeout means \"caught up\""),
     ("rs2p-cli/cli", "a_key_that_others_can_access_is_used", SHORT_ID),
+    (
+        "rs2p-cli/cli",
+        "a_page_needs_a_listed_origin",
+        "a page cannot tell its refusal from an outage",
+    ),
+    (
+        "rs2p-cli/cli",
+        "an_endless_answer_is_refused",
+        "its scripted node is one of 0.1.2, without WebSocket",
+    ),
     ("rs2p-cli/cli", "an_id_that_no_local_node_knows", SHORT_ID),
     ("rs2p-cli/cli", "manual::ring_on_three_machines", SELF_CREATED),
     ("rs2p-cli/cli", "the_folder_has_the_shipped_files", SELF_CREATED),

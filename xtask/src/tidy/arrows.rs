@@ -26,7 +26,8 @@ use crate::workspace::{Package, Workspace};
 const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-machine", &[]),
     ("rs2p-wire", &[]),
-    ("rs2p-base", &["rs2p-machine", "rs2p-wire", "rs2p-simnet"]),
+    ("rs2p-websocket", &[]),
+    ("rs2p-base", &["rs2p-machine", "rs2p-wire", "rs2p-simnet", "rs2p-websocket"]),
     ("rs2p-portmap", &[]),
     ("rs2p-store", &["rs2p-base"]),
     ("rs2p-mesh", &["rs2p-wire", "rs2p-base", "rs2p-portmap", "rs2p-store"]),
@@ -44,7 +45,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p", LAYERS),
     ("rs2p-benches", EVERYTHING),
     ("rs2p-client", &["rs2p-control"]),
-    ("rs2p-control", &["rs2p-machine"]),
+    ("rs2p-control", &["rs2p-machine", "rs2p-websocket"]),
     (
         "rs2p-host",
         &[
@@ -128,6 +129,7 @@ const RUN_ON_TOKIO: &[&str] = &[
     "rs2p-members",
     "rs2p-nat",
     "rs2p-portmap",
+    "rs2p-websocket",
     "xtask",
 ];
 
@@ -279,10 +281,10 @@ mod tests {
     fn a_client_of_the_program_builds_no_layer_and_no_clap() {
         let mut heavy = tree("rs2p-control", "");
         heavy.retain(|name| name.starts_with("rs2p") || name.starts_with("clap") || name == "cc");
-        assert_eq!(heavy, ["rs2p-control", "rs2p-machine"]);
+        assert_eq!(heavy, ["rs2p-control", "rs2p-machine", "rs2p-websocket"]);
         let mut heavy = tree("rs2p-client", "");
         heavy.retain(|name| name.starts_with("rs2p") || name.starts_with("clap"));
-        assert_eq!(heavy, ["rs2p-client", "rs2p-control", "rs2p-machine"]);
+        assert_eq!(heavy, ["rs2p-client", "rs2p-control", "rs2p-machine", "rs2p-websocket"]);
     }
 
     #[test]

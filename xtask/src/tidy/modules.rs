@@ -113,7 +113,7 @@ const CLIENT: Layers = &[
 ];
 
 const CONTROL: Layers = &[
-    &["help", "slips"],
+    &["help", "slips", "websocket"],
     &["connection", "tables"],
     &["line", "stream"],
     &["spec"],
@@ -123,7 +123,7 @@ const CONTROL: Layers = &[
     &["arguments", "replies"],
     &["calls", "key", "search"],
     &["condition", "places", "words"],
-    &["error", "fields", "json", "names", "parameter", "presence", "unix", "values", "websocket"],
+    &["error", "fields", "json", "names", "parameter", "presence", "unix", "values"],
 ];
 
 const HOST: Layers = &[

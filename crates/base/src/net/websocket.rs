@@ -1,9 +1,8 @@
 //! WebSocket, the protocol's `ws` and `wss`.
 //!
-//! tungstenite parses requests and the headers of frames. Its sockets are not used: they assemble whole
+//! tungstenite parses requests and responses. Its sockets are not used: they assemble whole
 //! messages, in memory that no limit of the node covers.
 
-mod frames;
 mod origin;
 mod upgrade;
 
@@ -12,9 +11,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use rs2p_websocket::{Config, Messages, Side};
 use tokio::io::{AsyncRead, AsyncWrite, split};
 use tokio::time::Instant;
-use tungstenite::protocol::Role;
 
 use super::transport::{Connection, Incoming, Listener, Transport};
 use crate::endpoint::Endpoint;
@@ -88,7 +87,7 @@ impl Transport for WebSocket {
 
     async fn dial(&self, to: &Endpoint, deadline: Instant) -> io::Result<Connection> {
         let upgraded = upgrade::request(self.transport.dial(to, deadline).await?, to).await?;
-        Ok(frames::payloads(upgraded, Role::Client, self.max_message))
+        Ok(payloads(upgraded, Side::Client, self.max_message))
     }
 }
 
@@ -102,7 +101,7 @@ impl Connection {
         remote: impl Into<Endpoint>,
     ) -> Self {
         let (reader, writer) = split(upgraded);
-        frames::payloads(Self::new(reader, writer, remote), Role::Server, u64::MAX)
+        payloads(Self::new(reader, writer, remote), Side::Server, u64::MAX)
     }
 }
 
@@ -122,8 +121,18 @@ impl Listener for WebSocketListener {
         let WebSocket { max_message, origins, .. } = self.settings.clone();
         let opening = async move {
             let upgraded = upgrade::answer(opening.await?, &origins).await?;
-            Ok(frames::payloads(upgraded, Role::Server, max_message))
+            Ok(payloads(upgraded, Side::Server, max_message))
         };
         Ok(Incoming { remote, opening: Box::pin(opening) })
     }
+}
+
+/// The stream within the frames of `upgraded`. `side` is that of this end.
+fn payloads(upgraded: Connection, side: Side, max_message: u64) -> Connection {
+    let Connection { reader, writer, remote, .. } = upgraded;
+    let random =
+        |bytes: &mut [u8]| super::System::current().fill_random(bytes).map_err(io::Error::other);
+    let config = Config { side, max_message, messages: Messages::Whole, status: None, random };
+    let (reader, writer) = rs2p_websocket::split(reader, writer, config);
+    Connection::new(reader, writer, remote)
 }

@@ -207,19 +207,21 @@ fn a_frozen_node_is_unresponsive_after_the_time_limit() {
 #[test]
 fn an_endless_answer_is_refused_while_it_is_read() {
     let directory = TempDir::new().unwrap();
-    for (head, error) in [
-        (
-            "101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: rs2p-control",
-            "over the limit",
-        ),
-        ("200 OK", "not as a node"),
-    ] {
+    for (status, error) in
+        [("101 Switching Protocols", "over the limit"), ("200 OK", "not as a node")]
+    {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         std::thread::spawn(move || {
             let mut stream = listener.accept().unwrap().0;
-            BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
-            write!(stream, "HTTP/1.1 {head}\r\n\r\n").unwrap();
+            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+            let key =
+                head.iter().find_map(|line| line.strip_prefix("Sec-WebSocket-Key: ")).unwrap();
+            let accept = rs2p_control::websocket::accept(key.as_bytes());
+            write!(stream, "HTTP/1.1 {status}\r\nSec-WebSocket-Accept: {accept}\r\n\r\n").unwrap();
+            // The header of a binary frame of 4 GiB.
+            stream.write_all(&[0x82, 127, 0, 0, 0, 1, 0, 0, 0, 0]).unwrap();
             while stream.write_all(&[b'x'; 1 << 16]).is_ok() {}
         });
         assert_fails(&mut at(&directory, &url, "get a"), 1, error);

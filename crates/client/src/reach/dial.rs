@@ -14,7 +14,7 @@ use http::StatusCode;
 use rs2p_control::connection::{Dialer, Duplex};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::output::printable;
-use rs2p_control::websocket::{self, PROTOCOL, Side, WebSocket};
+use rs2p_control::websocket::{self, PROTOCOL, Side};
 use serde_json::Value as Json;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
@@ -117,32 +117,21 @@ impl Dial {
 
     async fn open(&self, machine: &[SocketAddr]) -> Result<Stream, Error> {
         let key = websocket::new_key()?;
-        let upgrade = format!(
-            "websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {key}\r\n\
-             Sec-WebSocket-Protocol: {PROTOCOL}"
-        );
-        let mut response = self.request(machine, &upgrade).await?;
-        if response.status == StatusCode::UPGRADE_REQUIRED {
-            // Nodes up to 0.1.2 have no WebSocket.
-            response = self.request(machine, PROTOCOL).await?;
-        }
-        if response.status != StatusCode::SWITCHING_PROTOCOLS {
+        let response = self.request(machine, &key).await?;
+        if response.status != StatusCode::SWITCHING_PROTOCOLS
+            || response.header("sec-websocket-accept") != Some(&websocket::accept(key.as_bytes()))
+        {
             return Err(self.refusal(response).await);
         }
-        if response.header("upgrade") == Some(PROTOCOL) {
-            return Ok(Box::new(response.stream));
-        }
-        if response.header("sec-websocket-accept") != Some(&websocket::accept(key.as_bytes())) {
-            return Err(self.refusal(response).await);
-        }
-        Ok(Box::new(WebSocket::new(response.stream, Side::Client)))
+        Ok(Box::new(websocket::open(response.stream, Side::Client).0))
     }
 
-    async fn request(&self, machine: &[SocketAddr], upgrade: &str) -> Result<Response, Error> {
+    async fn request(&self, machine: &[SocketAddr], key: &str) -> Result<Response, Error> {
         let Self { url: Url { path, authority, is_https, .. }, token, .. } = self;
         let request = format!(
             "GET {path} HTTP/1.1\r\nHost: {authority}\r\nAuthorization: Bearer {token}\r\n\
-             Connection: upgrade\r\nUpgrade: {upgrade}\r\n\r\n"
+             Connection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
+             Sec-WebSocket-Key: {key}\r\nSec-WebSocket-Protocol: {PROTOCOL}\r\n\r\n"
         );
         let hint = if *is_https { "" } else { ". If it has --http-cert, use https://" };
         let response = Response::to(&request, self.connect(machine).await?).await;
