@@ -1,5 +1,6 @@
 //! One connection: TLS, the limits on heads and time, and the way of each request to the router.
 
+mod page;
 mod stall;
 
 use std::convert::Infallible;
@@ -171,10 +172,12 @@ impl Service {
         &self,
         mut request: Request<Incoming>,
         socket: Socket,
-        place: &Place,
+        place: &Arc<Place>,
     ) -> Response {
         let start = Instant::now();
-        let admitted = self.guard.check(&request).and_then(|access| match access {
+        let checked = self.guard.check(&request);
+        let refused_page = if checked.is_err() { page::upgrade_of(&request) } else { None };
+        let admitted = checked.and_then(|access| match access {
             Access::Public => Ok(None),
             _ => {
                 let token = token_of(&request).unwrap_or_default();
@@ -188,6 +191,9 @@ impl Service {
         });
         let mut response = match admitted {
             Ok(_running) => self.router.call(request).await.into_response(),
+            Err(problem) if let Some(upgrade) = refused_page => {
+                page::refuse(request, &upgrade, &problem, place.clone())
+            }
             Err(problem) => {
                 ([(CONNECTION, HeaderValue::from_static("close"))], problem).into_response()
             }

@@ -98,6 +98,13 @@ impl Problem {
         self.body.get("error").and_then(Json::as_str).unwrap_or_default()
     }
 
+    /// The answer to the `hello` of a refused page. Pages of 0.1.3 take the kind `usage` for an outdated node.
+    pub(crate) fn to_line(&self) -> String {
+        let mut body = self.body.clone();
+        body.insert("kind".to_owned(), json!(ErrorKind::Failed));
+        format!("{}\n", json!(body))
+    }
+
     /// The whole response, for a connection on which no request could be read.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let (status, body) = (self.status, format!("{}\n", json!(self.body)));
