@@ -2,7 +2,7 @@
 
 #![expect(clippy::print_stdout, clippy::unwrap_used, clippy::panic, reason = "a part of a test")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
@@ -12,6 +12,7 @@ use rs2p_client::{
     to_value,
 };
 use serde_json::{Value as Json, json};
+use tokio::time::timeout;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
@@ -41,7 +42,7 @@ impl Driver {
     async fn run(&mut self, step: &Json) -> Result<Json, Error> {
         let (name, key) = (step[0].as_str().unwrap(), step[1].as_str().unwrap_or_default());
         let number = |at: usize| step[at].as_u64().unwrap() as usize;
-        let time = |at: usize| Duration::from_secs(number(at) as u64);
+        let time = |at: usize| Duration::from_secs_f64(step[at].as_f64().unwrap());
         let value = |at: usize| to_value(&step[at]).ok().filter(|value| !value.is_nil());
         let shown = |value: Option<Value>| from_value::<Json>(&value.unwrap_or(Value::Nil));
         let text = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
@@ -81,9 +82,7 @@ impl Driver {
             "touch" => json!(ring.expire(key, WriteOptions::new().expire_after(time(2))).await?),
             "ttl" => json!(ring.ttl(key).await?.map(|left| left.as_secs_f64())),
             "keys" => {
-                json!(
-                    ring.keys_with(key).map_ok(|it| text(&it)).try_collect::<BTreeSet<_>>().await?
-                )
+                json!(ring.keys_with(key).map_ok(|it| text(&it)).try_collect::<Vec<_>>().await?)
             }
             "sizes" => {
                 let sizes = ring.typed::<String>(key).items().map_ok(|(_, value)| value.len());
@@ -107,6 +106,14 @@ impl Driver {
                 self.locks.push(Some(guard));
                 self.locks.len() - 1
             })),
+            "cancel" => {
+                let (name, hour) = (step[2].as_str().unwrap(), Duration::from_secs(3_600));
+                match key {
+                    "lock" => drop(timeout(time(3), ring.lock(name, hour)).await),
+                    _ => drop(timeout(time(3), ring.set_ephemeral(name, 1, hour)).await),
+                }
+                Json::Null
+            }
             "held" => json!(self.locks[number(1)].as_ref().unwrap().is_held()),
             "release" => json!(self.locks[number(1)].take().unwrap().release().await?),
             "register" => {

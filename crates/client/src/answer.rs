@@ -8,7 +8,7 @@ use rs2p_control::calls::Effect;
 use rs2p_control::error::Outcome;
 use rs2p_control::json::{Dialect, MAX_DEPTH, Reader};
 use rs2p_control::key;
-use serde::de::IgnoredAny;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 
@@ -26,8 +26,9 @@ pub(crate) struct Answer {
     kind: Option<ErrorKind>,
     outcome: Option<Effect>,
     retry: bool,
-    #[serde(rename = "etag", deserialize_with = "is_present")]
-    has_etag: bool,
+    /// The inner option is `None` for an absent key.
+    #[serde(deserialize_with = "present")]
+    pub(crate) etag: Option<Option<String>>,
 
     pub(crate) key: Json,
     value: Json,
@@ -45,13 +46,14 @@ pub(crate) struct Answer {
 
     pub(crate) token: Option<String>,
     pub(crate) left_ms: u32,
-    pub(crate) until_ms: i64,
-    pub(crate) now_ms: Option<i64>,
     pub(crate) ready: bool,
     pub(crate) ring: Option<String>,
     /// The bytes that have been received for it.
     #[serde(skip)]
     pub(crate) size: usize,
+    /// Its text, if the decoder keeps that.
+    #[serde(skip)]
+    pub(crate) line: String,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -65,10 +67,8 @@ pub(crate) enum Event {
     Stale,
     Resumed,
     Missed,
-    #[serde(rename = "lock_renewed", alias = "key_renewed")]
-    Renewed,
-    #[serde(rename = "lock_lost", alias = "key_lost")]
-    Lost,
+    Listed,
+    LockLost,
     #[serde(other)]
     Other,
 }
@@ -78,12 +78,14 @@ impl Answer {
     pub(crate) fn check(self: Box<Self>, writes: bool) -> Result<Box<Self>, Error> {
         let Some(text) = self.error.as_ref().or(self.incomplete.as_ref()) else { return Ok(self) };
         let mut error = Error::new(self.kind.unwrap_or(ErrorKind::Failed), text);
-        error.is_mismatch = self.has_etag;
+        error.is_mismatch = self.etag.is_some();
         error.outcome = match self.outcome {
             Some(Effect::None) if self.retry => Outcome::NotNow,
             Some(Effect::None) => Outcome::Refused,
             _ if writes => Outcome::Unknown,
-            _ => error.outcome,
+            // A call that is safe to repeat has no outcome to protect.
+            Some(Effect::Unknown) => Outcome::NotNow,
+            None => error.outcome,
         };
         Err(error)
     }
@@ -112,16 +114,7 @@ impl Answer {
         if let Some(answer) = Self::parse_read(line) {
             return Ok(answer);
         }
-        let parsed = serde_json::from_str(line).or_else(|error| {
-            // The exact form of a map takes three levels, which can exceed the parser's own limit.
-            if depth(line) > 4 * usize::from(MAX_DEPTH) {
-                return Err(error);
-            }
-            let mut parser = serde_json::Deserializer::from_str(line);
-            parser.disable_recursion_limit();
-            Deserialize::deserialize(&mut parser)
-        });
-        parsed.map_err(Error::unreadable)
+        parse_json(line)
     }
 
     /// Most lines are replies to `get` without escapes. This path saves much of their CPU time.
@@ -142,15 +135,19 @@ impl Answer {
 }
 
 /// Splits received bytes into answers.
-#[derive(Default)]
 pub(crate) struct Decoder {
     /// So many bytes contain no line ending.
     searched: usize,
     /// An answer whose binary value is arriving.
     head: Option<Box<Answer>>,
+    keeps_lines: bool,
 }
 
 impl Decoder {
+    pub(crate) fn new(keeps_lines: bool) -> Self {
+        Self { searched: 0, head: None, keeps_lines }
+    }
+
     pub(crate) fn next(&mut self, received: &mut BytesMut) -> Result<Option<Box<Answer>>, Error> {
         if self.head.is_none() {
             // Reading a slice cannot fail.
@@ -159,7 +156,11 @@ impl Decoder {
                 return Ok(None);
             }
             let size = std::mem::take(&mut self.searched);
-            self.head.insert(Answer::parse(&received[..size])?).size = size;
+            let head = self.head.insert(Answer::parse(&received[..size])?);
+            head.size = size;
+            if self.keeps_lines {
+                head.line = String::from_utf8_lossy(&received[..size]).into_owned();
+            }
             received.advance(size);
         }
         let mut whole = self.head.take_if(|head| head.bytes.unwrap_or(0) <= received.len());
@@ -172,6 +173,19 @@ impl Decoder {
         }
         Ok(whole)
     }
+}
+
+pub(crate) fn parse_json<T: DeserializeOwned>(line: &str) -> Result<T, Error> {
+    let parsed = serde_json::from_str(line).or_else(|error| {
+        // The exact form of a map takes three levels, which can exceed the parser's own limit.
+        if depth(line) > 4 * usize::from(MAX_DEPTH) {
+            return Err(error);
+        }
+        let mut parser = serde_json::Deserializer::from_str(line);
+        parser.disable_recursion_limit();
+        T::deserialize(&mut parser)
+    });
+    parsed.map_err(Error::unreadable)
 }
 
 pub(crate) fn key_of(field: &Json) -> Result<Bytes, Error> {
@@ -202,6 +216,6 @@ fn depth(json: &str) -> usize {
     deepest
 }
 
-fn is_present<'de, D: Deserializer<'de>>(field: D) -> Result<bool, D::Error> {
-    IgnoredAny::deserialize(field).map(|_| true)
+fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Option<String>>, D::Error> {
+    Option::deserialize(field).map(Some)
 }

@@ -12,8 +12,7 @@ use rs2p_control::values::{is_url, sought_name};
 use crate::client::Client;
 use crate::error::{Error, ErrorKind};
 use crate::reach::{self, Access, Url};
-use crate::route::{Purpose, Route};
-use crate::target::{Search, Target};
+use crate::target::{Target, User};
 
 /// The settings of a [`Client`]. Their defaults are the environment variables of the program.
 #[derive(Clone)]
@@ -97,7 +96,7 @@ impl Builder {
     /// A setting is wrong, or no member has accepted the client.
     pub async fn connect(self) -> Result<Client, Error> {
         let client = self.build(false)?;
-        client.0.calls.link().await?;
+        client.routes().calls.link().await?;
         Ok(client)
     }
 
@@ -117,13 +116,7 @@ impl Builder {
         let target = Arc::new(self.target(is_lazy).map_err(Error::of_dial)?);
         let access = self.access();
         let for_holds = Access { is_proven: access.is_proven.clone(), ..self.access() };
-        let calls = Route::new(target.clone(), reach::dialer(access), Purpose::Calls);
-        let holds = Route::new(
-            target,
-            reach::dialer(for_holds),
-            Purpose::Holds { lead: Some(calls.clone()) },
-        );
-        Ok(Client::new(calls, holds))
+        Ok(Client::new(target, reach::dialer(access), Some(reach::dialer(for_holds))))
     }
 
     fn target(&self, is_lazy: bool) -> Result<Target, Failure> {
@@ -136,8 +129,8 @@ impl Builder {
             Url::parse(url)?.check_encryption(self.allow_http)?;
             self.token.read()?;
         }
-        let search = if is_lazy { Search::WholeWait } else { Search::Timeout };
-        Ok(Target { places: self.places.clone(), search, ..Target::new(urls, name, self.timeout) })
+        let user = if is_lazy { User::LazyApplication } else { User::Application };
+        Ok(Target { places: self.places.clone(), user, ..Target::new(urls, name, self.timeout) })
     }
 
     fn access(&self) -> Access {

@@ -2,18 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rmpv::Value;
+use rs2p_control::connection::Dialer;
 use rs2p_control::names::{EXPIRE, GET_MANY, SET_IF, TTL};
+use tokio::runtime::{self, Handle};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::answer::Answer;
 use crate::error::{Error, ErrorKind, allow};
+use crate::mutex::locked;
 use crate::request::{Request, seconds};
-use crate::route::Route;
+use crate::route::Routes;
+use crate::target::Target;
+use crate::value::IntoValue;
 
 /// The keys of a ring or a dictionary. Clones share their connections, and their calls run concurrently.
 ///
@@ -24,9 +29,11 @@ use crate::route::Route;
 pub struct Client(pub(crate) Arc<Shared>);
 
 pub(crate) struct Shared {
-    pub(crate) calls: Arc<Route>,
-    /// Locks and kept keys have a connection of their own, so that no renewal waits behind bulk data.
-    pub(crate) holds: Arc<Route>,
+    pub(crate) target: Arc<Target>,
+    /// For calls, and for locks and kept keys if those have a connection of their own.
+    dialers: (Dialer, Option<Dialer>),
+    /// A connection works only while its runtime runs, so each runtime has its own. Nothing once it is closed.
+    routes: Mutex<Option<Vec<(runtime::Id, Routes)>>>,
     /// Each lock and kept key has a receiver until it is released.
     pub(crate) closing: watch::Sender<bool>,
 }
@@ -80,18 +87,22 @@ impl Client {
     }
 
     /// Sets a key. Nil cannot be stored.
-    pub async fn set(&self, key: impl AsRef<[u8]>, value: impl Into<Value>) -> Result<(), Error> {
+    pub async fn set<Kind>(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl IntoValue<Kind>,
+    ) -> Result<(), Error> {
         self.set_with(key, value, WriteOptions::new()).await
     }
 
     /// Sets a key that can expire.
-    pub async fn set_with(
+    pub async fn set_with<Kind>(
         &self,
         key: impl AsRef<[u8]>,
-        value: impl Into<Value>,
+        value: impl IntoValue<Kind>,
         options: WriteOptions,
     ) -> Result<(), Error> {
-        let request = Request::write("set").key(key.as_ref()).payload(stored(value.into())?);
+        let request = Request::write("set").key(key.as_ref()).payload(stored(value.into_value())?);
         self.ask(request.optional(options.word())).await.map(drop)
     }
 
@@ -216,30 +227,50 @@ impl Client {
     pub async fn close(&self) {
         self.0.closing.send_replace(true);
         // Each release that fails logs a warning.
-        let _ = timeout(self.0.calls.target.timeout, self.0.closing.closed()).await;
+        let _ = timeout(self.0.target.timeout, self.0.closing.closed()).await;
         self.0.disconnect();
     }
 
-    pub(crate) fn new(calls: Arc<Route>, holds: Arc<Route>) -> Self {
-        Self(Arc::new(Shared { calls, holds, closing: watch::Sender::new(false) }))
+    pub(crate) fn new(target: Arc<Target>, calls: Dialer, holds: Option<Dialer>) -> Self {
+        let (routes, closing) = (Mutex::new(Some(Vec::new())), watch::Sender::new(false));
+        Self(Arc::new(Shared { target, dialers: (calls, holds), routes, closing }))
     }
 
-    pub(crate) fn ask(&self, request: Request) -> impl Future<Output = Result<Box<Answer>, Error>> {
-        self.0.calls.ask(request)
+    pub(crate) async fn ask(&self, request: Request) -> Result<Box<Answer>, Error> {
+        self.routes().calls.ask(request).await
+    }
+
+    /// The routes of the current runtime.
+    pub(crate) fn routes(&self) -> Routes {
+        let (runtime, mut guard) = (Handle::current().id(), locked(&self.0.routes));
+        if let Some((_, routes)) = guard.iter().flatten().find(|(id, _)| *id == runtime) {
+            return routes.clone();
+        }
+        let routes = Routes::start(&self.0.target, self.0.dialers.clone());
+        match &mut *guard {
+            Some(all) => {
+                // The routes of a runtime close when it ends.
+                all.retain(|(_, routes)| !routes.calls.is_closed());
+                all.push((runtime, routes.clone()));
+            }
+            None => routes.close(),
+        }
+        routes
     }
 }
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let target = &self.0.calls.target;
+        let target = &self.0.target;
         f.debug_tuple("Client").field(target.name.get().unwrap_or(&target.urls.join(","))).finish()
     }
 }
 
 impl Shared {
     fn disconnect(&self) {
-        self.calls.close();
-        self.holds.close();
+        for (_, routes) in locked(&self.routes).take().unwrap_or_default() {
+            routes.close();
+        }
     }
 }
 

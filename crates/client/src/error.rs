@@ -96,6 +96,10 @@ impl Error {
         Self::new(ErrorKind::Unreachable, "the client is closed").with_outcome(Outcome::Refused)
     }
 
+    pub(crate) fn stopped() -> Self {
+        Self::new(ErrorKind::Unreachable, "the runtime of its task has stopped")
+    }
+
     pub(crate) fn unreadable(cause: impl std::fmt::Display) -> Self {
         Self::new(ErrorKind::Failed, format!("the answer of the node cannot be read: {cause}"))
     }

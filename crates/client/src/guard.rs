@@ -3,7 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::error::{Error, ErrorKind};
@@ -94,7 +94,7 @@ pub(crate) struct Guard {
     pub(crate) key: Bytes,
     pub(crate) status: Status,
     /// Its task begins the release when this is dropped.
-    pub(crate) wanted: oneshot::Sender<()>,
+    pub(crate) wanted: watch::Sender<()>,
     pub(crate) task: tokio::task::JoinHandle<Result<(), Error>>,
 }
 
@@ -111,8 +111,8 @@ impl Guard {
 pub(crate) struct Status(watch::Sender<Result<Option<Deadline>, Error>>);
 
 impl Status {
-    pub(crate) fn new(deadline: Option<Deadline>) -> Self {
-        Self(watch::Sender::new(Ok(deadline)))
+    pub(crate) fn new() -> Self {
+        Self(watch::Sender::new(Ok(None)))
     }
 
     /// A loss is final.
@@ -163,8 +163,12 @@ pub(crate) struct Deadline {
 }
 
 impl Deadline {
-    pub(crate) fn at(monotonic: Instant) -> Self {
-        Self { monotonic, since_1970: wall_clock() + (monotonic - Instant::now()) }
+    pub(crate) fn now() -> Self {
+        Self { monotonic: Instant::now(), since_1970: wall_clock() }
+    }
+
+    pub(crate) fn plus(self, time: Duration) -> Self {
+        Self { monotonic: self.monotonic + time, since_1970: self.since_1970 + time }
     }
 
     pub(crate) fn left(self) -> Duration {

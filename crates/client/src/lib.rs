@@ -21,6 +21,7 @@
 //! ```
 //!
 //! The methods have the names of those of `rs2p::ChordSocket`. The client runs on tokio, and logs through `tracing`.
+//! It has connections of its own on each runtime that uses it, so it can be a `static`.
 
 mod answer;
 mod builder;
@@ -28,8 +29,11 @@ mod client;
 mod error;
 mod guard;
 mod hold;
+mod keep;
+mod known;
 mod link;
 mod listing;
+mod lock;
 mod mutex;
 #[doc(hidden)]
 pub mod program;
@@ -37,8 +41,10 @@ pub mod program;
 pub mod reach;
 mod request;
 mod route;
+mod search;
 mod target;
 mod typed;
+mod value;
 mod watch;
 
 pub use builder::Builder;
@@ -48,5 +54,6 @@ pub use error::{Error, ErrorKind};
 pub use guard::{KeyGuard, LockGuard};
 pub use listing::Listing;
 pub use rmpv::Value;
-pub use typed::{Typed, from_value, to_value};
+pub use typed::{Typed, TypedChange, TypedWatch, from_value, to_value};
+pub use value::IntoValue;
 pub use watch::{Change, Watch, WatchEvent};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io::{self, Write as _};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::BytesMut;
 use rs2p_control::connection::{Connection, HEARTBEATS, Reader, Writer};
@@ -12,20 +12,24 @@ use rs2p_control::error::Outcome;
 use rs2p_control::replies::Affiliation;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::answer::{Answer, Decoder, Event};
 use crate::error::{Error, ErrorKind};
 use crate::mutex::locked;
 use crate::request::Request;
-use crate::target::Target;
+use crate::target::{Target, User};
 
 pub(crate) struct Link {
     /// The node's name or URL.
     pub(crate) name: String,
     pub(crate) id: String,
     pub(crate) is_ring: bool,
+    /// A node of 0.1.3 lacks the options `--once`, `--tags` and `--conflicts`.
+    pub(crate) is_old: bool,
     pub(crate) health: watch::Sender<Health>,
+    /// Asks the holders to renew at once: the node has lost a lock, or the link is over.
+    pub(crate) news: watch::Sender<()>,
     target: Arc<Target>,
     state: Mutex<State>,
     has_output: Notify,
@@ -41,11 +45,11 @@ pub(crate) struct Health {
     pub(crate) is_over: bool,
 }
 
-/// What a stream does when the client leaves its member.
+/// What a call does when the client leaves its member.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Departure {
     Cancel,
-    /// It ends without a word to the node, which would release what it holds.
+    /// It ends without a word to the node, which could delete its key.
     Abandon,
     Stay,
 }
@@ -59,23 +63,35 @@ struct State {
     /// Why the link takes no more calls.
     end: Option<Error>,
     is_heard: bool,
-    /// A time of the node's clock, and a moment at which that had not passed, apart from the shortest delay.
-    clock: (i64, Instant),
+    /// The locks that only this link can renew. It stays open for them.
+    bound: usize,
+    is_closed: bool,
 }
 
 enum Caller {
     Once {
         reply: oneshot::Sender<Line>,
         writes: bool,
-        _place: OwnedSemaphorePermit,
+        departure: Departure,
+        _place: Option<OwnedSemaphorePermit>,
     },
     Stream {
         lines: mpsc::UnboundedSender<(Line, Option<OwnedSemaphorePermit>)>,
         room: Arc<Semaphore>,
-        /// Now, and after the reply.
-        departure: [Departure; 2],
+        departure: Departure,
     },
 }
+
+/// A call that waits for its answer. Dropping it does not take the call back.
+pub(crate) struct Pending<'a> {
+    link: &'a Link,
+    call: Result<u64, Error>,
+    answer: oneshot::Receiver<Line>,
+    writes: bool,
+}
+
+/// Keeps a link open for a lock, even when the client prefers another member.
+pub(crate) struct Bond(pub(crate) Arc<Link>);
 
 /// A call that goes on after its reply. Dropping it cancels the call.
 pub(crate) struct Stream {
@@ -85,13 +101,14 @@ pub(crate) struct Stream {
 }
 
 impl Link {
-    pub(crate) fn start(node: Connection, target: Arc<Target>) -> Arc<Self> {
+    pub(crate) fn spawn(node: Connection, target: Arc<Target>) -> Arc<Self> {
         let limit = target.timeout;
-        let wall = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
         let link = Arc::new(Self {
             name: node.node.clone(),
             id: node.id.clone(),
             is_ring: matches!(&*node.layer, "chord" | "seed"),
+            is_old: node.version == "0.1.3",
+            news: watch::Sender::new(()),
             health: watch::Sender::new(Health { is_unready: !node.is_ready, ..Health::default() }),
             target,
             state: Mutex::new(State {
@@ -100,7 +117,8 @@ impl Link {
                 output: Vec::new(),
                 end: None,
                 is_heard: true,
-                clock: (wall.saturating_add(node.clock_lead), Instant::now()),
+                bound: 0,
+                is_closed: false,
             }),
             has_output: Notify::new(),
         });
@@ -108,26 +126,46 @@ impl Link {
         link
     }
 
-    /// Sends a call, and waits for its answer. `place` is held as long as the node works on it.
-    pub(crate) async fn ask(&self, request: &Request, place: OwnedSemaphorePermit) -> Line {
+    /// Sends a call. `place` is held as long as the node works on it.
+    pub(crate) fn start(
+        &self,
+        request: &Request,
+        departure: Departure,
+        place: Option<OwnedSemaphorePermit>,
+    ) -> Pending<'_> {
         let ((reply, answer), writes) = (oneshot::channel(), request.writes);
-        self.send(request, Caller::Once { reply, writes, _place: place })?;
-        answer.await.map_err(|_| Error::closed())??.check(writes)
+        let call = self.send(request, Caller::Once { reply, writes, departure, _place: place });
+        Pending { link: self, call, answer, writes }
     }
 
-    /// `departure` applies before and after the reply.
+    /// Runs a call of a holder. Each time that `patience` passes, the client looks for another member.
+    pub(crate) async fn ask(&self, request: &Request, patience: Duration) -> Line {
+        let mut call = self.start(request, Departure::Abandon, None);
+        loop {
+            match timeout(patience, call.answer()).await {
+                Ok(answer) => return answer,
+                Err(_) => self.doubt(),
+            }
+        }
+    }
+
     pub(crate) fn open(
         self: Arc<Self>,
         request: &Request,
-        departure: [Departure; 2],
+        departure: Departure,
     ) -> Result<Stream, Error> {
         let ((sender, lines), room) = (mpsc::unbounded_channel(), Semaphore::new(BACKLOG).into());
         let call = self.send(request, Caller::Stream { lines: sender, room, departure })?;
         Ok(Stream { link: self, call, lines })
     }
 
-    pub(crate) fn has_calls(&self) -> bool {
-        !locked(&self.state).calls.is_empty()
+    pub(crate) fn bind(self: &Arc<Self>) -> Bond {
+        locked(&self.state).bound += 1;
+        Bond(self.clone())
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        locked(&self.state).is_closed
     }
 
     pub(crate) fn doubt(&self) {
@@ -155,32 +193,37 @@ impl Link {
             caller.fail(error.clone());
         }
         self.has_output.notify_one();
+        self.news.send_replace(());
     }
 
-    /// Fails all calls.
+    /// Fails all calls, and the locks that are bound to the link.
     pub(crate) fn close(&self, error: &Error) {
+        locked(&self.state).is_closed = true;
+        self.fail_calls(error);
+    }
+
+    fn fail_calls(&self, error: &Error) {
         self.retire(error);
         let calls = std::mem::take(&mut locked(&self.state).calls);
         calls.into_values().for_each(|caller| caller.fail(error.clone()));
         self.has_output.notify_one();
     }
 
-    /// When the node has sent a line with this time of its clock. The line with the shortest way shows how the
-    /// clocks differ. A later one may have waited in a buffer, so the time of its arrival would extend a lock.
-    pub(crate) fn local_time(&self, sent_ms: i64) -> Option<Instant> {
-        let clock = &mut locked(&self.state).clock;
-        let apart = Duration::from_millis(sent_ms.abs_diff(clock.0));
-        if sent_ms < clock.0 {
-            return clock.1.checked_sub(apart);
+    /// Asks the node to end a call that still runs.
+    fn cancel(&self, call: u64) {
+        let mut state = locked(&self.state);
+        if state.calls.contains_key(&call) {
+            cancel(call, &mut state.output);
+            self.has_output.notify_one();
         }
-        *clock = (sent_ms, clock.1.checked_add(apart + apart / DRIFT)?.min(Instant::now()));
-        Some(clock.1)
     }
 
     fn send(&self, request: &Request, caller: Caller) -> Result<u64, Error> {
         request.check()?;
         let mut state = locked(&self.state);
-        if let Some(error) = &state.end {
+        if let Some(error) = &state.end
+            && (state.is_closed || state.bound == 0 || caller.departure() != Departure::Abandon)
+        {
             return Err(error.clone());
         }
         state.last += 1;
@@ -194,7 +237,7 @@ impl Link {
     }
 
     async fn read(&self, mut reader: Reader, mut received: BytesMut) -> Result<Infallible, Error> {
-        let mut decoder = Decoder::default();
+        let mut decoder = Decoder::new(self.target.user == User::Program);
         loop {
             while let Some(answer) = decoder.next(&mut received)? {
                 match answer.call {
@@ -217,8 +260,8 @@ impl Link {
     }
 
     fn on_report(&self, report: Answer) {
-        if let Some(now_ms) = report.now_ms {
-            self.local_time(now_ms);
+        if report.event == Some(Event::LockLost) {
+            self.news.send_replace(());
         }
         if report.event == Some(Event::Health) {
             if let Some(reason) = report.reason.filter(|_| !report.ready) {
@@ -236,17 +279,13 @@ impl Link {
             Some(Caller::Once { reply, .. }) if answer.event.is_none() => {
                 _ = reply.send(Ok(answer))
             }
-            Some(Caller::Stream { lines, room, departure: [_, departure] }) => {
-                if answer.event == Some(Event::Renewed) {
-                    // The node renews only for a client that shows signs of life.
-                    output.push(b'\n');
-                }
+            Some(Caller::Stream { lines, room, departure }) => {
                 let is_last = answer.event == Some(Event::End) || answer.error.is_some();
                 let size = (size_of::<Answer>() + answer.size).min(BACKLOG) as u32;
                 if let Ok(place) = room.clone().try_acquire_many_owned(size) {
                     // A reader that has left has cancelled the call.
                     let _ = lines.send((Ok(answer), Some(place)));
-                    let caller = Caller::Stream { lines, room, departure: [departure; 2] };
+                    let caller = Caller::Stream { lines, room, departure };
                     calls.extend((!is_last).then_some((call, caller)));
                 } else {
                     cancel(call, output);
@@ -261,7 +300,7 @@ impl Link {
         }
     }
 
-    /// Sends the calls that are ready together with one write. Ends when a retired link has no call left.
+    /// Sends the calls that are ready together with one write. Ends when a retired link has no use left.
     async fn write(&self, writer: &mut Writer) -> io::Result<()> {
         let mut batch = Vec::new();
         loop {
@@ -269,7 +308,9 @@ impl Link {
             let is_done = {
                 let mut state = locked(&self.state);
                 std::mem::swap(&mut batch, &mut state.output);
-                state.end.is_some() && state.calls.is_empty()
+                state.end.is_some()
+                    && state.calls.is_empty()
+                    && (state.bound == 0 || state.is_closed)
             };
             writer.write_all(&batch).await?;
             writer.flush().await?;
@@ -278,6 +319,17 @@ impl Link {
             }
             batch.clear();
             batch.shrink_to(KEPT);
+        }
+    }
+
+    /// Ends when the node is silent. A bound lock waits for it until its own deadline.
+    async fn supervise(&self, limit: Duration) -> Error {
+        loop {
+            let error = self.await_silence(limit).await;
+            if locked(&self.state).bound == 0 {
+                return error;
+            }
+            self.fail_calls(&error);
         }
     }
 
@@ -311,7 +363,7 @@ impl Running {
             biased;
             Err(error) = link.read(reader, received) => error,
             written = link.write(&mut writer) => written.map_or_else(|it| link.ended(it), |()| Error::closed()),
-            error = link.await_silence(limit) => error,
+            error = link.supervise(limit) => error,
         };
         link.close(&error);
         // Proxies log a WebSocket that ends without its last frame.
@@ -328,9 +380,7 @@ impl Drop for Running {
 impl Caller {
     fn departure(&self) -> Departure {
         match self {
-            Self::Once { writes: true, .. } => Departure::Stay,
-            Self::Once { .. } => Departure::Cancel,
-            Self::Stream { departure, .. } => departure[0],
+            Self::Once { departure, .. } | Self::Stream { departure, .. } => *departure,
         }
     }
 
@@ -347,10 +397,36 @@ impl Caller {
     }
 }
 
+impl Pending<'_> {
+    /// Cancel safe.
+    pub(crate) async fn answer(&mut self) -> Line {
+        self.call.clone()?;
+        let answer = (&mut self.answer).await.map_err(|_| Error::closed())??.check(self.writes)?;
+        if let Some(warning) = &answer.warning {
+            tracing::warn!("{warning}");
+        }
+        Ok(answer)
+    }
+
+    /// The call still has an answer, which can be its reply.
+    pub(crate) fn cancel(&self) {
+        if let Ok(call) = self.call {
+            self.link.cancel(call);
+        }
+    }
+}
+
+impl Drop for Bond {
+    fn drop(&mut self) {
+        locked(&self.0.state).bound -= 1;
+        self.0.has_output.notify_one();
+    }
+}
+
 impl Stream {
-    /// The reply, and then each event. An `end` that the client has not asked for is an error. Cancel safe.
+    /// The reply, and then each event. An `end` is an error. Cancel safe.
     pub(crate) async fn next(&mut self) -> Line {
-        let line = self.lines.recv().await.ok_or_else(|| self.link.ended("the call is over"))?.0?;
+        let line = self.next_line().await?;
         match (line.event, &line.reason) {
             (None, _) => line.check(false),
             (Some(Event::End), Some(reason)) => Err(Error::new(ErrorKind::Unreachable, reason)),
@@ -358,19 +434,21 @@ impl Stream {
         }
     }
 
-    /// Asks the node to end the call, and to release what it holds.
-    pub(crate) fn cancel(&self) {
-        let mut state = locked(&self.link.state);
-        if state.calls.contains_key(&self.call) {
-            cancel(self.call, &mut state.output);
-            self.link.has_output.notify_one();
+    /// Any line of the node. Cancel safe.
+    pub(crate) async fn next_line(&mut self) -> Line {
+        // Without a yield, the single thread of the program reads no further ahead than it prints.
+        if self.link.target.user == User::Program
+            && let Ok((line, _)) = self.lines.try_recv()
+        {
+            return line;
         }
+        self.lines.recv().await.ok_or_else(|| self.link.ended("the call is over"))?.0
     }
 }
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.cancel();
+        self.link.cancel(self.call);
     }
 }
 
@@ -381,9 +459,6 @@ fn cancel(call: u64, output: &mut Vec<u8>) {
 
 /// After so many intervals without a heartbeat, the client looks for another member.
 const SUSPECT_TICKS: u32 = 2;
-
-/// The speeds of two clocks differ by at most one part in so many.
-const DRIFT: u32 = 1_000;
 
 /// Bytes of the events that wait for the reader of one stream.
 const BACKLOG: usize = 128 << 20;

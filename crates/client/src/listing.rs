@@ -1,30 +1,34 @@
 //! Keys and values, one page at a time.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Mutex;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
+use futures_util::stream::{self, BoxStream, Stream, StreamExt as _, TryStreamExt as _};
 use rmpv::Value;
 use rs2p_control::names::{ITEMS_PAGE, LS_PAGE};
 
 use crate::answer::{Answer, key_of};
 use crate::client::Client;
 use crate::error::Error;
+use crate::mutex::exclusive;
 use crate::request::Request;
 
 /// A stream that asks for each page when it is needed, on any member. It is no snapshot: a key that is written
 /// meanwhile may be missing. It ends after the error of a page.
 #[must_use = "a listing reads nothing until it is polled"]
-pub struct Listing<T>(pub(crate) BoxStream<'static, Result<T, Error>>);
+pub struct Listing<T>(Mutex<BoxStream<'static, Result<T, Error>>>);
 
 impl Client {
-    /// The keys with a prefix. Those of a ring come in no particular order.
+    /// The keys with a prefix, in byte order. Those of a ring come unsorted, so all pages are read first.
     pub fn keys_with(&self, prefix: impl AsRef<[u8]>) -> Listing<Bytes> {
         let keys =
             |page: &mut Answer| page.keys.as_array().into_iter().flatten().map(key_of).collect();
-        self.list(LS_PAGE, prefix.as_ref(), keys)
+        let sorted = self.list(LS_PAGE, prefix.as_ref(), keys).try_collect::<BTreeSet<Bytes>>();
+        Listing::new(stream::once(sorted).map_ok(|keys| stream::iter(keys).map(Ok)).try_flatten())
     }
 
     /// The keys with a prefix and their values, in byte order.
@@ -48,14 +52,18 @@ impl Client {
                 })
             }
         });
-        Listing(pages.flat_map(stream::iter).fuse().boxed())
+        Listing::new(pages.flat_map(stream::iter))
     }
 }
 
 impl<T> Listing<T> {
+    pub(crate) fn new(items: impl Stream<Item = Result<T, Error>> + Send + 'static) -> Self {
+        Self(Mutex::new(items.fuse().boxed()))
+    }
+
     /// The next item, or `None` after the last. Cancel safe.
     pub async fn next(&mut self) -> Option<Result<T, Error>> {
-        self.0.next().await
+        exclusive(&mut self.0).next().await
     }
 }
 
@@ -63,7 +71,7 @@ impl<T> Stream for Listing<T> {
     type Item = Result<T, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.0.poll_next_unpin(cx)
+        exclusive(&mut self.0).poll_next_unpin(cx)
     }
 }
 

@@ -1,18 +1,21 @@
-//! The client of the commands `keep` and `lock`, whose errors name the program's options. This is not a public API.
+//! The client of the commands `keep`, `lock` and `watch`, whose errors name the program's options. This is not a public API.
+
+mod events;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use rs2p_control::connection::Dialer;
 use rs2p_control::values::is_url;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::error::{Error, ErrorKind};
 use crate::guard::LockGuard;
+pub use crate::known::Known;
 use crate::reach;
-use crate::route::{Purpose, Route};
-use crate::target::{Search, Target};
+use crate::target::{Target, User};
+pub use events::{Events, Report};
 
 /// Tries each member once.
 pub async fn connect(
@@ -26,23 +29,20 @@ pub async fn connect(
         None => (Vec::new(), OnceLock::new()),
     };
     let follows_empty = urls.len() <= 1;
-    let target =
-        Target { follows_empty, search: Search::OneRound, ..Target::new(urls, name, timeout) };
-    let route = Route::new(Arc::new(target), dialer, Purpose::Holds { lead: None });
-    route.link().await?;
-    Ok(Client::new(route.clone(), route))
+    let target = Target { follows_empty, user: User::Program, ..Target::new(urls, name, timeout) };
+    let client = Client::new(Arc::new(target), dialer, None);
+    client.routes().calls.link().await?;
+    Ok(client)
 }
 
-/// Waits for one grant, however little is left of its lease. Returns the node's warning with it.
+/// Waits for a lock. Returns the node's warning with it.
 pub async fn lock(
     client: &Client,
     key: &[u8],
     lease: Duration,
     end: Option<Instant>,
 ) -> Result<(LockGuard, Option<String>), Error> {
-    let grant = client.await_grant(key, lease, end).await?;
-    let warning = grant.warning.clone();
-    Ok((grant.into_guard(), warning))
+    client.acquire(key, lease, end).await
 }
 
 /// Waits for a renewal or a loss. Cancel safe.
@@ -60,11 +60,9 @@ pub fn cause(error: &Error) -> ErrorKind {
     error.cause.as_deref().unwrap_or(error).kind()
 }
 
-/// Waits until the node has ended the calls whose futures were dropped. The caller limits the time.
+/// Waits until the locks and keys whose futures were dropped are released. The caller limits the time.
 pub async fn settle(client: &Client) {
-    while client.0.holds.current().is_some_and(|link| link.has_calls()) {
-        sleep(POLL).await;
-    }
+    client.0.closing.closed().await;
 }
 
 /// An error as the program reports it.
@@ -89,5 +87,3 @@ pub fn failure(error: Error) -> rs2p_control::error::Error {
     };
     Failure::new(kind, error)
 }
-
-const POLL: Duration = Duration::from_millis(5);

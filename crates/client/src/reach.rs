@@ -6,6 +6,7 @@ mod trust;
 mod url;
 
 pub use dial::{Access, dialer};
-pub use members::{First, LOOK_EVERY, after, connect};
+pub use members::{First, connect};
+pub(crate) use members::{LOOK_EVERY, after};
 pub(crate) use url::Url;
 pub use url::split;

@@ -64,7 +64,7 @@ impl Request {
         }
     }
 
-    /// Refuses what no node takes. Nodes up to 0.1.2 would end the connection.
+    /// Refuses what no node takes.
     pub(crate) fn check(&self) -> Result<(), Error> {
         let raw = self.raw.as_ref().map_or(0, Vec::len);
         if self.words.len() > MAX_LINE - 100 || raw > MAX_VALUE || self.count > MAX_WORDS {

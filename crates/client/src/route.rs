@@ -1,23 +1,34 @@
 //! Keeps one link to a member that serves, and repeats calls where that is safe.
+//!
+//! Only the task of a route dials. Callers wait for its result, so one that is not polled delays no other.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use rs2p_control::connection::{Connection, Dialer, Protocol};
 use rs2p_control::error::Outcome;
 use rs2p_control::places::Places;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::answer::Answer;
 use crate::error::{Error, ErrorKind};
-use crate::link::{Health, Link};
+use crate::link::{Departure, Health, Link};
 use crate::mutex::locked;
 use crate::reach::{self, LOOK_EVERY};
 use crate::request::Request;
 use crate::target::Target;
 
-pub(crate) enum Purpose {
+/// The routes of a client on one runtime.
+#[derive(Clone)]
+pub(crate) struct Routes {
+    pub(crate) calls: Arc<Route>,
+    /// Locks and kept keys have a connection of their own, so that no renewal waits behind bulk data.
+    pub(crate) holds: Arc<Route>,
+}
+
+enum Purpose {
     Calls,
     /// Locks and kept keys. `lead` is the route of the other calls, if the client has one.
     Holds {
@@ -30,55 +41,92 @@ pub(crate) struct Route {
     dialer: Dialer,
     purpose: Purpose,
     latest: Mutex<Option<Arc<Link>>>,
-    /// Held during a dial. The calls that have waited share its failure.
-    dialling: tokio::sync::Mutex<Option<(Instant, Error)>>,
+    /// A caller needs a link.
+    is_wanted: Notify,
+    /// The result of the last dial for callers.
+    dialled: watch::Sender<Result<Arc<Link>, Error>>,
+    /// The tasks of both routes share it, so that a URL gets one dial at a time.
+    turn: Arc<tokio::sync::Mutex<()>>,
     /// Closed with the route.
     places: Arc<Semaphore>,
+    closed: Notify,
+}
+
+impl Routes {
+    /// Without a dialer for locks and kept keys, one route serves both purposes.
+    pub(crate) fn start(target: &Arc<Target>, (calls, holds): (Dialer, Option<Dialer>)) -> Self {
+        let turn = Arc::default();
+        let start = |dialer, purpose| Route::start(target.clone(), dialer, purpose, &turn);
+        let Some(holds) = holds else {
+            let route = start(calls, Purpose::Holds { lead: None });
+            return Self { calls: route.clone(), holds: route };
+        };
+        let calls = start(calls, Purpose::Calls);
+        Self { holds: start(holds, Purpose::Holds { lead: Some(calls.clone()) }), calls }
+    }
+
+    pub(crate) fn close(&self) {
+        self.calls.close(Error::closed());
+        self.holds.close(Error::closed());
+    }
 }
 
 impl Route {
-    pub(crate) fn new(target: Arc<Target>, dialer: Dialer, purpose: Purpose) -> Arc<Self> {
-        let places = Semaphore::new(MAX_CALLS).into();
-        Arc::new(Self {
+    fn start(
+        target: Arc<Target>,
+        dialer: Dialer,
+        purpose: Purpose,
+        turn: &Arc<tokio::sync::Mutex<()>>,
+    ) -> Arc<Self> {
+        let route = Arc::new(Self {
             target,
             dialer,
             purpose,
             latest: None.into(),
-            dialling: None.into(),
-            places,
-        })
+            is_wanted: Notify::new(),
+            dialled: watch::Sender::new(Err(Error::closed())),
+            turn: turn.clone(),
+            places: Semaphore::new(MAX_CALLS).into(),
+            closed: Notify::new(),
+        });
+        tokio::spawn(Running(route.clone()).run());
+        route
     }
 
     pub(crate) fn is_remote(&self) -> bool {
         !self.target.urls.is_empty()
     }
 
-    pub(crate) async fn ask(self: &Arc<Self>, request: Request) -> Result<Box<Answer>, Error> {
+    pub(crate) fn is_closed(&self) -> bool {
+        self.places.is_closed()
+    }
+
+    pub(crate) async fn ask(&self, request: Request) -> Result<Box<Answer>, Error> {
         let mut attempts = self.attempts();
+        let departure = if request.writes { Departure::Stay } else { Departure::Cancel };
         loop {
+            if self.is_closed() {
+                return Err(Error::closed());
+            }
+            if self.current().is_none() {
+                Box::pin(attempts.link()).await?;
+            }
             let place = self.places.clone().acquire_owned().await.map_err(|_| Error::closed())?;
-            let link = match self.current() {
-                Some(link) => link,
-                None => Box::pin(attempts.link()).await?,
-            };
-            match link.ask(&request, place).await {
-                Ok(answer) => {
-                    if let Some(warning) = &answer.warning {
-                        tracing::warn!("{warning}");
-                    }
-                    return Ok(answer);
-                }
+            // The link can have ended during the wait for a place.
+            let Some(link) = self.current() else { continue };
+            match link.start(&request, departure, Some(place)).answer().await {
+                Ok(answer) => return Ok(answer),
                 Err(error) => Box::pin(attempts.on_failure(&link, error)).await?,
             }
         }
     }
 
-    pub(crate) fn attempts(self: &Arc<Self>) -> Attempts<'_> {
+    pub(crate) fn attempts(&self) -> Attempts<'_> {
         Attempts { route: self, deadline: Instant::now() + self.target.timeout }
     }
 
-    /// The link for the next call. Without one, it tries each member once.
-    pub(crate) async fn link(self: &Arc<Self>) -> Result<Arc<Link>, Error> {
+    /// The link for the next call. Without one, the route tries each member once.
+    pub(crate) async fn link(&self) -> Result<Arc<Link>, Error> {
         let link = self.own_link().await?;
         let lead = match &self.purpose {
             Purpose::Holds { lead: Some(lead) } if !link.is_ring => lead,
@@ -93,35 +141,84 @@ impl Route {
         Ok(main)
     }
 
-    pub(crate) fn close(&self) {
-        self.places.close();
-        if let Some(link) = locked(&self.latest).take() {
-            link.close(&Error::closed());
-        }
-    }
-
     pub(crate) fn current(&self) -> Option<Arc<Link>> {
         locked(&self.latest).clone().filter(|link| !link.health.borrow().is_over)
     }
 
-    async fn own_link(self: &Arc<Self>) -> Result<Arc<Link>, Error> {
-        let asked = Instant::now();
-        let mut failure = self.dialling.lock().await;
-        match (self.current(), &*failure) {
-            _ if self.places.is_closed() => return Err(Error::closed()),
-            (Some(link), _) => return Ok(link),
-            (None, Some((time, error))) if *time > asked => return Err(error.clone()),
-            _ => {}
+    async fn own_link(&self) -> Result<Arc<Link>, Error> {
+        let mut dialled = self.dialled.subscribe();
+        if let Some(link) = self.current() {
+            return Ok(link);
         }
-        let node = self.dial().await;
-        Ok(self.adopt(node.inspect_err(|error| *failure = Some((Instant::now(), error.clone())))?))
+        if !self.is_closed() {
+            self.is_wanted.notify_one();
+            // The sender is part of `self`.
+            let _ = dialled.changed().await;
+        }
+        dialled.borrow().clone()
+    }
+
+    fn close(&self, error: Error) {
+        if self.is_closed() {
+            return;
+        }
+        // In this order, a caller that finds the route closed also finds the error.
+        self.dialled.send_modify(|result| *result = Err(error.clone()));
+        self.places.close();
+        self.dialled.send_modify(|_| {});
+        self.closed.notify_one();
+        let latest = locked(&self.latest).take();
+        if let Some(link) = latest {
+            link.close(&error);
+        }
+    }
+
+    async fn maintain(&self) {
+        loop {
+            if let Some(link) = self.current() {
+                let mut health = link.health.subscribe();
+                tokio::select! {
+                    biased;
+                    _ = health.wait_for(|health| health.is_over) => {}
+                    () = self.replace(&link), if self.is_remote() => {}
+                }
+                continue;
+            }
+            self.is_wanted.notified().await;
+            let result = self.dial().await.map(|node| self.adopt(node));
+            // The callers that have come meanwhile share this result.
+            self.is_wanted.notified().now_or_never();
+            self.dialled.send_modify(|last| *last = result);
+        }
+    }
+
+    /// Replaces a link whose member does not serve, as soon as another one does.
+    async fn replace(&self, link: &Link) {
+        let mut health = link.health.subscribe();
+        while health.wait_for(|health| *health != Health::default()).await.is_ok() {
+            let (node, now) = (self.dial().await, *health.borrow());
+            // The way to a silent member may have failed, and not the member itself.
+            let takes_same =
+                now.is_silent || (now.is_doubted && matches!(self.purpose, Purpose::Holds { .. }));
+            if let Ok(node) = node
+                && node.is_ready
+                && now != Health::default()
+                && (node.id != link.id || takes_same)
+            {
+                let new = self.adopt(node);
+                return self.dialled.send_modify(|last| *last = Ok(new));
+            }
+            link.note(|health| health.is_doubted = false);
+            sleep(LOOK_EVERY / 2).await;
+        }
     }
 
     async fn dial(&self) -> Result<Connection, Error> {
         let Target { urls, name, places, timeout, follows_empty, first, .. } = &*self.target;
-        let latest = locked(&self.latest).clone();
         if self.is_remote() {
-            let urls = reach::after(urls.clone(), latest.as_ref().map_or("", |link| &link.name));
+            let last = locked(&self.latest).as_ref().map(|link| link.name.clone());
+            let urls = reach::after(urls.clone(), &last.unwrap_or_default());
+            let _turn = self.turn.lock().await;
             let node = reach::connect(&urls, &self.dialer, first, *timeout, Protocol::Calls).await;
             return node.map_err(Error::of_dial);
         }
@@ -130,59 +227,52 @@ impl Route {
         let node = Connection::open_with(&places, known, *timeout, Protocol::Calls).await;
         let mut node = node.and_then(|node| first.admit(node)).map_err(Error::of_dial)?;
         name.get_or_init(|| node.node.clone());
-        if !follows_empty && node.is_ready && latest.is_some_and(|link| link.id != node.id) {
+        let is_new = locked(&self.target.latest).as_ref().is_some_and(|id| *id != node.id);
+        if is_new && node.is_ready && !follows_empty {
             require_peer(&mut node).await.map_err(Error::of_dial)?;
         }
         Ok(node)
     }
 
-    fn adopt(self: &Arc<Self>, node: Connection) -> Arc<Link> {
+    fn adopt(&self, node: Connection) -> Arc<Link> {
         self.target.stay_with(&node.affiliation);
-        let link = Link::start(node, self.target.clone());
+        *locked(&self.target.latest) = Some(node.id.clone());
+        let link = Link::spawn(node, self.target.clone());
         let former = locked(&self.latest).replace(link.clone());
         if let Some(former) = former {
             let text = format!("the node {} does not serve", former.name);
             former.retire(&Error::new(ErrorKind::Unreachable, text));
         }
-        if self.places.is_closed() {
-            self.close();
-        } else if self.is_remote() {
-            tokio::spawn(self.clone().supervise(link.clone()));
+        // Another thread can have closed the route during the dial.
+        if self.is_closed() {
+            link.close(&Error::closed());
         }
         link
     }
+}
 
-    /// Replaces a link whose member does not serve, as soon as another one does.
-    async fn supervise(self: Arc<Self>, link: Arc<Link>) {
-        let (mut health, mut end) = (link.health.subscribe(), link.health.subscribe());
-        let replace = async {
-            while health.wait_for(|it| *it != Health::default()).await.is_ok() {
-                let (node, now) = (self.dial().await, *health.borrow());
-                // The way to a silent member may have failed, and not the member itself.
-                let takes_same = now.is_silent
-                    || (now.is_doubted && matches!(self.purpose, Purpose::Holds { .. }));
-                if let Ok(node) = node
-                    && node.is_ready
-                    && now != Health::default()
-                    && (node.id != link.id || takes_same)
-                {
-                    return drop(self.adopt(node));
-                }
-                link.note(|health| health.is_doubted = false);
-                sleep(LOOK_EVERY / 2).await;
-            }
-        };
+/// The task of a route. The route closes with it, also when its runtime ends.
+struct Running(Arc<Route>);
+
+impl Running {
+    async fn run(self) {
         tokio::select! {
             biased;
-            _ = end.wait_for(|health| health.is_over) => {}
-            () = replace => {}
+            () = self.0.closed.notified() => {}
+            () = self.0.maintain() => {}
         }
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.close(Error::stopped());
     }
 }
 
 /// The search of one call for a member that takes it.
 pub(crate) struct Attempts<'a> {
-    route: &'a Arc<Route>,
+    pub(crate) route: &'a Route,
     pub(crate) deadline: Instant,
 }
 
@@ -212,6 +302,7 @@ impl Attempts<'_> {
 
     async fn pause(&self, error: Error) -> Result<(), Error> {
         if !error.is_transient()
+            || self.route.is_closed()
             || !self.route.is_remote()
             || Instant::now() + PAUSE >= self.deadline
         {

@@ -1,6 +1,6 @@
 //! The nodes of a client, and which of them it accepts.
 
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use rs2p_control::places::Places;
@@ -16,21 +16,23 @@ pub(crate) struct Target {
     /// The directories of that node, if they are not those of this process.
     pub(crate) places: Option<Places>,
     pub(crate) timeout: Duration,
-    pub(crate) search: Search,
+    pub(crate) user: User,
     /// Whether the client goes on with a node that has restarted without its data.
     pub(crate) follows_empty: bool,
     pub(crate) first: First,
+    /// The id of the node that was reached last.
+    pub(crate) latest: Mutex<Option<String>>,
 }
 
-/// How long a new lock or kept key looks for a member that takes it.
+/// What has created a client.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Search {
-    /// Until each URL has refused it, or none answers. Scripts expect that of the program.
-    OneRound,
-    /// For the client's timeout.
-    Timeout,
+pub(crate) enum User {
+    /// A new lock or kept key looks for a member until the timeout.
+    Application,
     /// Likewise, but a lock uses its whole wait.
-    WholeWait,
+    LazyApplication,
+    /// A search ends when each URL has refused, or none answers. Scripts expect that of the program.
+    Program,
 }
 
 impl Target {
@@ -41,9 +43,10 @@ impl Target {
             name,
             places: None,
             timeout,
-            search: Search::Timeout,
+            user: User::Application,
             follows_empty: false,
             first,
+            latest: Mutex::default(),
         }
     }
 

@@ -8,9 +8,10 @@ use rmpv::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::client::Client;
+use crate::client::{Client, WriteOptions};
 use crate::error::{Error, ErrorKind};
 use crate::listing::Listing;
+use crate::watch::{Change, Watch};
 
 /// Serializes fields and variants by name, so Python and JavaScript read a struct as a map.
 ///
@@ -40,6 +41,25 @@ pub struct Typed<T> {
     client: Client,
     prefix: Vec<u8>,
     values: PhantomData<fn(T) -> T>,
+}
+
+/// The current values of a [`Typed`] view, and then their changes.
+#[derive(Debug)]
+#[must_use = "a watch ends when it is dropped"]
+pub struct TypedWatch<T> {
+    changes: Watch,
+    prefix: usize,
+    values: PhantomData<fn() -> T>,
+}
+
+/// A key with its new value.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct TypedChange<T> {
+    /// The key, without the prefix.
+    pub key: Bytes,
+    /// `None` if the key was deleted or has expired.
+    pub value: Option<T>,
 }
 
 impl Client {
@@ -77,6 +97,33 @@ impl<T: Serialize + DeserializeOwned + 'static> Typed<T> {
         self.client.set_as(self.full(key), value).await
     }
 
+    /// See [`Client::set_with`].
+    pub async fn set_with(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: &T,
+        options: WriteOptions,
+    ) -> Result<(), Error> {
+        self.client.set_with(self.full(key), to_value(value)?, options).await
+    }
+
+    /// See [`Client::compare_and_set`]. It compares the serialized values.
+    pub async fn compare_and_set(
+        &self,
+        key: impl AsRef<[u8]>,
+        expected: Option<&T>,
+        value: Option<&T>,
+    ) -> Result<bool, Error> {
+        let [expected, value] = [expected, value].map(|value| value.map(to_value).transpose());
+        self.client.compare_and_set(self.full(key), expected?, value?).await
+    }
+
+    /// See [`Client::watch`].
+    pub fn watch(&self) -> TypedWatch<T> {
+        let changes = self.client.watch(&self.prefix);
+        TypedWatch { changes, prefix: self.prefix.len(), values: PhantomData }
+    }
+
     /// See [`Client::del`].
     pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<bool, Error> {
         self.client.del(self.full(key)).await
@@ -89,11 +136,20 @@ impl<T: Serialize + DeserializeOwned + 'static> Typed<T> {
             let (key, value) = item?;
             Ok((key.slice(start.min(key.len())..), read(&key, &value)?))
         };
-        Listing(self.client.scan(&self.prefix).map(convert).boxed())
+        Listing::new(self.client.scan(&self.prefix).map(convert))
     }
 
     fn full(&self, key: impl AsRef<[u8]>) -> Vec<u8> {
         [&self.prefix, key.as_ref()].concat()
+    }
+}
+
+impl<T: DeserializeOwned> TypedWatch<T> {
+    /// See [`Watch::recv`]. A value of another form is [`ErrorKind::Convert`], after which the watch goes on.
+    pub async fn recv(&mut self) -> Result<TypedChange<T>, Error> {
+        let Change { key, value } = self.changes.recv().await?;
+        let value = value.map(|value| read(&key, &value)).transpose()?;
+        Ok(TypedChange { key: key.slice(self.prefix.min(key.len())..), value })
     }
 }
 

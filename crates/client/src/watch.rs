@@ -2,29 +2,32 @@
 //!
 //! Nodes keep no history. After a gap, the watch lists all its keys again, and passes on the differences.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Mutex;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use rmpv::Value;
-use rs2p_control::names::{CURRENT, WATCH};
-use sha2::{Digest as _, Sha256};
+use rs2p_control::condition::etag;
+use rs2p_control::names::{CURRENT, TAGS, WATCH};
 use tokio::time::sleep;
 
 use crate::answer::{Answer, Event, key_of};
 use crate::client::Client;
 use crate::error::{Error, ErrorKind};
+use crate::known::Known;
 use crate::link::{Departure, Stream};
+use crate::mutex::exclusive;
 use crate::request::Request;
 use crate::route::PAUSE;
 
 /// The changes of some keys. It waits for a member as long as it takes, and keeps a digest of each value for that.
 /// A slow reader can miss values, but gets the last one of each key.
 #[must_use = "a watch ends when it is dropped"]
-pub struct Watch(BoxStream<'static, Result<WatchEvent, Error>>);
+pub struct Watch(Mutex<BoxStream<'static, Result<WatchEvent, Error>>>);
 
 /// A key with its new value.
 #[derive(Clone, Debug, PartialEq)]
@@ -58,17 +61,12 @@ pub enum WatchEvent {
 impl Client {
     /// The current values of the keys with a prefix, and then their changes. It begins when it is first read.
     pub fn watch(&self, prefix: impl AsRef<[u8]>) -> Watch {
-        let request = Request::read(WATCH).key(prefix.as_ref()).word(CURRENT);
-        let source = Source { client: self.clone(), request, stream: None, view: View::default() };
-        let events = stream::try_unfold(source, |mut source| async {
-            Ok(Some((source.next().await?, source)))
-        });
-        Watch(events.fuse().boxed())
+        self.follow(prefix.as_ref(), false)
     }
 
     /// Only the changes that follow this call. Unlike [`watch`](Self::watch), it fails if no member serves.
     pub async fn watch_changes(&self, prefix: impl AsRef<[u8]>) -> Result<Watch, Error> {
-        let (mut watch, limit) = (self.watch(prefix), self.0.calls.target.timeout);
+        let (mut watch, limit) = (self.follow(prefix.as_ref(), true), self.0.target.timeout);
         let mut event = watch.recv_event().await?;
         while event != WatchEvent::CaughtUp {
             event = match event {
@@ -79,6 +77,15 @@ impl Client {
             };
         }
         Ok(watch)
+    }
+
+    fn follow(&self, prefix: &[u8], skips_current: bool) -> Watch {
+        let (client, request) = (self.clone(), Request::read(WATCH).key(prefix));
+        let source = Source { client, request, skips_current, stream: None, view: View::default() };
+        let events = stream::try_unfold(source, |mut source| async {
+            Ok(Some((source.next().await?, source)))
+        });
+        Watch(Mutex::new(events.fuse().boxed()))
     }
 }
 
@@ -99,7 +106,7 @@ impl Watch {
 
     /// As [`recv`](Self::recv), with the events that tell whether the reader is up to date.
     pub async fn recv_event(&mut self) -> Result<WatchEvent, Error> {
-        self.0.next().await.ok_or_else(|| Error::new(ErrorKind::Failed, "the watch has ended"))?
+        self.next().await.ok_or_else(|| Error::new(ErrorKind::Failed, "the watch has ended"))?
     }
 }
 
@@ -107,7 +114,7 @@ impl stream::Stream for Watch {
     type Item = Result<WatchEvent, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.0.poll_next_unpin(cx)
+        exclusive(&mut self.0).poll_next_unpin(cx)
     }
 }
 
@@ -120,6 +127,8 @@ impl fmt::Debug for Watch {
 struct Source {
     client: Client,
     request: Request,
+    /// Whether the first listing needs no values.
+    skips_current: bool,
     stream: Option<Stream>,
     view: View,
 }
@@ -147,8 +156,10 @@ impl Source {
         if self.view.is_stale {
             sleep(2 * PAUSE).await;
         }
-        let link = self.client.0.calls.link().await?;
-        self.stream = Some(link.open(&self.request, [Departure::Cancel; 2])?);
+        let link = self.client.routes().calls.link().await?;
+        let wants_tags = self.skips_current && !self.view.has_caught_up && !link.is_old;
+        let request = self.request.clone().word(if wants_tags { TAGS } else { CURRENT });
+        self.stream = Some(link.open(&request, Departure::Cancel)?);
         Ok(())
     }
 }
@@ -156,9 +167,7 @@ impl Source {
 /// What the reader knows.
 #[derive(Default)]
 struct View {
-    known: BTreeMap<Bytes, [u8; 32]>,
-    /// After a gap: the known keys that the node has not listed yet.
-    unconfirmed: Option<BTreeSet<Bytes>>,
+    known: Known,
     has_caught_up: bool,
     is_stale: bool,
     /// Whether the node has reported `stale`, and so will report `resumed`.
@@ -168,7 +177,7 @@ struct View {
 
 impl View {
     fn interrupt(&mut self, reason: String) {
-        self.unconfirmed = Some(self.known.keys().cloned().collect());
+        self.known.interrupt();
         self.is_node_stale = false;
         self.report_stale(reason);
     }
@@ -176,6 +185,7 @@ impl View {
     fn apply(&mut self, line: Answer) -> Result<(), Error> {
         match line.event {
             Some(Event::Update | Event::Delete) => self.on_change(line)?,
+            Some(Event::Listed) => _ = self.known.update(&key_of(&line.key)?, line.etag.flatten()),
             Some(Event::CaughtUp) => self.on_caught_up(),
             Some(Event::Stale) => {
                 self.is_node_stale = true;
@@ -187,7 +197,7 @@ impl View {
             }
             _ => {}
         }
-        if self.is_stale && !self.is_node_stale && self.unconfirmed.is_none() {
+        if self.is_stale && !self.is_node_stale && !self.known.is_listing() {
             self.is_stale = false;
             self.events.push_back(WatchEvent::Resumed);
         }
@@ -197,13 +207,9 @@ impl View {
     fn on_change(&mut self, mut line: Answer) -> Result<(), Error> {
         let change = Change { key: key_of(&line.key)?, value: line.take_value()? };
         // A node that is still catching up reports the values that it fetches as changes.
-        let is_awaited = self.unconfirmed.as_mut().is_some_and(|keys| keys.remove(&change.key));
-        let digest = change.value.as_ref().map(digest);
-        let before = match digest {
-            Some(digest) => self.known.insert(change.key.clone(), digest),
-            None => self.known.remove(&change.key),
-        };
-        if (line.current || is_awaited) && before == digest {
+        let is_listed = line.current || self.known.awaits(&change.key);
+        let is_news = self.known.update(&change.key, change.value.as_ref().map(etag));
+        if is_listed && !is_news {
             return Ok(());
         }
         let is_current = line.current && !self.has_caught_up;
@@ -212,10 +218,8 @@ impl View {
         Ok(())
     }
 
-    /// Only a complete listing shows that a key is gone.
     fn on_caught_up(&mut self) {
-        for key in self.unconfirmed.take().unwrap_or_default() {
-            self.known.remove(&key);
+        for key in self.known.complete() {
             self.events.push_back(WatchEvent::Changed(Change { key, value: None }));
         }
         if !std::mem::replace(&mut self.has_caught_up, true) {
@@ -228,13 +232,6 @@ impl View {
             self.events.push_back(WatchEvent::Stale { reason });
         }
     }
-}
-
-fn digest(value: &Value) -> [u8; 32] {
-    let mut bytes = Vec::new();
-    // A vector takes all bytes.
-    let _ = rmpv::encode::write_value(&mut bytes, value);
-    Sha256::digest(bytes).into()
 }
 
 #[cfg(test)]

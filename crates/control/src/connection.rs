@@ -8,7 +8,7 @@ mod tests;
 
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::BytesMut;
 use futures_util::future::BoxFuture;
@@ -38,8 +38,6 @@ pub struct Connection {
     /// How long the node may be silent.
     limit: Duration,
     silent_since: Instant,
-    /// Nodes of earlier releases send none.
-    has_heartbeat: bool,
     unanswered: usize,
     /// What opens another connection, if the node is at a URL.
     dialer: Option<Dialer>,
@@ -51,8 +49,8 @@ pub struct Connection {
     /// Whether the node could serve when it last reported that.
     pub is_ready: bool,
     pub affiliation: Affiliation,
-    /// The most that the node's clock can be ahead of this one, in milliseconds. Known after `hello`.
-    pub clock_lead: i64,
+    /// The node's release. Known after `hello`.
+    pub version: String,
     /// The node's id; empty if it has named none.
     pub id: String,
 }
@@ -142,7 +140,6 @@ impl Connection {
             searched: 0,
             limit,
             silent_since: Instant::now(),
-            has_heartbeat: false,
             unanswered: 0,
             dialer: None,
             layer: String::new(),
@@ -150,7 +147,7 @@ impl Connection {
             protocol,
             is_ready: true,
             affiliation: Affiliation::default(),
-            clock_lead: 0,
+            version: String::new(),
             id: String::new(),
         };
         let interval = (limit / HEARTBEATS).as_millis().to_string();
@@ -164,27 +161,25 @@ impl Connection {
     async fn begin_records(&mut self, interval: &str) -> Result<(), Error> {
         let answer = self.ask(&[RECORDS, interval], |_| {}).await?;
         self.affiliation = answer.read()?;
-        let mut reply: Records = answer.read()?;
-        self.has_heartbeat = reply.layer.is_some();
-        if !self.has_heartbeat {
-            reply = self.ask(&[RECORDS], |_| {}).await?.read()?;
-        }
-        self.layer = reply.layer.unwrap_or_default();
+        let reply: Records = answer.read()?;
+        self.layer = match (reply.layer, answer.kind(), answer.error_text()) {
+            (Some(layer), ..) => layer,
+            (None, Some(ErrorKind::Full), Some(text)) => return Err(Error::unreachable(text)),
+            (None, ..) => return Err(self.outdated()),
+        };
         self.id = reply.id.unwrap_or_default();
         self.is_ready = reply.ready != Some(false);
         Ok(())
     }
 
     async fn begin_calls(&mut self, interval: &str) -> Result<(), Error> {
-        let sent = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
         let reply = self.ask(&[HELLO, interval], |_| {}).await?;
         if let Some(error) = reply.error_text() {
             let is_full = reply.get("kind") == Some(&serde_json::json!(ErrorKind::Full));
             return Err(if is_full { Error::new(ErrorKind::Full, error) } else { self.outdated() });
         }
-        let Hello { id, layer, now_ms, .. } = reply.read()?;
-        (self.id, self.layer, self.has_heartbeat) = (id, layer, true);
-        self.clock_lead = now_ms.cast_signed().saturating_sub(sent);
+        let Hello { id, layer, version, .. } = reply.read()?;
+        (self.id, self.layer, self.version) = (id, layer, version);
         self.note_health(&reply)
     }
 
@@ -279,11 +274,8 @@ impl Connection {
             self.searched = self.received.len();
             self.make_room()?;
             let read = self.reader.read_buf(&mut self.received);
-            let read = if self.has_heartbeat || self.unanswered > 0 {
-                until(self.silent_since + self.limit, read).await.ok_or_else(|| self.silent())?
-            } else {
-                read.await
-            };
+            let read =
+                until(self.silent_since + self.limit, read).await.ok_or_else(|| self.silent())?;
             if read.map_err(|error| self.lost(&error))? == 0 {
                 return Ok(None);
             }
@@ -358,7 +350,7 @@ impl Connection {
                 Ok(None) | Err(_) => break,
             }
         }
-        let limit = if self.has_heartbeat { self.limit } else { self.limit.max(HANDOVER) };
+        let limit = self.limit;
         let (places, deadline) = (Places::of_node(Some(&self.node)), Instant::now() + limit);
         while places.is_running(&self.node) {
             if Instant::now() > deadline {
@@ -372,8 +364,7 @@ impl Connection {
     }
 
     pub fn ended(&self) -> Error {
-        let or = if is_url(&self.node) { ", or has closed the connection" } else { "" };
-        Error::unreachable(format!("the node `{}` has ended{or}", self.node))
+        ended(&self.node)
     }
 
     pub fn outdated(&self) -> Error {
@@ -394,7 +385,14 @@ impl Connection {
     }
 }
 
-fn silence(node: &str, limit: Duration, is_sent: bool) -> Error {
+/// The failure after a node has closed its connection.
+pub fn ended(node: &str) -> Error {
+    let or = if is_url(node) { ", or has closed the connection" } else { "" };
+    Error::unreachable(format!("the node `{node}` has ended{or}"))
+}
+
+/// The failure after a node has been silent for the time limit.
+pub fn silence(node: &str, limit: Duration, is_sent: bool) -> Error {
     let text = format!(
         "the node `{node}` has not answered for {}: {}its process is suspended, overloaded, or has too \
          many clients. {}--timeout raises the limit",
@@ -423,6 +421,3 @@ const CHUNK: usize = 64 << 10;
 
 /// Bytes of one answer from a URL: the largest value, or the list of about a million keys.
 const MAX_REMOTE_ANSWER: usize = 128 << 20;
-
-/// How long a node without heartbeats may take to hand over its records and end.
-const HANDOVER: Duration = Duration::from_secs(60);

@@ -48,6 +48,18 @@ pub const IMPORT_LINES: &str = "import_lines";
 pub const ALL: &str = "--all";
 pub const FORCE: &str = "--force";
 pub const RESUME: &str = "--resume";
+
+/// The option of `keep` that only extends a key which has the value.
+pub const RENEW: &str = "--renew";
+
+/// The option of `hold` and `keep` with which the call ends at its reply, and the client renews.
+pub const ONCE: &str = "--once";
+
+/// The option of `watch` that lists the entity tags of the current values.
+pub const TAGS: &str = "--tags";
+
+/// The event with the entity tag of a current value.
+pub const LISTED: &str = "listed";
 pub const DROP_EXPIRY: &str = "--drop-expiry";
 
 /// The event of a watch that has lost its source.

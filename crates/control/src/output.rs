@@ -182,6 +182,12 @@ impl Output {
         self
     }
 
+    /// For people: the lines of another output.
+    pub fn with_lines_of(mut self, other: Self) -> Self {
+        self.lines.extend(other.lines);
+        self
+    }
+
     /// For people: more lines, which follow from its fields. Programs do not pay for them. None may be a remark.
     pub fn described(mut self, describe: Describe) -> Self {
         if self.lines.is_empty() && self.describe.is_none() {

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use humantime::format_duration;
 use rmpv::Value;
 
 use crate::error::Error;
-use crate::key::{self, parse_key};
-use crate::names::{CONFLICTS, CURRENT, HOLD, KEEP, RESUME, WATCH, WATCH_MESSAGES};
+use crate::key::parse_key;
+use crate::names::{
+    CONFLICTS, CURRENT, HOLD, KEEP, ONCE, RENEW, RESUME, TAGS, WATCH, WATCH_MESSAGES,
+};
 use crate::parameter::{KEY, LEASE, PREFIX, TIME, VALUE, modifier, word};
 use crate::spec::CommandSpec;
 use crate::values::{Lease, expiry, lock_token};
@@ -29,6 +30,8 @@ pub enum Subject {
     Keys {
         prefix: Vec<u8>,
         lists: bool,
+        /// Whether it lists entity tags in place of the values.
+        tags: bool,
         conflicts: bool,
     },
 }
@@ -39,6 +42,8 @@ pub struct Hold {
     pub key: Vec<u8>,
     pub lease: Duration,
     pub claim: Claim,
+    /// Whether the node grants only one lease, which the client renews.
+    pub is_once: bool,
 }
 
 /// How a client comes by a lock.
@@ -55,8 +60,18 @@ pub struct Keep {
     pub key: Vec<u8>,
     pub value: Value,
     pub ttl: Duration,
-    /// Whether the client has held the key before, and so must not replace another value.
-    pub resumes: bool,
+    pub expects: Expects,
+    /// Whether the node writes the key only once, and the client renews it.
+    pub is_once: bool,
+}
+
+/// What a key may have when its holder writes it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Expects {
+    Anything,
+    /// The client has held the key before an outage, in which it may have expired.
+    OwnOrNothing,
+    Own,
 }
 
 impl Stream {
@@ -67,15 +82,7 @@ impl Stream {
             (WATCH_MESSAGES, []) => Self::Watch(Subject::Messages),
             (WATCH_MESSAGES, _) => return Err(MESSAGES.wrong_usage()),
             (HOLD, _) => Self::Hold(Hold::parse(words)?),
-            (KEEP, [key, value, ttl, rest @ ..]) if rest.is_empty() || rest == [RESUME] => {
-                Self::Keep(Keep {
-                    key: parse_key(key)?,
-                    value: words::value(value)?,
-                    ttl: expiry(ttl).map_err(Error::usage)?,
-                    resumes: !rest.is_empty(),
-                })
-            }
-            (KEEP, _) => return Err(KEEPING.wrong_usage()),
+            (KEEP, _) => Self::Keep(Keep::parse(words)?),
             _ => return Ok(None),
         }))
     }
@@ -85,30 +92,37 @@ impl Subject {
     /// Reads the arguments of `watch`.
     pub fn parse(words: &[String]) -> Result<Self, Error> {
         let Some((prefix, options)) = words.split_first() else { return Ok(Self::Events) };
-        let [lists, conflicts] =
-            [CURRENT, CONFLICTS].map(|name| options.iter().any(|option| option == name));
-        if options.len() != usize::from(lists) + usize::from(conflicts) {
+        let [lists, tags, conflicts] =
+            [CURRENT, TAGS, CONFLICTS].map(|name| options.iter().any(|option| option == name));
+        if options.len() != [lists, tags, conflicts].into_iter().filter(|given| *given).count() {
             return Err(WATCHING.wrong_usage());
         }
-        Ok(Self::Keys { prefix: parse_key(prefix)?, lists, conflicts })
+        Ok(Self::Keys { prefix: parse_key(prefix)?, lists: lists || tags, tags, conflicts })
     }
 }
 
 impl Hold {
     pub fn parse(words: &[String]) -> Result<Self, Error> {
+        let (words, is_once) = without_once(words);
         let ([key, lease] | [key, lease, _]) = words else { return Err(HOLDING.wrong_usage()) };
         let (key, Lease(lease)) = (parse_key(key)?, lease.parse().map_err(Error::usage)?);
         let claim = words.get(2).map_or(Ok(Claim::Wait(None)), |word| Claim::parse(word));
-        Ok(Self { key, lease, claim: claim.map_err(Error::usage)? })
+        Ok(Self { key, lease, claim: claim.map_err(Error::usage)?, is_once })
     }
+}
 
-    pub fn to_words(&self) -> Vec<String> {
-        let last = match self.claim {
-            Claim::Wait(wait) => wait.map(|wait| format_duration(wait).to_string()),
-            Claim::Token(token) => Some(format!("{TOKEN}{token}")),
+impl Keep {
+    fn parse(words: &[String]) -> Result<Self, Error> {
+        let (words, is_once) = without_once(words);
+        let [key, value, ttl, options @ ..] = words else { return Err(KEEPING.wrong_usage()) };
+        let expects = match options {
+            [] => Expects::Anything,
+            [option] if option == RESUME => Expects::OwnOrNothing,
+            [option] if option == RENEW => Expects::Own,
+            _ => return Err(KEEPING.wrong_usage()),
         };
-        let lease = format_duration(self.lease).to_string();
-        [HOLD.to_owned(), key::to_text(&self.key), lease].into_iter().chain(last).collect()
+        let (key, value) = (parse_key(key)?, words::value(value)?);
+        Ok(Self { key, value, ttl: expiry(ttl).map_err(Error::usage)?, expects, is_once })
     }
 }
 
@@ -123,11 +137,18 @@ impl Claim {
     }
 }
 
+fn without_once(words: &[String]) -> (&[String], bool) {
+    match words {
+        [rest @ .., last] if last == ONCE => (rest, true),
+        _ => (words, false),
+    }
+}
+
 const TOKEN: &str = "--token=";
 
 const WATCHING: CommandSpec = CommandSpec::new(
     WATCH,
-    &[PREFIX.optional(), modifier(CURRENT), modifier(CONFLICTS)],
+    &[PREFIX.optional(), modifier(CURRENT), modifier(TAGS), modifier(CONFLICTS)],
     "send all events, or the changes of some keys",
 )
 .reads();
@@ -137,7 +158,7 @@ const MESSAGES: CommandSpec =
 
 const HOLDING: CommandSpec = CommandSpec::new(
     HOLD,
-    &[KEY, LEASE, word("WAIT").optional()],
+    &[KEY, LEASE, word("WAIT").optional(), modifier(ONCE)],
     "take a lock, and keep renewing it",
 )
 .writes()
@@ -145,20 +166,7 @@ const HOLDING: CommandSpec = CommandSpec::new(
 
 const KEEPING: CommandSpec = CommandSpec::new(
     KEEP,
-    &[KEY, VALUE, TIME, modifier(RESUME)],
+    &[KEY, VALUE, TIME, modifier(RESUME), modifier(RENEW), modifier(ONCE)],
     "set a key that expires, and keep renewing it",
 )
 .writes();
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_node_reads_the_hold_that_a_client_has_written() {
-        for line in ["hold hex:ff 30s", "hold a 1day 500ms", "hold a 1s --token=7"] {
-            let words = words::split(line).unwrap();
-            assert_eq!(Hold::parse(&words[1..]).unwrap().to_words(), words);
-        }
-    }
-}

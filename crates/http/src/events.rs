@@ -34,7 +34,8 @@ async fn changes(
 ) -> Result<Response, Problem> {
     let query = Query::parse(&uri, &["prefix", "current"])?;
     let prefix = query.bytes("prefix").unwrap_or_default().to_vec();
-    let subject = Subject::Keys { prefix, lists: query.switch("current")?, conflicts: false };
+    let subject =
+        Subject::Keys { prefix, lists: query.switch("current")?, tags: false, conflicts: false };
     let outputs = api.host.watch(subject).await?;
     Ok(respond(&api, &caller, outputs, &headers))
 }

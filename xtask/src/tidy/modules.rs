@@ -102,14 +102,15 @@ const CLI_CLIENT: Layers = &[
 ];
 
 const CLIENT: Layers = &[
-    &["builder", "hold", "program", "typed", "watch"],
-    &["listing"],
-    &["client"],
+    &["builder", "keep", "program", "typed"],
+    &["listing", "lock", "watch"],
+    &["hold"],
+    &["client", "search"],
     &["route"],
     &["link"],
     &["target"],
     &["answer", "guard", "reach", "request"],
-    &["error", "mutex"],
+    &["error", "known", "mutex", "value"],
 ];
 
 const CONTROL: Layers = &[

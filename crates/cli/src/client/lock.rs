@@ -1,9 +1,8 @@
-//! `rs2p lock`: runs a command while a node holds a lock for it.
+//! `rs2p lock`: runs a command under a lock.
 //!
-//! Nothing that the command starts may outlive the lock. The node holds the lock for one control
-//! connection, and reports until when its peers have confirmed it ([`lease`]). This module ends the
-//! [`job`] before that time, and releases the lock only after the job has ended. If the connection
-//! closes without a release, the node lets the lease run out.
+//! Nothing that the command starts may outlive the lock. This process renews the lock, and knows until
+//! when it is certain ([`lease`]). This module ends the [`job`] before that time, and releases the lock
+//! only after the job has ended. Without a release, the lease runs out.
 //!
 //! On Unix that is the work of a second process, the supervisor, so that it goes on when the process
 //! that the user started is killed or stopped.
@@ -131,7 +130,7 @@ async fn take(target: &Target, options: &Options, requests: &mut Requests) -> Re
                 if lease.loss().is_none() {
                     return Ok(lease);
                 }
-                // This process was paused, or the grant was delayed. Nothing has run under it.
+                // This process was paused just now. Nothing has run under it.
                 late_grants += 1;
                 None
             }
@@ -142,11 +141,7 @@ async fn take(target: &Target, options: &Options, requests: &mut Requests) -> Re
             return Err(Error::exit(status));
         }
         if late_grants == MAX_LATE_GRANTS {
-            let text = format!(
-                "the lease of `{}` was nearly over each time it was granted: try a longer --lease",
-                options.key
-            );
-            return Err(Error::new(ErrorKind::Conflict, text));
+            return Err(lease::always_late(&options.key));
         }
     }
 }

@@ -4,14 +4,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
-use rs2p_client::reach::{self, First, LOOK_EVERY};
+use rs2p_client::reach::{self, First};
 use rs2p_client::{Client, program};
 use rs2p_control::connection::{Connection, Dialer, Protocol};
 use rs2p_control::error::{Error, ErrorKind};
-use rs2p_control::output::Output;
 use rs2p_control::values::{is_url, timeout};
 use rs2p_host::config::url::{Access, LOCAL_ONLY, name_or_url};
-use tokio::time::sleep;
 
 /// Which node is meant, and how its answer is printed.
 #[derive(Args, Clone, Debug)]
@@ -77,16 +75,11 @@ impl Target {
         self.node.as_deref().filter(|node| is_url(node)).map(reach::split).unwrap_or_default()
     }
 
-    /// All URLs, beginning after one, which is the last.
-    pub(super) fn urls_after(&self, last: &str) -> Vec<String> {
-        reach::after(self.urls(), last)
-    }
-
     pub(super) async fn connect(&self) -> Result<Connection, Error> {
         self.connect_to(&self.urls()).await
     }
 
-    /// Connects a client that holds a lock or a key, and takes it from member to member.
+    /// Connects a client that takes a lock, a key or a watch from member to member.
     pub(super) async fn client(&self) -> Result<Client, Error> {
         let dialer = crate::http::dialer(self.access.clone());
         let client = program::connect(self.node.as_deref(), dialer, self.deadline.timeout);
@@ -103,53 +96,11 @@ impl Target {
         let History { first, dialer } = &*self.history;
         let dialer = dialer.get_or_init(|| crate::http::dialer(self.access.clone()));
         let node = reach::connect(urls, dialer, first, limit, Protocol::Records).await?;
-        self.stay_with(&node);
-        Ok(node)
-    }
-
-    /// With one URL, a command also follows a node that restarts without its data.
-    fn stay_with(&self, node: &Connection) {
+        // With one URL, a command also follows a node that restarts without its data.
         if self.urls().len() > 1 {
-            self.history.first.stay_with(&node.affiliation);
+            first.stay_with(&node.affiliation);
         }
-    }
-
-    /// The next output of a node. While that is not ready, another member that is takes its place,
-    /// and nothing is returned. Cancel safe.
-    pub(super) async fn next_or_move(
-        &self,
-        node: &mut Connection,
-    ) -> Result<Option<Output>, Error> {
-        // It may have joined its ring since its greeting.
-        self.stay_with(node);
-        if !node.is_ready && is_url(&node.node) {
-            let other = self.await_other(node);
-            tokio::select! {
-                biased;
-                output = node.next() => return output?.ok_or_else(|| node.ended()).map(Some),
-                other = other => *node = other,
-            }
-            return Ok(None);
-        }
-        node.next().await?.ok_or_else(|| node.ended()).map(Some)
-    }
-
-    /// Finds a ready member with the data of a node, also behind the same URL.
-    fn await_other<'a>(&'a self, node: &Connection) -> impl Future<Output = Connection> + use<'a> {
-        let (urls, id) = (self.urls_after(&node.node), node.id.clone());
-        let same = First::default();
-        same.stay_with(&node.affiliation);
-        async move {
-            loop {
-                sleep(LOOK_EVERY).await;
-                if let Ok(other) = self.connect_to(&urls).await.and_then(|it| same.admit(it))
-                    && other.is_ready
-                    && (other.id != id || urls.last() != Some(&other.node))
-                {
-                    return other;
-                }
-            }
-        }
+        Ok(node)
     }
 }
 

@@ -1,18 +1,19 @@
 //! `rs2p watch`: prints the changes of some keys, also across restarts of the node.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
-use rs2p_control::connection::Connection;
+use bytes::Bytes;
+use rs2p_client::program::{Events, Known, Report};
+use rs2p_control::condition::etag;
 use rs2p_control::error::{Error, ErrorKind};
-use rs2p_control::names::{CONFLICT, CONFLICTS, CURRENT, WATCH};
+use rs2p_control::names::{CONFLICT, CURRENT};
 use rs2p_control::output::Output;
+use rs2p_control::replies::events::Winner;
 use rs2p_control::replies::{Watched, WatchedKind};
-use rs2p_control::values::is_url;
 use rs2p_control::{json, key};
-use rs2p_host::node::render::{deleted, resumed, stale};
-use sha2::{Digest as _, Sha256};
+use rs2p_host::node::render::{conflict_line, deleted, resumed, stale, update_line};
+use rs2p_wire::{Limits, RawValue, Value};
 
 use super::ask::finish;
 use super::target::Target;
@@ -36,16 +37,18 @@ pub(crate) struct Options {
 /// Prints changes until the reader ends, or the node does.
 pub(super) async fn run(target: &Target, prefix: &str, options: Options) -> Result<(), Error> {
     let options = Options { reconnect: options.reconnect || target.urls().len() > 1, ..options };
-    let mut node = target.connect().await?;
+    let client = target.client().await?;
     let lists = options.current || options.reconnect;
-    let words: Vec<_> = [WATCH, prefix].into_iter().chain(lists.then_some(CURRENT)).collect();
+    let words: Vec<_> = [prefix].into_iter().chain(lists.then_some(CURRENT)).collect();
+    let open = || Events::open(&client, &words, options.conflicts, options.reconnect);
+    let mut events = open().await?;
     let mut view = View::new(options);
     // With one node, released scripts expect only changes between two events `caught_up`.
     view.reports_outages = target.json && target.urls().len() > 1;
     loop {
-        let failure = match follow(target, &mut node, &words, &mut view).await {
-            Err(failure) if options.reconnect && failure.is_outage() => failure,
-            Err(failure) if failure.kind == ErrorKind::Unreachable && is_url(&node.node) => {
+        let failure = match follow(target, &mut events, &mut view).await {
+            Err(failure) if options.reconnect && failure.is_outage() => Some(failure),
+            Err(failure) if failure.kind == ErrorKind::Unreachable && !target.urls().is_empty() => {
                 // A node closes the connections of a removed token without a reason.
                 return Err(match target.connect().await {
                     Err(refusal) if refusal.kind == ErrorKind::Usage => failure.map_text(|_| {
@@ -56,28 +59,34 @@ pub(super) async fn run(target: &Target, prefix: &str, options: Options) -> Resu
             }
             Err(failure) => return Err(failure),
             Ok(Ended::Unread) => return Ok(()),
-            Ok(Ended::Moved) => {
-                view.restart();
-                continue;
+            Ok(Ended::Moved) => None,
+        };
+        if let Some(failure) = failure {
+            warn_of_outage(target, &failure);
+            if let Some(event) = view.on_outage(&failure)
+                && !print(target, &event)?
+            {
+                return Ok(());
+            }
+        }
+        events = loop {
+            tokio::time::sleep(RETRY).await;
+            match open().await {
+                Err(failure) if failure.is_outage() => {}
+                result => break result?,
             }
         };
-        if !target.quiet {
-            let reason = failure.text().unwrap_or_default();
-            let next = if target.urls().len() > 1 {
-                "trying the other members"
-            } else {
-                "waiting until it runs again"
-            };
-            // Nobody may read remarks.
-            let _ = writeln!(io::stderr(), "warning: {reason}; {next}");
-        }
-        if let Some(event) = view.on_outage(&failure)
-            && !print(target, &event)?
-        {
-            return Ok(());
-        }
-        node = reopen(target, &node.node).await?;
         view.restart();
+    }
+}
+
+fn warn_of_outage(target: &Target, failure: &Error) {
+    if !target.quiet {
+        let has_others = target.urls().len() > 1;
+        let next =
+            if has_others { "trying the other members" } else { "waiting until it runs again" };
+        // Nobody may read remarks.
+        let _ = writeln!(io::stderr(), "warning: {}; {next}", failure.text);
     }
 }
 
@@ -89,55 +98,20 @@ enum Ended {
 }
 
 /// Prints what one connection reports.
-async fn follow(
-    target: &Target,
-    node: &mut Connection,
-    words: &[&str],
-    view: &mut View,
-) -> Result<Ended, Error> {
-    let mut early = Vec::new();
-    // Only earlier releases send events before the reply, and none of them has a URL.
-    let is_local = !is_url(&node.node);
-    let mut keep = |event: &Output| {
-        if is_local {
-            early.push(event.clone());
-        }
-    };
-    let mut reply = node.ask(&[words, &[CONFLICTS]].concat(), &mut keep).await?;
-    if reply.kind() == Some(ErrorKind::Usage) && !view.prints_conflicts {
-        // Nodes of 0.1.3 and earlier lack the option.
-        if !is_local {
-            // By URL, the refusal has ended the connection.
-            let url = [node.node.clone()];
-            *node = target.connect_to(&url).await?;
-        }
-        reply = node.ask(words, &mut keep).await?;
-    }
-    if reply.kind().is_some() {
-        return finish(target, &reply).map(|()| Ended::Unread);
-    }
-    let mut early = early.into_iter();
+async fn follow(target: &Target, events: &mut Events, view: &mut View) -> Result<Ended, Error> {
     loop {
-        let event = match early.next() {
-            Some(event) => event,
-            // Only a watch that knows its keys can continue on another member.
-            None if view.known.is_none() => node.next().await?.ok_or_else(|| node.ended())?,
-            None => match target.next_or_move(node).await? {
-                Some(event) => event,
-                None => return Ok(Ended::Moved),
-            },
+        let (event, key, value) = match events.next().await? {
+            Report::Event(event, key, value) => (event, key, value),
+            Report::Refused(error) => return finish(target, &error).map(|()| Ended::Unread),
+            Report::Moved => return Ok(Ended::Moved),
         };
+        let watched: Watched = event.read()?;
+        let event = with_text(event, &watched, key.as_deref(), value.as_ref());
         if event.is(CONFLICT) {
             if !print_conflict(target, &event, view.prints_conflicts)? {
                 return Ok(Ended::Unread);
             }
             continue;
-        }
-        let watched: Watched = event.read()?;
-        match watched.event {
-            WatchedKind::Stale => node.is_ready = false,
-            WatchedKind::CaughtUp | WatchedKind::Resumed => node.is_ready = true,
-            WatchedKind::Missed | WatchedKind::Other => {}
         }
         // The node reports the missing keys when it gets them.
         let waits = view.known.is_some() && watched.event == WatchedKind::Stale;
@@ -150,7 +124,7 @@ async fn follow(
             // Nobody may read remarks.
             let _ = io::stderr().write_all(event.to_text(false).as_bytes());
         }
-        for output in view.apply(&watched, event) {
+        for output in view.apply(&watched, event, key.map(|key| (key, value))) {
             if !print(target, &output)? {
                 return Ok(Ended::Unread);
             }
@@ -161,17 +135,30 @@ async fn follow(
     }
 }
 
-/// Waits for the node of this name, or for any of the members.
-async fn reopen(target: &Target, last: &str) -> Result<Connection, Error> {
-    let urls = target.urls_after(last);
-    let same = Target { node: Some(last.to_owned()), ..target.clone() };
-    loop {
-        tokio::time::sleep(RETRY).await;
-        match same.connect_to(&urls).await {
-            Err(failure) if failure.is_outage() => {}
-            result => return result,
+/// Adds the text for people, which the lines of a call lack.
+fn with_text(
+    event: Output,
+    watched: &Watched,
+    key: Option<&[u8]>,
+    value: Option<&Value>,
+) -> Output {
+    let reason = watched.reason.clone().unwrap_or_default();
+    let text = match (key, value, &watched.event) {
+        (Some(key), lost, _) if let Ok(Winner { winner, certain }) = event.read() => {
+            let lost = lost.and_then(|value| RawValue::new(value, &Limits::default()).ok());
+            return event.line(conflict_line(key, lost.as_ref(), &winner, certain));
         }
-    }
+        (Some(key), Some(value), _) => {
+            let line = update_line(key, value, event.get("owner").and_then(|owner| owner.as_str()));
+            return event.line(line);
+        }
+        (Some(key), None, _) => deleted(key),
+        (None, _, WatchedKind::Stale) => stale(&reason),
+        (None, _, WatchedKind::Resumed) => resumed(),
+        (None, _, WatchedKind::Missed) => Output::missed_changes(reason),
+        (None, _, WatchedKind::CaughtUp | WatchedKind::Other) => return event,
+    };
+    event.with_lines_of(text)
 }
 
 /// Why the output lacks changes, if the event says so.
@@ -217,10 +204,8 @@ fn to_line(output: &Output) -> String {
 
 /// What the reader knows, so that it gets only the differences after a restart of the node.
 struct View {
-    /// A digest of each value; nothing if the watch ends with its node.
-    known: Option<BTreeMap<Vec<u8>, [u8; 32]>>,
-    /// Known keys that the restarted node has not listed yet.
-    unconfirmed: BTreeSet<Vec<u8>>,
+    /// Nothing if the watch ends with its node.
+    known: Option<Known>,
     prints_current: bool,
     prints_conflicts: bool,
     /// Whether `stale` and `resumed` enclose a change of member.
@@ -240,10 +225,9 @@ enum Source {
 
 impl View {
     fn new(Options { current, reconnect, conflicts }: Options) -> Self {
-        let known = reconnect.then(BTreeMap::new);
+        let known = reconnect.then(Known::default);
         Self {
             known,
-            unconfirmed: BTreeSet::new(),
             prints_current: current,
             prints_conflicts: conflicts,
             reports_outages: false,
@@ -258,7 +242,9 @@ impl View {
     }
 
     fn restart(&mut self) {
-        self.unconfirmed = self.known.iter().flat_map(BTreeMap::keys).cloned().collect();
+        if let Some(known) = &mut self.known {
+            known.interrupt();
+        }
         self.prints_current = true;
         if self.source == Source::Stale {
             self.source = Source::Replaced;
@@ -266,14 +252,17 @@ impl View {
     }
 
     /// What to print for an event of the node.
-    fn apply(&mut self, watched: &Watched, event: Output) -> Vec<Output> {
+    fn apply(
+        &mut self,
+        watched: &Watched,
+        event: Output,
+        change: Option<(Bytes, Option<Value>)>,
+    ) -> Vec<Output> {
         let Some(known) = &mut self.known else { return vec![event] };
-        let Some(key) = event.get("key").and_then(key::from_json) else {
-            // Only a complete list shows that a key is gone.
+        let Some((key, value)) = change else {
             let is_complete = watched.event == WatchedKind::CaughtUp && gap(watched).is_none();
-            let gone = self.unconfirmed.extract_if(.., |_| is_complete);
-            let gone = gone.filter_map(|key| known.remove(&key).map(|_| deleted(&key)));
-            let mut outputs = Vec::from_iter(gone.chain([event]));
+            let gone = if is_complete { known.complete() } else { Default::default() };
+            let mut outputs = Vec::from_iter(gone.iter().map(|key| deleted(key)).chain([event]));
             match watched.event {
                 WatchedKind::Stale => self.source = Source::Stale,
                 WatchedKind::Resumed => self.source = Source::Live,
@@ -285,17 +274,7 @@ impl View {
             }
             return outputs;
         };
-        self.unconfirmed.remove(&key);
-        let is_news = match event.get("value") {
-            Some(value) => {
-                let digest = Sha256::digest(value.to_string()).into();
-                known.insert(key, digest) != Some(digest)
-            }
-            None => {
-                known.remove(&key);
-                true
-            }
-        };
+        let is_news = known.update(&key, value.as_ref().map(etag)) || value.is_none();
         let is_wanted = self.prints_current || !watched.current;
         if is_news && is_wanted { vec![event] } else { Vec::new() }
     }
@@ -317,7 +296,11 @@ mod tests {
     fn printed(view: &mut View, events: impl IntoIterator<Item = Output>) -> String {
         events
             .into_iter()
-            .flat_map(|it| view.apply(&it.read().unwrap(), it))
+            .flat_map(|event| {
+                let key = event.get("key").and_then(key::from_json).map(Bytes::from);
+                let value = event.get("value").and_then(|value| value.as_u64()).map(Value::from);
+                view.apply(&event.read().unwrap(), event, key.map(|key| (key, value)))
+            })
             .map(|it| to_line(&it))
             .collect()
     }
@@ -339,7 +322,7 @@ mod tests {
         let mut view = View::new(Options { current: false, reconnect: true, conflicts: false });
         view.reports_outages = true;
         let names = |view: &mut View, event: Output| {
-            let outputs = view.apply(&event.read().unwrap(), event);
+            let outputs = view.apply(&event.read().unwrap(), event, None);
             Vec::from_iter(outputs.iter().map(|it| it.get("event").unwrap().clone()))
         };
         let (lost, end) = (Error::unreachable("lost"), || Output::event("caught_up"));

@@ -1,13 +1,15 @@
 //! Commands that have the URLs of several members, and outlive each of them.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
 use nix::sys::signal::Signal;
+use rs2p_control::websocket::{self, Side};
 use rs2p_testkit::{Process, until};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _};
 
 use crate::node::{Node, reserved_address, rs2p};
 
@@ -64,25 +66,40 @@ fn serving(
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
         for stream in listener.incoming().take(connections).map(Result::unwrap) {
-            let mut lines = BufReader::new(&stream).lines().map_while(Result::ok);
-            lines.find(String::is_empty);
-            let head =
-                "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: rs2p-control";
-            write!(&stream, "{head}\r\n\r\n").unwrap();
-            lines.next();
-            writeln!(&stream, "{greeting}").unwrap();
-            for answer in lines.filter(|line| !line.is_empty()).map_while(|line| answer(&line)) {
-                writeln!(&stream, "{answer}").unwrap();
-            }
+            // The client can leave at any time.
+            let _ = runtime.block_on(converse(stream, &greeting, &answer));
         }
     });
     url
 }
 
+async fn converse(
+    stream: TcpStream,
+    greeting: &str,
+    answer: impl Fn(&str) -> Option<Value>,
+) -> io::Result<()> {
+    let head = BufReader::new(&stream).lines().map_while(Result::ok);
+    let head = Vec::from_iter(head.take_while(|line| !line.is_empty()));
+    let key = head.iter().find_map(|line| line.strip_prefix("Sec-WebSocket-Key: "));
+    let accept = websocket::accept(key.unwrap_or_default().as_bytes());
+    write!(&stream, "HTTP/1.1 101 Switching Protocols\r\nSec-WebSocket-Accept: {accept}\r\n\r\n")?;
+    stream.set_nonblocking(true)?;
+    let (stream, mut writer) =
+        websocket::open(tokio::net::TcpStream::from_std(stream)?, Side::Server);
+    let mut lines = tokio::io::BufReader::new(stream).lines();
+    lines.next_line().await?;
+    writer.write_all(format!("{greeting}\n").as_bytes()).await?;
+    while let Some(answer) = lines.next_line().await?.and_then(|line| answer(&line)) {
+        writer.write_all(format!("{answer}\n").as_bytes()).await?;
+    }
+    Ok(())
+}
+
 fn ready_greeting() -> String {
     let hello = json!({
-        "reply": "hello", "id": "a", "listen": "127.0.0.1:1", "layer": "chord", "version": "0.1.2",
+        "reply": "hello", "id": "a", "listen": "127.0.0.1:1", "layer": "chord", "version": "0.1.3",
         "now_ms": 1, "ready": true, "state": "serving",
     });
     hello.to_string()

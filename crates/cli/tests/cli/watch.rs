@@ -158,3 +158,21 @@ fn a_member_that_has_just_started_reports_each_key_that_is_added_after_its_answe
     }
     assert!(checked > 0, "no subscription was answered by the members");
 }
+
+#[cfg(unix)]
+#[test]
+fn a_watch_prints_the_objects_that_a_connection_without_calls_receives() {
+    use std::io::Write as _;
+
+    let mut node = Node::start_sync(&["--memory"]);
+    node.ask(r#"set bytes 'json:{"bin":"00ff"}'"#);
+    node.ask(r#"set exact 'json:exact:{"$map":[[7,0.1]]}'"#);
+    let path = node.ready["socket"].as_str().unwrap();
+    let mut socket = std::os::unix::net::UnixStream::connect(path).unwrap();
+    socket.set_read_timeout(Some(DEADLINE)).unwrap();
+    socket.write_all(b"watch '' --current\n").unwrap();
+    let watch = Watch::start(&node, &["--current"]);
+    for line in BufReader::new(socket).lines().skip(1).take(3) {
+        assert_eq!(watch.1.recv_timeout(DEADLINE).unwrap(), line.unwrap());
+    }
+}

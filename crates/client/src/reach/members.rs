@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use rs2p_control::connection::{Connection, Dialer, Protocol};
+use rs2p_control::connection::{Connection, Dialer, Protocol, silence};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::replies::Affiliation;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// Connects to the first of some members that is ready, or else to any that answers.
 pub async fn connect(
@@ -24,7 +24,7 @@ pub async fn connect(
     let (mut spare, deadline) = (DIALS.saturating_sub(urls.len()), Instant::now() + limit);
     loop {
         if let Some(url) = untried.pop_front() {
-            attempts.push(async move { Connection::open_url(&url, dialer, limit, protocol).await });
+            attempts.push(dial(url, dialer, limit, protocol));
         }
         let again = tokio::select! {
             biased;
@@ -42,10 +42,7 @@ pub async fn connect(
                 None => break,
             },
             () = sleep(HEAD_START), if !untried.is_empty() => None,
-            () = sleep(LOOK_EVERY) => match unready {
-                Some(_) => break,
-                None => urls.first().filter(|_| urls.len() == 1).cloned(),
-            },
+            () = sleep(LOOK_EVERY + FIRST_DIALS[0]), if unready.is_some() => break,
         };
         if let Some(url) = again.filter(|_| spare > 0) {
             spare -= 1;
@@ -55,8 +52,31 @@ pub async fn connect(
     unready.ok_or_else(|| summary(failures))
 }
 
+/// A URL gets one dial at a time. A balancer can lead it to a silent member, so the first ones end early.
+async fn dial(
+    url: String,
+    dialer: &Dialer,
+    limit: Duration,
+    protocol: Protocol,
+) -> Result<Connection, Error> {
+    let deadline = Instant::now() + limit;
+    let open = || Connection::open_url(&url, dialer, limit, protocol);
+    for patience in FIRST_DIALS {
+        // The last dial gets the most time, in case the line is slow.
+        if Instant::now() + 2 * patience > deadline {
+            break;
+        }
+        if let Ok(result) = timeout(patience, open()).await {
+            return result;
+        }
+    }
+    // `open` has the same limit for its steps, and first looks at what has arrived.
+    let last = timeout_at(deadline + HEAD_START, open()).await;
+    last.unwrap_or_else(|_| Err(silence(&url, limit, false)))
+}
+
 /// Rotates the URLs so that `last` comes last.
-pub fn after(mut urls: Vec<String>, last: &str) -> Vec<String> {
+pub(crate) fn after(mut urls: Vec<String>, last: &str) -> Vec<String> {
     let count = urls.iter().position(|url| url == last).map_or(0, |index| index + 1);
     urls.rotate_left(count);
     urls
@@ -109,11 +129,14 @@ fn summary(mut failures: Vec<Error>) -> Error {
     all.unwrap_or_else(|| Error::unreachable("no member is left to try"))
 }
 
-/// With fewer URLs than this, one whose member is unready or silent is dialled again.
+/// With fewer URLs than this, one whose member is unready is dialled again.
 const DIALS: usize = 3;
+
+/// How long the first dials of a URL last.
+const FIRST_DIALS: [Duration; 2] = [Duration::from_millis(1_500), Duration::from_secs(3)];
 
 /// How long a member may take to answer before the next one is tried as well.
 const HEAD_START: Duration = Duration::from_millis(300);
 
 /// How often a client looks for a member that is ready.
-pub const LOOK_EVERY: Duration = Duration::from_secs(1);
+pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::key;
-use rs2p_control::output::{Answer, Output};
+use rs2p_control::output::Output;
 use rs2p_control::replies::Renewal;
 use rs2p_mesh::LockGuard;
-use tokio::sync::OwnedRwLockReadGuard;
+use tokio::sync::{OwnedRwLockReadGuard, OwnedSemaphorePermit};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -39,7 +39,7 @@ impl Held {
     }
 }
 
-/// The locks of clients without a lasting connection. Each is released unless its client renews it.
+/// The locks of a dictionary that their clients renew. Each is released when its client does not.
 #[derive(Clone, Default)]
 pub(super) struct Grants(Arc<Mutex<BTreeMap<Id, Granted>>>);
 
@@ -55,14 +55,52 @@ pub(super) struct Issued {
 pub(crate) type Id = (Vec<u8>, u64);
 
 pub(super) struct Granted {
-    pub(super) held: Held,
-    pub(super) lease: Duration,
-    pub(super) until: Instant,
-    pub(super) timer: JoinSet<()>,
+    held: Arc<Held>,
+    lease: Duration,
+    until: Instant,
+    timer: JoinSet<()>,
+    /// Reports a loss to the connection of the holder. It shares `held`.
+    reporter: JoinSet<()>,
+    /// The lock of a call counts towards the limit of calls.
+    pub(super) place: Option<OwnedSemaphorePermit>,
+}
+
+/// The call that takes a lock, and renews it by further calls.
+pub(crate) struct Claimant {
+    pub(crate) place: Option<OwnedSemaphorePermit>,
+    pub(crate) on_loss: Box<dyn FnOnce() + Send>,
+}
+
+impl Granted {
+    pub(super) fn new(held: Held, lease: Duration, claimant: Option<Claimant>) -> Self {
+        let (held, until) = (Arc::new(held), Instant::now() + lease);
+        let (timer, reporter) = (JoinSet::new(), JoinSet::new());
+        let mut granted = Self { held: held.clone(), lease, until, timer, reporter, place: None };
+        if let Some(Claimant { place, on_loss }) = claimant {
+            granted.place = place;
+            granted.reporter.spawn(async move {
+                if let Some(guard) = &held.guard {
+                    guard.lost().await;
+                    on_loss();
+                }
+            });
+        }
+        granted
+    }
+
+    /// Frees the lock. Returns whether it has lasted until now.
+    pub(super) async fn release(mut self) -> bool {
+        self.reporter.shutdown().await;
+        let Some(held) = Arc::into_inner(self.held) else { return false };
+        let was_held = held.guard.as_ref().is_some_and(LockGuard::is_held);
+        held.release().await;
+        was_held
+    }
 }
 
 impl Grants {
-    pub(super) fn renew(&self, command: &str, id: &Id) -> Answer {
+    /// Returns the new deadline.
+    pub(super) fn renew(&self, id: &Id) -> Result<Instant, Error> {
         let (mut table, now) = (self.table(), Instant::now());
         let granted = table.get_mut(id).filter(|it| now < it.until).ok_or_else(|| not_held(id))?;
         let guard = granted.held.guard.as_ref().filter(|guard| guard.is_held());
@@ -74,7 +112,7 @@ impl Grants {
         granted.timer = JoinSet::new();
         granted.timer.spawn(self.clone().expire(id.clone(), granted.until));
         // If this node fails now, the lock lasts only as long as the network has confirmed.
-        Ok(renewal(command, id, granted.until.min(confirmed.into())))
+        Ok(granted.until.min(confirmed.into()))
     }
 
     /// Lets all leases run out, because their holders may still be at work.
@@ -84,11 +122,18 @@ impl Grants {
 
     async fn expire(self, id: Id, until: Instant) {
         sleep_until(until).await;
-        let mut table = self.table();
-        if table.get(&id).is_some_and(|it| it.until == until) {
-            // Dropping the guard itself releases the lock.
-            drop(table.remove(&id).and_then(|mut it| it.held.guard.take()));
+        let expired =
+            self.table().extract_if(&id..=&id, |_, granted| granted.until == until).next();
+        if let Some((_, mut granted)) = expired {
+            // This task is the timer, and has to outlast it.
+            granted.timer.detach_all();
+            granted.release().await;
         }
+    }
+
+    /// How many count towards the limit of `lock_acquire`.
+    pub(super) fn without_place(table: &BTreeMap<Id, Granted>) -> usize {
+        table.values().filter(|granted| granted.place.is_none()).count()
     }
 
     pub(super) fn table(&self) -> MutexGuard<'_, BTreeMap<Id, Granted>> {

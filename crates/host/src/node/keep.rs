@@ -8,7 +8,7 @@ use rs2p_control::condition::Condition;
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::key;
 use rs2p_control::names::KEEP;
-use rs2p_control::stream::Keep;
+use rs2p_control::stream::{Expects, Keep};
 use rs2p_wire::Value;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
@@ -36,18 +36,23 @@ impl Host {
         if kept.extend().await? {
             return Ok(kept);
         }
-        let Keep { key, value, ttl, resumes } = &kept.keep;
+        let Keep { key, value, ttl, expects, .. } = &kept.keep;
         let options = Write { force: false, ..node.keeping(*ttl) };
-        if !resumes {
-            node.write(on(KEEP, key), key, Some(value.clone()), options).await?.finish().await?;
-            return Ok(kept);
-        }
-        let is_absent = Condition::equal_to(&Value::Nil);
-        if let Conditional::Rejected(_) =
-            node.set_if(key, &is_absent, value.clone(), options).await?
-        {
-            let text = format!("{} was replaced", key::to_word(key));
-            return Err(Error::new(ErrorKind::Conflict, text));
+        let conflict =
+            |what| Error::new(ErrorKind::Conflict, format!("{} was {what}", key::to_word(key)));
+        match expects {
+            Expects::Anything => {
+                let written = node.write(on(KEEP, key), key, Some(value.clone()), options).await?;
+                written.finish().await?;
+            }
+            Expects::OwnOrNothing => {
+                let is_absent = Condition::equal_to(&Value::Nil);
+                let written = node.set_if(key, &is_absent, value.clone(), options).await?;
+                if let Conditional::Rejected(_) = written {
+                    return Err(conflict("replaced"));
+                }
+            }
+            Expects::Own => return Err(conflict("replaced or deleted")),
         }
         Ok(kept)
     }

@@ -10,12 +10,12 @@ use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::key;
 use rs2p_control::names::{LOCK_ACQUIRE, LOCK_RELEASE, LOCK_RENEW};
 use rs2p_control::output::{Answer, Style};
+use rs2p_control::replies::Grant;
 use rs2p_control::values::Lease;
 use rs2p_mesh::LockGuard;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::grants::{Granted, Held, Id, Issued, not_held, renewal};
+use super::grants::{Claimant, Granted, Grants, Held, Id, Issued, not_held, renewal};
 use crate::classify::classify;
 use crate::node::host::Host;
 use crate::node::render::on;
@@ -107,8 +107,36 @@ impl Host {
         if self.dictionary()?.shared_locks().is_some() {
             return Ok(renewal(LOCK_RENEW, id, self.renew_shared(id).await?));
         }
+        // The network has ended the locks of an excluded node, so the holder has to stop now.
+        if self.is_excluded()
+            && self.grants.table().get(id).is_some_and(|lock| lock.place.is_some())
+        {
+            return Err(ended(id));
+        }
         self.require_member()?;
-        self.grants.renew(LOCK_RENEW, id)
+        Ok(renewal(LOCK_RENEW, id, self.grants.renew(id)?))
+    }
+
+    /// Leaves the renewals of a lock that has been taken to its client. Returns the deadline with it.
+    pub(crate) fn hand_over(
+        &self,
+        key: Vec<u8>,
+        lease: Duration,
+        held: Held,
+        claimant: Claimant,
+    ) -> Result<(Id, Grant, Instant), Error> {
+        let guard = held.guard.as_ref().ok_or(rs2p_mesh::Stopped).map_err(classify)?;
+        let id = (key, guard.token());
+        let grant = Grant { token: id.1.to_string(), warning: held.warning.clone() };
+        // A client requests a lock again if it has no time left.
+        let deadline = if self.dictionary()?.shared_locks().is_some() {
+            // The guard is abandoned, because any member renews the lock by its token.
+            guard.deadline().map_or_else(Instant::now, Instant::from_std)
+        } else {
+            self.grants.table().insert(id.clone(), Granted::new(held, lease, Some(claimant)));
+            self.grants.renew(&id).unwrap_or_else(|_| Instant::now())
+        };
+        Ok((id, grant, deadline))
     }
 
     pub async fn release(&self, id: &Id) -> Answer {
@@ -120,10 +148,8 @@ impl Host {
             }
             return if was_held { Ok(on(LOCK_RELEASE, &id.0)) } else { Err(ended(id)) };
         }
-        let held = self.grants.table().remove(id).ok_or_else(|| not_held(id))?.held;
-        let was_held = held.guard.as_ref().is_some_and(LockGuard::is_held);
-        held.release().await;
-        if !was_held {
+        let granted = self.grants.table().remove(id).ok_or_else(|| not_held(id))?;
+        if !granted.release().await {
             return Err(not_held(id));
         }
         // A guard does not report whether its release has reached the network.
@@ -145,18 +171,16 @@ impl Host {
         if self.dictionary()?.shared_locks().is_some() {
             return self.acquire_shared(key, lease, wait).await;
         }
-        check_room(self.grants.table().len())?;
+        check_room(Grants::without_place(&self.grants.table()))?;
         let mut held = self.take_lock(&key, lease, Some(wait)).await?;
         let id = (key, held.guard.as_ref().map_or(0, LockGuard::token));
         let mut table = self.grants.table();
         // Other requests may have taken the room meanwhile.
-        check_room(table.len()).inspect_err(|_| drop(held.guard.take()))?;
-        table.insert(
-            id.clone(),
-            Granted { held, lease, until: Instant::now() + lease, timer: JoinSet::new() },
-        );
+        check_room(Grants::without_place(&table)).inspect_err(|_| drop(held.guard.take()))?;
+        table.insert(id.clone(), Granted::new(held, lease, None));
         drop(table);
-        Ok(self.grants.renew(LOCK_ACQUIRE, &id)?.line([(Style::Plain, id.1.to_string())]))
+        let reply = renewal(LOCK_ACQUIRE, &id, self.grants.renew(&id)?);
+        Ok(reply.line([(Style::Plain, id.1.to_string())]))
     }
 
     async fn acquire_shared(&self, key: Vec<u8>, lease: Duration, wait: Duration) -> Answer {

@@ -6,12 +6,12 @@ use std::time::Duration;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::export::with_exact;
 use rs2p_control::names::{RESUMED, STALE};
-use rs2p_control::output::{Output, Style};
+use rs2p_control::output::{Output, Style, name};
 use rs2p_control::replies::data::{OfKey, WithValue};
 use rs2p_control::replies::dictionary::Replicated;
 use rs2p_control::replies::events::Reason;
 use rs2p_control::{json, key};
-use rs2p_wire::Value;
+use rs2p_wire::{Element, RawValue, Value};
 
 /// The number of nodes that have acknowledged a write, if the layer waits for them.
 pub(crate) type Replicas = Option<usize>;
@@ -121,6 +121,47 @@ pub fn resumed() -> Output {
 pub fn stale(reason: &str) -> Output {
     let text = format!("changes may be delayed: {reason}");
     Output::event(STALE).with(Reason { reason: reason.to_owned() }).line([(Style::Bad, text)])
+}
+
+/// The text of a watch's event `update`.
+pub fn update_line(key: &[u8], value: &Value, owner: Option<&str>) -> Vec<(Style, String)> {
+    let shown = format!(" = {}", json::to_short_text(value));
+    let mut line = vec![(Style::Bold, key::to_word(key)), (Style::Plain, shown)];
+    if let Some(owner) = owner {
+        line.extend([(Style::Faint, "  by ".to_owned()), name(owner)]);
+    }
+    line
+}
+
+/// The text of the event `conflict`.
+pub fn conflict_line(
+    key: &[u8],
+    lost: Option<&RawValue>,
+    winner: &str,
+    is_certain: bool,
+) -> [(Style, String); 4] {
+    let held = match lost {
+        Some(value) => format!("; the value was {}", short_text(value)),
+        None => "; the key was deleted".to_owned(),
+    };
+    let verb = if is_certain { "has" } else { "may have" };
+    let text = format!(": a write of this node {verb} lost a conflict with ");
+    [(Style::Bold, key::to_word(key)), (Style::Plain, text), name(winner), (Style::Plain, held)]
+}
+
+/// Each delta causes an event, so only the beginning of a large map is decoded.
+pub(crate) fn short_text(value: &RawValue) -> String {
+    const LARGE: usize = 300;
+    const SHOWN: usize = 8;
+    match value.element() {
+        Element::Map(mut rest) if rest.len() / 2 > LARGE => {
+            let first =
+                std::iter::from_fn(|| Some((rest.next()?.to_value(), rest.next()?.to_value())));
+            let first = json::to_short_text(&Value::Map(first.take(SHOWN).collect()));
+            format!("{first} and {} more entries", rest.len() / 2)
+        }
+        other => json::to_short_text(&other.to_value()),
+    }
 }
 
 /// The event of a key that is gone.

@@ -7,13 +7,16 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
+use rs2p_control::condition::etag;
 use rs2p_control::error::Error;
 use rs2p_control::export::with_exact;
-use rs2p_control::output::{Output, Style, name};
+use rs2p_control::key;
+use rs2p_control::names::LISTED;
+use rs2p_control::output::Output;
 use rs2p_control::replies::data::{OfKey, OfPrefix, WithValue};
+use rs2p_control::replies::dictionary::Tagged;
 use rs2p_control::replies::events::{Current, Gap, Writer};
 use rs2p_control::stream::Subject;
-use rs2p_control::{json, key};
 use rs2p_mesh::{Author, Change, WatchEvent};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Sleep, sleep, timeout};
@@ -21,7 +24,7 @@ use tokio::time::{Sleep, sleep, timeout};
 use super::host::Host;
 use super::layer::Changes;
 use super::sources::CHECK_EVERY;
-use crate::node::render::{deleted, resumed, stale};
+use crate::node::render::{deleted, resumed, stale, update_line};
 
 /// The events that a watcher has asked for, until the node ends. Each gap is an event `missed`.
 pub type Subscription = BoxStream<'static, Output>;
@@ -34,8 +37,8 @@ impl Host {
                 let place = self.watchers.admit()?;
                 Ok(self.messages.subscribe().inspect(move |_| _ = &place).boxed())
             }
-            Subject::Keys { prefix, lists, conflicts } => {
-                self.watch_keys(prefix, lists, conflicts).await
+            Subject::Keys { prefix, lists, tags, conflicts } => {
+                self.watch_keys(prefix, lists, tags, conflicts).await
             }
         }
     }
@@ -72,6 +75,7 @@ impl Host {
         self: &Arc<Self>,
         prefix: Vec<u8>,
         lists: bool,
+        lists_tags: bool,
         has_conflicts: bool,
     ) -> Result<Subscription, Error> {
         let _place = self.watchers.admit()?;
@@ -88,6 +92,7 @@ impl Host {
             check,
             prefix,
             lists,
+            lists_tags,
             gap: None,
             is_stale: false,
             _place,
@@ -104,6 +109,7 @@ struct KeyWatch {
     prefix: Vec<u8>,
     /// Whether the reader waits for the current values.
     lists: bool,
+    lists_tags: bool,
     /// What the library has last reported as missing.
     gap: Option<String>,
     /// What the reader knows.
@@ -129,6 +135,10 @@ impl KeyWatch {
     fn on_event(&mut self, event: WatchEvent) -> Option<Output> {
         match event {
             WatchEvent::Changed(change, author) => Some(changed(&change, author)),
+            WatchEvent::Current(change, _) if self.lists && self.lists_tags => {
+                let etag = change.value.as_ref().map(etag);
+                Some(Output::event(LISTED).with(OfKey(&change.key)).with(Tagged { etag }))
+            }
             WatchEvent::Current(change, author) if self.lists => {
                 Some(changed(&change, author).with(Current { current: true }))
             }
@@ -174,12 +184,8 @@ fn changed(change: &Change, author: Option<Author>) -> Output {
     let output = with_exact(Output::event("update"), [value])
         .with(OfKey(&change.key))
         .with(WithValue(value));
-    let mut line = vec![
-        (Style::Bold, key::to_word(&change.key)),
-        (Style::Plain, format!(" = {}", json::to_short_text(value))),
-    ];
+    let line = update_line(&change.key, value, author.as_ref().map(|author| &*author.id));
     let Some(Author { id, timestamp, .. }) = author else { return output.line(line) };
-    line.extend([(Style::Faint, "  by ".to_owned()), name(&id)]);
     output.with(Writer { owner: id, timestamp }).line(line)
 }
 

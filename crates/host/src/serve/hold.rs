@@ -56,10 +56,8 @@ pub(crate) async fn serve(
 }
 
 async fn take(host: &Host, words: &[String]) -> Result<Held, Error> {
-    let Hold { key, lease, claim: Claim::Wait(wait) } = Hold::parse(words)? else {
-        return Err(Error::usage(
-            "only a call continues a lock: begin the connection with `hello`",
-        ));
+    let Hold { key, lease, claim: Claim::Wait(wait), is_once: false } = Hold::parse(words)? else {
+        return Err(Error::usage("only a call has this option: begin the connection with `hello`"));
     };
     host.take_lock(&key, lease, wait).await
 }

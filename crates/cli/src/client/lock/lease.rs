@@ -1,45 +1,27 @@
-//! A lock that a node holds, or waits for, on behalf of this process.
+//! The lock of this process, which the client library requests and renews.
 
-mod local;
-mod remote;
 mod term;
 
 use std::time::Duration;
 
+use rs2p_client::{Client, ErrorKind, LockGuard, program};
 use rs2p_control::error::Error;
 use rs2p_control::key::parse_key;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::client::target::Target;
-use local::Local;
-use remote::Remote;
 pub(super) use term::Loss;
-use term::Term;
+use term::{Deadline, Term};
 
 pub(super) struct Lease {
-    holder: Holder,
+    client: Client,
+    lock: Option<LockGuard>,
     term: Term,
-    token: u64,
-}
-
-enum Holder {
-    Local(Box<Local>),
-    Remote(Remote),
-}
-
-struct Granted {
-    token: u64,
-    warning: Option<String>,
 }
 
 impl Lease {
     pub(super) async fn connect(target: &Target, length: Duration) -> Result<Self, Error> {
-        let holder = if target.urls().is_empty() {
-            Holder::Local(Box::new(Local::new(target.connect().await?)))
-        } else {
-            Holder::Remote(Remote::new(target.client().await?))
-        };
-        Ok(Self { holder, term: Term::new(length), token: 0 })
+        Ok(Self { client: target.client().await?, lock: None, term: Term::new(length) })
     }
 
     /// Waits for the lock, for `wait` since the command has `begun`. Returns the node's warning, if it has one.
@@ -49,26 +31,33 @@ impl Lease {
         wait: Option<Duration>,
         begun: Instant,
     ) -> Result<Option<String>, Error> {
-        let key = parse_key(key)?;
+        let bytes = parse_key(key)?;
         // Whole seconds are enough for a further attempt, and keep the wait in messages readable.
         let waited = Duration::from_secs(begun.elapsed().as_secs());
-        let wait = wait.map(|wait| wait.saturating_sub(waited));
-        let Granted { token, warning } = match &mut self.holder {
-            Holder::Local(local) => local.take(key, wait, &mut self.term).await?,
-            Holder::Remote(remote) => remote.take(&key, wait, &mut self.term).await?,
-        };
-        self.token = token;
-        Ok(warning)
+        let end = wait.and_then(|wait| Instant::now().checked_add(wait.saturating_sub(waited)));
+        match program::lock(&self.client, &bytes, self.term.length(), end).await {
+            Ok((lock, warning)) => {
+                self.lock = Some(lock);
+                Ok(warning)
+            }
+            Err(error) if error.kind() == ErrorKind::LockLost => Err(always_late(key)),
+            Err(error) => Err(program::failure(error)),
+        }
     }
 
     pub(super) fn token(&self) -> u64 {
-        self.token
+        self.lock.as_ref().map_or(0, LockGuard::token)
     }
 
     /// See [`Term::loss`].
     pub(super) fn loss(&mut self) -> Option<Loss> {
-        if let Holder::Remote(remote) = &self.holder {
-            remote.update(&mut self.term);
+        // The clocks are read first, so that a pause of this process cannot extend the lease.
+        let now = Deadline::now();
+        match self.lock.as_ref().map(program::left) {
+            Some(Ok(left)) => self.term.on_renewed(now.plus(left)),
+            Some(Err(ErrorKind::Conflict)) => self.term.on_lost(),
+            Some(Err(ErrorKind::LockLost)) | None => {}
+            Some(Err(_)) => self.term.on_disconnected(),
         }
         self.term.loss()
     }
@@ -78,21 +67,39 @@ impl Lease {
         self.term.is_over()
     }
 
-    /// Waits for the next report of a node. Cancel safe.
-    pub(super) async fn changed(&mut self) {
-        match &mut self.holder {
-            Holder::Local(local) => local.changed(&mut self.term).await,
-            Holder::Remote(remote) => remote.changed().await,
+    /// Waits for the next renewal, or the loss. Cancel safe.
+    pub(super) async fn changed(&self) {
+        match &self.lock {
+            Some(lock) => program::changed(lock).await,
+            None => std::future::pending().await,
         }
     }
 
     /// Releases the lock, or leaves its queue. Returns whether a node has confirmed that.
     pub(super) async fn release(&mut self) -> bool {
-        match &mut self.holder {
-            Holder::Local(local) => local.release(&mut self.term).await,
-            Holder::Remote(remote) => remote.release(&mut self.term).await,
+        let Some(lock) = self.lock.take() else {
+            return timeout(RELEASE, program::settle(&self.client)).await.is_ok();
+        };
+        let Ok(released) = timeout(RELEASE, lock.release()).await else { return false };
+        if released.as_ref().is_err_and(|error| program::cause(error) == ErrorKind::Conflict) {
+            self.term.on_lost();
         }
+        released.is_ok()
     }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        // Without a release, a process of the job may still run, so the lease has to run out.
+        std::mem::forget(self.lock.take());
+    }
+}
+
+pub(super) fn always_late(key: &str) -> Error {
+    let text = format!(
+        "the lease of `{key}` was nearly over each time it was granted: try a longer --lease"
+    );
+    Error::new(rs2p_control::error::ErrorKind::Conflict, text)
 }
 
 /// How long a node may take to confirm a release.

@@ -1,4 +1,4 @@
-//! Locks and keys that a node renews for a connection.
+//! Locks and keys of a connection, which the node or the client renews.
 
 use std::io::Write as _;
 
@@ -133,4 +133,42 @@ fn a_kept_key_outlives_its_time_and_ends_with_its_holder() {
         assert_eq!(client.ask("keep c other 1h --resume")["reply"], "keep");
         assert_eq!(client.ask("keep d here 1h --resume")["reply"], "keep");
     }
+}
+
+#[test]
+fn a_call_with_once_ends_at_its_reply_and_leaves_the_renewals_to_its_client() {
+    let node = Node::start_sync(&SERVING);
+    let mut client = Client::local(&node);
+    let token = client.ask("hold job 1h --once")["token"].as_str().unwrap().to_owned();
+    assert!(client.ask(&format!("lock_renew job {token}"))["left_ms"].as_u64().unwrap() > 0);
+    assert_eq!(client.ask("hold job 1h 0s --once")["kind"], "conflict");
+    assert_eq!(client.ask(&format!("lock_release job {token}"))["reply"], "lock_release");
+    // Without a renewal, the next one is granted although this connection is alive.
+    assert_eq!(client.ask("hold job 1s 0s --once")["reply"], "hold");
+    assert_eq!(client.ask("hold job 1s --once")["reply"], "hold");
+
+    for (line, kind) in [
+        ("keep me a 1h --renew --once", Some("conflict")),
+        ("keep me a 1h --resume --once", None),
+        ("keep me a 1h --renew --once", None),
+        ("keep me b 1h --resume --once", Some("conflict")),
+        ("keep me b 1s --once", None),
+    ] {
+        assert_eq!(client.ask(line)["kind"].as_str(), kind, "{line}");
+    }
+    until("its expiry", || client.ask("get me")["value"].is_null());
+}
+
+#[test]
+fn a_watch_can_list_tags_in_place_of_values() {
+    let node = Node::start_sync(&SERVING);
+    let mut client = Client::local(&node);
+    let etag = client.ask("set_if a json:null 1")["etag"].clone();
+    let call = client.start("watch a --tags");
+    assert_eq!(client.next(call)["reply"], "watch");
+    assert_eq!(
+        client.next(call),
+        json!({ "call": call, "event": "listed", "key": "a", "etag": etag })
+    );
+    assert_eq!(client.next(call)["event"], "caught_up");
 }

@@ -1,5 +1,6 @@
 //! Connections that begin with `hello`, on the control socket and by URL.
 
+mod client;
 mod commands;
 mod holders;
 mod limits;

@@ -127,9 +127,10 @@ fn against_mock(args: &[&str], answers: &[&str]) -> std::process::Output {
 const RECORDS: &str = r#"{"reply":"records","layer":"sync"}"#;
 
 #[test]
-fn a_node_without_heartbeats_is_still_served() {
-    let answers = [r#"{"error":"no command"}"#, RECORDS, r#"{"reply":"get","value":"green"}"#];
-    assert_eq!(against_mock(&["get", "a"], &answers).stdout, b"green\n");
+fn a_node_without_heartbeats_has_to_be_restarted() {
+    let done = against_mock(&["get", "a"], &[r#"{"error":"no command","status":2}"#]);
+    let error = String::from_utf8(done.stderr).unwrap();
+    assert!(done.status.code() == Some(2) && error.contains("restart it"), "{error}");
 }
 
 #[test]

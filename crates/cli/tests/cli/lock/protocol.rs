@@ -1,4 +1,4 @@
-//! Locks on the control socket, also with clients and nodes of earlier releases.
+//! Locks on the control socket, also with released clients, and `rs2p lock` with a scripted node.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -33,6 +33,14 @@ impl Socket {
         serde_json::from_str(&line).unwrap()
     }
 
+    /// Answers the next call, which has to be of this command.
+    fn answer(&mut self, command: &str, mut answer: Value) {
+        let request = self.next();
+        assert_eq!(request["words"][0], command, "{request}");
+        answer["call"] = request["call"].clone();
+        self.send(answer);
+    }
+
     fn ask(&mut self, line: &str) -> Value {
         self.send(line);
         std::iter::repeat_with(|| self.next()).find(|it| it["event"].is_null()).unwrap()
@@ -43,10 +51,13 @@ fn path(node: &Node) -> PathBuf {
     node.directory().join(format!("rs2p/{}.sock", node.ready["name"].as_str().unwrap()))
 }
 
-/// Takes the place of a node, and returns `rs2p lock` with its connection once it has sent `hold`.
+/// Takes the place of a node, and returns `rs2p lock` with its connection once it has sent `hello`.
 fn imitate(node: &Node) -> (Holder, Socket) {
     let listener = listen(node);
-    (Holder::start(node, &[], "echo ran"), accept(&listener))
+    let holder = Holder::start(node, &[], "echo ran");
+    let mut socket = Socket::new(listener.accept().unwrap().0);
+    assert_eq!(socket.next()[0], "hello");
+    (holder, socket)
 }
 
 fn listen(node: &Node) -> UnixListener {
@@ -54,12 +65,9 @@ fn listen(node: &Node) -> UnixListener {
     UnixListener::bind(path(node)).unwrap()
 }
 
-fn accept(listener: &UnixListener) -> Socket {
-    let mut socket = Socket::new(listener.accept().unwrap().0);
-    while socket.next()[0] != "hold" {
-        socket.send(json!({ "reply": "records", "layer": "sync" }));
-    }
-    socket
+fn hello() -> Value {
+    json!({ "reply": "hello", "id": "a", "listen": "", "layer": "sync", "version": "0.1.4",
+            "now_ms": 0, "ready": true, "state": "ready", "warnings": [] })
 }
 
 /// A node that leaves its socket to the test.
@@ -108,47 +116,43 @@ fn the_lock_of_a_released_client_keeps_others_out() {
 fn a_node_of_an_earlier_release_has_to_be_restarted() {
     let node = stopped_node();
     let (holder, mut socket) = imitate(&node);
-    let error = "there is no command `hold`: did you mean `help`?";
-    socket.send(json!({ "error": error, "command": "hold", "status": 2 }));
+    let error = "there is no command `hello`: did you mean `help`?";
+    socket.send(json!({ "error": error, "command": "hello", "status": 2 }));
     let (status, lines, errors) = holder.end();
     assert!(status == Some(2) && lines.is_empty() && errors.contains("restart it"), "{errors}");
 }
 
 #[test]
-fn a_late_grant_is_a_conflict_if_the_node_takes_no_further_request() {
-    let node = stopped_node();
-    let (holder, mut socket) = imitate(&node);
-    socket.send(json!({ "reply": "hold", "token": "1", "left_ms": 27_000, "until_ms": 1_000 }));
-    assert_eq!(socket.next(), json!(["unlock"]));
-    let (status, lines, _) = holder.end();
-    assert_eq!((status, lines.len()), (Some(7), 0));
-}
-
-#[test]
-fn a_grant_that_arrives_after_its_deadline_starts_no_command_and_is_requested_again() {
-    let late = json!({ "reply": "hold", "token": "1", "left_ms": 27_000, "until_ms": 1_000 });
-    let timely =
-        json!({ "reply": "hold", "token": "2", "left_ms": 27_000, "until_ms": 1_u64 << 50 });
-    for (grants, status, runs) in [([&late; 3], 7, 0), ([&late, &late, &timely], 0, 1)] {
+fn a_late_grant_starts_no_command_unless_a_renewal_confirms_it() {
+    let ended = json!({ "error": "it has ended", "kind": "conflict", "outcome": "none" });
+    for (is_confirmed, status, runs) in [(false, 7, 0), (true, 0, 1)] {
         let node = stopped_node();
-        let listener = listen(&node);
-        let holder = Holder::start(&node, &[], "echo ran");
-        for grant in grants {
-            let mut socket = accept(&listener);
-            socket.send(grant);
-            assert_eq!(socket.next(), json!(["unlock"]));
+        let (holder, mut socket) = imitate(&node);
+        socket.send(hello());
+        for is_last in [false, false, true] {
+            socket.answer("hold", json!({ "reply": "hold", "token": "1", "left_ms": 0 }));
+            if is_last && is_confirmed {
+                socket.answer("lock_renew", json!({ "reply": "lock_renew", "left_ms": 27_000 }));
+                socket.answer("lock_release", json!({ "reply": "lock_release" }));
+            } else {
+                socket.answer("lock_renew", ended.clone());
+                socket.answer("lock_release", ended.clone());
+            }
         }
-        let (actual, lines, _) = holder.end();
-        assert_eq!((actual, lines.len()), (Some(status), runs));
+        let (actual, lines, errors) = holder.end();
+        assert_eq!((actual, lines.len()), (Some(status), runs), "{errors}");
     }
 }
 
 #[test]
-fn a_waiter_that_is_terminated_gives_back_what_it_may_have_been_granted() {
+fn a_waiter_that_is_terminated_gives_back_what_it_is_granted_meanwhile() {
     let node = stopped_node();
     let (holder, mut socket) = imitate(&node);
+    socket.send(hello());
+    let call = socket.next()["call"].clone();
     holder.signal(Signal::SIGTERM);
-    assert_eq!(socket.next(), json!(["unlock"]));
-    drop(socket);
+    assert_eq!(socket.next(), json!({ "cancel": call }));
+    socket.send(json!({ "call": call, "reply": "hold", "token": "1", "left_ms": 27_000 }));
+    socket.answer("lock_release", json!({ "reply": "lock_release" }));
     assert_eq!(holder.end(), (Some(143), Vec::new(), String::new()));
 }

@@ -171,6 +171,7 @@ fn event(name: &str) -> Vec<Json> {
         "network" => vec![of::<events::NetworkState>()],
         "missed" => vec![of::<events::Missed>()],
         "caught_up" => vec![field("prefix", super::reference("Key"))],
+        "listed" => vec![key(), of::<dictionary::Tagged>()],
         "stale" => vec![of::<events::Reason>(), of::<events::Gap>()],
         "update" => vec![key(), value(), of::<events::Writer>(), of::<events::Current>()],
         "conflict" => vec![key(), value(), of::<events::Winner>()],

@@ -4,14 +4,14 @@ use std::time::{Duration, SystemTime};
 
 use rs2p_base::{NodeId, Time};
 use rs2p_control::export::with_exact;
+use rs2p_control::key;
 use rs2p_control::output::{Output, Style, name};
 use rs2p_control::replies::data::{OfKey, WithValue};
 use rs2p_control::replies::events::{Winner, WithheldCount, Writer};
-use rs2p_control::{json, key};
 use rs2p_sync::SyncEvent;
-use rs2p_wire::{Element, RawValue, Value};
+use rs2p_wire::{RawValue, Value};
 
-use crate::node::render::deleted;
+use crate::node::render::{conflict_line, deleted, short_text};
 
 /// The output for an event of the dictionary, if it has one. A terminal omits this node's writes, which have a reply.
 pub(super) fn event(event: &SyncEvent, me: NodeId, has_value: bool) -> Option<Output> {
@@ -40,20 +40,9 @@ pub(super) fn event(event: &SyncEvent, me: NodeId, has_value: bool) -> Option<Ou
         }
         SyncEvent::Delete { key, .. } => Some(deleted(key)),
         SyncEvent::Conflict { key, lost, winner, is_certain, .. } => {
-            let held = match lost {
-                Some(value) => format!("; the value was {}", short_text(value)),
-                None => "; the key was deleted".to_owned(),
-            };
-            let (lost, winner) =
-                (lost.as_ref().map_or(Value::Nil, RawValue::to_value), winner.to_string());
-            let verb = if *is_certain { "has" } else { "may have" };
-            let text = format!(": a write of this node {verb} lost a conflict with ");
-            let line = [
-                (Style::Bold, key::to_word(key)),
-                (Style::Plain, text),
-                name(&winner),
-                (Style::Plain, held),
-            ];
+            let winner = winner.to_string();
+            let line = conflict_line(key, lost.as_ref(), &winner, *is_certain);
+            let lost = lost.as_ref().map_or(Value::Nil, RawValue::to_value);
             let output = Output::event("conflict").with(OfKey(key)).with(WithValue(&lost));
             Some(output.with(Winner { winner, certain: *is_certain }).line(line))
         }
@@ -62,21 +51,6 @@ pub(super) fn event(event: &SyncEvent, me: NodeId, has_value: bool) -> Option<Ou
             Some(Output::event("withheld").with(WithheldCount { keys: *keys }))
         }
         _ => None,
-    }
-}
-
-/// Each delta causes an event, so only the beginning of a large map is decoded.
-fn short_text(value: &RawValue) -> String {
-    const LARGE: usize = 300;
-    const SHOWN: usize = 8;
-    match value.element() {
-        Element::Map(mut rest) if rest.len() / 2 > LARGE => {
-            let first =
-                std::iter::from_fn(|| Some((rest.next()?.to_value(), rest.next()?.to_value())));
-            let first = json::to_short_text(&Value::Map(first.take(SHOWN).collect()));
-            format!("{first} and {} more entries", rest.len() / 2)
-        }
-        other => json::to_short_text(&other.to_value()),
     }
 }
 

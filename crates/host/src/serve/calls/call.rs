@@ -7,13 +7,15 @@ use rs2p_control::calls::Failure;
 use rs2p_control::command::Command;
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::help;
-use rs2p_control::names::{END, HOLD, KEEP, LOCK_ACQUIRE};
+use rs2p_control::names::{END, HOLD, KEEP, LOCK_ACQUIRE, LOCK_LOST, LOCK_RELEASE};
 use rs2p_control::output::Output;
 use rs2p_control::replies::Warning;
+use rs2p_control::replies::data::OfKey;
 use rs2p_control::spec::Right;
-use rs2p_control::stream::{self, Stream};
+use rs2p_control::stream::{self, Claim, Hold, Stream};
 use rs2p_control::tables::by_url;
 use rs2p_wire::Value;
+use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{Instant, sleep_until};
 
@@ -23,7 +25,9 @@ use super::streams::Open;
 use crate::budget::{Share, Turn};
 use crate::cost;
 use crate::node::dictionary::Reply;
+use crate::node::grants::{Claimant, Id};
 use crate::node::render::on;
+use crate::serve::hold::with_deadline;
 use crate::streams::progress::Progress;
 
 pub(super) struct Call {
@@ -54,6 +58,8 @@ struct State {
 
 enum Begun<'a> {
     Answered(Frame),
+    /// The reply with a lock that its client renews.
+    Granted(Frame, Id),
     Stream(Output, Box<Open<'a>>),
 }
 
@@ -67,7 +73,8 @@ impl Call {
             || stream::COMMANDS.iter().any(|spec| spec.name == name)
             || connection.host.spec(&name).is_some_and(|spec| spec.in_background);
         let interruption = async {
-            if (&mut cancelled).await.is_err() && !can_last {
+            // A write that is dropped halfway would leave its key, so `keep` ends after its reply.
+            if name == KEEP || ((&mut cancelled).await.is_err() && !can_last) {
                 std::future::pending::<()>().await;
             }
         };
@@ -82,6 +89,13 @@ impl Call {
         drop(order);
         let last = match begun {
             Ok(Begun::Answered(frame)) => frame,
+            Ok(Begun::Granted(frame, lock)) => {
+                if cancelled.try_recv() != Err(TryRecvError::Empty) {
+                    // The client may have left, and would not release it. Otherwise the lock expires.
+                    let _ = Box::pin(connection.host.release(&lock)).await;
+                }
+                frame
+            }
             Ok(Begun::Stream(reply, open)) => {
                 // The node counts watchers apart.
                 state.place.take_if(|_| !is_holder(&name));
@@ -116,7 +130,8 @@ async fn begin<'a>(
     if let Some(remote) = &connection.remote {
         remote.admit(name)?;
     }
-    if host.is_ending() {
+    // Holders get a moment to release what they have.
+    if host.is_ending() && name != LOCK_RELEASE {
         return Err(stopping());
     }
     state.place = Some(host.calls.admit(is_holder(name), 1 + order.units)?);
@@ -130,8 +145,19 @@ async fn begin<'a>(
             enter(connection).await;
             state.may_write = true;
         }
-        let (reply, open) = Box::pin(Open::start(host, stream)).await?;
-        return Ok(Begun::Stream(reply, Box::new(open)));
+        return match stream {
+            Stream::Hold(hold) if hold.is_once => {
+                Box::pin(grant(id, connection, hold, state)).await
+            }
+            Stream::Keep(keep) if keep.is_once => {
+                let kept = Box::pin(host.keep(keep)).await?;
+                Ok(Begun::Answered(Frame::of(id, on(KEEP, kept.key()))))
+            }
+            stream => {
+                let (reply, open) = Box::pin(Open::start(host, stream)).await?;
+                Ok(Begun::Stream(reply, Box::new(open)))
+            }
+        };
     }
     if help::built_in(&order.words).is_some() {
         return Err(Error::usage(format!(
@@ -144,6 +170,30 @@ async fn begin<'a>(
     let warning = if needs_network { enter(connection).await } else { None };
     state.may_write = by_url(name).is_none_or(|spec| spec.right != Some(Right::Read));
     execute(id, connection, command, warning).await.map(Begun::Answered)
+}
+
+/// Waits for a lock, and grants it for one lease.
+async fn grant<'a>(
+    id: u64,
+    connection: &Arc<Connection>,
+    Hold { key, lease, claim, .. }: Hold,
+    state: &mut State,
+) -> Result<Begun<'a>, Error> {
+    let Claim::Wait(wait) = claim else {
+        return Err(Error::usage("renew a lock with `lock_renew KEY TOKEN`"));
+    };
+    let held = connection.host.take_lock(&key, lease, wait).await?;
+    let (listener, loss) = (Arc::downgrade(connection), Output::event(LOCK_LOST).with(OfKey(&key)));
+    let on_loss = Box::new(move || {
+        // A holder that misses this learns of the loss with its next renewal.
+        if let Some(connection) = listener.upgrade() {
+            connection.outbox.try_send(Frame::plain(&loss));
+        }
+    });
+    let claimant = Claimant { place: state.place.take(), on_loss };
+    let (lock, grant, deadline) = connection.host.hand_over(key, lease, held, claimant)?;
+    let reply = with_deadline(on(HOLD, &lock.0).with(grant), deadline.into_std());
+    Ok(Begun::Granted(Frame::of(id, reply), lock))
 }
 
 async fn execute(

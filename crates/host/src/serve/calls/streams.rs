@@ -2,6 +2,8 @@
 //!
 //! Only a cancellation releases a lock or deletes a key. When the connection or the node ends, the
 //! holder may still be at work, and may continue on another member.
+//!
+//! Clients up to 0.1.3 hold locks and keys in this way. Later ones renew by themselves.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -192,7 +194,7 @@ impl<'a> Open<'a> {
 }
 
 impl Lock {
-    async fn take(host: &Host, Hold { key, lease, claim }: Hold) -> Result<Self, Error> {
+    async fn take(host: &Host, Hold { key, lease, claim, .. }: Hold) -> Result<Self, Error> {
         match claim {
             Claim::Wait(wait) => {
                 let held = host.take_lock(&key, lease, wait).await?;

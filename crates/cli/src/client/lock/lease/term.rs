@@ -3,8 +3,6 @@
 use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
-use rs2p_control::output::Output;
-use rs2p_control::replies::LockDeadline;
 use tokio::time::Instant;
 
 pub(super) struct Term {
@@ -45,11 +43,6 @@ impl Term {
         self.end.left() <= self.length / 10
     }
 
-    /// The loss that has been noticed so far.
-    pub(super) fn known_loss(&self) -> Option<Loss> {
-        self.loss
-    }
-
     pub(super) fn on_renewed(&mut self, end: Deadline) {
         self.end = end;
     }
@@ -75,8 +68,8 @@ impl fmt::Display for Loss {
     }
 }
 
-/// A moment by two clocks, of which the earlier one counts. The monotonic clock misses the time that
-/// a report spent on its way, and that of a suspended machine. The wall clock can be set back.
+/// A moment by two clocks, of which the earlier one counts. The monotonic clock misses the time
+/// of a suspended machine. The wall clock can be set back.
 #[derive(Clone, Copy)]
 pub(super) struct Deadline {
     monotonic: Instant,
@@ -90,13 +83,6 @@ impl Deadline {
 
     pub(super) fn plus(self, time: Duration) -> Self {
         Self { monotonic: self.monotonic + time, since_1970: self.since_1970 + time }
-    }
-
-    /// Reads the report of a node on this machine.
-    pub(super) fn of(report: &Output) -> Option<Self> {
-        let LockDeadline { left_ms, until_ms } = report.read().ok()?;
-        let monotonic = Instant::now().checked_add(Duration::from_millis(left_ms))?;
-        Some(Self { monotonic, since_1970: Duration::from_millis(until_ms) })
     }
 
     fn left(self) -> Duration {
