@@ -112,7 +112,7 @@ def test_close_frees_locks_and_registrations_and_ends_waits(keys, caplog):
     client.register("me", 1, expire=3600)
     with ThreadPoolExecutor() as pool:
         waiter = pool.submit(client.lock("job", lease=3600).acquire)
-        until(lambda: len(client._pool._holding_requests()) == 3)
+        until(lambda: len(client._pool.holders) == 3)
         client.close()
         assert isinstance(waiter.exception(), (rs2p.Unreachable, rs2p.LockLost))
     assert not guard.held and guard.lost.wait(LIMIT) and "me" not in keys

@@ -115,17 +115,16 @@ def test_a_block_whose_exit_never_runs_ends_with_the_next_renewal(start):
             with pytest.raises(KeyboardInterrupt), manager as holder:
                 sys.setprofile(lambda _, event, __: event == "call" and interrupt())
             for it in (other, holder):
-                it._lines.put({"event": "applied"})
+                it._renew_now()
         until(lambda: "me" not in node)
         node.lock("job", wait=LIMIT).acquire().release()
         assert lock.acquire().held and other.held
 
 
-@pytest.mark.long
-def test_a_local_lock_outlasts_a_function_that_holds_the_interpreter(keys):
-    with keys.lock("job", lease=4) as guard:
-        ctypes.PyDLL(None).sleep(6)
-        assert guard.held
+def test_a_function_that_holds_the_interpreter_past_the_lease_loses_the_lock(keys):
+    with pytest.raises(rs2p.LockLost), keys.lock("job", lease=3) as guard:
+        ctypes.PyDLL(None).sleep(3)
+        assert not guard.held
 
 
 def test_a_release_leaves_the_hold_of_another_task(start):

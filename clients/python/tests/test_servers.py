@@ -1,6 +1,5 @@
 """What servers do to a client: greenlets, workers, reloads, restarts and older nodes."""
 
-import asyncio
 import http.client
 import os
 import signal
@@ -10,10 +9,9 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from support import LIMIT, VALUES, next_of, states, until
+from support import LIMIT, next_of, states, until
 
 import rs2p
-from rs2p import aio
 
 PATCHES = {
     "gevent": "from gevent import Timeout, monkey, spawn; monkey.patch_all()",
@@ -137,10 +135,10 @@ def test_a_lock_of_a_ring_outlasts_a_restart_of_the_local_member(start):
     others = [start("chord", name=name, **options) for name in ("app", "other")]
     until(lambda: all(len(it.status()["chord"]["replicas"]) == 3 for it in [first, *others]))
     with rs2p.attach("app", client_timeout=LIMIT).lock("job", lease=3600) as guard:
-        stream = guard._request
+        deadlines = guard._deadlines
         others[0].close()
         others[0] = start("chord", name="app", **options)
-        until(lambda: guard._request is not stream and guard._request.has_replied)
+        until(lambda: guard._deadlines > deadlines)
         assert guard.held
     with first.lock("job", wait=LIMIT) as successor:
         assert successor.token > guard.token
@@ -191,27 +189,11 @@ with rs2p.sync() as node:
     assert child.communicate(timeout=2 * LIMIT)[0] == "lock_acquire\n"
 
 
-def test_a_node_without_numbered_calls_serves_as_before(start, relay, home):
-    async def read():
-        async with aio.attach("old", client_timeout=LIMIT) as node:
-            assert await asyncio.gather(*(node.get("k") for _ in range(300))) == [1] * 300
-
+def test_a_node_without_numbered_calls_has_to_be_upgraded(start, relay, home):
     def hide_hello(data):
         return data.replace(b'["hello"', b'["unknown"')
 
     owner = start()
     relay(owner.status()["socket"], f"{home}/rs2p/old.sock", hide_hello)
-    with rs2p.attach("old", client_timeout=LIMIT) as node, node.watch("k") as changes:
-        assert not node._pool._links[0].has_numbers
-        for value in [*VALUES, 1]:
-            node["k"] = value
-            assert repr([node["k"], next_of(changes, "update").value]) == repr([value] * 2)
-        with node.lock("job", lease=3600), pytest.raises(rs2p.Conflict):
-            node.lock("job", wait=0).acquire()
-        for call in (lambda: node.ttl("k"), lambda: node.set_many({"k": 2}, expire=5)):
-            with pytest.raises(rs2p.Unsupported, match="upgrade"):
-                call()
-        node.lock("job", lease=3600, wait=LIMIT).acquire()
-        asyncio.run(read())
-    with owner.lock("job", wait=LIMIT):
-        pass
+    with pytest.raises(rs2p.Unsupported, match="upgrade"):
+        rs2p.attach("old", client_timeout=LIMIT)

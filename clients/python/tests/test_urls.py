@@ -262,10 +262,10 @@ def test_close_warns_of_exactly_the_unconfirmed_releases(ways, attach, caplog, i
     client.register("me", 1, expire=3600)
     if is_down:
         first.cut()
-        until(lambda: not client._pool._holding_requests())
+        until(lambda: not client._pool.holds()._links)
     client.close()
     keys = [it.split()[0] for it in caplog.messages if "may stay" in it]
-    assert keys == (["job", "me"] if is_down else [])
+    assert sorted(keys) == (["job", "me"] if is_down else [])
 
 
 def test_close_ends_a_blocked_watch_without_an_event(serve, attach):
@@ -319,10 +319,9 @@ def test_a_lock_and_a_registration_outlive_their_member(serve, attach):
     with client.lock("job", lease=3600) as guard, client.register("me", 1, expire=3600) as kept:
         [granting] = [it for it in members if it.id == client.id]
         members.remove(granting)
-        streams = guard._request, kept._request
+        deadlines, written = guard._deadlines, kept._written
         os.kill(granting.pid, signal.SIGKILL)
-        for holder, old in zip((guard, kept), streams):
-            until(lambda it=holder, old=old: it._request is not old and it._request.has_replied)
+        until(lambda: guard._deadlines > deadlines and kept._written != written)
         assert guard.held and until(lambda: members[0].get("me")) == 1
         with pytest.raises(rs2p.Conflict):
             until(members[0].lock("job", wait=0).acquire)
@@ -385,7 +384,7 @@ def test_a_waiter_that_is_paused_past_its_lease_still_gets_the_lock(serve, pytho
     late = int(until(lambda: is_locked(node, "job"))["token"])
     time.sleep(4)
     waiter.send_signal(signal.SIGCONT)
-    assert int(waiter.communicate(timeout=LIMIT)[0].split()[-1]) > late
+    assert int(waiter.communicate(timeout=LIMIT)[0].replace("sent", "")) > late
     assert waiter.returncode == 0
 
 

@@ -174,7 +174,7 @@ class Dictionary(_Keys, MutableMapping[Key, Any]):
     def lock(self, key: Key, *, lease: Duration = 30, wait: Duration | None = None) -> Lock:
         """Returns a lock for `with`, or for `acquire` and `release`. It is not reentrant.
 
-        The node renews the lock, which outlasts a crashed holder by up to `lease` seconds. Raises
+        A thread renews the lock, which outlasts a vanished holder by up to `lease` seconds. Raises
         `Conflict` if it is not free within `wait` seconds, and `LockLost` at the end of a block
         during which it was lost.
         """
@@ -285,7 +285,7 @@ class Lock(Locker[Guard], ContextDecorator):
 
 
 class Registration(Kept):
-    """A key that the node renews. The event `lost` is set if it does not any more."""
+    """A key that a thread renews. The event `lost` is set if it does not any more."""
 
     def __init__(self, client: Client) -> None:
         self.lost = threading.Event()

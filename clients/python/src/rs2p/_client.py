@@ -8,7 +8,7 @@ import weakref
 from collections.abc import Sequence
 from typing import Any
 
-from ._errors import Unsupported, Usage
+from ._errors import Usage
 from ._local import Named, Socket
 from ._pool import Address, Limits, Pool
 from ._process import Process, Program
@@ -95,16 +95,7 @@ def attach_to(
         if lazy:
             access.with_defaults().read_token()
             return Pool(urls, limits)
-        try:
-            pool = yield from _connect(urls, limits)
-        except Unsupported as error:
-            if len(name) > 1 or access != Access():
-                raise
-            # The program finds the socket of an older node, which has to be on this machine.
-            status = yield from _result(Process.status(name[0], program, limits.silence), limits)
-            if local := (yield from _connect_if_local(status, limits)):
-                return local
-            raise error from None
+        pool = yield from _connect(urls, limits)
         return (yield from _prefer_socket(pool, urls[0])) if prefers_socket else pool
     if access != Access():
         raise Usage("`token`, `token_file`, `ca` and `allow_http` need the URL of a node")

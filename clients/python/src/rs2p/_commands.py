@@ -25,6 +25,7 @@ from ._values import (
     value_of,
     value_parts,
     value_word,
+    whole_seconds,
 )
 
 _REQUIRED: Any = object()
@@ -189,7 +190,7 @@ def ttl(self: Client, key: Key) -> Steps[float | None]:
 def touch(self: Client, key: Key, expire: Duration | None) -> Steps[bool]:
     """Gives a key a new time to live, or none for None. Returns whether the key exists."""
     try:
-        word = "never" if expire is None else duration_word(expire)
+        word = "never" if expire is None else duration_word(whole_seconds(expire))
         yield from self._ask("expire", key_word(key), word)
     except NotFound:
         return False
@@ -273,5 +274,5 @@ def _bytes_of(key: Key) -> bytes:
 def _options(expire: Duration | None, lease: Duration | None, force: bool) -> list[str]:
     words = [] if lease is None else [duration_word(lease_of(lease))]
     if expire is not None:
-        words.append(f"--expire={duration_word(expire)}")
+        words.append(f"--expire={duration_word(whole_seconds(expire))}")
     return [*words, "--force"] if force else words

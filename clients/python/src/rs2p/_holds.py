@@ -1,19 +1,25 @@
-"""Locks and kept keys, which the node renews, and which the client takes to another member."""
+"""Locks and kept keys.
+
+The holder renews. Its deadline is the time at which it sent the request, plus the time that the
+node grants. One background task does everything from the first request to the release, so Ctrl-C
+leaves nothing behind: the caller only waits for that task, or cancels it.
+"""
 
 from __future__ import annotations
 
 import math
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from time import monotonic, time
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, Generic, TypeVar
 
 from ._blocks import Block
 from ._client import Client
-from ._errors import Error, LockLost, Unreachable
-from ._link import Line, Request
-from ._pool import PAUSE, warn_unreleased
+from ._errors import Conflict, Error, Incomplete, LockLost, Timeout, Unreachable
+from ._link import Link, Request
+from ._pool import PAUSE, closed
 from ._tasks import Box, Steps, log, sleep
 from ._values import (
     Duration,
@@ -28,83 +34,125 @@ from ._values import (
     value_of,
     value_parts,
     value_word,
+    whole_seconds,
 )
 
 
-class Renewed:
-    """A stream that holds something until it is cancelled."""
-
+class Holder:
     def __init__(self, client: Client, on_loss: Callable[[], None]) -> None:
         self._client = client  # An unreferenced client ends its node.
         self._pool = client._pool
         self._on_loss = on_loss
         self._pid = os.getpid()
-        self._words: list[str] = []
-        self._request: Request | None = None
-        self._lines: Box[Line] = Box()
-        self._is_resuming = False
+        self._key = ""
+        #: The link of the latest request, which reports its losses and its end.
+        self._link: Link | None = None
+        self._is_due = False
         self._is_released = False
+        self._bell: Box[bool] = Box()
+        self._begun: Box[Error | bool] = Box()
         self._done: Box[bool] = Box()
         self._block: Block | None = None
 
-    def _ask(self, words: list[str], data: bytes | None, deadline: float) -> Steps[Object]:
-        """Replaces the stream."""
-        lines: Box[Line] = Box()
-        request = Request(words, data, lambda line, _: self._receive(lines, line))
-        request.moves, request.resumes = True, self._is_resuming
-        self._request, self._lines = request, lines
-        pool = yield from self._pool.for_holds(deadline)
-        reply = yield from pool.attempt(request, deadline)
-        self._is_resuming, self._pool.holders[self] = True, request
-        if self._is_released:
-            request.cancel()
-        return reply
+    def _begin(self, life: Steps[None], deadline: float = math.inf) -> Steps[None]:
+        """Starts the task, and waits for the result of its first request."""
+        try:
+            self._pool.holds().tasks.spawn(self._live(life))
+            result = yield from self._begun.take(deadline)
+            if result is not True:
+                raise result or Timeout("no node has answered within the time limit of the call")
+        except BaseException:
+            self._cancel()
+            raise
 
-    def _receive(self, lines: Box[Line], line: Line) -> None:
-        """Runs in the thread that reads the link."""
-        lines.put(line)
+    def _live(self, life: Steps[None]) -> Steps[None]:
+        self._pool.holders[self._bell] = self._key
+        try:
+            yield from life
+        except Error as error:
+            self._begun.put(error)
+        finally:
+            self._attend(None)
+            self._pool.holders.pop(self._bell, None)
+            self._done.put(True)
 
     def _cancel(self) -> None:
+        """Has the task release. This never blocks, and a repetition does no harm."""
         self._is_released = True
-        if self._request:
-            self._request.cancel()
+        self._bell.put(True)
+
+    def _is_wanted(self) -> bool:
+        return not (self._is_released or self._pool.is_closed or self._has_left_block())
 
     def _has_left_block(self) -> bool:
         return self._block is not None and self._block() is None
 
-    def _finish_release(self) -> None:
-        """Runs with each renewal, in the background, where Ctrl-C cannot prevent it."""
-        if self._is_released or self._has_left_block():
-            self._cancel()
-
-    def _confirms_release(self, line: Line) -> bool:
-        if isinstance(line, Error) or line["event"] != "end" or line.get("reason"):
-            return False
-        if (warning := line.get("warning")) and not self._pool.is_closed:
-            warn_unreleased(self._words[1], warning)
-        return self._is_released
-
-    def _try_release(self, words: list[str], is_write: bool) -> Steps[None]:
-        """Releases without a stream. After a conflict, there is nothing left to release."""
-        try:
-            yield from self._pool.repeat(partial(self._attempt, words, is_write), is_write)
-        except Error as error:
-            if error.kind != "conflict" and not self._pool.is_closed:
-                warn_unreleased(words[1], error)
-
-    def _attempt(self, words: list[str], is_write: bool, deadline: float) -> Steps[Object]:
-        pool = yield from self._pool.for_holds(deadline)
-        return (yield from pool.attempt(Request(words), deadline, is_write))
-
-    def _await_release(self, key: str) -> Steps[None]:
-        if not (yield from self._done.take(monotonic() + self._pool.limits.silence)):
-            warn_unreleased(key, "no node has answered in time")
-
     def _is_inherited(self) -> bool:
         return os.getpid() != self._pid
 
+    def _await_release(self) -> Steps[None]:
+        yield from self._done.take(monotonic() + self._pool.limits.silence + 1)
 
-class Hold(Renewed):
+    def _attend(self, link: Link | None, is_bound: bool = False) -> None:
+        former, self._link, self._is_due = self._link, link, False
+        if link:
+            link.holders[self._renew_now] = is_bound
+        if former and former is not link:
+            former.remove_holder(self._renew_now)
+
+    def _renew_now(self) -> None:
+        self._is_due = True
+        self._bell.put(True)
+
+    def _await_renewal(self, due: float) -> Steps[None]:
+        while self._is_wanted() and not self._is_due and monotonic() < due:
+            yield from self._bell.take(due)
+
+    def _ask(
+        self, link: Link, request: Request, patience: float, deadline: float = math.inf
+    ) -> Steps[Object]:
+        """Each time that `patience` passes, the client looks for another member."""
+        request.is_holder, request.wake = True, partial(self._bell.put, True)
+        if not link.start(request, False):
+            raise (link.error or Unreachable(f"the node {link.name} does not serve")).copy()
+        link.attend(lasts=True)
+        overdue = monotonic() + patience
+        while not request.items:
+            if request.words[0] in ("hold", "lock_acquire") and not self._is_wanted():
+                request.cancel()  # The grant may be on its way, so the answer still matters.
+            if monotonic() >= deadline:
+                raise Timeout("no node has answered in time")
+            if monotonic() >= overdue:
+                link.doubt()
+                overdue = monotonic() + patience
+            yield from self._bell.take(min(overdue, deadline))
+        return self._pool.holds().reply_of(request, request.items.popleft(), False)
+
+    def _give_back(self, attempt: Callable[[float], Steps[object]]) -> Steps[bool]:
+        """Repeats a release. Returns False if its first attempt finds nothing to release."""
+        deadline, is_first = monotonic() + self._pool.limits.silence, True
+        while True:
+            try:
+                yield from attempt(deadline)
+                return True
+            except Conflict:
+                return not is_first
+            except Error as error:
+                if self._is_final(error) or self._pool.is_closed or monotonic() >= deadline:
+                    log.warning("%s may stay until it expires: %s", shown(self._key), error)
+                    return True
+            is_first = False
+            yield from sleep(PAUSE)
+
+    def _is_final(self, error: Error) -> bool:
+        if error.answer.get("outcome") == "none":
+            return not error.answer["retry"]
+        if error.kind == "unreachable":
+            return bool(self._pool.process)  # Nobody starts that node again.
+        return error.kind in ("conflict", "usage", "unsupported", "other_network")
+
+
+class Hold(Holder):
     #: The fencing token, which rises with each holder.
     token: int
     #: A text if the node granted the lock before it had caught up with its peers.
@@ -113,10 +161,10 @@ class Hold(Renewed):
     def __init__(self, client: Client, on_loss: Callable[[], None]) -> None:
         super().__init__(client, on_loss)
         self._loss: str | None = None
+        self._lease = 0.0
         self._deadlines = (0.0, 0.0)
-        self._overdue_at = 0.0
-        #: When the background task is due to run. If it is late, this process has been stalled.
-        self._look_at = math.inf
+        #: The only link that can renew the lock, unless any member can.
+        self._bond: Link | None = None
         #: Takes the hold from its lock object.
         self._detach: Callable[[], object] = lambda: None
 
@@ -127,8 +175,8 @@ class Hold(Renewed):
             return 0
         if self._pool.is_closed:
             self._loss = "the client is closed"
-        elif (left := self._left()) > 0 or (left := self._catch_up()) > 0:
-            return 0 if self._loss else left
+        elif (left := self._left()) > 0:
+            return left
         else:
             self._loss = "it was not renewed in time"
         return 0
@@ -144,67 +192,18 @@ class Hold(Renewed):
             raise self._error()
 
     def _acquire(self, key: Key, lease: Duration, wait: Duration | None) -> Steps[None]:
-        lease = lease_of(lease)
-        self._words = ["hold", key_word(key), duration_word(lease)]
-        limit = [] if wait is None else [duration_word(wait)]
+        self._key, self._lease = key_word(key), lease_of(lease)
+        if wait is not None:
+            duration_word(wait)  # This refuses what is no duration.
         end = math.inf if wait is None else monotonic() + seconds_of(wait)
-        try:
-            for _ in range(_MAX_LATE_GRANTS):
-                grant = yield from self._request_grant(limit, end)
-                self._renew(grant)
-                if self._left() > seconds_of(lease) / 4:
-                    break
-                # This process was paused, or the grant was delayed. Nothing has run under it.
-                yield from self._return_grant()
-                limit = _rest(limit, end)
-            else:
-                raise LockLost("each grant of the lock has arrived too late: choose a longer lease")
-            self.token, self.warning = int(grant["token"]), grant["warning"]
-            self.check()
-            if self.warning:
-                log.warning("lock %s: %s", shown(grant["key"]), self.warning)
-            self._look_at = monotonic()
-            self._pool.tasks.spawn(self._follow())
-        except BaseException:
-            self._cancel()
-            self._pool.holders.pop(self, None)
-            raise
-
-    def _request_grant(self, limit: list[str], end: float) -> Steps[Object]:
-        pool, begun = self._pool, monotonic()
-        patience, has_moved = begun + pool.limits.silence, False
-        while True:
-            try:
-                return (yield from self._ask([*self._words, *limit], None, math.inf))
-            except Error as error:
-                if self._request and self._request.link and not error.answer:
-                    patience = monotonic() + pool.limits.silence  # A node has served until now.
-                    if not has_moved:  # A silent member can have used up the whole wait.
-                        begun, has_moved = monotonic(), True
-                # Even a single attempt passes over members that fail at once.
-                patience = min(patience, max(end, begun + _SHORTEST_SEARCH))
-                if pool.limits.is_lazy:
-                    patience = max(patience, end)
-                if not pool.can_repeat(error) or monotonic() >= patience:
-                    raise
-            yield from sleep(PAUSE)
-            limit = _rest(limit, end)
-
-    def _return_grant(self) -> Steps[None]:
-        """Waits for the release, because a further request could find the lock taken before."""
-        assert self._request
-        self._request.cancel()
-        self._is_resuming, deadline = False, monotonic() + self._pool.limits.silence
-        while isinstance(line := (yield from self._lines.take(deadline)), dict):
-            if line["event"] == "end":
-                break
+        return self._begin(self._hold(end))
 
     def _release(self) -> Steps[None]:
         """Waits until the lock is free, or has run out."""
         was_held = self.held
         self._cancel()
-        if not self._is_inherited() and was_held:
-            yield from self._await_release(self._words[1])
+        if was_held:
+            yield from self._await_release()
 
     def _end(self, reports_loss: bool) -> Steps[None]:
         try:
@@ -221,96 +220,117 @@ class Hold(Renewed):
         self._detach()
         self._detach = lambda: None
 
-    def _receive(self, lines: Box[Line], line: Line) -> None:
-        is_renewal = isinstance(line, dict) and line["event"] == "lock_renewed"
-        if is_renewal and self._look_at < math.inf and lines is self._lines:
-            self._renew(cast(Object, line))  # `_catch_up` may be waiting for it.
-            line = {"event": "applied"}
-        lines.put(line)
-
-    def _catch_up(self) -> float:
-        """Waits for the renewals that have arrived while this process was stalled."""
-        if monotonic() > self._look_at + PAUSE:
-            end = monotonic() + _CATCHING_UP
-            while self._left() <= 0 and monotonic() < end and not self._lines_have_ended():
-                Box().wait(monotonic() + 0.005)
-        return self._left()
-
-    def _lines_have_ended(self) -> bool:
-        request = self._request
-        return not (request and request.link and request.number in request.link.requests)
-
-    def _follow(self) -> Steps[None]:
+    def _hold(self, end: float) -> Steps[None]:
+        yield from self._take(end)
+        self._begun.put(True)
         try:
-            while self.held or (self._is_released and not self._loss and self._left() > 0):
-                self._look_at = self._next_look()
-                line = yield from self._lines.take(self._look_at)
-                self._finish_release()
-                if line is None:
-                    assert self._request and self._request.link
-                    self._request.link.doubt()
-                elif isinstance(line, Error):
-                    if not (yield from self._move(line)):
-                        break
-                elif line["event"] == "lock_renewed":
-                    self._renew(line)
-                elif line["event"] == "lock_lost":
-                    self._loss = "its key was overwritten, or its lease has ended"
-                elif line["event"] == "end":
-                    if self._confirms_release(line):
-                        break
-                    self._lines.put(Unreachable(line.get("reason") or "the node has ended it"))
-        finally:
-            self._pool.holders.pop(self, None)
-            if self._loss:
-                self._on_loss()
-            self._done.put(True)
-
-    def _next_look(self) -> float:
-        """A renewal that is overdue is a reason to ask another member."""
-        now = monotonic()
-        return min(max(self._overdue_at, now + 2 * PAUSE), now + self._left())
-
-    def _move(self, error: Error) -> Steps[bool]:
-        """Continues at any member. Returns whether there is a stream to follow."""
-        link, self._look_at = self._request and self._request.link, math.inf
-        if not (link and link.keeps_locks):
+            while self.held and self._is_wanted():
+                yield from self._await_renewal(monotonic() + self._left() / 4)
+                if self.held:
+                    yield from self._renew(monotonic() + self._left())
+        except Error as error:
             self._loss = self._loss or str(error)
-            return False
-        while self.held:
+        is_lost = bool(self._loss) and not self._pool.is_closed
+        self._is_released = True
+        if self._loss:
+            self._on_loss()
+        if not is_lost and not (yield from self._give_back(self._unlock)):
+            self._loss = self._loss or "it has ended before its release"
+            self._on_loss()
+
+    def _take(self, end: float) -> Steps[None]:
+        for _ in range(_MAX_LATE_GRANTS):
+            yield from self._await_grant(end)
+            # The deadline counts from the request, which may have waited for long.
+            if self._left() < self._lease / 2:
+                with suppress(Error):  # Then too little is left.
+                    yield from self._renew(monotonic() + self._lease)
+            if self._is_wanted() and self._left() > self._lease / 4:
+                return
+            yield from self._give_back(self._unlock)  # Nothing has run under it.
+        raise LockLost("each grant of the lock has arrived too late: choose a longer lease")
+
+    def _await_grant(self, end: float) -> Steps[None]:
+        pool, begun = self._pool, monotonic()
+        patience, has_moved = begun + pool.limits.silence, False
+        while self._is_wanted():
+            self._attend(None)
             try:
-                words = [*self._words, f"--token={self.token}"]
-                self._pool.tasks.spawn(self._leave_if_slow())
-                self._renew((yield from self._ask(words, None, monotonic() + self._left())))
-                self._look_at = monotonic()
-                return True
-            except Error as failure:
-                if failure.kind in ("conflict", "unsupported", "other_network"):
-                    self._loss = None if self._is_released else str(failure)
+                if (yield from self._request((yield from pool.link_for_holds(math.inf)), end)):
+                    return
+            except Error as error:
+                if self._link and not error.answer:
+                    patience = monotonic() + pool.limits.silence  # A node has served until now.
+                    if not has_moved:  # A silent member can have used up the whole wait.
+                        begun, has_moved = monotonic(), True
+                # Even a single attempt passes over members that fail at once.
+                patience = min(patience, max(end, begun + _SHORTEST_SEARCH))
+                if pool.limits.is_lazy:
+                    patience = max(patience, end)
+                if self._is_wanted() and (not pool.can_repeat(error) or monotonic() >= patience):
+                    raise
             yield from sleep(PAUSE)
-        if not self._loss:
-            yield from self._try_release(["lock_release", self._words[1], str(self.token)], False)
-        return False
+        raise closed()
 
-    def _leave_if_slow(self) -> Steps[None]:
-        """Leaves time for another member. This begins once `_move` has made its call."""
-        request = self._request
-        yield from sleep(self._left() / 2)
-        if request and request.link and not request.has_replied:
-            request.link.doubt()
+    def _request(self, link: Link, end: float) -> Steps[bool]:
+        """Returns False if the wait has to go on."""
+        self._bond = None if link.keeps_locks else link
+        self._attend(link, is_bound=not link.keeps_locks)
+        left = max(end - monotonic(), 0)
+        wait = min(left, _LONGEST_OLD_WAIT) if link.is_old else left
+        words = [self._key, duration_word(self._lease)]
+        if wait < math.inf:
+            words.append(f"{math.ceil(wait * 100) * 10}ms")
+        request = Request(["lock_acquire", *words] if link.is_old else ["hold", *words, "--once"])
+        request.moves, sent = True, (monotonic(), time())
+        try:
+            grant = yield from self._ask(link, request, math.inf)
+        except Conflict:
+            if wait < left:
+                return False
+            raise
+        self.token, self.warning = int(grant["token"]), grant.get("warning")
+        self._extend(sent, grant)
+        return True
 
-    def _renew(self, grant: Object) -> None:
-        assert self._request and self._request.link
-        left, link = grant["left_ms"] / 1000, self._request.link
-        if link.is_remote:
-            steady = link.local_time(grant["until_ms"] - grant["left_ms"]) + left * _CERTAIN
-            self._deadlines = (steady, time() + steady - monotonic())
-        else:
-            self._deadlines = (monotonic() + left, grant["until_ms"] / 1000)
-        self._overdue_at = self._deadlines[0] - left / 2
+    def _renew(self, deadline: float) -> Steps[None]:
+        while self._is_wanted():
+            try:
+                link = yield from self._find_link(deadline)
+                request, sent = self._by_token("lock_renew"), (monotonic(), time())
+                renewal = yield from self._ask(link, request, self._lease / 6, deadline)
+                return self._extend(sent, renewal)
+            except Error as error:
+                if self._is_final(error):
+                    raise
+                if monotonic() + PAUSE >= deadline:
+                    raise LockLost(f"it was not renewed in time: {error}") from None
+            yield from sleep(PAUSE)
+        return None
+
+    def _unlock(self, deadline: float) -> Steps[Object]:
+        link = yield from self._find_link(deadline)
+        return (yield from self._ask(link, self._by_token("lock_release"), _LATE_RELEASE, deadline))
+
+    def _find_link(self, deadline: float) -> Steps[Link]:
+        link = self._bond or (yield from self._pool.holds().link(deadline))
+        self._attend(link, is_bound=link is self._bond)
+        return link
+
+    def _by_token(self, command: str) -> Request:
+        request = Request([command, self._key, str(self.token)])
+        request.moves = not self._bond
+        return request
+
+    def _is_final(self, error: Error) -> bool:
+        return bool(self._bond and self._bond.error) or super()._is_final(error)
+
+    def _extend(self, sent: tuple[float, float], grant: Object) -> None:
+        left = grant["left_ms"] / 1000
+        self._deadlines = (sent[0] + left, sent[1] + left)
 
     def _left(self) -> float:
-        # The grant may have been delayed, and a monotonic clock stops during a suspend.
+        # A monotonic clock stops during a suspend, and a wall clock can be set back.
         steady, wall = self._deadlines
         return min(steady - monotonic(), wall - time())
 
@@ -362,94 +382,95 @@ class Locker(Generic[G]):
                 del self._guards[owner]
 
 
-class Kept(Renewed):
+class Kept(Holder):
+    """A key belongs to its holder while it has the holder's value, so any member renews it."""
+
     def _register(self, key: Key, value: Any, expire: Duration) -> Steps[None]:
-        word, self._data = value_parts(stored(value))
-        self._words = ["keep", key_word(key), word, duration_word(expire)]
-        self._value, self._expire = value_word(value), seconds_of(expire)
-        try:
-            yield from self._pool.repeat(lambda limit: self._ask(self._words, self._data, limit))
-            self._pool.tasks.spawn(self._follow())
-        except BaseException:
-            self._cancel()
-            self._pool.holders.pop(self, None)
-            raise
+        self._key, self._value = key_word(key), value_word(stored(value))
+        self._word, self._data = value_parts(value)
+        self._expire = whole_seconds(expire)
+        self._time = duration_word(self._expire)
+        #: The link and the time of the last write that a node has confirmed.
+        self._written: tuple[Link | None, float] = (None, 0.0)
+        return self._begin(self._keep(), monotonic() + self._pool.limits.call)
 
     def _release(self) -> Steps[None]:
         """Waits until the key is deleted."""
         was_released = self._is_released
         self._cancel()
         if not (was_released or self._is_inherited()):
-            yield from self._await_release(self._words[1])
+            yield from self._await_release()
 
-    def _follow(self) -> Steps[None]:
-        try:
-            while not self._confirms_release(line := (yield from self._next_line())):
-                kind = "end" if isinstance(line, Error) else line["event"]
-                if kind == "key_lost":
-                    self._lose("it was replaced or deleted")
-                    break
-                if kind == "end" and not (yield from self._move()):
-                    break
-        finally:
-            self._pool.holders.pop(self, None)
-            self._done.put(True)
-
-    def _next_line(self) -> Steps[Line]:
-        """A renewal that is overdue is a reason to ask another member."""
-        while not (line := (yield from self._lines.take(monotonic() + self._expire / 2))):
-            assert self._request and self._request.link
-            self._request.link.doubt()
-        self._finish_release()
-        return line
-
-    def _move(self) -> Steps[bool]:
-        """Continues at any member. Returns whether there is a stream to follow."""
-        pool, key, absent = self._pool, self._words[1], value_word(None)
-        while not (self._is_released or pool.is_closed):
+    def _keep(self) -> Steps[None]:
+        yield from self._pool.repeat(self._create)
+        self._begun.put(True)
+        while self._is_wanted():
+            yield from self._await_renewal(self._written[1] + self._expire / 4)
             try:
-                answer = yield from pool.repeat(partial(self._attempt, ["get", key], False))
-                found = value_word(value_of(answer))
-                if found not in (absent, self._value):
-                    self._lose("it has another value")
-                    return False
-                yield from self._resume()
-                return True
+                if self._is_wanted():
+                    yield from self._renew((yield from self._pool.link_for_holds(math.inf)))
             except Error as error:
-                # A conflict is the lease of the last `sync` node, which runs out.
-                is_final = error.kind in ("usage", "unsupported", "other_network")
-                if is_final or (pool.process and error.kind == "unreachable"):
-                    self._lose(str(error))
-                    return False
-            yield from sleep(5 * PAUSE)
-        yield from self._try_release(["set_if", key, self._value, absent], True)
-        return False
+                if self._is_wanted() and self._is_final(error):
+                    log.warning("the key %s is not kept any more: %s", shown(self._key), error)
+                    return self._on_loss()
+                self._is_due = True
+                yield from sleep(2 * PAUSE)
+        yield from self._give_back(self._delete)
+        return None
 
-    def _resume(self) -> Steps[None]:
+    def _create(self, deadline: float) -> Steps[None]:
+        link = yield from self._pool.link_for_holds(deadline)
+        if not self._is_wanted():
+            raise closed()
+        yield from self._write(link)
+
+    def _renew(self, link: Link) -> Steps[None]:
+        # Without an outage, an absent key was deleted on purpose. After one, it may have expired.
+        now = monotonic()
+        is_unbroken = link is self._written[0] and now - self._written[1] < self._expire / 2
+        if is_unbroken and link.is_old:
+            # That node renews by itself, as long as the client shows signs of life.
+            self._attend(link)
+            if (yield from self._read(link)) != self._value:
+                raise Conflict("it was replaced or deleted")
+            self._written = link, now
+            return
         try:
-            yield from self._ask([*self._words, "--resume"], self._data, math.inf)
-        except Error as error:
-            if error.kind != "usage":
+            yield from self._write(link, "--renew" if is_unbroken else "--resume")
+        except Conflict as error:
+            if is_unbroken or (yield from self._read(link)) not in (self._value, _ABSENT):
                 raise
-            # Nodes up to 0.1.2 cannot compare and write in one step.
-            yield from self._ask(self._words, self._data, math.inf)
+            # The last node of a dictionary has the lease of the absent key, which runs out.
+            raise Incomplete(str(error)) from None
 
-    def _lose(self, reason: str) -> None:
-        if not self._is_released:
-            log.warning("the key %s is not kept any more: %s", shown(self._words[1]), reason)
-            self._on_loss()
+    def _write(self, link: Link, *options: str) -> Steps[None]:
+        words = ["keep", self._key, self._word, self._time, *options]
+        request = Request(words if link.is_old else [*words, "--once"], self._data)
+        request.moves, sent = True, monotonic()
+        self._attend(link)
+        yield from self._ask(link, request, max(self._expire / 6, PAUSE))
+        self._written = link, sent
+
+    def _read(self, link: Link) -> Steps[str]:
+        request = Request(["get", self._key])
+        request.moves = True
+        return value_word(value_of((yield from self._ask(link, request, self._expire / 6))))
+
+    def _delete(self, deadline: float) -> Steps[Object]:
+        """The condition makes this safe to repeat. On `sync`, another node can have the lease."""
+        link = yield from self._pool.holds().link(deadline)
+        words = ["set_if", self._key, self._value, _ABSENT]
+        request = Request(words if link.is_ring else [*words, "--force"])
+        request.moves = True
+        return (yield from self._ask(link, request, _LATE_RELEASE, deadline))
 
 
-def _rest(limit: list[str], end: float) -> list[str]:
-    """The word for what is left of a wait, if that has a limit."""
-    return limit and [duration_word(max(end - monotonic(), 0))]
-
-
-#: The part of a lock's time that is certain by URL, where clocks differ in speed.
-_CERTAIN = 0.98
-#: Seconds for which a stalled process waits for the thread that reads its renewals.
-_CATCHING_UP = 0.25
+_ABSENT = value_word(None)
 #: After so many grants that have arrived too late to be of use, the lease counts as too short.
 _MAX_LATE_GRANTS = 3
 #: Seconds for which a lock looks for a member, however short its wait is.
 _SHORTEST_SEARCH = 1.0
+#: Seconds without the confirmation of a release, after which the client looks for another member.
+_LATE_RELEASE = 1.0
+#: The limit of `lock_acquire`, in seconds.
+_LONGEST_OLD_WAIT = 60.0

@@ -1,7 +1,7 @@
 """One connection to a node, which carries concurrent calls, watches and locks.
 
 A thread reads it. While there is only one call, its caller reads instead, which saves two thread
-switches. A node of release 0.1.1 or earlier has no numbered calls: a link to it carries one call.
+switches.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from time import monotonic
 from typing import Protocol, Union
 
 from . import _fork
-from ._errors import Error, TooLarge, Unreachable, Unresponsive, Unsupported, error_of
+from ._errors import Error, TooLarge, Unreachable, Unresponsive, error_of
 from ._frames import BINARY, PONG
 from ._tasks import Box, start_thread
-from ._values import Object, utf8, value_word
+from ._values import Object, utf8
 from ._wire import CHUNK, NO_SIGPIPE, Wire
 
 Line = Union[Object, Error]
@@ -39,12 +39,10 @@ class Request(Box[Line]):
     number = 0
     has_replied = False
     is_cancelled = False
-    #: The event with which the node has ended the stream.
-    end: Object | None = None
-    #: Whether the stream continues at another member when the client leaves this one.
+    #: Whether the call ends when the client leaves this member, to continue at another one.
     moves = False
-    #: Whether the call continues a lock or a kept key, which only their holder may cancel.
-    resumes = False
+    #: Whether a lock or a kept key makes the call. Their number limits such calls.
+    is_holder = False
 
     def __init__(
         self, words: Sequence[str], data: bytes | None = None, sink: Sink | None = None
@@ -53,7 +51,7 @@ class Request(Box[Line]):
         self.words, self.data, self.sink = words, data, sink
 
     def cancel(self) -> None:
-        """Ends the call, which also frees its lock or key. This never blocks."""
+        """Asks the node to end the call. This never blocks."""
         if self.link:
             self.link.cancel(self)
 
@@ -73,19 +71,10 @@ class Request(Box[Line]):
             self.has_replied = True
             self.put(line)
 
-    def encode(self, has_numbers: bool) -> bytes:
-        """A numbered call lacks its beginning."""
+    def encode(self) -> bytes:
+        """The line without its beginning, which has the number."""
         words, data = self.words, self.data
-        if not has_numbers:
-            if words[0] in _NEW or " ".join(words[:2]).startswith("update --expire="):
-                raise Unsupported(_TOO_OLD)
-            words = ["watch"] if words[0] == "watch_messages" else words
-            if data is not None:
-                at = 3 if words[0] == "set_if" else 2
-                words = [*words[:at], value_word(data), *words[at + 1 :]]
-            return utf8(f"[{','.join(map(encode_basestring, words))}]\n")
         text = utf8(f'"words":[{",".join(map(encode_basestring, words))}]')
-        # Nodes up to 0.1.2 would end the connection, and with it the calls of others.
         if len(text) > _LONGEST_REQUEST or (data and len(data) > _LARGEST_VALUE):
             raise TooLarge("a value has at most 16 MiB, and a call 34 MiB")
         return text + b"}\n" if data is None else b'%b,"bytes":%d}\n%b' % (text, len(data), data)
@@ -103,14 +92,17 @@ class Link:
         self.name = name
         self.id = greeting.get("id")
         self.health = greeting
-        self.has_numbers = greeting["reply"] == "hello"
+        #: A node of 0.1.3 lacks the option `--once`.
+        self.is_old = greeting.get("version") == "0.1.3"
         self.is_ring = greeting.get("layer") in ("chord", "seed")
         self.is_remote = wire.is_remote
         #: Whether a lock can continue after the end of this link.
-        self.keeps_locks = self.has_numbers and bool(greeting.get("keeps_locks"))
+        self.keeps_locks = bool(greeting.get("keeps_locks"))
         self.error: Error | None = None
         self.requests: dict[int, Request] = {}
         self.streams = 0
+        #: What asks each holder to renew at once, and whether the link stays open for it.
+        self.holders: dict[Callable[[], None], bool] = {}
         self._wire, self._silence, self._owner = wire, silence, owner
         self._tick = min(silence / 5, 1.0)
         self._instant = wire.duplicate(0)
@@ -134,9 +126,6 @@ class Link:
         self._active_at = monotonic()
         self._doubted_at = -math.inf
         self._is_overdue = False
-        self._clock = (math.inf, 0.0)
-        if "now_ms" in greeting:
-            self._clock = (greeting["asked_at"] - greeting["now_ms"] / 1000, monotonic())
         with _fork.lock:
             _fork.inherited.add(self)
 
@@ -166,15 +155,18 @@ class Link:
         """Sends a call. Returns False if nothing was sent."""
         if self.requests and not self._has_room(request):
             return False
-        data = request.encode(self.has_numbers)
+        data = request.encode()
         if is_write and self.is_remote and not self.requests:
             # TCP accepts data for a peer that has closed, whose outcome would count as unknown.
             self._read_here(None)
         with self._mutex:
-            if (self.requests and not self._has_room(request)) or not self.is_usable():
+            is_bound = request.is_holder and not (request.moves or self.error)
+            if (self.requests and not self._has_room(request)) or not (
+                self.is_usable() or is_bound
+            ):
                 return False
             number = self._number = self._number + 1
-            data = b'{"call":%d,%b' % (number, data) if self.has_numbers else data
+            data = b'{"call":%d,%b' % (number, data)
             packed: list[bytes] = []
             request.link, request.number = self, number
             self.requests[number] = request
@@ -195,39 +187,37 @@ class Link:
         with self._mutex:
             if request.is_cancelled or self.requests.get(request.number) is not request:
                 return
-            if self.has_numbers or request.words[0] == "hold":
-                line = b'{"cancel":%d}\n' % request.number if self.has_numbers else b"unlock\n"
-                packed: list[bytes] = []
-                try:
-                    request.is_cancelled = True
-                    self._send(line, packed)
-                except BaseException:
-                    request.is_cancelled = any(packed)  # Otherwise, a repetition has to send it.
-                    raise
-                self.attend()
-                return
-            request.is_cancelled = True
-        self.close(Unreachable("the call was cancelled"))
+            packed: list[bytes] = []
+            try:
+                request.is_cancelled = True
+                self._send(b'{"cancel":%d}\n' % request.number, packed)
+            except BaseException:
+                request.is_cancelled = any(packed)  # Otherwise, a repetition has to send it.
+                raise
+            self.attend()
+
+    def remove_holder(self, renew: Callable[[], None]) -> None:
+        self.holders.pop(renew, None)
+        self._close_if_done()
 
     def abandon(self, request: Request) -> None:
         """Cancels a stream soon. The garbage collector can call this at any point."""
         self._abandoned.append(request)
 
     def retire(self) -> None:
-        """Ends the streams that can move, and then the link, once its other calls are done."""
+        """Ends the calls that can move, and then the link, once its other calls are done."""
         with self._mutex:
             self._is_retired = True
             if self.is_silent():  # Its calls need time for the member that has replaced it.
                 self._silence /= 3
-            moving = [it for it in self.requests.values() if self._can_move(it)]
+            moving = [it for it in self.requests.values() if it.moves]
             for request in moving:
-                # To cancel a granted lock or a kept key would free it.
-                name, is_new = request.words[0], not (request.has_replied or request.resumes)
-                if name == "watch" or (name == "hold" and is_new):
+                if request.words[0] != "keep":  # A node of 0.1.3 would delete the key.
                     self.cancel(request)
                 self._forget(request)
         for request in moving:
             request.deliver(Unreachable(f"the node {self.name} does not serve"), 0)
+        self._wake_holders()
         self._close_if_done()
 
     def close(self, error: Error) -> None:
@@ -242,6 +232,7 @@ class Link:
         self._owner.on_close(self)
         for request in requests.values():
             request.deliver(error.copy(), 0)
+        self._wake_holders()
 
     def hang_up(self) -> None:
         """Ends the connection, which its reader then notices."""
@@ -251,18 +242,7 @@ class Link:
     def after_fork(self) -> None:
         self._mutex = threading.RLock()
         self.error = Unreachable("the connection belongs to the parent process")
-        self.requests = {}
-
-    def local_time(self, sent_ms: int) -> float:
-        """The monotonic time at which the node has sent a line with this time of its clock.
-
-        The line that has had the shortest way shows how the clocks differ. A later line may have
-        waited in a buffer, so the time of its arrival would extend a lock.
-        """
-        now, (offset, measured_at) = monotonic(), self._clock
-        offset = min(now - sent_ms / 1000, offset + _DRIFT * (now - measured_at))
-        self._clock = offset, now
-        return sent_ms / 1000 + offset
+        self.requests, self.holders = {}, {}
 
     def attend(self, lasts: bool = False) -> None:
         """Has the thread read. If that `lasts`, it does not pause between calls."""
@@ -279,15 +259,16 @@ class Link:
         self.attend()
         return False
 
-    def _can_move(self, request: Request) -> bool:
-        """In a `sync` network, a lock or a kept key rests on the lease of this node."""
-        is_free = self.is_ring or request.words[0] == "watch" or not request.has_replied
-        return request.moves and self.has_numbers and is_free
+    def _wake_holders(self) -> None:
+        for renew in list(self.holders):
+            renew()
 
     def _has_room(self, request: Request) -> bool:
-        if not self.has_numbers:
-            return not self.requests
-        return request.sink is not None or len(self.requests) - self.streams < _MAX_CALLS
+        return (
+            bool(request.sink)
+            or request.is_holder
+            or len(self.requests) - self.streams < _MAX_CALLS
+        )
 
     def _send(self, data: bytes, packed: list[bytes], opcode: int = BINARY) -> bool:
         """Never blocks. Returns False if the connection has ended. The caller has the mutex.
@@ -507,18 +488,15 @@ class Link:
     def _dispatch(self, line: Object, size: int) -> None:
         event = line.get("event")
         if event == "heartbeat":
-            if "now_ms" in line:
-                self.local_time(line["now_ms"])
             if self.health.get("ready") is False:
                 self._owner.on_health(self)
-        elif not self.has_numbers:
-            line.pop("text", None)  # With heartbeats, the node adds what the program would print.
-            self._deliver(self._number, _END if line.get("reply") == "unlock" else line, size)
         elif "call" in line:
             self._deliver(line.pop("call"), line, size)
         elif event == "health":
             self.health = line
             self._owner.on_health(self)
+        elif event == "lock_lost":
+            self._wake_holders()
         elif "error" in line:
             self.close(error_of(line))
 
@@ -527,16 +505,11 @@ class Link:
             if (request := self.requests.get(number)) is None:
                 return
             if event := line.get("event"):
-                if is_last := event == "end":
-                    request.end = line
-                if event in ("lock_renewed", "key_renewed") and self.has_numbers:
-                    self._send(b"\n", [])  # The node renews only for a client that is alive.
+                is_last = event == "end"
             else:
                 is_last = not request.sink or "error" in line
             if is_last:
                 self._forget(request)
-                if request.sink and not self.has_numbers:
-                    self._is_retired = True
         request.deliver(line, size)
         if is_last:
             self._close_if_done()
@@ -547,22 +520,16 @@ class Link:
         self.streams -= request.sink is not None
 
     def _close_if_done(self) -> None:
-        if self._is_retired and not self.requests:
+        if self._is_retired and not self.requests and True not in list(self.holders.values()):
             self.close(self._ended())
 
     def _ended(self, reason: str = "") -> Error:
         return Unreachable(f"the connection to the node {self.name} has ended{reason}")
 
 
-_END = {"event": "end"}
-#: The commands that came together with numbered calls.
-_NEW = frozenset(["incr", "ttl", "expire", "get_many", "keep"])
-_TOO_OLD = "the node runs an earlier release of rs2p, which lacks this function: upgrade it"
 _parse_json = json.JSONDecoder().raw_decode
 #: Calls in progress on one link, besides streams. Further ones wait in the client.
 _MAX_CALLS = 1024
 _LARGEST_VALUE = 16 << 20
 _LONGEST_REQUEST = (34 << 20) - 100
 _LONGEST_ANSWER = 1 << 30
-#: The part by which the speeds of two clocks can differ.
-_DRIFT = 0.001

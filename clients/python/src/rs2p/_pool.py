@@ -23,7 +23,7 @@ from ._errors import (
     Unsupported,
     error_of,
 )
-from ._link import Link, Request
+from ._link import Line, Link, Request
 from ._process import Process
 from ._shared import Shared
 from ._tasks import Box, Steps, T, Tasks, in_thread, log, running, sleep, start_thread
@@ -55,7 +55,7 @@ Attempt = Union[Greeted, Error]
 
 
 class Pool:
-    """Has one link, except to a node without numbered calls, and while it leaves a member.
+    """Has one link for new calls, except while it leaves a member.
 
     Two kinds of call take a branch, which is a pool with a link and a thread of its own. Renewals
     must not wait behind bulk data, and a signal handler not for the call that it has interrupted.
@@ -85,8 +85,10 @@ class Pool:
 
     def after_fork(self) -> None:
         self.tasks = Tasks()
-        #: The latest stream of each lock and kept key, even if its link has ended.
-        self.holders: dict[object, Request] = {}
+        #: The bell of each lock and kept key whose task runs, and its key.
+        self.holders: dict[Box[bool], str] = {}
+        #: An address gets one dial at a time, also from the branches.
+        self._turns = [threading.Lock() for _ in self.addresses]
         self._mutex = threading.RLock()
         #: The links for new calls, and all that are open.
         self._links: tuple[Link, ...] = ()
@@ -127,12 +129,15 @@ class Pool:
             return (yield from self._branch("handlers").attempt(request, deadline, is_write))
         try:
             if not self._try_start(request, is_write):
-                yield from self._start(request, deadline, is_write)
+                yield from self._await(lambda: self._try_start(request, is_write), deadline)
             answer = yield from request.take(deadline)
         except BaseException:
-            if not request.resumes:
-                request.cancel()
+            request.cancel()
             raise
+        return self.reply_of(request, answer, is_write)
+
+    def reply_of(self, request: Request, answer: Line | None, is_write: bool) -> Object:
+        """Raises an error, or the lack of an answer."""
         if isinstance(answer, dict):
             if "error" not in answer and answer.get("kind", "not_found") == "not_found":
                 if isinstance(warning := answer.get("warning"), str) and not request.sink:
@@ -144,8 +149,7 @@ class Pool:
         else:
             error = answer or Timeout("the node has not answered within the time limit of the call")
             error.outcome_unknown = is_write
-            if not request.resumes:
-                request.cancel()
+            request.cancel()
         if self.is_closed and request.is_cancelled:
             raise closed()
         if link := request.link:
@@ -154,37 +158,49 @@ class Pool:
             error._has_moved = link.is_remote and link not in self._links
         raise error
 
-    def for_holds(self, deadline: float) -> Steps[Pool]:
-        """The pool for a lock or a kept key."""
-        branch = self._branch("holds")
-        if not isinstance(self.addresses[0], Url) or self.identity.get("layer") == "chord":
-            return branch
-        # In a `sync` network, only the node with the lease of a key can write it.
-        if not self._links:
-            yield from self.attempt(Request(["id"]), deadline)
+    def holds(self) -> Pool:
+        """The branch for locks and kept keys."""
+        return self._branch("holds")
+
+    def link(self, deadline: float) -> Steps[Link]:
+        """Waits for a link that takes calls."""
+        while not (link := self._usable_link()):
+            yield from self._await(lambda: bool(self._usable_link()), deadline)
+        return link
+
+    def link_for_holds(self, deadline: float) -> Steps[Link]:
+        """In a `sync` network, only the node with the lease of a key can write it."""
+        branch = self.holds()
         if not branch._links:
-            branch._place = self._place
-            yield from branch.attempt(Request(["id"]), deadline)
-        for link in branch._links:
-            if link.is_ring or link.id == self.identity["id"]:
-                return branch
-            branch._retire(link)
-        return self
+            branch._place = self._place if self._links else branch._place
+        link = yield from branch.link(deadline)
+        if link.is_ring or not link.is_remote:
+            return link
+        main = yield from self.link(deadline)
+        if main.id == link.id:
+            return link
+        branch._retire(link)
+        return main
 
     def ask_alone(self, words: Sequence[str]) -> Steps[Object]:
         """Runs a command that acts on its connection, and is therefore no numbered call."""
-        if self.is_closed:
-            raise closed()
-        greeted = yield from in_thread(lambda: self._greet(self._place, has_numbers=False))
-        link, request = self._link_of(greeted), Request(words)
-        try:
-            link.serve()
-            answer = (yield from request.take()) if link.start(request, True) else link.error
-        finally:
-            link.close(closed())
-        assert answer
-        if isinstance(answer, Error) or "error" in answer:
-            raise answer if isinstance(answer, Error) else error_of(answer)
+        if (yield from self.link(math.inf)).is_remote:
+            raise Unsupported(f"`{words[0]}` does not work by URL")
+
+        def ask() -> Object:
+            address = self.addresses[0]
+            try:
+                wire = address.open(self._silence)
+                with wire.socket:
+                    wire.ask(["records", self._interval()])
+                    return wire.ask(list(words))
+            except OSError as error:
+                raise self._failure(address, error) from None
+
+        answer = yield from in_thread(ask)
+        answer.pop("text", None)  # With heartbeats, the node adds what the program would print.
+        if "error" in answer:
+            raise error_of(answer)
         return answer
 
     def can_repeat(self, error: Error) -> bool:
@@ -207,19 +223,18 @@ class Pool:
 
     def release_all(self) -> Steps[None]:
         """Refuses further calls, and waits until the node has freed all locks and kept keys."""
-        granted = [] if self.is_closed else list(self.holders.values())
+        # The holders need their branch for that.
+        holds = self._branches.get("holds")
         for pool in self._family():
-            pool.is_closed = True
+            pool.is_closed |= pool is not holds
             pool._wake_all(closed())
+        for bell in list(self.holders):
+            bell.put(True)
         deadline = monotonic() + self.limits.silence
-        while monotonic() < deadline and (held := self._holding_requests()):
-            for request in held:
-                request.cancel()
+        while self.holders and monotonic() < deadline:
             yield from sleep(0.005)
-        for key, end in {it.words[1]: it.end for it in granted + self._holding_requests()}.items():
-            reason = (end.get("warning") or end.get("reason")) if end else "no node has answered"
-            if reason:
-                warn_unreleased(key, reason)
+        for key in list(self.holders.values()):
+            log.warning("%s may stay until it expires: no node has answered", shown(key))
 
     def abandon(self) -> None:
         """Closes soon. The garbage collector can call this at any point."""
@@ -244,8 +259,6 @@ class Pool:
     def on_room(self, link: Link) -> None:
         if self._waiters:
             self._wake_one()
-        elif not link.has_numbers and sum(not it.requests for it in self._links) > _MAX_IDLE:
-            self._retire(link)
 
     def on_health(self, link: Link) -> None:
         trunk = self._trunk or self
@@ -268,7 +281,7 @@ class Pool:
     def on_close(self, link: Link) -> None:
         with self._mutex:
             self._open.discard(link)
-            if link in self._links and link.has_numbers:
+            if link in self._links:
                 self._place = (self._place + 1) % len(self.addresses)
             self._links = tuple(it for it in self._links if it is not link)
         # Queued calls would otherwise wait for a frozen node one after another.
@@ -286,10 +299,10 @@ class Pool:
     def _family(self) -> list[Pool]:
         return [self, *(it for branch in list(self._branches.values()) for it in branch._family())]
 
-    def _holding_requests(self) -> list[Request]:
-        links = (link for pool in self._family() for link in list(pool._open))
-        requests = (it for link in links for it in list(link.requests.values()))
-        return [it for it in requests if it.words[0] in ("hold", "keep")]
+    def _usable_link(self) -> Link | None:
+        if self.is_closed:
+            raise closed()
+        return next((link for link in self._links if link.is_usable()), None)
 
     def _try_start(self, request: Request, is_write: bool) -> bool:
         if self.is_closed:
@@ -299,16 +312,16 @@ class Pool:
                 return True
         return False
 
-    def _start(self, request: Request, deadline: float, is_write: bool) -> Steps[None]:
-        """Waits for a link with room."""
+    def _await(self, succeeds: Callable[[], bool], deadline: float) -> Steps[None]:
+        """Makes an attempt whenever there is a new link, or room on one."""
         while True:
             waiter: Box[Error | bool] = Box()
             try:
                 with self._mutex:
                     self._waiters[waiter] = None
-                if self._try_start(request, is_write):
+                if succeeds():
                     return
-                if self._needs_dial(request):
+                if not (self._is_dialling or self._usable_link()):
                     self.tasks.spawn(self._redial(None, waiter))
                 news = yield from waiter.take(deadline)
             finally:
@@ -320,12 +333,6 @@ class Pool:
                 raise news.copy()
             if news is None:
                 raise Timeout("no node has taken the call within its time limit")
-
-    def _needs_dial(self, request: Request) -> bool:
-        if self._is_dialling or any(it.has_numbers and it.is_usable() for it in self._links):
-            return False
-        busy = sum(not it.streams and it.is_usable() for it in self._links)
-        return request.sink is not None or busy < _MAX_SINGLE_CALLS
 
     def _redial(self, old: Link | None, waiter: Box[Error | bool] | None = None) -> Steps[None]:
         # Only this thread sets the flag, so Ctrl-C cannot leave it set.
@@ -360,10 +367,10 @@ class Pool:
                     start_thread(self._attempt, places.popleft(), attempts.put)
                     pending += 1
                 # A silent address must not delay the others.
-                wait = _STAGGER if places or best else 2 * _STAGGER if spare or old else math.inf
+                wait = _STAGGER if places or best else 2 * _STAGGER if old else math.inf
                 attempt = yield from attempts.take(monotonic() + wait)
                 pending -= attempt is not None
-                if spare and not isinstance(attempt, Error):
+                if spare and isinstance(attempt, Greeted):
                     spare -= 1
                     places.append(0)
                 if attempt is None:
@@ -396,38 +403,53 @@ class Pool:
         except Exception as error:
             report(error if isinstance(error, Error) else Error(repr(error)))
 
-    def _greet(self, place: int, has_numbers: bool = True) -> Greeted:
+    def _greet(self, place: int) -> Greeted:
+        """A balancer can lead a dial to a silent member, so the first dials of a URL end early."""
+        address, deadline = self.addresses[place], monotonic() + self._silence
+        turn = (self._trunk or self)._turns[place]
+        if not turn.acquire(timeout=self._silence):
+            raise self._failure(address, socket.timeout())
+        try:
+            for patience in _FIRST_DIALS if isinstance(address, Url) else ():
+                # The last dial gets the most time, in case the line is slow.
+                if monotonic() + 2 * patience < deadline:
+                    with suppress(Unresponsive):
+                        return self._greet_within(place, patience)
+            return self._greet_within(place, max(deadline - monotonic(), self._silence / 3))
+        finally:
+            turn.release()
+
+    def _greet_within(self, place: int, timeout: float) -> Greeted:
         address, wire = self.addresses[place], None
         try:
-            wire = address.open(self._silence)
-            return Greeted(place, wire, self._identify(address, wire, has_numbers))
+            wire = address.open(timeout)
+            return Greeted(place, wire, self._identify(address, wire))
         except (Error, OSError) as error:
             if wire:
                 wire.socket.close()
-            if isinstance(error, Error):
-                if error._may_pass and self.identity:  # These settings have worked before.
-                    raise Unreachable(str(error)) from None
-                raise
-            if isinstance(error, socket.timeout):
-                text = f"the node {address} has shown no sign of life for {self._silence:g} s"
-                raise Unresponsive(text) from None
-            end = self.process.end() if self.process else None
-            raise end or Unreachable(f"no node answers at {address}: {error}") from None
+            raise self._failure(address, error) from None
 
-    def _identify(self, address: Address, wire: Wire, has_numbers: bool) -> Object:
-        interval = str(min(max(round(self._silence * 1000 / 5), 10), 60_000))
-        asked_at = monotonic()
-        greeting = wire.ask(["hello", interval]) if has_numbers else {}
+    def _failure(self, address: Address, error: Error | OSError) -> Error:
+        if isinstance(error, Error):
+            # With settings that have worked before, a refusal is an outage.
+            return Unreachable(str(error)) if error._may_pass and self.identity else error
+        if isinstance(error, socket.timeout):
+            return Unresponsive(
+                f"the node {address} has shown no sign of life for {self._silence:g} s"
+            )
+        end = self.process.end() if self.process else None
+        return end or Unreachable(f"no node answers at {address}: {error}")
+
+    def _interval(self) -> str:
+        """Milliseconds between two heartbeats."""
+        return str(min(max(round(self._silence * 1000 / 5), 10), 60_000))
+
+    def _identify(self, address: Address, wire: Wire) -> Object:
+        greeting = wire.ask(["hello", self._interval()])
         if greeting.get("kind") in ("full", "unreachable"):
             raise error_of(greeting)
         if greeting.get("reply") != "hello":
-            if wire.is_remote:
-                raise Unsupported(f"{address} is too old for a client by URL, or lacks the command")
-            wire.ask(["records", interval])
-            greeting = wire.ask(["status"])
-            greeting.pop("network", None)
-        if "error" in greeting:
-            raise error_of(greeting)
+            raise Unsupported(f"the node {address} runs a release before 0.1.3: upgrade it")
         if self.identity and self.identity["id"] != greeting["id"]:
             self._check_successor(address, wire, greeting)
         if (ring := self.identity.get("ring")) and greeting.get("ring") != ring:
@@ -438,7 +460,7 @@ class Pool:
             # Without a store, a node that restarts alone would grant its locks again.
             status = {} if wire.is_remote else wire.ask({"call": 0, "words": ["status"]})
             greeting["keeps_locks"] = wire.is_remote or bool(status.get("chord", {}).get("store"))
-        return {**greeting, "asked_at": asked_at}
+        return greeting
 
     def _check_successor(self, address: Address, wire: Wire, greeting: Object) -> None:
         networks = self.identity.get("network"), greeting.get("network")
@@ -502,10 +524,6 @@ def closed() -> Error:
     return Unreachable("the client is closed")
 
 
-def warn_unreleased(key: str, reason: object) -> None:
-    log.warning("%s may stay until it expires: %s", shown(key), reason)
-
-
 def _improves(new: Greeted, old: Link | None) -> bool:
     """The way to a silent member may have failed, and not the member itself."""
     return not old or old.id != new.greeting["id"] or old.is_quiet()
@@ -529,10 +547,9 @@ def _summary(errors: list[Error]) -> Error:
 #: Seconds between two attempts of a call, and between those to reach two addresses.
 PAUSE = 0.1
 _STAGGER = 0.5
-#: Dials of a single URL whose members are unready or silent.
+#: Dials of a single URL whose members are unready.
 _DIALS = 3
+#: Seconds that the first dials of a URL last.
+_FIRST_DIALS = (1.5, 3.0)
 #: Kinds of error after which a write may have taken effect, if the node does not report that.
 _UNCERTAIN = ("timeout", "not_saved")
-#: A node without numbered calls serves 256 connections, which the workers of a server share.
-_MAX_SINGLE_CALLS = 32
-_MAX_IDLE = 4

@@ -78,12 +78,10 @@ class Tasks:
         self._numbers = itertools.count(1)
 
     def spawn(self, steps: Steps[None]) -> None:
-        with self._mutex:
-            self._waiting[steps] = 0
-            self._ready.put((steps, 0))
-            if self._is_running:
-                return
-        start_thread(self._serve)
+        """Takes no lock, because a signal handler can interrupt it, and wait for the thread."""
+        self._ready.put((steps, 0))
+        if not self._is_running:
+            start_thread(self._serve)
 
     def _serve(self) -> None:
         # The thread sets this itself, because Ctrl-C can prevent its start.
@@ -104,17 +102,19 @@ class Tasks:
                 self._timers.clear()
                 self._ready.wait(monotonic() + _LINGER)
                 with self._mutex:
-                    if not self._waiting:
-                        self._is_running = False
+                    # In this order, `spawn` either sees the flag, or has its operation seen.
+                    self._is_running = False
+                    if not self._ready.items:
                         return
+                    self._is_running = True
 
     def _resume(self, steps: Steps[None], number: int) -> None:
-        if self._waiting.get(steps) != number:
+        if self._waiting.get(steps, 0) != number:
             return
         try:
             box, deadline = next(steps)
         except Exception as error:
-            del self._waiting[steps]
+            self._waiting.pop(steps, None)
             if not isinstance(error, StopIteration):
                 log.exception("a background task of the client has failed")
             return

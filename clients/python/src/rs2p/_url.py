@@ -149,29 +149,20 @@ class Url:
             errors += [result] if result else []
         raise next((it for it in errors if not isinstance(it, OSError)), errors[0])
 
-    def _upgrade(self, machine: Machine, token: str, timeout: float, plain: bool = False) -> Wire:
+    def _upgrade(self, machine: Machine, token: str, timeout: float) -> Wire:
         wire = (self._secure if self._parts.scheme == "https" else self._dial)(machine, timeout)
         frames = Frames()
-        websocket = (
-            f"websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {frames.key}\r\n"
-            "Sec-WebSocket-Protocol: rs2p-control"
-        )
         try:
             wire.write(
                 f"GET {self._parts.path.rstrip('/')}/v1/control HTTP/1.1\r\n"
                 f"Host: {self._parts.netloc}\r\nAuthorization: Bearer {token}\r\n"
-                f"Connection: upgrade\r\nUpgrade: {'rs2p-control' if plain else websocket}\r\n\r\n"
+                "Connection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+                f"Sec-WebSocket-Key: {frames.key}\r\nSec-WebSocket-Protocol: rs2p-control\r\n\r\n"
             )
             head = wire.read_until(b"\r\n\r\n")
-            if head[9:12] == b"426" and not plain:  # Nodes up to 0.1.2 have no WebSocket.
-                wire.socket.close()
-                return self._upgrade(machine, token, timeout, plain=True)
-            if not re.match(rb"HTTP/1\.[01] 101", head):
+            if not re.match(rb"HTTP/1\.[01] 101", head) or frames.accept() not in head:
                 raise self._refusal(head, wire)
-            if frames.accept() in head:
-                wire.start_frames(frames)
-            elif not re.search(rb"(?im)^upgrade: *rs2p-control", head):
-                raise self._refusal(head, wire)
+            wire.start_frames(frames)
         except BaseException:
             wire.socket.close()
             raise

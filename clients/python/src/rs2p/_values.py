@@ -120,9 +120,15 @@ def duration_word(duration: Duration) -> str:
     return f"{round(seconds * 1000)}ms"
 
 
+def whole_seconds(duration: Duration) -> float:
+    """Leases and times to live are whole seconds, so this rounds up."""
+    seconds = seconds_of(duration)
+    return math.ceil(seconds) if 0 < seconds < math.inf else seconds
+
+
 def lease_of(lease: Duration) -> float:
     """The seconds that a node makes of a lease."""
-    if not _DAY < (seconds := seconds_of(lease)) <= 30 * _DAY:
+    if not _DAY < (seconds := whole_seconds(lease) or 1) <= 30 * _DAY:
         return seconds
     log.warning("a lease lasts at most one day, so that of %g s is shortened", seconds)
     return _DAY

@@ -24,7 +24,7 @@ class Wire:
         self.is_remote = family != getattr(socket, "AF_UNIX", None)
         #: Received text that nobody has taken yet.
         self.buffer = bytearray()
-        self._deadline = monotonic() + timeout
+        self._timeout, self._deadline = timeout, monotonic() + timeout
         with _fork.lock:
             self.socket = socket.socket(family)
             _fork.private.add(self.socket)
@@ -118,6 +118,8 @@ class Wire:
                 raise ConnectionError("it does not answer as a node of rs2p does") from error
             if "event" not in line:
                 return line
+            if not self.is_remote:  # A long command has heartbeats.
+                self._deadline = monotonic() + self._timeout
 
     def _receive(self) -> bytes:
         if (left := self._deadline - monotonic()) <= 0:

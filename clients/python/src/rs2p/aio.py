@@ -352,7 +352,7 @@ class Lock(Locker[Guard]):
 
 
 class Registration(Kept):
-    """A key that the node renews. The event `lost` is set if it does not any more."""
+    """A key that a thread renews. The event `lost` is set if it does not any more."""
 
     def __init__(self, client: Client) -> None:
         self.lost = asyncio.Event()
