@@ -1,8 +1,9 @@
 "use strict";
 
 const { plainForm } = require("./codec.js");
-const { Rs2pError, isPassing } = require("./error.js");
+const { Rs2pError, closed, isPassing } = require("./error.js");
 const { onAbort } = require("./options.js");
+const { MAX_DELAY } = require("./timer.js");
 
 /** @import { Answer } from "./codec.js" */
 /** @import { Link } from "./link.js" */
@@ -12,14 +13,16 @@ const { onAbort } = require("./options.js");
 /**
  * @typedef {object} Request
  * @property {string[] | ((link: Link) => string[])} words
- * @property {{ at: number, bytes: Buffer }} [raw] A binary value that stands for one word.
+ * @property {{ at: number, bytes: Uint8Array }} [raw] A binary value that stands for one word.
  * @property {boolean} [writes] It must not run twice.
  * @property {string[] | "all" | "earlier"} [keys] What it reads or writes, if it runs in the order
  *   of calls. With `earlier`, it follows all such calls, and delays none.
  * @property {boolean} [commutes] Its order among others of this kind does not matter.
- * @property {boolean} [isNew] A node without call ids lacks the command.
  * @property {boolean} [releases] It can run while the client closes.
- * @property {boolean} [renews] It must not wait behind bulk data.
+ * @property {boolean} [holds] A lock or a registration makes it. It must not wait behind bulk data.
+ * @property {boolean} [waits] It can wait for long at its node, as for a lock.
+ * @property {Link} [link] Only this link can take it.
+ * @property {Departure} [departure]
  * @property {(page: Answer) => boolean} [onPage] Returns whether the call is to be sent again.
  * @property {"shared" | "own"} [plain] It needs a connection without call ids.
  * @property {number} [patience] A lower limit than `timeout` for finding a member by URL.
@@ -31,9 +34,8 @@ const { onAbort } = require("./options.js");
  * What a call does with the lines from its reply on.
  * @typedef {object} Stream
  * @property {(answer: Answer) => void} onLine
- * @property {(error?: Rs2pError) => void} onEnd Without an error, the node has confirmed `cancel`.
+ * @property {(error: Rs2pError) => void} onEnd
  * @property {() => Departure} departure
- * @property {boolean} [holds] The node holds a lock or a key for it.
  */
 
 /**
@@ -104,13 +106,16 @@ class Call {
       if (left < limit.time / 10) return expire();
       this.#timer = setTimeout(expire, left);
     }
-    this.#members.route(this);
+    const { link } = this.request;
+    if (!link) this.#members.route(this);
+    else if (link.error) this.#fail(link.error);
+    else this.send(link);
   }
 
   /** @param {Link} link */
   send(link) {
     // The time limit does not apply to a slow command of the first member that takes it.
-    if (this.#searchTimer && (this.attempts === 0 || this.request.stream)) this.#stopSearchTimer();
+    if (this.#searchTimer && (this.attempts === 0 || this.#lasts())) this.#stopSearchTimer();
     try {
       link.start(this);
     } catch (error) {
@@ -123,10 +128,10 @@ class Call {
 
   /** No member can take it yet. */
   wait() {
-    const { stream, patience, persists } = this.request;
+    const { patience, persists } = this.request;
     if (!this.#members.isRemote || this.#timeout !== undefined) return;
     const { timeout } = this.#members;
-    if (stream) {
+    if (this.#lasts()) {
       // A dial to a silent member would take the whole `timeout`.
       const left = Math.max(this.#ownPatience(), timeout / 3);
       if (left < (persists ? MAX_DELAY : timeout))
@@ -138,7 +143,7 @@ class Call {
 
   /** Its member is silent, and no other one has answered. @param {Rs2pError} error */
   onSilence(error) {
-    if (!this.request.stream || this.departure() !== "cancel") return;
+    if (!this.#lasts() || this.departure() !== "cancel") return;
     if (this.hasReplied || this.#ownPatience() <= 0) this.#abort(error);
   }
 
@@ -153,7 +158,6 @@ class Call {
     const { stream } = this.request;
     if (typeof answer.warning === "string") this.#members.warn(answer.warning);
     if (answer.event === "end") {
-      if (this.#isCancelled && !answer.reason) return this.#end();
       return this.#fail(
         new Rs2pError("unreachable", answer.reason ?? "the node has ended the call"),
       );
@@ -180,14 +184,16 @@ class Call {
   /** @returns {Departure} */
   departure() {
     if (this.isOver) return "abandon";
-    return this.request.stream?.departure() ?? (this.request.writes ? "stay" : "cancel");
+    const { stream, departure, writes, link } = this.request;
+    return stream?.departure() ?? departure ?? (writes || link ? "stay" : "cancel");
   }
 
-  /** Asks the node to end a stream that has replied. */
+  /** Asks the node to end the call, whose reply can still arrive. */
   cancel() {
     if (this.isOver || this.#isCancelled) return;
     this.#isCancelled = true;
-    this.link?.cancel(this);
+    if (this.link) this.link.cancel(this);
+    else this.#fail(closed());
   }
 
   /** Ends the call without waiting for the node. @param {Rs2pError} error */
@@ -220,11 +226,16 @@ class Call {
 
   #leave() {
     // A stream can wait for long, as for a lock. Only its time without a member counts.
-    if (this.request.stream && this.link) this.#since += performance.now() - this.sentAt;
+    if (this.#lasts() && this.link) this.#since += performance.now() - this.sentAt;
     this.link = undefined;
   }
 
+  #lasts() {
+    return this.request.stream !== undefined || this.request.waits === true;
+  }
+
   #mayRepeat() {
+    if (this.request.link || this.#isCancelled) return false;
     return this.#members.isRemote && !this.#members.isClosing && this.#patience() > 0;
   }
 
@@ -277,7 +288,7 @@ class Call {
     this.#stopTimers();
     this.#members.forget(this);
     this.#onOver(this, error);
-    if (this.hasReplied) this.request.stream?.onEnd(/** @type {Rs2pError | undefined} */ (error));
+    if (this.hasReplied) this.request.stream?.onEnd(/** @type {Rs2pError} */ (error));
   }
 
   #stopTimers() {
@@ -303,8 +314,5 @@ const ignore = () => {};
 
 /** The kinds after which a write may take effect, for answers that do not state their outcome. */
 const UNCERTAIN = ["timeout", "unreachable", "unresponsive", "not_saved", "incomplete"];
-
-/** Longer timers would fire at once. */
-const MAX_DELAY = 2 ** 30;
 
 exports.Call = Call;

@@ -6,6 +6,10 @@ const { checkDuration } = require("./options.js");
 const { Bytes, fromHex: bytes, randomText, toHex: hex } = require("./platform.js");
 
 /** @typedef {string | Uint8Array} Key Text and its UTF-8 bytes are the same key. */
+/**
+ * Received bytes: a `Buffer` in Node.js.
+ * @typedef {typeof globalThis extends { Buffer: { isBuffer(it: any): it is infer B } } ? B : Uint8Array} Binary
+ */
 /** @typedef {Record<string, any>} Answer One line of the node. */
 
 /** A MessagePack extension value. */
@@ -39,6 +43,12 @@ const valueWord = (value) => `json:exact:${encode(value, 0)}`;
 function timeWord(milliseconds) {
   checkDuration(milliseconds);
   return `${Math.ceil(milliseconds)}ms`;
+}
+
+/** Leases and times to live are whole seconds, so this rounds up. @param {number} milliseconds */
+function secondsWord(milliseconds) {
+  checkDuration(milliseconds);
+  return timeWord(milliseconds > 0 ? Math.ceil(milliseconds / 1000) * 1000 : milliseconds);
 }
 
 /** @param {any} value @param {number} depth @returns {string} */
@@ -94,7 +104,7 @@ function decode(json) {
 /** @param {Answer} answer */
 const valueIn = (answer) => decode(answer.exact?.[0] ?? answer.value) ?? undefined;
 
-/** The pairs of a reply to `items`. @param {Answer} answer @returns {[string | Buffer, any][]} */
+/** The pairs of a reply to `items`. @param {Answer} answer @returns {[string | Binary, any][]} */
 const itemsIn = ({ items, exact }) =>
   Array.from(items, ([key, value], index) => decode([key, exact?.[index] ?? value]));
 
@@ -157,6 +167,7 @@ exports.Ext = Ext;
 exports.keyWord = keyWord;
 exports.valueWord = valueWord;
 exports.timeWord = timeWord;
+exports.secondsWord = secondsWord;
 exports.decode = decode;
 exports.valueIn = valueIn;
 exports.itemsIn = itemsIn;

@@ -364,6 +364,8 @@ class SyncSocket extends BaseSocket {
 class ChordSocket extends BaseSocket {
   /** @type {Map<string, Key>} */
   #keys = new Map();
+  /** Keys that this socket has written, until the ring reports them. @type {Map<string, Key>} */
+  #written = new Map();
   #isListed = false;
 
   /** @param {string} addr @param {number} port @param {Protocol} protocol @param {Address} [out] */
@@ -392,37 +394,38 @@ class ChordSocket extends BaseSocket {
   /** @param {Key} key @param {unknown} value */
   set(key, value) {
     if (value === undefined || value === null) return this.del(key);
-    return this.run((node) => node.set(key, value));
+    return this.#write([key], (node) => node.set(key, value));
   }
 
   /** @param {Key} key */
   async del(key) {
+    this.#written.delete(keyWord(key));
     await this.run((node) => node.delete(key));
   }
 
   /** @param {Key} key @param {object} delta */
   apply_delta(key, delta) {
-    return this.run((node) => node.merge(key, delta));
+    return this.#write([key], (node) => node.merge(key, delta));
   }
 
   /** @param {Record<string, unknown>} entries */
-  update(entries) {
-    return this.run(async (node) => {
-      const pairs = Object.entries(entries);
-      if (pairs.every(([, value]) => value !== undefined && value !== null))
-        return node.update(entries);
+  async update(entries) {
+    const pairs = Object.entries(entries);
+    const keys = pairs.flatMap(([key, value]) => ((value ?? null) === null ? [] : [key]));
+    return this.#write(keys, async (node) => {
+      if (keys.length === pairs.length) return node.update(entries);
       await Promise.all(
         pairs.map(([key, it]) => ((it ?? null) === null ? node.delete(key) : node.set(key, it))),
       );
     });
   }
 
-  /** The keys that were announced so far. `copy` asks the ring instead. */
+  /** The keys that were announced so far, and those of its own writes. `copy` asks the ring instead. */
   *keys() {
     if (this.failure) throw this.failure;
     if (!this.knowsKeys())
       throw new Rs2pError("incomplete", "the keys are unknown until `caught_up`");
-    yield* this.#keys.values();
+    yield* new Map([...this.#keys, ...this.#written]).values();
   }
 
   *values() {
@@ -436,6 +439,7 @@ class ChordSocket extends BaseSocket {
 
   /** @param {Key} key @param {unknown} [fallback] */
   async pop(key, fallback) {
+    this.#written.delete(keyWord(key));
     const known = this.#keys.delete(keyWord(key));
     const value = await this.run((node) => node.pop(key)).catch((error) => {
       if (known) this.#keys.set(keyWord(key), key);
@@ -451,6 +455,28 @@ class ChordSocket extends BaseSocket {
 
   async copy() {
     return Object.fromEntries(await this.run((node) => node.entries()));
+  }
+
+  /** @template T @param {Key[]} keys @param {(node: Dictionary) => Promise<T>} action */
+  async #write(keys, action) {
+    for (const key of keys) this.#written.set(keyWord(key), key);
+    return this.run(action).catch((error) => {
+      for (const key of keys) this.#written.delete(keyWord(key));
+      throw error;
+    });
+  }
+
+  /** @protected @template T @param {(node: Dictionary) => Promise<T>} action @returns {Promise<T>} */
+  run(action) {
+    return super.run(action).catch((error) => {
+      // The node's remedy names options of the program.
+      if (error instanceof Rs2pError)
+        error.message = error.message.replace(
+          /name a member with.*--create/,
+          "call `join` on a socket of this network",
+        );
+      throw error;
+    });
   }
 
   /** @protected */
@@ -471,6 +497,7 @@ class ChordSocket extends BaseSocket {
       if (change.event === "caught_up") this.#isListed = true;
       if (!("key" in change)) return this.emit(change.event, this, change);
       const word = keyWord(change.key);
+      this.#written.delete(word);
       if (change.event === "delete") this.#keys.delete(word);
       else if (this.#keys.has(word)) return;
       else this.#keys.set(word, change.key);

@@ -4,15 +4,26 @@ const { parse } = require("./codec.js");
 const { Rs2pError, closed } = require("./error.js");
 const { MAX_STRING_LENGTH, concat, copy, soon, toBytes, toText } = require("./platform.js");
 
-/** @import { Answer } from "./codec.js" */
-/** @import { Endpoint, Output } from "./endpoint.js" */
+/** @import { Answer, Binary } from "./codec.js" */
+
+/** @typedef {{ write(data: string | Uint8Array): unknown, cork?(): void, uncork?(): void }} Output */
+
+/**
+ * @typedef {object} Endpoint
+ * @property {string} name
+ * @property {boolean} isRemote
+ * @property {(use: (output: Output) => void, fail: (error: Rs2pError) => void,
+ *   read: (buffer: Binary, length: number) => void) => () => void} dial Returns a function that ends
+ *   the connection. Data arrives in a buffer that `read` only borrows.
+ * @property {() => Endpoint} [fork] The same endpoint for a second series of connections.
+ */
 
 /** The lines of one connection to a node, with the raw bytes that follow some of them. */
 class Connection {
   /** @type {Output | undefined} */
   #socket;
   #hangUp = () => {};
-  /** What waits for the socket, or for the end of this tick. @type {(string | Buffer)[]} */
+  /** What waits for the socket, or for the end of this tick. @type {(string | Uint8Array)[]} */
   #output = [];
   /** The received parts of the next line, or of the bytes of `#header`. @type {Buffer[]} */
   #parts = [];
@@ -51,7 +62,7 @@ class Connection {
     }
   }
 
-  /** Sends at the end of this tick, or at `flush`. @param {string | Buffer} data */
+  /** Sends at the end of this tick, or at `flush`. @param {string | Uint8Array} data */
   write(data) {
     const last = this.#output.length - 1;
     const before = this.#output[last];
@@ -138,7 +149,7 @@ class Connection {
 }
 
 /**
- * Refuses what would make a node up to 0.1.2 close a connection that other commands share.
+ * Refuses what would make a node close a connection without calls, which other commands share.
  * @param {string[]} words
  */
 function encodeWords(words) {

@@ -4,12 +4,12 @@ const { Call } = require("./call.js");
 const { LocalEndpoint } = require("./endpoint.js");
 const { Rs2pError, closed } = require("./error.js");
 const { Members } = require("./members.js");
-const { checkTimeout } = require("./options.js");
+const { checkDuration, checkTimeout } = require("./options.js");
 const { Order } = require("./order.js");
 const { Table } = require("./table.js");
 
 /** @import { Request } from "./call.js" */
-/** @import { Endpoint } from "./endpoint.js" */
+/** @import { Endpoint } from "./connection.js" */
 /** @import { MemberOptions } from "./members.js" */
 /** @import { CallOptions } from "./options.js" */
 
@@ -21,8 +21,9 @@ class Control {
   /** @type {Promise<void> | undefined} */
   #closing;
   #isOrdered;
-  /** Each releases a lock or a key before the client closes. @type {Set<() => Promise<void>>} */
+  /** Each releases a lock or a key, and can take a reason. @type {Set<(reason?: string) => Promise<void>>} */
   holders = new Set();
+  onClose = () => {};
   isClosed = false;
   /** Whether a call has failed because a node was gone. */
   hasReportedLoss = false;
@@ -47,16 +48,20 @@ class Control {
     this.#isOrdered = options.ordered ?? !this.members.isRemote;
   }
 
-  /** Throws if the call cannot begin. @param {Request} request @param {CallOptions} options */
-  start(request, options = {}) {
-    if (this.isClosed && !request.releases) throw closed();
-    if (options.timeout !== undefined) checkTimeout(options.timeout);
-    if (options.signal && !options.signal.throwIfAborted)
+  /** Throws if a call cannot begin. @param {CallOptions} options */
+  admit({ signal, timeout }) {
+    if (this.isClosed) throw closed();
+    if (timeout !== undefined) checkTimeout(timeout);
+    if (signal && !signal.throwIfAborted)
       throw new Rs2pError("usage", "`signal` is not an AbortSignal");
-    options.signal?.throwIfAborted();
-    const isUrgent = request.renews || request.releases || request.stream?.holds;
+    signal?.throwIfAborted();
+  }
+
+  /** @param {Request} request @param {CallOptions} options */
+  start(request, options = {}) {
+    if (!request.releases) this.admit(options);
     const call = new Call(
-      isUrgent ? this.members.forHolds() : this.members,
+      request.holds ? this.members.forHolds() : this.members,
       request,
       options,
       this.#onOver,
@@ -75,9 +80,16 @@ class Control {
 
   /** The milliseconds that a node makes of a lease. @param {number} lease */
   lease(lease) {
+    checkDuration(lease);
+    if (lease >= 0 && lease <= DAY) return Math.max(1, Math.ceil(lease / 1000)) * 1000;
     if (!(lease > DAY && lease <= 30 * DAY)) return lease;
     this.members.warn(`a lease lasts at most one day, so that of ${lease} ms is shortened`);
     return DAY;
+  }
+
+  /** @param {string} [reason] */
+  releaseAll(reason) {
+    return Promise.allSettled(Array.from(this.holders, (release) => release(reason)));
   }
 
   /** Rejects unanswered calls, releases locks and keys, and disconnects. */
@@ -87,15 +99,12 @@ class Control {
 
   async #close() {
     this.isClosed = this.members.isClosing = this.members.forHolds().isClosing = true;
+    this.onClose();
     // From the last one on, so that the end of a call does not start the next.
-    for (const [call] of this.#calls.entries().reverse()) {
-      const { releases, stream } = call.request;
-      if (!releases && !(stream?.holds && call.hasReplied)) call.giveUp(closed());
-    }
-    const releases = Promise.allSettled(Array.from(this.holders, (release) => release()));
+    for (const [call] of this.#calls.entries().reverse())
+      if (!call.request.holds) call.giveUp(closed());
     let isReleased = false;
-    const released = releases.then(async (results) => {
-      await this.members.released();
+    const released = this.releaseAll().then((results) => {
       isReleased = results.every(
         (it) => it.status === "fulfilled" || it.reason.kind === "lock_lost",
       );

@@ -1,6 +1,6 @@
 "use strict";
 
-const { decode, itemsIn, keyWord, timeWord, valueIn, valueWord } = require("./codec.js");
+const { decode, itemsIn, keyWord, secondsWord, valueIn, valueWord } = require("./codec.js");
 const { Rs2pError, allow } = require("./error.js");
 const { Lock } = require("./lock.js");
 const { Mesh } = require("./mesh.js");
@@ -11,13 +11,13 @@ const { Watch } = require("./watch.js");
 const { toBytes } = require("./platform.js");
 
 /** @import { Request } from "./call.js" */
-/** @import { Answer, Key } from "./codec.js" */
+/** @import { Answer, Binary, Key } from "./codec.js" */
 /** @import { LockOptions } from "./lock.js" */
 /** @import { CallOptions } from "./options.js" */
 
 /**
  * @typedef {object} Expiry
- * @property {number} [expire] Milliseconds until the key is deleted; a multiple of 1,000.
+ * @property {number} [expire] Milliseconds until the key is deleted, rounded up to whole seconds.
  */
 
 /**
@@ -36,9 +36,9 @@ const { toBytes } = require("./platform.js");
  */
 
 /**
- * @typedef {{ event: "update", key: string | Buffer, value: any, current?: true, owner?: string,
+ * @typedef {{ event: "update", key: string | Binary, value: any, current?: true, owner?: string,
  *     timestamp?: number }
- *   | { event: "delete", key: string | Buffer }
+ *   | { event: "delete", key: string | Binary }
  *   | { event: "stale", reason: string, incomplete?: string }
  *   | { event: "missed", count: number, reason?: string }
  *   | { event: "caught_up" | "resumed" }} Change
@@ -70,7 +70,7 @@ class Dictionary extends Mesh {
     const words = given.map(([, word]) => word);
     const rest = only(options, CALL);
     if (words.length === 0) return new Map();
-    const request = { words: ["get_many", ...words], keys: words, isNew: true };
+    const request = { words: ["get_many", ...words], keys: words };
     const items = itemsIn(await this.control.ask(request, rest));
     const found = new Map(items.map(([key, value]) => [keyWord(key), value]));
     return new Map(
@@ -119,7 +119,7 @@ class Dictionary extends Mesh {
     const keys = pairs.map(([key]) => keyWord(key));
     const words = keys.flatMap((key, index) => [key, valueWord(stored(pairs[index]?.[1]))]);
     const request = { words: ["update", ...optionWords(rest), ...words], keys, writes: true };
-    await this.control.ask({ ...request, isNew: rest.expire !== undefined }, rest);
+    await this.control.ask(request, rest);
   }
 
   /**
@@ -151,7 +151,7 @@ class Dictionary extends Mesh {
       throw new Rs2pError("usage", "the amount is a safe integer or a BigInt");
     const rest = only(options, EXPIRE);
     const request = write("incr", key, `${by}`, ...optionWords(rest));
-    return (await this.control.ask({ ...request, commutes: true, isNew: true }, rest)).value;
+    return (await this.control.ask({ ...request, commutes: true }, rest)).value;
   }
 
   /**
@@ -161,21 +161,21 @@ class Dictionary extends Mesh {
    */
   async ttl(key, options) {
     const word = keyWord(key);
-    const request = { words: ["ttl", word], keys: [word], isNew: true };
+    const request = { words: ["ttl", word], keys: [word] };
     return (await this.control.ask(request, only(options, CALL))).ttl_ms;
   }
 
   /**
    * Gives a key a new time to live, and keeps its value. Returns whether the key exists.
    * @param {Key} key
-   * @param {number | null} expire Milliseconds, a multiple of 1,000; `null` removes the expiry.
+   * @param {number | null} expire Milliseconds, rounded up to whole seconds; `null` removes the expiry.
    * @param {CallOptions} [options]
    */
   async touch(key, expire, options) {
     if (expire !== null && typeof expire !== "number")
       throw new Rs2pError("usage", "the time to live is a number of milliseconds, or null");
-    const request = write("expire", key, expire === null ? "never" : timeWord(expire));
-    const reply = this.control.ask({ ...request, isNew: true }, only(options, CALL));
+    const request = write("expire", key, expire === null ? "never" : secondsWord(expire));
+    const reply = this.control.ask(request, only(options, CALL));
     return (await reply.catch(allow("not_found"))) !== undefined;
   }
 
@@ -225,7 +225,7 @@ class Dictionary extends Mesh {
     return (await this.control.ask({ words: ["len"], keys: "all" }, only(options, CALL))).len;
   }
 
-  /** @param {Key} prefix @param {CallOptions} [options] @returns {Promise<(string | Buffer)[]>} */
+  /** @param {Key} prefix @param {CallOptions} [options] @returns {Promise<(string | Binary)[]>} */
   async keys(prefix = "", options) {
     const keys = (await this.#list("ls", prefix, options)).flatMap((page) => decode(page.keys));
     // The pages of a ring are not in byte order.
@@ -233,7 +233,7 @@ class Dictionary extends Mesh {
     return [...byWord.keys()].sort().map((word) => byWord.get(word));
   }
 
-  /** @param {Key} prefix @param {CallOptions} [options] */
+  /** @param {Key} prefix @param {CallOptions} [options] @returns {Promise<[string | Binary, any][]>} */
   async entries(prefix = "", options) {
     return (await this.#list("items", prefix, options)).flatMap(itemsIn);
   }
@@ -241,14 +241,14 @@ class Dictionary extends Mesh {
   /**
    * Yields the keys with a prefix in order, with their values, and holds only one page. `timeout`
    * applies to each page.
-   * @param {Key} prefix @param {CallOptions} [options] @returns {AsyncGenerator<[string | Buffer, any], void>}
+   * @param {Key} prefix @param {CallOptions} [options] @returns {AsyncGenerator<[string | Binary, any], void>}
    */
   async *scan(prefix = "", options) {
     /** @type {Answer | undefined} */
     let page;
     do {
       const words = pageWords("items", keyWord(prefix), page);
-      page = await this.control.ask({ words, keys: "all", isNew: true }, only(options, CALL));
+      page = await this.control.ask({ words, keys: "all" }, only(options, CALL));
       yield* itemsIn(page);
     } while (page.next);
   }
@@ -353,8 +353,8 @@ function stored(value) {
 
 /** @param {WriteOptions} options */
 function optionWords({ expire, lease, force }) {
-  const words = lease === undefined ? [] : [timeWord(lease)];
-  if (expire !== undefined) words.push(`--expire=${timeWord(expire)}`);
+  const words = lease === undefined ? [] : [secondsWord(lease)];
+  if (expire !== undefined) words.push(`--expire=${secondsWord(expire)}`);
   return force ? [...words, "--force"] : words;
 }
 

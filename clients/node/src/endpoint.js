@@ -10,27 +10,16 @@ const path = require("node:path");
 const { Rs2pError, refusals } = require("./error.js");
 const { Frames } = require("./frames.js");
 const { onAbort } = require("./options.js");
-const { PROTOCOL, controlUrl, tokenIn } = require("./url.js");
+const { PROTOCOL, controlUrl, tokenFrom, tokenIn } = require("./url.js");
 
 /** @import { IncomingMessage } from "node:http" */
 /** @import { PeerCertificate } from "node:tls" */
-
-/** @typedef {{ write(data: string | Buffer): unknown, cork?(): void, uncork?(): void }} Output */
-/** @typedef {{ socket: net.Socket, hasFrames: boolean }} Upgraded */
-
-/**
- * @typedef {object} Endpoint
- * @property {string} name
- * @property {boolean} isRemote
- * @property {(use: (output: Output) => void, fail: (error: Rs2pError) => void,
- *   read: (buffer: Buffer, length: number) => void) => () => void} dial Returns a function that ends
- *   the connection. Data arrives in a buffer that `read` only borrows.
- * @property {() => Endpoint} [fork] The same endpoint for a second series of connections.
- */
+/** @import { Endpoint } from "./connection.js" */
+/** @import { Token } from "./url.js" */
 
 /**
  * @typedef {object} Access
- * @property {string} [token] By default the first token of `tokenFile`, or else `RS2P_TOKEN`.
+ * @property {Token} [token] By default the first token of `tokenFile`, or else `RS2P_TOKEN`.
  * @property {string} [tokenFile] Read for each connection; by default `RS2P_TOKEN_FILE`.
  * @property {string | Uint8Array} [ca] The only trusted authorities, as a path or as bytes of PEM;
  *   by default the path in `RS2P_CA`, or else those that Node.js trusts.
@@ -112,15 +101,15 @@ class RemoteEndpoint {
   /** @type {Endpoint["dial"]} */
   dial(use, fail, read) {
     const [attempts, end] = [new AbortController(), new AbortController()];
-    const onUpgrade = (/** @type {Upgraded} */ { socket, hasFrames }) => {
+    const onUpgrade = (/** @type {net.Socket} */ socket) => {
       if (attempts.signal.aborted) return void socket.destroy();
       attempts.abort();
       onAbort(end.signal, () => socket.destroy());
       this.#latest = socket.remoteAddress ?? "";
       reportEnd(socket, `the node at ${this.name}`, fail);
-      const frames = hasFrames ? new Frames(socket) : undefined;
-      socket.on("data", (it) => (frames ? frames.receive(it, read) : read(it, it.length)));
-      use(frames ?? socket);
+      const frames = new Frames(socket);
+      socket.on("data", (chunk) => frames.receive(chunk, read));
+      use(frames);
     };
     this.#race(onUpgrade, attempts.signal).catch((error) =>
       fail(error instanceof Rs2pError ? error : this.#failure(error, null)),
@@ -130,10 +119,10 @@ class RemoteEndpoint {
 
   /**
    * Tries the addresses of the name side by side. Rejects if all have failed.
-   * @param {(upgraded: Upgraded) => void} onUpgrade @param {AbortSignal} signal
+   * @param {(socket: net.Socket) => void} onUpgrade @param {AbortSignal} signal
    */
   async #race(onUpgrade, signal) {
-    const token = readToken(this.#access);
+    const token = await tokenFrom(readToken(this.#access));
     const attempts = [];
     for (const machine of await this.#resolve()) {
       if (signal.aborted) return;
@@ -161,20 +150,21 @@ class RemoteEndpoint {
 
   /**
    * @param {dns.LookupAddress | undefined} machine @param {string} token @param {AbortSignal} signal
-   * @returns {Promise<Upgraded>}
+   * @returns {Promise<net.Socket>}
    */
-  async #upgrade(machine, token, signal, isPlain = false) {
+  async #upgrade(machine, token, signal) {
     const isSecure = this.#url.protocol === "https:";
     // Loaded late, because a client of a local node needs neither.
     const { request } = isSecure ? require("node:https") : require("node:http");
     const { key, accept } = Frames.challenge();
-    const websocket = {
+    const headers = {
+      authorization: `Bearer ${token}`,
+      connection: "upgrade",
+      upgrade: "websocket",
       "sec-websocket-version": "13",
       "sec-websocket-key": key,
       "sec-websocket-protocol": PROTOCOL,
     };
-    const upgrade = isPlain ? { upgrade: PROTOCOL } : { upgrade: "websocket", ...websocket };
-    const headers = { authorization: `Bearer ${token}`, connection: "upgrade", ...upgrade };
     const trust = isSecure ? readTrust(this.#access.ca ?? env("CA")) : {};
     const attempt = request(this.#url, {
       agent: false,
@@ -185,21 +175,15 @@ class RemoteEndpoint {
     const keep = onAbort(signal, () => attempt.destroy());
     return new Promise((resolve, reject) => {
       attempt.on("upgrade", ({ headers }, socket, head) => {
-        const hasFrames = headers["sec-websocket-accept"] === accept;
-        if (!hasFrames && headers.upgrade !== PROTOCOL) {
+        if (headers["sec-websocket-accept"] !== accept) {
           socket.destroy();
           return reject(refusal("failed", `${this.name} answers 101: ${NO_MEMBER}`));
         }
         keep();
         socket.setNoDelay(true).unshift(head);
-        resolve({ socket, hasFrames });
+        resolve(socket);
       });
-      attempt.on("response", (response) => {
-        // Nodes up to 0.1.2 have no WebSocket.
-        if (response.statusCode === 426 && !isPlain)
-          resolve(this.#upgrade(machine, token, signal, true));
-        else this.#refusal(response).then(reject);
-      });
+      attempt.on("response", (response) => this.#refusal(response).then(reject));
       attempt.on("error", (error) => reject(this.#failure(error, attempt.socket)));
       attempt.end();
     });
@@ -301,7 +285,7 @@ function readToken({ token, tokenFile = env("TOKEN_FILE") }) {
         "`rs2p status` on its machine shows the file",
     );
   }
-  return tokenIn(token);
+  return typeof token === "function" ? token : tokenIn(token);
 }
 
 /** Windows PowerShell writes UTF-16. @param {Buffer} bytes */

@@ -25,7 +25,7 @@ class Frames {
     return { key, accept: hash.digest("base64") };
   }
 
-  /** @param {string | Buffer} data */
+  /** @param {string | Uint8Array} data */
   write(data) {
     const bytes = typeof data === "string" ? Buffer.from(data) : data;
     for (let at = 0; at < bytes.length; at += MAX_FRAME)
@@ -72,7 +72,7 @@ class Frames {
     return end;
   }
 
-  /** @param {number} opcode @param {Buffer} payload */
+  /** @param {number} opcode @param {Uint8Array} payload */
   #send(opcode, payload) {
     const [start, mask] = [payload.length < 126 ? 6 : 8, randomInt(2 ** 32)];
     const frame = Buffer.allocUnsafe(start + payload.length);

@@ -24,18 +24,7 @@ const { Watch } = require("./watch.js");
 /** @typedef {import("./codec.js").Key} Key */
 /** @typedef {import("./dictionary.js").Change} Change */
 /** @typedef {import("./mesh.js").Message} Message */
-
-/**
- * @typedef {object} ClientOptions
- * @property {string} [program] The path of `rs2p`; by default `RS2P_BIN`, that of the package, or that on `PATH`.
- * @property {number} [timeout] Milliseconds after which a node without a sign of life counts as
- *   `unresponsive`; 15,000 by default. It does not limit a slow command of a working node.
- *   By URL, it also limits how long a call looks for a member.
- * @property {boolean} [ordered] Whether reads, writes and sends run in the order of their calls;
- *   consecutive reads overlap. By default they do, except by URL. Calls for one key always do.
- * @property {(text: string) => void} [onWarning] Receives the warnings of the node, instead of
- *   `process.emitWarning`.
- */
+/** @typedef {import("./settings.js").ClientOptions} ClientOptions */
 
 /**
  * Other names are options of the program in camel case, and `args` are passed as they are.
@@ -79,13 +68,7 @@ async function attach(target, options) {
     readToken(all);
     return node;
   }
-  try {
-    await connected(node);
-  } catch (error) {
-    // A node of an earlier release names its control socket, which works on this machine.
-    if (/** @type {Rs2pError} */ (error).kind !== "unsupported" || !isAlone) throw error;
-    return attachByProgram(first, all).catch(() => Promise.reject(error));
-  }
+  await connected(node);
   return isAlone && !Array.isArray(given) ? preferSocket(node, first, all) : node;
 }
 

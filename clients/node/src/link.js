@@ -4,11 +4,11 @@ const { Connection, encodeWords } = require("./connection.js");
 const { Rs2pError, closed } = require("./error.js");
 const { PlainCalls } = require("./plain.js");
 const { Table } = require("./table.js");
-const { unref } = require("./platform.js");
+const { later } = require("./timer.js");
 
 /** @import { Call } from "./call.js" */
 /** @import { Answer } from "./codec.js" */
-/** @import { Endpoint } from "./endpoint.js" */
+/** @import { Endpoint } from "./connection.js" */
 
 /**
  * @typedef {object} LinkListener
@@ -27,10 +27,8 @@ class Link {
   #asker;
   /** @type {PlainCalls | undefined} */
   #plain;
-  /** Cancelled locks and keys that the node has not released yet. @type {Map<Call, Promise<void>>} */
-  #releases = new Map();
-  /** @type {Map<Call, () => void>} */
-  #onReleased = new Map();
+  /** What asks each holder to renew at once, and whether the link stays open for it. @type {Map<() => void, boolean>} */
+  #holders = new Map();
   /** @type {string[]} */
   #warnings = [];
   #silentTicks = 0;
@@ -39,13 +37,9 @@ class Link {
   #connection;
   #listener;
   #timeout;
-  #timer;
-  /** The reply to `hello`, or only the `id` of a node without calls. @type {Answer} */
+  #stopTicks = () => {};
+  /** The reply to `hello`. @type {Answer} */
   node = {};
-  /** Whether the node takes calls with ids. Released nodes up to 0.1.1 do not. */
-  hasCalls = false;
-  /** Added to a time of the node's clock, it gives one of this machine that is not later. */
-  clockOffset = 0;
   /** The id of the node's ring, if that is consistent. @type {string | undefined} */
   ring;
 
@@ -59,8 +53,7 @@ class Link {
       (answer) => this.#receive(answer),
       (error) => this.#onEnd(error),
     );
-    // Counts ticks instead of time, so that a blocked event loop is not blamed on the node.
-    this.#timer = unref(setInterval(() => this.#tick(), timeout / TICKS));
+    this.#scheduleTick();
   }
 
   /** Why it has ended. */
@@ -81,6 +74,11 @@ class Link {
     return this.node.layer === "chord";
   }
 
+  /** A node of 0.1.3 lacks the option `--once`. */
+  get isOld() {
+    return this.node.version === "0.1.3";
+  }
+
   /** Counts as silent until anything arrives. */
   markLate() {
     this.#connection.isLate = true;
@@ -89,24 +87,34 @@ class Link {
   /** Completes the handshake. */
   async open() {
     const heartbeat = Math.min(60_000, Math.max(10, Math.round(this.#timeout / TICKS)));
-    const sentAt = Date.now();
     const hello = await this.#ask(["hello", `${heartbeat}`]);
+    // The node has refused a page.
+    if (hello.limit) throw new Rs2pError("usage", `${this.endpoint.name}: ${hello.error}`, hello);
     if (hello.error && (hello.kind ?? "usage") !== "usage")
       throw new Rs2pError(hello.kind, hello.error, hello);
-    if (this.endpoint.isRemote) this.clockOffset = sentAt - (hello.now_ms ?? sentAt);
-    this.hasCalls = hello.layer !== undefined;
-    if (this.hasCalls) this.#noteHealth(hello);
-    else if (this.endpoint.isRemote)
+    if (hello.layer === undefined)
       throw new Rs2pError("unsupported", `${this.endpoint.name} ${TOO_OLD}`);
-    this.node = this.hasCalls ? hello : { id: (await this.#ask(["id"])).id };
+    this.#noteHealth(hello);
+    this.node = hello;
+  }
+
+  /** @param {() => void} renew @param {boolean} isBound */
+  addHolder(renew, isBound) {
+    this.#holders.set(renew, isBound);
+    if (this.error || this.#isRetired) renew();
+  }
+
+  /** @param {() => void} renew */
+  removeHolder(renew) {
+    this.#holders.delete(renew);
+    if (this.#isRetired) this.#endIfUnused();
   }
 
   /** Throws, and sends nothing, if the node would not take it. @param {Call} call */
   start(call) {
     const { request } = call;
-    if (request.isNew && !this.hasCalls) throw new Rs2pError("unsupported", `the node ${TOO_OLD}`);
     const words = typeof request.words === "function" ? request.words(this) : request.words;
-    if (!this.hasCalls || request.plain)
+    if (request.plain)
       return (this.#plain ??= new PlainCalls(this.endpoint, this.node.id)).start(call, words);
     const bytes = request.raw ? `,"bytes":${request.raw.bytes.length}` : "";
     const line = `{"call":${this.#lastCall + 1},"words":${encodeWords(words)}${bytes}}\n`;
@@ -118,26 +126,10 @@ class Link {
     if (!request.stream) this.#running++;
   }
 
-  /** Ends a call on the node, which releases what it holds. @param {Call} call */
+  /** Ends a call on the node. @param {Call} call */
   cancel(call) {
-    /** @type {Promise<void> | undefined} */
-    let released;
-    if (this.#calls.get(call.id) !== call) released = this.#plain?.cancel(call);
-    else {
-      this.#connection.write(`{"cancel":${call.id}}\n`);
-      if (call.request.stream?.holds)
-        released = new Promise((resolve) => this.#onReleased.set(call, resolve));
-    }
-    if (released)
-      this.#releases.set(
-        call,
-        released.finally(() => this.#releases.delete(call)),
-      );
-  }
-
-  /** Resolves when the node has released everything that was cancelled. */
-  released() {
-    return Promise.all(this.#releases.values());
+    if (this.#calls.get(call.id) === call) this.#connection.write(`{"cancel":${call.id}}\n`);
+    else this.#plain?.cancel(call);
   }
 
   /** Hands back the calls that another member can take, and ends when the others have. */
@@ -151,6 +143,7 @@ class Link {
       this.#forget(id, call);
       call.lose(error, true);
     }
+    this.#wakeHolders();
     this.#endIfUnused();
   }
 
@@ -175,8 +168,6 @@ class Link {
     const call = this.#calls.get(answer.call);
     if (!call) return;
     const { event } = answer;
-    // By URL, the node renews only for a client that shows signs of life.
-    if (event === "lock_renewed" || event === "key_renewed") this.#connection.write("\n");
     const isLast = event ? event === "end" : !call.request.stream || answer.error !== undefined;
     if (isLast) this.#forget(answer.call, call);
     call.receive(answer);
@@ -189,6 +180,7 @@ class Link {
       this.#noteHealth(answer);
       this.#listener.onChange(this);
     }
+    if (answer.event === "lock_lost") this.#wakeHolders();
     if (answer.event !== undefined) return;
     const asker = this.#asker;
     this.#asker = undefined;
@@ -207,24 +199,28 @@ class Link {
   /** @param {number} id @param {Call} call */
   #forget(id, call) {
     if (this.#calls.delete(id) && !call.request.stream) this.#running--;
-    if (this.#onReleased.size === 0) return;
-    this.#onReleased.get(call)?.();
-    this.#onReleased.delete(call);
+  }
+
+  #wakeHolders() {
+    for (const renew of this.#holders.keys()) renew();
   }
 
   #endIfUnused() {
-    if (this.#calls.size > 0) return;
+    if (this.#calls.size > 0 || [...this.#holders.values()].includes(true)) return;
     this.#connection.flush();
     this.end();
   }
 
+  /** Counts ticks instead of time, so that a blocked event loop is not blamed on the node. */
+  #scheduleTick() {
+    this.#stopTicks = later(this.#timeout / TICKS, () => this.#tick());
+  }
+
   #tick() {
+    this.#scheduleTick();
     const wasHealthy = this.isHealthy;
     this.#silentTicks = this.#connection.activity > 0 ? 0 : this.#silentTicks + 1;
     this.#connection.activity = 0;
-    // A node without calls sends no heartbeats.
-    if (!this.hasCalls && this.node.id && !this.#asker && this.#silentTicks > 0)
-      this.#ask(["status"]).catch(() => {});
     // Calls that wait behind a write of this link need time for the member that has replaced it.
     const limit = this.#isRetired ? SUSPECT_TICKS + 1 : TICKS;
     if (this.#silentTicks > limit) this.end(this.#silence());
@@ -241,7 +237,7 @@ class Link {
 
   /** @param {Rs2pError} error */
   #onEnd(error) {
-    clearInterval(this.#timer);
+    this.#stopTicks();
     this.#listener.onChange(this);
     this.#asker?.({});
     for (const [id, call] of this.#calls.entries()) {
@@ -249,6 +245,7 @@ class Link {
       call.lose(error, true);
     }
     this.#plain?.end(error);
+    this.#wakeHolders();
   }
 }
 
@@ -256,6 +253,6 @@ class Link {
 const TICKS = 10;
 /** After more silent checks, another member is preferred. */
 const SUSPECT_TICKS = 2;
-const TOO_OLD = "runs an earlier release of rs2p, which lacks this function: upgrade it";
+const TOO_OLD = "runs a release before 0.1.3: upgrade it";
 
 exports.Link = Link;

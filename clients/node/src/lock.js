@@ -1,13 +1,15 @@
 "use strict";
 
 const { keyWord, timeWord } = require("./codec.js");
-const { Rs2pError } = require("./error.js");
+const { Rs2pError, closed } = require("./error.js");
+const { Holder, LATE_RELEASE, PAUSE, awaitBegin } = require("./holder.js");
 const { checkDuration, only } = require("./options.js");
-const { afterInput, unref } = require("./platform.js");
+const { lateness } = require("./platform.js");
+const { later } = require("./timer.js");
 
-/** @import { Call, Request } from "./call.js" */
-/** @import { Answer, Key } from "./codec.js" */
+/** @import { Key } from "./codec.js" */
 /** @import { Control } from "./control.js" */
+/** @import { Link } from "./link.js" */
 
 /**
  * @typedef {object} LockOptions
@@ -20,22 +22,17 @@ const { afterInput, unref } = require("./platform.js");
 class Lock {
   #loss = new AbortController();
   #deadline = { monotonic: 0, wall: 0 };
-  /** @type {NodeJS.Timeout | undefined} */
-  #timer;
-  /** @type {NodeJS.Timeout | undefined} */
-  #renewal;
+  #stopCheck = () => {};
+  /** Settles when no grant can arrive any more. @type {Promise<unknown>} */
+  #taking = Promise.resolve();
+  #isGranted = false;
   /** @type {Promise<void> | undefined} */
   #release;
-  /** The call `hold`, for which its node renews the lock. @type {Call | undefined} */
-  #hold;
-  /** @type {(error?: Rs2pError) => void} */
-  #onHoldEnd = () => {};
-  /** Whether any member renews and releases it. */
-  #isShared = false;
-  /** Whether this client renews it, and so ignores the renewals of `#hold`. */
-  #renews = false;
+  /** The only link that can renew it, unless any member can. @type {Link | undefined} */
+  #bond;
   /** Why the latest renewal has failed. */
   #problem = "";
+  #holder;
   #control;
   #key;
   #lease;
@@ -51,6 +48,7 @@ class Lock {
 
   /** @private @param {Control} control @param {string} key @param {number} lease */
   constructor(control, key, lease) {
+    this.#holder = new Holder(control);
     this.#control = control;
     this.#key = key;
     this.#lease = control.lease(lease);
@@ -60,37 +58,20 @@ class Lock {
   static async acquire(control, key, options) {
     const { lease = 30_000, wait = Infinity, signal } = only(options, ["lease", "wait", "signal"]);
     checkDuration(wait);
-    const [word, end] = [keyWord(key), performance.now() + Number(wait)];
-    for (let late = 0; late < MAX_LATE_GRANTS; late++) {
-      const left = late === 0 ? wait : Math.max(0, end - performance.now());
-      try {
-        return await Lock.#take(new Lock(control, word, lease), left, signal);
-      } catch (error) {
-        // This process was paused, or the grant was delayed. Nothing has run under it.
-        if (signal?.aborted || !(error instanceof Rs2pError && error.kind === "lock_lost"))
-          throw error;
-      }
-    }
-    const text = "each grant of the lock has arrived too late: choose a longer lease";
-    throw new Rs2pError("lock_lost", text);
-  }
-
-  /** @param {Lock} lock @param {number} wait @param {AbortSignal} [signal] */
-  static async #take(lock, wait, signal) {
-    lock.#hold = lock.#control.start(lock.#request(wait), { signal });
-    await lock.#hold.reply;
+    const lock = new Lock(control, keyWord(key), lease);
+    control.admit({ signal });
+    control.holders.add(lock.#onClose);
     try {
-      // The deadline counts from the request, which may have waited for long.
-      if (lock.#renews && lock.remaining < lock.#lease / 2) await lock.#confirm(signal);
-      signal?.throwIfAborted();
-      lock.#check();
-      lock.signal.throwIfAborted();
-      if (lock.#renews) lock.#scheduleRenewal();
-      return lock;
+      const taking = lock.#take(performance.now() + Number(wait));
+      lock.#taking = taking.catch(() => {});
+      await awaitBegin(taking, { signal });
     } catch (error) {
-      await lock.release().catch(() => {});
-      throw signal?.aborted ? signal.reason : error;
+      lock.release().catch(() => {});
+      throw error;
     }
+    lock.#check();
+    lock.#keepRenewing();
+    return lock;
   }
 
   /** Milliseconds that the lock is certain to last, also in code that blocks the event loop. */
@@ -114,153 +95,142 @@ class Lock {
     return this.release();
   }
 
-  /** @param {number} wait @returns {Request} */
-  #request(wait) {
-    const end = performance.now() + wait;
-    const left = () => (this.#hold ? Math.max(0, end - performance.now()) : wait);
-    const words = ["hold", this.#key, timeWord(this.#lease)];
-    return {
-      words: () => (wait === Infinity ? words : [...words, timeWord(left())]),
-      patience: wait,
-      persists: this.#control.isLazy,
-      stream: {
-        holds: true,
-        onLine: (answer) => this.#onLine(answer),
-        onEnd: (error) => this.#onEnd(error),
-        departure: () => (!this.#hold?.hasReplied ? "cancel" : this.#isShared ? "abandon" : "stay"),
-      },
+  /** @param {number} end By `performance.now`. */
+  async #take(end) {
+    for (let late = 0; late < MAX_LATE_GRANTS; late++) {
+      await this.#awaitGrant(end);
+      // The deadline counts from the request, which may have waited for long.
+      if (this.#left() < this.#lease / 2 && !this.#holder.isOver)
+        await this.#renew().catch(() => {});
+      if (this.#holder.isOver) throw closed();
+      if (this.#left() > this.#lease / 4) return;
+      await this.#giveBack(); // Nothing has run under it.
+    }
+    const text = "each grant of the lock has arrived too late: choose a longer lease";
+    throw new Rs2pError("lock_lost", text);
+  }
+
+  /** @param {number} end */
+  async #awaitGrant(end) {
+    let isShortened = false;
+    const words = (/** @type {Link} */ link) => {
+      const left = Math.max(0, end - performance.now());
+      isShortened = link.isOld && left > LONGEST_OLD_WAIT;
+      // Rounded up, so that the node's message names the wait as the caller did.
+      const wait = isShortened ? LONGEST_OLD_WAIT : Math.ceil(left / 10) * 10;
+      const terms = [
+        this.#key,
+        timeWord(this.#lease),
+        ...(wait < Infinity ? [timeWord(wait)] : []),
+      ];
+      return link.isOld ? ["lock_acquire", ...terms] : ["hold", ...terms, "--once"];
     };
+    while (!this.#holder.isOver) {
+      const patience = Math.max(0, end - performance.now());
+      const request = { words, patience, waits: true, persists: this.#control.isLazy };
+      const grant = await this.#holder.ask(request, Infinity).catch((error) => {
+        if (this.#holder.isOver) throw closed();
+        if (!isShortened || error.kind !== "conflict") throw error;
+      });
+      if (!grant) continue;
+      this.token = BigInt(grant.answer.token);
+      this.warning = grant.answer.warning ?? undefined;
+      this.#isGranted = true;
+      this.#bond = grant.link.isRing && this.#control.keepsLocks ? undefined : grant.link;
+      return this.#extend(grant);
+    }
   }
 
-  /** @param {Answer} answer */
-  #onLine(answer) {
-    if (answer.reply) this.#onGrant(answer);
-    if (answer.event === "lock_renewed" && !this.#renews) this.#extendFromNow(answer);
-    if (answer.event === "lock_lost") this.#lose("it has expired, or its key was overwritten");
+  async #keepRenewing() {
+    const holder = this.#holder;
+    await holder.pause(this.#left() / 4);
+    while (!holder.isOver) {
+      try {
+        await this.#renew();
+        this.#problem = "";
+      } catch (thrown) {
+        const error = /** @type {Rs2pError} */ (thrown);
+        this.#problem = `: ${error.message}`;
+        // A renewal can cross the release.
+        if (!holder.isOver && (holder.isFinal(error) || this.#bond?.error))
+          this.#lose(error.message);
+      }
+      await holder.pause(this.#problem ? Math.min(PAUSE, this.#lease / 20) : this.#left() / 4);
+    }
   }
 
-  /** @param {Answer} grant */
-  #onGrant(grant) {
-    this.token = BigInt(grant.token);
-    this.warning = grant.warning ?? undefined;
-    this.#isShared = this.#hold?.link?.isRing === true && this.#control.keepsLocks;
-    // The age of an own request is certain, however the clocks of two machines differ.
-    this.#renews = this.#isShared && this.#control.members.isRemote;
-    if (this.#renews) this.#extendFrom(this.#hold?.sentAt ?? 0, grant);
-    else this.#extendFromNow(grant);
-    this.#control.holders.add(this.#onClose);
+  async #renew() {
+    const words = ["lock_renew", this.#key, `${this.token}`];
+    this.#extend(await this.#holder.ask({ words, link: this.#bond }, this.#lease / 6));
   }
 
-  /** @param {Rs2pError} [error] */
-  #onEnd(error) {
-    this.#onHoldEnd(error);
-    if (!error) return;
-    if (!this.#isShared) return this.#lose(error.message);
-    if (this.#renews) return;
-    this.#renews = true;
-    this.#scheduleRenewal();
+  /** @param {Awaited<ReturnType<Holder["ask"]>>} grant */
+  #extend({ answer, sentAt, link }) {
+    const monotonic = sentAt + answer.left_ms;
+    this.#deadline = { monotonic, wall: Date.now() + monotonic - performance.now() };
+    if (this.#isGranted) this.#holder.attend(link, link === this.#bond);
   }
 
-  #onClose = () => {
-    if (!this.#release) this.#lose("the client is closed");
+  /** @param {string} [reason] */
+  #onClose = (reason = "the client is closed") => {
+    if (!this.#release) this.#lose(reason);
     return this.release();
   };
 
   async #unlock() {
-    clearTimeout(this.#timer);
-    clearTimeout(this.#renewal);
-    const hold = this.#hold;
-    const isRunning = hold !== undefined && !hold.isOver;
-    const ended = new Promise((resolve) => (this.#onHoldEnd = resolve));
-    hold?.cancel();
-    const isReleased = isRunning && (await ended) === undefined;
-    if (!isReleased && this.#isShared) await this.#releaseAnywhere(isRunning);
+    this.#stopCheck();
+    this.#holder.stop();
+    this.#holder.call?.cancel();
+    await this.#taking;
+    const failure = await this.#giveBack();
+    if (failure) this.#lose(failure.message);
+    if (failure && failure.kind !== "conflict")
+      this.#control.members.warn(`a lock may stay until it expires: ${failure.message}`);
     this.#control.holders.delete(this.#onClose);
     this.signal.throwIfAborted();
   }
 
-  /** @param {boolean} mayBeReleased Whether an earlier attempt may have succeeded. */
-  async #releaseAnywhere(mayBeReleased) {
-    const timeout = Math.min(this.#left(), this.#control.members.timeout);
-    if (timeout < 1) return this.#lose("its lease has ended");
+  /** Returns why no node has confirmed the release. @returns {Promise<Rs2pError | undefined>} */
+  async #giveBack() {
+    if (!this.#isGranted) return;
+    this.#isGranted = false;
     const words = ["lock_release", this.#key, `${this.token}`];
-    const call = this.#control.start({ words, releases: true }, { timeout });
-    await call.reply.catch((error) => {
-      const isRepeated = mayBeReleased || call.attempts > 1;
-      if (error.kind !== "conflict")
-        this.#control.members.warn(`a lock may stay until it expires: ${error.message}`);
-      if (error.kind !== "conflict" || !isRepeated) this.#lose(error.message);
-    });
-  }
-
-  #scheduleRenewal() {
-    if (this.#release || this.signal.aborted) return;
-    // A renewal gives nine tenths of the lease, so this is every quarter.
-    const delay = Math.max(Math.min(250, this.#lease / 20), this.#left() - 0.65 * this.#lease);
-    this.#renewal = setTimeout(() => this.#renew(), Math.min(delay, MAX_DELAY));
-  }
-
-  async #renew() {
-    // Only a conflict is final. After other errors, the next attempt can succeed in time.
-    await this.#confirm().catch((error) => (this.#problem = `: ${error.message}`));
-    this.#scheduleRenewal();
-  }
-
-  /** Renews the lock through any member. @param {AbortSignal} [signal] */
-  async #confirm(signal) {
-    const words = ["lock_renew", this.#key, `${this.token}`];
-    const call = this.#control.start({ words, renews: true }, { signal });
-    const { members } = this.#control;
-    const slow = setTimeout(() => members.doubt(call.link), Math.min(this.#lease / 6, MAX_DELAY));
+    const timeout = Math.min(this.#lease, this.#control.members.timeout);
     try {
-      const answer = await call.reply;
-      this.#extendFrom(call.sentAt, answer);
-      this.#problem = "";
-    } catch (error) {
-      if (!(error instanceof Rs2pError && error.kind === "conflict")) throw error;
-      // A renewal can cross the release.
-      if (!this.#release) this.#lose(error.message);
+      await this.#holder.ask({ words, releases: true, link: this.#bond }, LATE_RELEASE, timeout);
+    } catch (thrown) {
+      const error = /** @type {Rs2pError} */ (thrown);
+      // An earlier attempt may have succeeded.
+      if (error.kind !== "conflict" || this.#holder.call?.attempts === 1) return error;
     } finally {
-      clearTimeout(slow);
+      this.#holder.attend(undefined);
     }
   }
 
-  /** @param {number} start By `performance.now`. @param {Answer} answer */
-  #extendFrom(start, { left_ms }) {
-    const monotonic = start + left_ms;
-    this.#deadline = { monotonic, wall: Date.now() + monotonic - performance.now() };
-  }
-
-  /** @param {Answer} answer */
-  #extendFromNow({ left_ms, until_ms }) {
-    const wall = until_ms + (this.#hold?.link?.clockOffset ?? 0);
-    this.#deadline = { monotonic: performance.now() + left_ms, wall };
-  }
-
   #left() {
+    // The monotonic clock stops while the machine is suspended, and the wall clock can be set back.
     const { monotonic, wall } = this.#deadline;
     return Math.max(0, Math.min(monotonic - performance.now(), wall - Date.now()));
   }
 
   #check() {
-    if (this.#release) return;
-    const spare = this.remaining - this.#lease / 4;
+    if (this.#holder.isOver) return;
+    const spare = this.#left() - Math.max(this.#lease / 4, lateness());
     if (spare <= 0) return this.#lose(`the node has not renewed it in time${this.#problem}`);
-    // Timers ignore a suspended machine, so none is long. The check runs after the renewals
-    // that have arrived while the event loop was blocked.
-    const check = () => afterInput(() => this.#check());
-    this.#timer = unref(setTimeout(check, Math.max(1, Math.min(1000, spare))));
+    // Timers ignore a suspended machine, so none is long.
+    this.#stopCheck = later(Math.min(1000, spare), () => this.#check());
   }
 
   /** @param {string} reason */
   #lose(reason) {
+    this.#holder.stop();
     this.#loss.abort(new Rs2pError("lock_lost", `the lock is lost: ${reason}`));
   }
 }
 
 /** After so many grants that have arrived too late to be of use, the lease counts as too short. */
 const MAX_LATE_GRANTS = 3;
-/** Longer timers would fire at once. */
-const MAX_DELAY = 2 ** 30;
+/** The limit of `lock_acquire`. */
+const LONGEST_OLD_WAIT = 60_000;
 
 exports.Lock = Lock;

@@ -3,9 +3,10 @@
 const { Call } = require("./call.js");
 const { Rs2pError, closed, isPassing, refusals } = require("./error.js");
 const { Link } = require("./link.js");
+const { later } = require("./timer.js");
 
 /** @import { Answer } from "./codec.js" */
-/** @import { Endpoint } from "./endpoint.js" */
+/** @import { Endpoint } from "./connection.js" */
 
 /**
  * @typedef {object} MemberOptions
@@ -20,8 +21,10 @@ class Members {
   #links = new Set();
   /** A member that is not ready, in case there is no other. @type {Link | undefined} */
   #fallback;
-  /** By their place in a round. @type {Map<number, Promise<void>>} */
+  /** @type {Map<Endpoint, Promise<void>>} */
   #dials = new Map();
+  /** The latest dial of each URL. A browser takes one at a time. @type {Map<string, Promise<void>>} */
+  #turns = new Map();
   /** Why endpoints have failed in this search. @type {Map<Endpoint, Rs2pError>} */
   #errors = new Map();
   /** @type {Set<Call>} */
@@ -132,19 +135,14 @@ class Members {
   pause(milliseconds, early) {
     return new Promise((resolve) => {
       const wake = () => {
-        clearTimeout(timer);
+        stop();
         this.#sleepers.delete(wake);
         resolve();
       };
-      const timer = setTimeout(wake, this.#isClosed ? 0 : milliseconds);
+      const stop = later(this.#isClosed ? 0 : milliseconds, wake, true);
       this.#sleepers.add(wake);
       early?.then(wake);
     });
-  }
-
-  /** Resolves when the nodes have released everything that was cancelled. */
-  released() {
-    return Promise.all([...this.#links, ...this.forHolds().#links].map((link) => link.released()));
   }
 
   close() {
@@ -207,34 +205,64 @@ class Members {
     const [main, count] = [this.#main, this.#endpoints.length];
     const usual = main.latest ? main.#endpoints.indexOf(main.latest.endpoint) : 0;
     const first = this.latest ? this.#endpoints.indexOf(this.latest.endpoint) + 1 : usual;
-    // A further dial of a balancer's URL can lead to a better member.
-    const places = this.isRemote && count === 1 ? DIALS : count;
-    for (let step = 0; step < places; step++) {
-      const place = (first + step) % places;
-      const endpoint = /** @type {Endpoint} */ (this.#endpoints[place % count]);
+    // A further dial of a balancer's URL can lead to a ready member.
+    const steps = this.isRemote && count === 1 ? DIALS : count;
+    for (let step = 0; step < steps; step++) {
+      const endpoint = /** @type {Endpoint} */ (this.#endpoints[(first + step) % count]);
       if (!this.#needsMember()) return;
-      if (this.#dials.has(place)) continue;
-      const dial = this.#dial(endpoint).finally(() => this.#dials.delete(place));
-      this.#dials.set(place, dial);
-      await this.pause(places > count ? 4 * STAGGER : STAGGER, dial);
-      if (places > count && (round > 0 || this.#errors.size > 0)) return;
+      if (this.#dials.has(endpoint)) continue;
+      const dial = Promise.resolve(main.#turns.get(endpoint.name))
+        .then(() => (this.#needsMember() ? this.#dial(endpoint) : undefined))
+        .finally(() => this.#dials.delete(endpoint));
+      this.#dials.set(endpoint, dial);
+      main.#turns.set(endpoint.name, dial);
+      await this.pause(steps > count ? 4 * STAGGER : STAGGER, dial);
+      if (steps > count && (round > 0 || this.#errors.size > 0)) return;
     }
     if (this.#needsMember()) await this.pause(4 * STAGGER, Promise.all(this.#dials.values()));
   }
 
+  /**
+   * A balancer can lead a dial to a silent member, so the first ones end early. The last one gets
+   * the most time, in case the line is slow.
+   * @param {Endpoint} endpoint
+   */
+  async #open(endpoint) {
+    const end = performance.now() + this.timeout;
+    for (let count = 0; ; count++) {
+      const link = new Link(endpoint, this.timeout, {
+        onChange: () => this.#onChange(link),
+        onWarning: (text) => this.warn(endpoint.isRemote ? `${endpoint.name}: ${text}` : text),
+      });
+      this.#links.add(link);
+      const [left, first = Infinity] = [end - performance.now(), FIRST_DIALS[count]];
+      const isLast = !endpoint.isRemote || 2 * first > left;
+      const text = `${endpoint.name} has not answered for ${this.timeout} ms`;
+      const silence = new Rs2pError("unresponsive", text);
+      // The only dial ends by the link's own count, which a blocked event loop does not advance.
+      const stop =
+        isLast && count === 0 ? undefined : later(isLast ? left : first, () => link.end(silence));
+      try {
+        await link.open();
+        return link;
+      } catch (error) {
+        link.end();
+        if (error !== silence || isLast || !this.#needsMember()) throw error;
+      } finally {
+        stop?.();
+      }
+    }
+  }
+
   /** @param {Endpoint} endpoint */
   async #dial(endpoint) {
-    const link = new Link(endpoint, this.timeout, {
-      onChange: () => this.#onChange(link),
-      onWarning: (text) => this.warn(endpoint.isRemote ? `${endpoint.name}: ${text}` : text),
-    });
-    this.#links.add(link);
+    let link;
     try {
-      await link.open();
+      link = await this.#open(endpoint);
       await this.#checkIdentity(link);
       if (link.error) throw link.error;
     } catch (thrown) {
-      link.end();
+      link?.end();
       const cause = /** @type {Rs2pError} */ (thrown);
       // With settings that have worked before, a refusal is an outage.
       const isOutage = refusals.has(cause) && (this.#main.latest ?? this.#main.#holds?.latest);
@@ -265,7 +293,6 @@ class Members {
       throw new Rs2pError("other_network", `${node} belongs to another network`);
     }
     if (!this.latest || this.isRemote || this.#options.acceptsEmpty) return;
-    if (network === undefined || known === undefined) throw new Rs2pError("unreachable", replaced);
     const call = new Call(this, { words: ["peers"] }, {}, () => {});
     call.send(link);
     if ((await call.reply).peers.length > 0) return;
@@ -332,8 +359,10 @@ const backOff = (count) => Math.min(1000, 50 * 2 ** count) * (0.5 + Math.random(
 
 /** Milliseconds after which the next endpoint is dialled too. */
 const STAGGER = 250;
-/** Dials of a single URL whose members are unready or silent. */
+/** Dials of a single URL whose members are unready. */
 const DIALS = 3;
+/** Milliseconds that the first dials of a URL last. */
+const FIRST_DIALS = [1500, 3000];
 const MAX_WARNED = 256;
 const MAX_IDS = 1024;
 

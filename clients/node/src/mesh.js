@@ -7,7 +7,6 @@ const { Watch } = require("./watch.js");
 
 /** @import { Answer } from "./codec.js" */
 /** @import { Control } from "./control.js" */
-/** @import { Link } from "./link.js" */
 /** @import { CallOptions } from "./options.js" */
 /** @import { Supervisor } from "./supervisor.js" */
 
@@ -81,10 +80,8 @@ class Mesh {
 
   /** @param {string} address @param {CallOptions} [options] @returns {Promise<string>} The peer's id. */
   async connect(address, options) {
-    // A node without call ids would delay other calls on a shared connection.
-    const plain = this.control.members.latest?.hasCalls ? undefined : "own";
     const words = ["connect", String(address)];
-    return (await this.control.ask({ words, plain }, only(options, CALL))).peer;
+    return (await this.control.ask({ words }, only(options, CALL))).peer;
   }
 
   /** @param {string} id @param {CallOptions} [options] */
@@ -114,7 +111,7 @@ class Mesh {
    */
   async messages(options) {
     const source = {
-      words: (/** @type {Link} */ link) => [link.hasCalls ? "watch_messages" : "watch"],
+      words: ["watch_messages"],
       wants: (/** @type {Answer} */ { event, broadcasts }) =>
         event === "message" || (event === "missed" && !broadcasts),
     };

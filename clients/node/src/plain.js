@@ -7,12 +7,9 @@ const { Rs2pError } = require("./error.js");
 
 /** @import { Call } from "./call.js" */
 /** @import { Answer } from "./codec.js" */
-/** @import { Endpoint } from "./endpoint.js" */
+/** @import { Endpoint } from "./connection.js" */
 
-/**
- * Carries all calls to a node that has no call ids. For other nodes, it carries the calls whose
- * order the node has to keep, and commands that need a connection of their own.
- */
+/** Carries the calls whose order the node has to keep, and commands that need a connection of their own. */
 class PlainCalls {
   /** @type {Queue | undefined} */
   #shared;
@@ -29,39 +26,22 @@ class PlainCalls {
 
   /** @param {Call} call @param {string[]} words */
   start(call, words) {
-    const { raw, stream, plain } = call.request;
+    const { raw, plain } = call.request;
     const line = encodeWords(raw ? words.with(raw.at, valueWord(raw.bytes)) : words);
     /** @type {Waiter} */
     const waiter = {
       answer: (answer) => call.receive(answer),
       lose: (error, wasSent) => call.lose(error, wasSent),
     };
-    if (!stream && plain !== "own") {
+    if (plain === "shared") {
       if (!this.#shared || this.#shared.error) this.#shared = new Queue(this.#endpoint, this.#id);
       return this.#shared.ask(line, waiter);
     }
     const queue = new Queue(this.#endpoint, this.#id);
     this.#own.set(call, queue);
-    queue.onEvent = (event) => stream && call.receive(event);
-    queue.onEnd = (error) => this.#own.delete(call) && call.lose(error, true);
-    queue.ask(line, {
-      ...waiter,
-      answer: (answer) => {
-        if (!stream || "error" in answer) this.#drop(call);
-        call.receive(answer);
-      },
-    });
-  }
-
-  /** Resolves when the node has released what the call holds. @param {Call} call */
-  async cancel(call) {
-    const queue = this.#own.get(call);
-    if (queue && call.request.stream?.holds) {
-      await new Promise((done) => queue.ask('["unlock"]', { answer: done, lose: done }));
-      if (queue.error) return;
-    }
-    this.#drop(call);
-    call.receive({ event: "end" });
+    queue.ask(line, waiter);
+    const end = () => this.cancel(call);
+    call.reply.then(end, end);
   }
 
   /** @param {Rs2pError} error */
@@ -70,7 +50,7 @@ class PlainCalls {
   }
 
   /** @param {Call} call */
-  #drop(call) {
+  cancel(call) {
     const queue = this.#own.get(call);
     this.#own.delete(call);
     queue?.end();
@@ -90,10 +70,6 @@ class Queue {
   /** Lines that wait for the node's id. @type {string[] | undefined} */
   #held = [];
   #connection;
-  /** @type {(event: Answer) => void} */
-  onEvent = () => {};
-  /** @type {(error: Rs2pError) => void} */
-  onEnd = () => {};
 
   /** @param {Endpoint} endpoint @param {string} id */
   constructor(endpoint, id) {
@@ -102,7 +78,6 @@ class Queue {
       (answer) => this.#receive(answer, id),
       (error) => {
         for (const waiter of this.#waiting.splice(0)) waiter.lose(error, !this.#held);
-        this.onEnd(error);
       },
     );
     // A later node can have the same name, and so the same socket.
@@ -127,7 +102,7 @@ class Queue {
 
   /** @param {Answer} answer @param {string} id */
   #receive(answer, id) {
-    if ("event" in answer) return this.onEvent(answer);
+    if ("event" in answer) return;
     if (!this.#held) return this.#waiting.shift()?.answer(answer);
     if (answer.error) return this.end(new Rs2pError(answer.kind ?? "failed", answer.error, answer));
     if (answer.id !== id)

@@ -36,6 +36,8 @@ exports.randomText = () => randomUUID();
 exports.soon = (work) => process.nextTick(work);
 /** Runs after the input that has arrived. @param {() => void} work */
 exports.afterInput = (work) => void setImmediate(work);
+/** Milliseconds by which a timer can be late. */
+exports.lateness = () => 0;
 /** Lets the process end before a timer. @param {NodeJS.Timeout} timer */
 exports.unref = (timer) => timer.unref();
 /** @param {string} text */

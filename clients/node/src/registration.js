@@ -1,30 +1,30 @@
 "use strict";
 
-const { keyWord, timeWord, valueIn, valueWord } = require("./codec.js");
-const { Rs2pError, allow, isPassing } = require("./error.js");
-const { backOff } = require("./members.js");
-const { unref } = require("./platform.js");
+const { keyWord, secondsWord, valueIn, valueWord } = require("./codec.js");
+const { Rs2pError, allow, closed } = require("./error.js");
+const { Holder, LATE_RELEASE, PAUSE, awaitBegin } = require("./holder.js");
 
-/** @import { Call, Request } from "./call.js" */
-/** @import { Answer, Key } from "./codec.js" */
+/** @import { Key } from "./codec.js" */
 /** @import { Control } from "./control.js" */
+/** @import { Link } from "./link.js" */
 /** @import { CallOptions } from "./options.js" */
 
 /** A key that ends with its holder. It is written again if it has expired during an outage. */
 class Registration {
   #loss = new AbortController();
-  /** The call `keep`, for which its node renews the key. @type {Call | undefined} */
-  #keep;
-  /** @type {(error?: Rs2pError) => void} */
-  #onKeepEnd = () => {};
-  /** Fires if a renewal is overdue. @type {NodeJS.Timeout | undefined} */
-  #timer;
+  /** Settles when no write is under way any more. @type {Promise<unknown>} */
+  #writing = Promise.resolve();
+  /** When the last write that a node has confirmed was sent. */
+  #sentAt = 0;
+  #mayExist = false;
   /** @type {Promise<void> | undefined} */
   #closing;
+  #holder;
   #control;
   #key;
   #value;
-  #expire;
+  #time;
+  #period;
   /**
    * Aborts if the key is no longer renewed before `close`, as when it was replaced or deleted.
    * @type {AbortSignal}
@@ -33,10 +33,12 @@ class Registration {
 
   /** @private @param {Control} control @param {string} key @param {string} value @param {number} expire */
   constructor(control, key, value, expire) {
+    this.#holder = new Holder(control);
     this.#control = control;
     this.#key = key;
     this.#value = value;
-    this.#expire = expire;
+    this.#time = secondsWord(expire);
+    this.#period = Math.max(expire, 1000);
   }
 
   /**
@@ -45,106 +47,116 @@ class Registration {
    */
   static async open(control, key, value, expire, options) {
     const registration = new Registration(control, keyWord(key), valueWord(value), expire);
-    await registration.#start(options);
+    control.admit(options);
+    control.holders.add(registration.#onClose);
+    try {
+      const written = registration.#write(() => registration.#words());
+      registration.#writing = written.catch(() => {});
+      await awaitBegin(written, options);
+      if (registration.#closing) throw closed();
+    } catch (error) {
+      registration.close().catch(() => {});
+      throw error;
+    }
+    registration.#keepRenewing();
     return registration;
   }
 
   /** Deletes the key, unless another value has replaced it. If this rejects, the key expires. */
   close() {
-    return (this.#closing ??= this.#delete().finally(() => {
-      this.#control.holders.delete(this.#onClose);
-    }));
+    return (this.#closing ??= this.#delete().finally(() => this.#end()));
   }
 
   [Symbol.asyncDispose]() {
     return this.close();
   }
 
-  #onClose = () => this.close();
+  /** @param {string} [reason] */
+  #onClose = (reason) => {
+    if (reason && !this.#closing) this.#loss.abort(new Rs2pError("failed", reason));
+    return this.close();
+  };
 
-  /** @param {CallOptions} [options] @param {string[]} [flags] */
-  #start(options, flags = []) {
-    /** @type {Request} */
-    const request = {
-      words: ["keep", this.#key, this.#value, timeWord(this.#expire), ...flags],
-      isNew: true,
-      stream: {
-        holds: true,
-        onLine: (answer) => this.#onLine(answer),
-        onEnd: (error) => this.#onEnd(error),
-        // `cancel` would delete the key, also after another member has written it.
-        departure: () => "abandon",
-      },
-    };
-    return (this.#keep = this.#control.start(request, options)).reply;
-  }
-
-  /** @param {Answer} answer */
-  #onLine(answer) {
-    if (answer.reply) this.#control.holders.add(this.#onClose);
-    if (answer.event === "key_lost")
-      this.#lose(new Rs2pError("conflict", "it was replaced or deleted"));
-    clearTimeout(this.#timer);
-    const doubt = () => this.#control.members.doubt(this.#keep?.link);
-    this.#timer = unref(setTimeout(doubt, Math.min(this.#expire / 2, 2 ** 30)));
-  }
-
-  /** @param {Rs2pError} [error] */
-  #onEnd(error) {
-    clearTimeout(this.#timer);
-    this.#onKeepEnd(error);
-    this.#restore();
-  }
-
-  async #restore() {
-    const isWanted = () => !this.#closing && !this.signal.aborted;
-    for (let attempt = 0; isWanted(); attempt++) {
-      await this.#control.members.pause(backOff(attempt));
-      try {
-        // Another client may have replaced the key while no node could report that.
-        const found = isWanted() ? await this.#read() : undefined;
-        if (isWanted() && found !== undefined && valueWord(found) !== this.#value)
-          return this.#lose(new Rs2pError("conflict", "it was replaced"));
-        // Nodes up to 0.1.2 cannot compare and write in one step.
-        const kept = isWanted() && (await this.#start({}, ["--resume"]).catch(allow("usage")));
-        return kept ?? (isWanted() && (await this.#start()));
-      } catch (thrown) {
-        const error = /** @type {Rs2pError} */ (thrown);
-        const isGone = this.#control.isFinal && error.kind === "unreachable";
-        // A conflict is the lease of the last `sync` node, which runs out.
-        const isFinal = isGone || !(isPassing(error) || error.kind === "conflict");
-        if (isWanted() && isFinal) this.#lose(error);
-      }
+  async #keepRenewing() {
+    const holder = this.#holder;
+    await holder.pause(this.#period / 4);
+    while (!holder.isOver) {
+      const renewal = this.#renew().catch((/** @type {Rs2pError} */ error) => error);
+      this.#writing = renewal;
+      const error = await renewal;
+      if (error && !holder.isOver && holder.isFinal(error)) return this.#lose(error);
+      await holder.pause(error ? PAUSE : this.#sentAt + this.#period / 4 - performance.now());
     }
   }
 
-  async #read() {
-    return valueIn(await this.#control.ask({ words: ["get", this.#key], renews: true }));
+  async #renew() {
+    let isUnbroken = false;
+    const words = (/** @type {Link} */ link) => {
+      // Without an outage, an absent key was deleted on purpose. After one, it may have expired.
+      isUnbroken =
+        link === this.#holder.link && performance.now() - this.#sentAt < this.#period / 2;
+      if (!isUnbroken) return this.#words("--resume");
+      // A node of 0.1.3 renews by itself, as long as the client shows signs of life.
+      return link.isOld ? ["get", this.#key] : this.#words("--renew");
+    };
+    try {
+      await this.#write(words);
+    } catch (thrown) {
+      const error = /** @type {Rs2pError} */ (thrown);
+      if (error.kind !== "conflict" || isUnbroken) throw error;
+      const read = await this.#holder.ask({ words: ["get", this.#key] }, this.#period / 6);
+      const found = valueIn(read.answer);
+      if (found !== undefined && valueWord(found) !== this.#value) throw error;
+      // The last `sync` node has the lease of the absent key, which runs out.
+      throw new Rs2pError("incomplete", error.message);
+    }
+  }
+
+  /** @param {(link: Link) => string[]} command */
+  async #write(command) {
+    const words = (/** @type {Link} */ link) => {
+      const all = command(link);
+      return link.isOld ? all : [...all, "--once"];
+    };
+    const request = { words, departure: /** @type {const} */ ("abandon") };
+    const { answer, sentAt, link } = await this.#holder.ask(request, this.#period / 6);
+    if (answer.reply === "get" && valueWord(valueIn(answer) ?? null) !== this.#value)
+      throw new Rs2pError("conflict", "it was replaced or deleted");
+    this.#mayExist = true;
+    this.#sentAt = sentAt;
+    this.#holder.attend(link);
+  }
+
+  /** @param {string[]} options */
+  #words(...options) {
+    return ["keep", this.#key, this.#value, this.#time, ...options];
   }
 
   /** @param {Rs2pError} error */
   #lose({ kind, message, answer }) {
     const text = `a registered key is no longer renewed: ${message}`;
+    this.#mayExist = false;
+    this.#end();
     this.#control.members.warn(text);
-    this.#control.holders.delete(this.#onClose);
     this.#loss.abort(new Rs2pError(kind, text, answer));
   }
 
+  #end() {
+    this.#holder.attend(undefined);
+    this.#control.holders.delete(this.#onClose);
+  }
+
   async #delete() {
-    clearTimeout(this.#timer);
-    const keep = this.#keep;
-    if (keep?.hasReplied && !keep.isOver) {
-      const ended = new Promise((resolve) => (this.#onKeepEnd = resolve));
-      keep.cancel();
-      if ((await ended) === undefined) return;
-    }
-    keep?.giveUp(new Rs2pError("failed", "the registration is closed"));
-    if (this.signal.aborted) return;
+    const { call } = this.#holder;
+    this.#holder.stop();
+    // A write that a node has is not cancelled: it could take effect after the deletion.
+    if (!call?.link) call?.cancel();
+    await this.#writing;
+    if (!this.#mayExist) return;
     // The condition makes this safe to repeat. On `sync`, the key can have another member's lease.
-    const words = ["set_if", this.#key, this.#value, valueWord(null)];
-    await this.#control
-      .ask({ words: (link) => (link.isRing ? words : [...words, "--force"]), releases: true })
-      .catch(allow("conflict"));
+    const deletion = ["set_if", this.#key, this.#value, valueWord(null)];
+    const words = (/** @type {Link} */ link) => (link.isRing ? deletion : [...deletion, "--force"]);
+    await this.#holder.ask({ words, releases: true }, LATE_RELEASE).catch(allow("conflict"));
   }
 }
 

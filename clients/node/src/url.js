@@ -3,6 +3,8 @@
 
 const { Rs2pError } = require("./error.js");
 
+/** @typedef {string | (() => string | Promise<string>)} Token Each connection calls a function anew. */
+
 /** @param {string | string[]} given */
 function splitUrls(given) {
   const urls = Array.isArray(given)
@@ -40,12 +42,24 @@ function tokenIn(line) {
   return token;
 }
 
+/** A function that fails is an outage, as when it cannot reach its own server. @param {Token} token */
+async function tokenFrom(token) {
+  let line;
+  try {
+    line = typeof token === "function" ? await token() : token;
+  } catch (error) {
+    throw new Rs2pError("unreachable", `the function \`token\` has failed: ${error}`);
+  }
+  return tokenIn(String(line));
+}
+
 const usage = (/** @type {string} */ text) => new Rs2pError("usage", text);
 
-/** The subprotocol of WebSocket, and the name of the upgrade without frames. */
+/** The subprotocol of WebSocket. */
 exports.PROTOCOL = "rs2p-control";
 /** Bytes in a frame. Some gateways take at most 32 KiB. */
 exports.MAX_FRAME = 32_000;
 exports.splitUrls = splitUrls;
 exports.controlUrl = controlUrl;
+exports.tokenFrom = tokenFrom;
 exports.tokenIn = tokenIn;

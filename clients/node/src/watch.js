@@ -101,7 +101,7 @@ class Watch {
     /** @type {Request["stream"]} */
     const stream = {
       onLine: (answer) => answer.event && this.#onEvent(answer),
-      onEnd: (error) => error && this.#onGap(error),
+      onEnd: (error) => this.#onGap(error),
       departure: () => (view || !this.#call?.hasReplied ? "cancel" : "stay"),
     };
     return (this.#call = this.#control.start({ words, stream }, options));

@@ -9,7 +9,6 @@ const net = require("node:net");
 const { describe, it } = require("node:test");
 const { promisify } = require("node:util");
 const rs2p = require("rs2p");
-const { Control } = require("../src/control.js");
 const { LONG, home, until, unique, start } = require("./support.js");
 
 const suite = { concurrency: 3, timeout: 4 * LONG };
@@ -208,40 +207,6 @@ describe("a local node", suite, () => {
     process.kill(node.pid, "SIGKILL");
     await until(() => lock.signal.aborted && registration.signal.aborted);
     await fails(lock.release(), "lock_lost");
-  });
-
-  it("serves the released calls if it has no call ids", async (t) => {
-    const node = await open(t, rs2p.sync);
-    const { socket } = await node.status();
-    // Like a node of release 0.1.1, the one behind this proxy refuses the first line of a client.
-    const proxy = net.createServer((near) => {
-      const far = net.connect(socket);
-      near.on("data", (data) => far.write(`${data}`.replace('["hello"', '["unknown"')));
-      far.pipe(near);
-      for (const it of [near, far])
-        it.on("error", () => {}).on("close", () => [near, far].map((it) => it.destroy()));
-    });
-    const path = `${home}/${unique()}`;
-    await once(proxy.listen(path), "listening");
-    const client = new rs2p.Dictionary(new Control(path, LONG), {});
-    t.after(() => client.close().then(() => proxy.close()));
-    const watch = await client.watch("a", { reconnect: true });
-    const value = Buffer.from([0, 10]);
-    assert.deepEqual(await Promise.all([client.set("a", value), client.get("a")]), [
-      undefined,
-      value,
-    ]);
-    assert.deepEqual((await watch.next()).value.value, value);
-    const lock = await client.lock("job", { lease });
-    await assert.rejects(client.lock("job", { signal: AbortSignal.timeout(50) }), {
-      name: "TimeoutError",
-    });
-    await lock.release();
-    await fails(client.ttl("a"), "unsupported", { message: /upgrade/ });
-    await fails(client.update({ a: 1 }, { expire: 1000 }), "unsupported");
-    await client.lock("job", { lease });
-    await client.close();
-    await node.withLock("job", () => {}, { lease, wait: 0 });
   });
 
   it("is named as crashed, also by `close` if no call has failed", async (t) => {

@@ -7,6 +7,7 @@ const net = require("node:net");
 const { describe, it } = require("node:test");
 const rs2p = require("rs2p");
 const { Control } = require("../src/control.js");
+const { ScriptedNode } = require("./scripted.js");
 const { LONG, home, until, unique, start, script } = require("./support.js");
 
 const suite = { concurrency: 4, timeout: 4 * LONG };
@@ -245,19 +246,8 @@ describe("nodes", suite, () => {
 describe("with a scripted node", suite, () => {
   /** A client whose node answers each command with the given lines. */
   async function scripted(t, answers) {
-    const path = `${home}/${unique()}`;
-    const server = net.createServer((socket) => {
-      socket.on("error", () => {});
-      socket.on("data", (line) => {
-        const [reply] = JSON.parse(line);
-        socket.write(
-          (answers[reply] ?? [{ reply }]).map((it) => `${JSON.stringify(it)}\n`).join(""),
-        );
-      });
-    });
-    await once(server.listen(path), "listening");
-    const client = new rs2p.Dictionary(new Control(path, LONG), {});
-    t.after(() => client.close().then(() => server.close()));
+    const [node, client] = await ScriptedNode.local(t);
+    node.answers = new Proxy({}, { get: (_, reply) => () => answers[reply] ?? { reply } });
     return client;
   }
 
@@ -267,7 +257,8 @@ describe("with a scripted node", suite, () => {
       { event: "resumed" },
       { event: "missed", count: 0, reason: "b" },
     ];
-    const client = await scripted(t, { watch: [{ reply: "watch" }, ...events] });
+    const lines = [{ reply: "watch" }, ...events];
+    const client = await scripted(t, { watch: lines, watch_messages: lines });
     const watch = await client.watch();
     for (const event of events) assert.deepEqual((await watch.next()).value, event);
     await fails(watch.next(), "incomplete");
@@ -281,7 +272,7 @@ describe("with a scripted node", suite, () => {
       { event: "missed", count: 3, broadcasts: true },
       { event: "message", packets: ["a"] },
     ];
-    const client = await scripted(t, { watch: [{ reply: "watch" }, ...events] });
+    const client = await scripted(t, { watch_messages: [{ reply: "watch" }, ...events] });
     assert.deepEqual((await (await client.messages()).next()).value.packets, ["a"]);
   });
 
@@ -302,31 +293,19 @@ describe("with a scripted node", suite, () => {
   });
 
   it("work that has seen its lock lapse does not succeed", async (t) => {
-    const grant = { reply: "hold", token: "1", left_ms: 500, until_ms: Date.now() + lease };
+    const grant = { reply: "hold", token: "1", left_ms: 900 };
     const client = await scripted(t, { hold: [grant] });
     const work = (lock) => {
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000);
       assert.ok(!lock.held);
     };
-    await fails(client.withLock("a", work, { lease: 4 }), "lock_lost");
+    await fails(client.withLock("a", work, { lease: 1000 }), "lock_lost");
   });
 
-  it("a lock ends at the earlier deadline, unless it is renewed", async (t) => {
-    const far = { left_ms: lease, until_ms: Date.now() + lease };
-    const grant = { reply: "hold", token: "1", ...far };
-    for (const near of [{ left_ms: 500 }, { until_ms: Date.now() }]) {
-      const client = await scripted(t, { hold: [{ ...grant, ...near }] });
-      await fails(
-        client.withLock("a", (it) => once(it.signal, "abort"), { lease: 1000 }),
-        "lock_lost",
-      );
-    }
-    const client = await scripted(t, {
-      hold: [
-        { ...grant, left_ms: 0 },
-        { event: "lock_renewed", ...far },
-      ],
-    });
-    assert.ok(await client.withLock("a", (lock) => lock.held));
+  it("a lock that is not renewed aborts its signal", async (t) => {
+    const hold = [{ reply: "hold", token: "1", left_ms: 1800 }];
+    const client = await scripted(t, { hold, lock_renew: [] });
+    const work = (lock) => once(lock.signal, "abort");
+    await fails(client.withLock("a", work, { lease: 2000 }), "lock_lost");
   });
 });

@@ -13,7 +13,7 @@ const { LONG, until } = require("./support.js");
 const fails = (promise, kind, rest) => assert.rejects(promise, { kind, ...rest });
 const NOT_READY = { event: "health", ready: false, warnings: [] };
 const lease = 10 * LONG;
-const grant = { reply: "hold", token: "7", left_ms: 0.9 * lease, until_ms: 0 };
+const grant = { reply: "hold", token: "7", left_ms: 0.9 * lease };
 
 describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
   it("after a death, reads and unsent writes move on, and a sent write does not", async (t) => {
@@ -150,16 +150,21 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     const lock = await client.lock("job", { lease });
     a.announce(NOT_READY);
     await until(() => a.sockets.size === 0);
+    await b.call(0);
     assert.ok(lock.held);
     b.answers.lock_release = () => ({ reply: "lock_release" });
     await client.close();
     assert.equal(lock.signal.reason.kind, "lock_lost");
-    assert.deepEqual([a.cancelled, b.log, b.calls[0].words[2]], [[], ["lock_release job"], "7"]);
+    assert.deepEqual(
+      [a.cancelled, b.log, b.calls[0].words[2]],
+      [[], ["lock_renew job", "lock_release job"], "7"],
+    );
   });
 
   it("a lock counts from the request, so a late grant has to be confirmed", async (t) => {
     const [client, a] = await scriptedMembers(t, [{}]);
     a.answers.hold = () => ({ ...grant, left_ms: 1 });
+    a.answers.lock_release = () => ({ reply: "lock_release" });
     a.answers.lock_renew = () => ({ reply: "lock_renew", left_ms: 0.9 * lease });
     await client.withLock("job", (lock) => assert.ok(lock.remaining > lease / 2), { lease });
     a.answers.lock_renew = () => ({ error: "it has ended", kind: "conflict" });
@@ -173,28 +178,30 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
       { ...grant, token: "8" },
     ];
     a.answers.hold = () => grants.shift();
+    a.answers.lock_release = () => ({ reply: "lock_release" });
     a.answers.lock_renew = () => ({ error: "it has ended", kind: "conflict" });
     assert.equal(await client.withLock("job", (lock) => lock.token, { lease, wait: 0 }), 8n);
-    assert.deepEqual(a.log, ["hold job", "lock_renew job", "hold job"]);
-    assert.equal(a.cancelled[0], a.calls[0].call);
+    const commands = ["hold", "lock_renew", "lock_release", "hold", "lock_release"];
+    assert.deepEqual(
+      a.log,
+      commands.map((it) => `${it} job`),
+    );
   });
 
   it("a wait for a lock and a registered key move on", async (t) => {
     const [client, a, b] = await scriptedMembers(t, [{}, {}], { onWarning() {} });
     a.answers.keep = b.answers.keep = () => ({ reply: "keep" });
     b.answers.hold = () => grant;
-    b.answers.get = () => ({ reply: "get", value: 1 });
-    const registration = await client.register("me", 1);
+    b.answers.lock_release = b.answers.set_if = () => ({ reply: "any" });
+    const registration = await client.register("me", 1, { expire: lease });
     const waiting = client.lock("job", { lease });
     await a.call(1);
     a.announce(NOT_READY);
     await (await waiting).release();
     await until(() => b.log.includes("keep me") && a.sockets.size === 0);
     assert.deepEqual(a.cancelled, [a.calls[1].call]);
-    b.calls.find(({ words }) => words[0] === "keep").send({ event: "key_lost" }, { event: "end" });
-    await until(() => registration.signal.aborted);
     await registration.close();
-    assert.deepEqual(b.log.sort(), ["get me", "hold job", "keep me"]);
+    assert.deepEqual(b.log.sort(), ["hold job", "keep me", "lock_release job", "set_if me"]);
   });
 
   it("each warning of a node is passed on once", async (t) => {
@@ -210,16 +217,23 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
   it("a registration does not overwrite a value that was written during an outage", async (t) => {
     const [client, node] = await scriptedMembers(t, [{}], { onWarning() {} });
     node.answers.keep = () => ({ reply: "keep" });
-    node.answers.get = () => ({ reply: "get", value: { port: 1 } });
-    const registration = await client.register("me", { port: 1 });
-    node.disconnect();
-    await node.call(2);
-    await client.flush();
+    const registration = await client.register("me", { port: 1 }, { expire: lease });
+    node.answers.keep = () => ({ error: "replaced", kind: "conflict", outcome: "none" });
     node.answers.get = () => ({ reply: "get", value: { port: 2 } });
     node.disconnect();
     await until(() => registration.signal.aborted);
     assert.equal(registration.signal.reason.kind, "conflict");
-    assert.deepEqual(node.log, ["keep me", "get me", "keep me", "get me"]);
+    assert.deepEqual(node.calls[1].words.slice(4), ["--resume", "--once"]);
+  });
+
+  it("each dial calls the function `token`, whose failure is an outage", async (t) => {
+    const tokens = [TOKEN, undefined, `${TOKEN}-new`];
+    const token = async () => tokens.shift() ?? assert.fail("its server is down");
+    const [client, node] = await scriptedMembers(t, [{}], { token });
+    node.answers.get = () => ({ reply: "get", value: 1 });
+    node.disconnect();
+    assert.equal(await client.get("a"), 1);
+    assert.deepEqual(node.tokens, [`Bearer ${TOKEN}`, `Bearer ${TOKEN}-new`]);
   });
 
   it("wrong URLs are refused without being repeated", async () => {

@@ -1,19 +1,51 @@
 // A node that speaks the protocol of calls, and answers only what a test tells it to.
 "use strict";
 
+const { createHash } = require("node:crypto");
 const { once } = require("node:events");
 const http = require("node:http");
 const net = require("node:net");
+const { Duplex } = require("node:stream");
 const rs2p = require("rs2p");
 const { Control } = require("../src/control.js");
 const { LONG, home, unique, until } = require("./support.js");
 
 const TOKEN = "0123456789abcdef";
 
+/** A server's side of a WebSocket, for frames of less than 64 KiB. */
+function withinFrames(socket) {
+  const stream = new Duplex({
+    read() {},
+    write(data, _, done) {
+      const length = data.length < 126 ? [data.length] : [126, data.length >> 8, data.length];
+      socket.write(Buffer.concat([Buffer.of(0x82, ...length), data]));
+      done();
+    },
+    destroy: (_, done) => done(void socket.destroy()),
+  });
+  let rest = Buffer.alloc(0);
+  socket.on("data", (chunk) => {
+    rest = Buffer.concat([rest, chunk]);
+    while (rest.length >= 6) {
+      const isShort = (rest[1] & 127) < 126;
+      const [length, start] = isShort ? [rest[1] & 127, 6] : [rest.readUInt16BE(2), 8];
+      if (rest.length < start + length) return;
+      stream.push(
+        rest.subarray(start, start + length).map((it, at) => it ^ rest[start - 4 + (at % 4)]),
+      );
+      rest = rest.subarray(start + length);
+    }
+  });
+  for (const event of ["error", "end", "close"]) socket.on(event, () => stream.destroy());
+  return stream;
+}
+
 class ScriptedNode {
   /** The calls so far, except `id`. */
   calls = [];
   cancelled = [];
+  /** The header `Authorization` of each connection. */
+  tokens = [];
   sockets = new Set();
   /** Answers by command, for calls that the test does not answer itself. */
   answers = { id: () => ({ reply: "id" }) };
@@ -45,9 +77,14 @@ class ScriptedNode {
 
   static async remote(t, hello) {
     const node = new ScriptedNode(hello);
-    const server = http.createServer().on("upgrade", (_, socket) => {
-      socket.write("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: rs2p-control\r\n\r\n");
-      node.#serve(socket);
+    const server = http.createServer().on("upgrade", ({ headers }, socket) => {
+      const key = `${headers["sec-websocket-key"]}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`;
+      const accept = `Sec-WebSocket-Accept: ${createHash("sha1").update(key).digest("base64")}`;
+      socket.write(
+        `HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: websocket\r\n${accept}\r\n\r\n`,
+      );
+      node.tokens.push(headers.authorization);
+      node.#serve(withinFrames(socket));
     });
     await node.#listen(t, server, { host: "127.0.0.1", port: 0 });
     node.url = `http://127.0.0.1:${server.address().port}`;
@@ -103,12 +140,12 @@ class ScriptedNode {
     if (Array.isArray(request)) return this.hello && write(this.hello);
     if (request.cancel) {
       this.cancelled.push(request.cancel);
-      return write({ call: request.cancel, event: "end" });
+      return write({ call: request.cancel, error: "cancelled", kind: "failed" });
     }
     const send = (...answers) => answers.forEach((it) => write({ call: request.call, ...it }));
     const [command] = request.words;
     if (command !== "id") this.calls.push({ ...request, socket, send });
-    if (this.answers[command]) send(this.answers[command](request.words));
+    if (this.answers[command]) send(...[this.answers[command](request.words)].flat());
   }
 }
 

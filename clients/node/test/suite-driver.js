@@ -48,6 +48,17 @@ const steps = {
     ring
       .lock(key, { lease: 1000 * lease, wait: 1000 * wait })
       .then((lock) => locks.push(lock) - 1, allow("conflict")),
+  async cancel(step, key, delay) {
+    const signal = AbortSignal.timeout(Math.round(1000 * delay));
+    const begun =
+      step === "lock"
+        ? ring.lock(key, { lease: 3_600_000, signal })
+        : ring.register(key, 1, { expire: 3_600_000, signal });
+    await begun.then(
+      (holder) => holder[Symbol.asyncDispose](),
+      () => {},
+    );
+  },
   held: (index) => locks[index].held,
   release: (index) => locks[index].release(),
   async register(key, value, time) {

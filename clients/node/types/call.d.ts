@@ -1,5 +1,5 @@
 export { Call };
-import { Rs2pError, isPassing } from "./error.js";
+import { Rs2pError, closed, isPassing } from "./error.js";
 import type { Answer } from "./codec.js";
 import type { Link } from "./link.js";
 import type { Members } from "./members.js";
@@ -11,7 +11,7 @@ export type Request = {
      */
     raw?: {
         at: number;
-        bytes: Buffer;
+        bytes: Uint8Array;
     };
     /**
      * It must not run twice.
@@ -27,17 +27,22 @@ export type Request = {
      */
     commutes?: boolean;
     /**
-     * A node without call ids lacks the command.
-     */
-    isNew?: boolean;
-    /**
      * It can run while the client closes.
      */
     releases?: boolean;
     /**
-     * It must not wait behind bulk data.
+     * A lock or a registration makes it. It must not wait behind bulk data.
      */
-    renews?: boolean;
+    holds?: boolean;
+    /**
+     * It can wait for long at its node, as for a lock.
+     */
+    waits?: boolean;
+    /**
+     * Only this link can take it.
+     */
+    link?: Link;
+    departure?: Departure;
     /**
      * Returns whether the call is to be sent again.
      */
@@ -58,15 +63,8 @@ export type Request = {
 };
 export type Stream = {
     onLine: (answer: Answer) => void;
-    /**
-     * Without an error, the node has confirmed `cancel`.
-     */
-    onEnd: (error?: Rs2pError) => void;
+    onEnd: (error: Rs2pError) => void;
     departure: () => Departure;
-    /**
-     * The node holds a lock or a key for it.
-     */
-    holds?: boolean;
 };
 export type Departure = "stay" | "cancel" | "abandon";
 export type Limit = {
@@ -80,14 +78,16 @@ export type Limit = {
 /**
  * @typedef {object} Request
  * @property {string[] | ((link: Link) => string[])} words
- * @property {{ at: number, bytes: Buffer }} [raw] A binary value that stands for one word.
+ * @property {{ at: number, bytes: Uint8Array }} [raw] A binary value that stands for one word.
  * @property {boolean} [writes] It must not run twice.
  * @property {string[] | "all" | "earlier"} [keys] What it reads or writes, if it runs in the order
  *   of calls. With `earlier`, it follows all such calls, and delays none.
  * @property {boolean} [commutes] Its order among others of this kind does not matter.
- * @property {boolean} [isNew] A node without call ids lacks the command.
  * @property {boolean} [releases] It can run while the client closes.
- * @property {boolean} [renews] It must not wait behind bulk data.
+ * @property {boolean} [holds] A lock or a registration makes it. It must not wait behind bulk data.
+ * @property {boolean} [waits] It can wait for long at its node, as for a lock.
+ * @property {Link} [link] Only this link can take it.
+ * @property {Departure} [departure]
  * @property {(page: Answer) => boolean} [onPage] Returns whether the call is to be sent again.
  * @property {"shared" | "own"} [plain] It needs a connection without call ids.
  * @property {number} [patience] A lower limit than `timeout` for finding a member by URL.
@@ -98,9 +98,8 @@ export type Limit = {
  * What a call does with the lines from its reply on.
  * @typedef {object} Stream
  * @property {(answer: Answer) => void} onLine
- * @property {(error?: Rs2pError) => void} onEnd Without an error, the node has confirmed `cancel`.
+ * @property {(error: Rs2pError) => void} onEnd
  * @property {() => Departure} departure
- * @property {boolean} [holds] The node holds a lock or a key for it.
  */
 /**
  * What happens to a call when the client prefers another member: it stays, or it is lost with or
@@ -150,7 +149,7 @@ declare class Call {
     lose(error: Rs2pError, wasSent: boolean): void;
     /** @returns {Departure} */
     departure(): Departure;
-    /** Asks the node to end a stream that has replied. */
+    /** Asks the node to end the call, whose reply can still arrive. */
     cancel(): void;
     /** Ends the call without waiting for the node. @param {Rs2pError} error */
     giveUp(error: Rs2pError): void;

@@ -187,7 +187,7 @@ declare class ChordSocket extends BaseSocket<Dictionary> {
     apply_delta(key: Key, delta: object): Promise<any>;
     /** @param {Record<string, unknown>} entries */
     update(entries: Record<string, unknown>): Promise<void>;
-    /** The keys that were announced so far. `copy` asks the ring instead. */
+    /** The keys that were announced so far, and those of its own writes. `copy` asks the ring instead. */
     keys(): Generator<Key, void, unknown>;
     values(): Generator<Promise<any>, void, unknown>;
     /** @returns {Generator<[Key, Promise<any>]>} */
@@ -196,6 +196,8 @@ declare class ChordSocket extends BaseSocket<Dictionary> {
     pop(key: Key, fallback?: unknown): Promise<any>;
     popitem(): (Promise<any> | Key)[] | undefined;
     copy(): Promise<any>;
+    /** @protected @template T @param {(node: Dictionary) => Promise<T>} action @returns {Promise<T>} */
+    protected run<T>(action: (node: Dictionary) => Promise<T>): Promise<T>;
     /** @protected */
     protected knowsKeys(): boolean;
     /** @protected @param {string} id */

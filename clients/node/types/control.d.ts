@@ -2,11 +2,11 @@ export { Control };
 import { Call } from "./call.js";
 import { Members } from "./members.js";
 import type { Request } from "./call.js";
-import type { Endpoint } from "./endpoint.js";
+import type { Endpoint } from "./connection.js";
 import type { MemberOptions } from "./members.js";
 import type { CallOptions } from "./options.js";
 /** @import { Request } from "./call.js" */
-/** @import { Endpoint } from "./endpoint.js" */
+/** @import { Endpoint } from "./connection.js" */
 /** @import { MemberOptions } from "./members.js" */
 /** @import { CallOptions } from "./options.js" */
 /** All calls of one client, from their start to the client's end. */
@@ -22,8 +22,9 @@ declare class Control {
     keepsLocks: boolean;
     /** Whether locks and reconnecting watches look for a member for longer than `timeout`. */
     isLazy: boolean;
-    /** Each releases a lock or a key before the client closes. @type {Set<() => Promise<void>>} */
-    holders: Set<() => Promise<void>>;
+    /** Each releases a lock or a key, and can take a reason. @type {Set<(reason?: string) => Promise<void>>} */
+    holders: Set<(reason?: string) => Promise<void>>;
+    onClose: () => void;
     isClosed: boolean;
     /** Whether a call has failed because a node was gone. */
     hasReportedLoss: boolean;
@@ -38,12 +39,16 @@ declare class Control {
         keepsLocks?: boolean;
         isLazy?: boolean;
     });
-    /** Throws if the call cannot begin. @param {Request} request @param {CallOptions} options */
+    /** Throws if a call cannot begin. @param {CallOptions} options */
+    admit({ signal, timeout }: CallOptions): void;
+    /** @param {Request} request @param {CallOptions} options */
     start(request: Request, options?: CallOptions): Call;
     /** @param {Request} request @param {CallOptions} [options] */
     ask(request: Request, options?: CallOptions): Promise<import("./codec.js").Answer>;
     /** The milliseconds that a node makes of a lease. @param {number} lease */
     lease(lease: number): number;
+    /** @param {string} [reason] */
+    releaseAll(reason?: string): Promise<PromiseSettledResult<void>[]>;
     /** Rejects unanswered calls, releases locks and keys, and disconnects. */
     close(): Promise<void>;
 }

@@ -3,12 +3,12 @@ import { Lock } from "./lock.js";
 import { Mesh } from "./mesh.js";
 import { Registration } from "./registration.js";
 import { Watch } from "./watch.js";
-import type { Key } from "./codec.js";
+import type { Binary, Key } from "./codec.js";
 import type { LockOptions } from "./lock.js";
 import type { CallOptions } from "./options.js";
 export type Expiry = {
     /**
-     * Milliseconds until the key is deleted; a multiple of 1,000.
+     * Milliseconds until the key is deleted, rounded up to whole seconds.
      */
     expire?: number;
 };
@@ -36,14 +36,14 @@ export type WatchOptions = {
 };
 export type Change = {
     event: "update";
-    key: string | Buffer;
+    key: string | Binary;
     value: any;
     current?: true;
     owner?: string;
     timestamp?: number;
 } | {
     event: "delete";
-    key: string | Buffer;
+    key: string | Binary;
 } | {
     event: "stale";
     reason: string;
@@ -56,12 +56,12 @@ export type Change = {
     event: "caught_up" | "resumed";
 };
 /** @import { Request } from "./call.js" */
-/** @import { Answer, Key } from "./codec.js" */
+/** @import { Answer, Binary, Key } from "./codec.js" */
 /** @import { LockOptions } from "./lock.js" */
 /** @import { CallOptions } from "./options.js" */
 /**
  * @typedef {object} Expiry
- * @property {number} [expire] Milliseconds until the key is deleted; a multiple of 1,000.
+ * @property {number} [expire] Milliseconds until the key is deleted, rounded up to whole seconds.
  */
 /**
  * @typedef {object} Leasing
@@ -76,9 +76,9 @@ export type Change = {
  *   meanwhile, and then `resumed`. It keeps a digest of each value for that.
  */
 /**
- * @typedef {{ event: "update", key: string | Buffer, value: any, current?: true, owner?: string,
+ * @typedef {{ event: "update", key: string | Binary, value: any, current?: true, owner?: string,
  *     timestamp?: number }
- *   | { event: "delete", key: string | Buffer }
+ *   | { event: "delete", key: string | Binary }
  *   | { event: "stale", reason: string, incomplete?: string }
  *   | { event: "missed", count: number, reason?: string }
  *   | { event: "caught_up" | "resumed" }} Change
@@ -139,7 +139,7 @@ declare class Dictionary extends Mesh {
     /**
      * Gives a key a new time to live, and keeps its value. Returns whether the key exists.
      * @param {Key} key
-     * @param {number | null} expire Milliseconds, a multiple of 1,000; `null` removes the expiry.
+     * @param {number | null} expire Milliseconds, rounded up to whole seconds; `null` removes the expiry.
      * @param {CallOptions} [options]
      */
     touch(key: Key, expire: number | null, options?: CallOptions): Promise<boolean>;
@@ -172,16 +172,16 @@ declare class Dictionary extends Mesh {
      * @param {Key} prefix @param {CallOptions} [options] @returns {Promise<number>}
      */
     size(prefix?: Key, options?: CallOptions): Promise<number>;
-    /** @param {Key} prefix @param {CallOptions} [options] @returns {Promise<(string | Buffer)[]>} */
-    keys(prefix?: Key, options?: CallOptions): Promise<(string | Buffer)[]>;
-    /** @param {Key} prefix @param {CallOptions} [options] */
-    entries(prefix?: Key, options?: CallOptions): Promise<[string | Buffer<ArrayBufferLike>, any][]>;
+    /** @param {Key} prefix @param {CallOptions} [options] @returns {Promise<(string | Binary)[]>} */
+    keys(prefix?: Key, options?: CallOptions): Promise<(string | Binary)[]>;
+    /** @param {Key} prefix @param {CallOptions} [options] @returns {Promise<[string | Binary, any][]>} */
+    entries(prefix?: Key, options?: CallOptions): Promise<[string | Binary, any][]>;
     /**
      * Yields the keys with a prefix in order, with their values, and holds only one page. `timeout`
      * applies to each page.
-     * @param {Key} prefix @param {CallOptions} [options] @returns {AsyncGenerator<[string | Buffer, any], void>}
+     * @param {Key} prefix @param {CallOptions} [options] @returns {AsyncGenerator<[string | Binary, any], void>}
      */
-    scan(prefix?: Key, options?: CallOptions): AsyncGenerator<[string | Buffer, any], void>;
+    scan(prefix?: Key, options?: CallOptions): AsyncGenerator<[string | Binary, any], void>;
     /**
      * Changes from now on. `signal` also ends the running watch, and `timeout` limits only its start.
      * @param {Key} prefix @param {CallOptions & WatchOptions} [options]

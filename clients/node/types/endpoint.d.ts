@@ -2,35 +2,14 @@ export { isListener };
 export { readToken };
 export { LocalEndpoint };
 export { RemoteEndpoint };
-import net = require("node:net");
 import { Rs2pError, refusals } from "./error.js";
-export type Output = {
-    write(data: string | Buffer): unknown;
-    cork?(): void;
-    uncork?(): void;
-};
-export type Upgraded = {
-    socket: net.Socket;
-    hasFrames: boolean;
-};
-export type Endpoint = {
-    name: string;
-    isRemote: boolean;
-    /**
-     * Returns a function that ends
-     * the connection. Data arrives in a buffer that `read` only borrows.
-     */
-    dial: (use: (output: Output) => void, fail: (error: Rs2pError) => void, read: (buffer: Buffer, length: number) => void) => () => void;
-    /**
-     * The same endpoint for a second series of connections.
-     */
-    fork?: () => Endpoint;
-};
+import type { Endpoint } from "./connection.js";
+import type { Token } from "./url.js";
 export type Access = {
     /**
      * By default the first token of `tokenFile`, or else `RS2P_TOKEN`.
      */
-    token?: string;
+    token?: Token;
     /**
      * Read for each connection; by default `RS2P_TOKEN_FILE`.
      */
@@ -47,20 +26,11 @@ export type Access = {
 };
 /** @import { IncomingMessage } from "node:http" */
 /** @import { PeerCertificate } from "node:tls" */
-/** @typedef {{ write(data: string | Buffer): unknown, cork?(): void, uncork?(): void }} Output */
-/** @typedef {{ socket: net.Socket, hasFrames: boolean }} Upgraded */
-/**
- * @typedef {object} Endpoint
- * @property {string} name
- * @property {boolean} isRemote
- * @property {(use: (output: Output) => void, fail: (error: Rs2pError) => void,
- *   read: (buffer: Buffer, length: number) => void) => () => void} dial Returns a function that ends
- *   the connection. Data arrives in a buffer that `read` only borrows.
- * @property {() => Endpoint} [fork] The same endpoint for a second series of connections.
- */
+/** @import { Endpoint } from "./connection.js" */
+/** @import { Token } from "./url.js" */
 /**
  * @typedef {object} Access
- * @property {string} [token] By default the first token of `tokenFile`, or else `RS2P_TOKEN`.
+ * @property {Token} [token] By default the first token of `tokenFile`, or else `RS2P_TOKEN`.
  * @property {string} [tokenFile] Read for each connection; by default `RS2P_TOKEN_FILE`.
  * @property {string | Uint8Array} [ca] The only trusted authorities, as a path or as bytes of PEM;
  *   by default the path in `RS2P_CA`, or else those that Node.js trusts.
@@ -73,7 +43,7 @@ declare class LocalEndpoint implements Endpoint {
     /** @param {string} socket */
     constructor(socket: string);
     /** @type {Endpoint["dial"]} */
-    dial(use: (output: Output) => void, fail: (error: Rs2pError) => void, read: (buffer: Buffer, length: number) => void): () => void;
+    dial(use: (output: import("./connection.js").Output) => void, fail: (error: Rs2pError) => void, read: (buffer: import("./codec.js").Binary, length: number) => void): () => void;
 }
 /** @implements {Endpoint} */
 declare class RemoteEndpoint implements Endpoint {
@@ -85,7 +55,7 @@ declare class RemoteEndpoint implements Endpoint {
     /** @returns {Endpoint} */
     fork(): Endpoint;
     /** @type {Endpoint["dial"]} */
-    dial(use: (output: Output) => void, fail: (error: Rs2pError) => void, read: (buffer: Buffer, length: number) => void): () => void;
+    dial(use: (output: import("./connection.js").Output) => void, fail: (error: Rs2pError) => void, read: (buffer: import("./codec.js").Binary, length: number) => void): () => void;
 }
 /**
  * Whether a URL leads only to a listener of this machine, and not to a proxy.
@@ -93,4 +63,4 @@ declare class RemoteEndpoint implements Endpoint {
  */
 declare function isListener(url: string, listener: string): Promise<boolean>;
 /** @param {Access} access */
-declare function readToken({ token, tokenFile }: Access): string;
+declare function readToken({ token, tokenFile }: Access): string | (() => string | Promise<string>);

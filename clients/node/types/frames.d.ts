@@ -9,8 +9,8 @@ declare class Frames {
         key: string;
         accept: string;
     };
-    /** @param {string | Buffer} data */
-    write(data: string | Buffer): void;
+    /** @param {string | Uint8Array} data */
+    write(data: string | Uint8Array): void;
     cork(): void;
     uncork(): void;
     /** @param {Buffer} chunk @param {(data: Buffer, length: number) => void} read */

@@ -21,28 +21,7 @@ export type CallOptions = import("./options.js").CallOptions;
 export type Key = import("./codec.js").Key;
 export type Change = import("./dictionary.js").Change;
 export type Message = import("./mesh.js").Message;
-export type ClientOptions = {
-    /**
-     * The path of `rs2p`; by default `RS2P_BIN`, that of the package, or that on `PATH`.
-     */
-    program?: string;
-    /**
-     * Milliseconds after which a node without a sign of life counts as
-     * `unresponsive`; 15,000 by default. It does not limit a slow command of a working node.
-     * By URL, it also limits how long a call looks for a member.
-     */
-    timeout?: number;
-    /**
-     * Whether reads, writes and sends run in the order of their calls;
-     * consecutive reads overlap. By default they do, except by URL. Calls for one key always do.
-     */
-    ordered?: boolean;
-    /**
-     * Receives the warnings of the node, instead of
-     * `process.emitWarning`.
-     */
-    onWarning?: (text: string) => void;
-};
+export type ClientOptions = import("./settings.js").ClientOptions;
 export type Options = ClientOptions & {
     connect?: string | string[];
     listen?: string | number;
@@ -59,17 +38,7 @@ export type Options = ClientOptions & {
 /** @typedef {import("./codec.js").Key} Key */
 /** @typedef {import("./dictionary.js").Change} Change */
 /** @typedef {import("./mesh.js").Message} Message */
-/**
- * @typedef {object} ClientOptions
- * @property {string} [program] The path of `rs2p`; by default `RS2P_BIN`, that of the package, or that on `PATH`.
- * @property {number} [timeout] Milliseconds after which a node without a sign of life counts as
- *   `unresponsive`; 15,000 by default. It does not limit a slow command of a working node.
- *   By URL, it also limits how long a call looks for a member.
- * @property {boolean} [ordered] Whether reads, writes and sends run in the order of their calls;
- *   consecutive reads overlap. By default they do, except by URL. Calls for one key always do.
- * @property {(text: string) => void} [onWarning] Receives the warnings of the node, instead of
- *   `process.emitWarning`.
- */
+/** @typedef {import("./settings.js").ClientOptions} ClientOptions */
 /**
  * Other names are options of the program in camel case, and `args` are passed as they are.
  * A node keeps nothing on disk unless it has `name`, `store`, `config` or `memory: false`.

@@ -2,7 +2,7 @@ export { Link };
 import { Rs2pError, closed } from "./error.js";
 import type { Call } from "./call.js";
 import type { Answer } from "./codec.js";
-import type { Endpoint } from "./endpoint.js";
+import type { Endpoint } from "./connection.js";
 export type LinkListener = {
     /**
      * The link has ended, or its health has changed.
@@ -12,7 +12,7 @@ export type LinkListener = {
 };
 /** @import { Call } from "./call.js" */
 /** @import { Answer } from "./codec.js" */
-/** @import { Endpoint } from "./endpoint.js" */
+/** @import { Endpoint } from "./connection.js" */
 /**
  * @typedef {object} LinkListener
  * @property {(link: Link) => void} onChange The link has ended, or its health has changed.
@@ -22,12 +22,8 @@ export type LinkListener = {
 declare class Link {
     #private;
     endpoint: Endpoint;
-    /** The reply to `hello`, or only the `id` of a node without calls. @type {Answer} */
+    /** The reply to `hello`. @type {Answer} */
     node: Answer;
-    /** Whether the node takes calls with ids. Released nodes up to 0.1.1 do not. */
-    hasCalls: boolean;
-    /** Added to a time of the node's clock, it gives one of this machine that is not later. */
-    clockOffset: number;
     /** The id of the node's ring, if that is consistent. @type {string | undefined} */
     ring: string | undefined;
     /** @param {Endpoint} endpoint @param {number} timeout @param {LinkListener} listener */
@@ -37,16 +33,20 @@ declare class Link {
     get isHealthy(): boolean;
     get isSilent(): boolean;
     get isRing(): boolean;
+    /** A node of 0.1.3 lacks the option `--once`. */
+    get isOld(): boolean;
     /** Counts as silent until anything arrives. */
     markLate(): void;
     /** Completes the handshake. */
     open(): Promise<void>;
+    /** @param {() => void} renew @param {boolean} isBound */
+    addHolder(renew: () => void, isBound: boolean): void;
+    /** @param {() => void} renew */
+    removeHolder(renew: () => void): void;
     /** Throws, and sends nothing, if the node would not take it. @param {Call} call */
     start(call: Call): void;
-    /** Ends a call on the node, which releases what it holds. @param {Call} call */
+    /** Ends a call on the node. @param {Call} call */
     cancel(call: Call): void;
-    /** Resolves when the node has released everything that was cancelled. */
-    released(): Promise<void[]>;
     /** Hands back the calls that another member can take, and ends when the others have. */
     retire(): void;
     end(error?: Rs2pError): void;

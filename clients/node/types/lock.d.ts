@@ -15,9 +15,9 @@ export type LockOptions = {
      */
     signal?: AbortSignal;
 };
-/** @import { Call, Request } from "./call.js" */
-/** @import { Answer, Key } from "./codec.js" */
+/** @import { Key } from "./codec.js" */
 /** @import { Control } from "./control.js" */
+/** @import { Link } from "./link.js" */
 /**
  * @typedef {object} LockOptions
  * @property {number} [lease] Milliseconds that the lock outlasts a dead holder; 30,000 by default.

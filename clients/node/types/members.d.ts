@@ -4,7 +4,7 @@ import { Call } from "./call.js";
 import { Rs2pError, closed, isPassing, refusals } from "./error.js";
 import { Link } from "./link.js";
 import type { Answer } from "./codec.js";
-import type { Endpoint } from "./endpoint.js";
+import type { Endpoint } from "./connection.js";
 export type MemberOptions = {
     onWarning?: (text: string) => void;
     /**
@@ -17,7 +17,7 @@ export type MemberOptions = {
     explain?: (error: Rs2pError) => Rs2pError;
 };
 /** @import { Answer } from "./codec.js" */
-/** @import { Endpoint } from "./endpoint.js" */
+/** @import { Endpoint } from "./connection.js" */
 /**
  * @typedef {object} MemberOptions
  * @property {(text: string) => void} [onWarning]
@@ -59,8 +59,6 @@ declare class Members {
      * @param {number} milliseconds @param {Promise<unknown>} [early] @returns {Promise<void>}
      */
     pause(milliseconds: number, early?: Promise<unknown>): Promise<void>;
-    /** Resolves when the nodes have released everything that was cancelled. */
-    released(): Promise<void[][]>;
     close(): void;
 }
 /** Milliseconds before the next attempt. Clients that have failed together spread out. @param {number} count */

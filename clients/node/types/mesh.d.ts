@@ -30,7 +30,6 @@ export type Message = {
 };
 /** @import { Answer } from "./codec.js" */
 /** @import { Control } from "./control.js" */
-/** @import { Link } from "./link.js" */
 /** @import { CallOptions } from "./options.js" */
 /** @import { Supervisor } from "./supervisor.js" */
 /**

@@ -10,6 +10,7 @@ export declare var digest: (data: string | Uint8Array) => string;
 export declare var randomText: () => string;
 export declare var soon: (work: () => void) => void;
 export declare var afterInput: (work: () => void) => undefined;
+export declare var lateness: () => number;
 export declare var unref: (timer: NodeJS.Timeout) => NodeJS.Timeout;
 export declare var emitWarning: (text: string) => void;
 /** The class of received bytes. @type {BufferConstructor} */

@@ -2,9 +2,9 @@ export { Registration };
 import type { Key } from "./codec.js";
 import type { Control } from "./control.js";
 import type { CallOptions } from "./options.js";
-/** @import { Call, Request } from "./call.js" */
-/** @import { Answer, Key } from "./codec.js" */
+/** @import { Key } from "./codec.js" */
 /** @import { Control } from "./control.js" */
+/** @import { Link } from "./link.js" */
 /** @import { CallOptions } from "./options.js" */
 /** A key that ends with its holder. It is written again if it has expired during an outage. */
 declare class Registration {

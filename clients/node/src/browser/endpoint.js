@@ -3,31 +3,52 @@
 
 const { Rs2pError } = require("../error.js");
 const { toBytes, toHex } = require("../platform.js");
-const { MAX_FRAME, PROTOCOL, controlUrl, tokenIn } = require("../url.js");
+const { MAX_FRAME, PROTOCOL, controlUrl, tokenFrom, tokenIn } = require("../url.js");
 
-/** @import { Endpoint } from "../endpoint.js" */
+/** @import { Endpoint } from "../connection.js" */
+/** @import { Token } from "../url.js" */
 
 /** @implements {Endpoint} */
 class BrowserEndpoint {
   isRemote = true;
   #url;
-  #protocols;
+  #token;
 
-  /** @param {string} url @param {{ token?: string, allowHttp?: boolean }} access */
+  /** @param {string} url @param {{ token?: Token, allowHttp?: boolean }} access */
   constructor(url, { token, allowHttp }) {
     this.name = url;
     this.#url = controlUrl(url, allowHttp).href.replace(/^http/, "ws");
-    if (typeof token !== "string")
+    if (typeof token === "string") tokenIn(token);
+    else if (typeof token !== "function")
       throw new Rs2pError("usage", "a browser needs the option `token`");
-    // A page can set no other header, and proxies log URLs.
-    this.#protocols = [PROTOCOL, `rs2p-token.${toHex(tokenIn(token))}`];
+    this.#token = token;
   }
 
   /** @type {Endpoint["dial"]} */
   dial(use, fail, read) {
-    const socket = new WebSocket(this.#url, this.#protocols);
-    // A browser hides the status of a refusal.
-    let problem = "is down, or refuses the token or this page: see --allow-origin";
+    /** @type {WebSocket | undefined} */
+    let socket;
+    let isWanted = true;
+    tokenFrom(this.#token)
+      .then((token) => {
+        if (isWanted) socket = this.#open(token, use, fail, read);
+      })
+      // A page of https:// must not use ws://, for example.
+      .catch((error) =>
+        fail(error instanceof Rs2pError ? error : new Rs2pError("usage", `${error}`)),
+      );
+    return () => {
+      isWanted = false;
+      socket?.close();
+    };
+  }
+
+  /** @param {string} token @param {Parameters<Endpoint["dial"]>} handlers */
+  #open(token, ...[use, fail, read]) {
+    // A page can set no other header, and proxies log URLs.
+    const socket = new WebSocket(this.#url, [PROTOCOL, `rs2p-token.${toHex(token)}`]);
+    // A browser hides the status of a refusal, which is all that a node of 0.1.3 sends.
+    let problem = "is down, or runs 0.1.3 and refuses the token or this page: see --allow-origin";
     const write = (/** @type {string | Uint8Array} */ data) => {
       const bytes = toBytes(data);
       for (let at = 0; at < bytes.length; at += MAX_FRAME)
@@ -44,7 +65,7 @@ class BrowserEndpoint {
     };
     socket.onclose = () =>
       fail(new Rs2pError("unreachable", `the node at ${this.name} ${problem}`));
-    return () => socket.close();
+    return socket;
   }
 }
 

@@ -1,4 +1,5 @@
 // The client of rs2p for web pages, which reach the members of a network by URL.
+/// <reference lib="esnext.disposable" preserve="true" />
 "use strict";
 
 const { Ext } = require("../codec.js");
@@ -13,16 +14,27 @@ const { splitUrls } = require("../url.js");
 const { Watch } = require("../watch.js");
 const { BrowserEndpoint } = require("./endpoint.js");
 
+/** @typedef {import("../options.js").CallOptions} CallOptions */
+/** @typedef {import("../codec.js").Key} Key */
+/** @typedef {import("../dictionary.js").Change} Change */
+/** @typedef {import("../mesh.js").Message} Message */
+
 /**
  * Connects to members that have this page's origin in `--allow-origin`. Bytes come back as `Uint8Array`s.
  * @param {string | string[]} urls
- * @param {Omit<import("../index.js").ClientOptions, "program"> & { token: string, allowHttp?: boolean, lazy?: boolean }} options
+ * @param {Omit<import("../settings.js").ClientOptions, "program"> & { token: import("../url.js").Token, allowHttp?: boolean, lazy?: boolean }} options
  */
 async function attach(urls, options) {
   const all = only(options, ["token", "allowHttp", "lazy", "timeout", "ordered", "onWarning"]);
   const endpoints = splitUrls(urls).map((url) => new BrowserEndpoint(url, all));
   const { timeout, ...rest } = settings(all);
-  const node = new Dictionary(new Control(endpoints, timeout, { ...rest, isLazy: all.lazy }), {});
+  const control = new Control(endpoints, timeout, { ...rest, isLazy: all.lazy });
+  // A page that reloads would otherwise wait a whole lease for its own lock.
+  const leave = () => control.releaseAll("the visitor has left the page");
+  const page = /** @type {Partial<EventTarget>} */ (globalThis);
+  page.addEventListener?.("pagehide", leave);
+  control.onClose = () => page.removeEventListener?.("pagehide", leave);
+  const node = new Dictionary(control, {});
   return all.lazy ? node : connected(node);
 }
 

@@ -41,7 +41,18 @@ exports.randomText = () => toHex(crypto.getRandomValues(new Uint8Array(16)));
 /** @param {() => void} work */
 exports.soon = (work) => queueMicrotask(work);
 /** @param {() => void} work */
-exports.afterInput = (work) => void setTimeout(work);
+exports.afterInput = (work) => {
+  // Unlike a timer, a message is not delayed in a hidden tab.
+  const { port1, port2 } = new MessageChannel();
+  const run = () => {
+    port1.close();
+    work();
+  };
+  Object.assign(port1, { onmessage: run });
+  port2.postMessage(0);
+};
+/** A hidden tab runs its timers once a second. */
+exports.lateness = () => (Reflect.get(globalThis, "document")?.hidden ? 1000 : 0);
 /** @param {unknown} timer */
 exports.unref = (timer) => timer;
 /** @param {string} text */

@@ -73,7 +73,7 @@ test("a page uses a ring", { timeout: 4 * LONG }, async (t) => {
 
   await t.test("only with its token and from a listed origin", async () => {
     await logIn(origin, `${TOKEN}x`);
-    await says("refuses");
+    await says("the token is wrong");
     await logIn(origin.replace("127.0.0.1", "localhost"), TOKEN);
     await says("--allow-origin");
   });
@@ -85,6 +85,7 @@ test("a page uses a ring", { timeout: 4 * LONG }, async (t) => {
     await page.click("#add button");
     await other.set("list/a", "tea");
     await lists("<b>milk</b>", "tea");
+    assert.equal(await page.inputValue("#text"), "");
     await member.close();
     await says("Reconnecting");
     await until(() =>
@@ -119,6 +120,43 @@ test("a page uses a ring", { timeout: 4 * LONG }, async (t) => {
     );
     for (const key in values) assert.deepEqual(await other.get(`copy/${key}`), values[key]);
     assert.equal(await other.get("visitor"), 1);
+  });
+
+  await t.test("a page that is left frees its lock and its registration at once", async () => {
+    await page.evaluate(
+      async ([url, token]) => {
+        const ring = await (await import("/rs2p.js")).default.attach(url, { token });
+        await ring.lock("page", { lease: 3_600_000 });
+      },
+      [url, TOKEN],
+    );
+    await page.reload();
+    await other.withLock("page", () => {}, { wait: LONG });
+    await until(async () => !(await other.has("visitor")));
+  });
+
+  await t.test("a removed token ends a watch, unless a function has the new one", async () => {
+    await page.evaluate(
+      async ([url, token]) => {
+        const { attach } = (await import("/rs2p.js")).default;
+        const watch = async (token) =>
+          (await attach(url, { token })).watch("w/", { reconnect: true });
+        const firstKey = async (changes) => {
+          for await (const { key } of changes) if (key) return key;
+        };
+        globalThis.token = token;
+        const watches = [await watch(token), await watch(() => globalThis.token)];
+        globalThis.ends = Promise.all(watches.map((it) => firstKey(it).catch(({ kind }) => kind)));
+        globalThis.token = `${token}-new`;
+      },
+      [url, TOKEN],
+    );
+    fs.writeFileSync(`${home}/token`, `${TOKEN}-new`);
+    await until(() =>
+      rs2p.attach([url], { token: `${TOKEN}-new` }).then((it) => it.close().then(() => true)),
+    );
+    await other.set("w/a", 1);
+    assert.deepEqual(await page.evaluate(() => globalThis.ends), ["usage", "w/a"]);
   });
   assert.deepEqual([faults, [...sockets]], [[], [`${url.replace("http", "ws")}/v1/control`]]);
 });

@@ -1,3 +1,4 @@
+/// <reference lib="esnext.disposable" preserve="true" />
 export { attach };
 export { Dictionary };
 export { Lock };
@@ -11,13 +12,21 @@ import { Rs2pError } from "../error.js";
 import { Lock } from "../lock.js";
 import { Registration } from "../registration.js";
 import { Watch } from "../watch.js";
+export type CallOptions = import("../options.js").CallOptions;
+export type Key = import("../codec.js").Key;
+export type Change = import("../dictionary.js").Change;
+export type Message = import("../mesh.js").Message;
+/** @typedef {import("../options.js").CallOptions} CallOptions */
+/** @typedef {import("../codec.js").Key} Key */
+/** @typedef {import("../dictionary.js").Change} Change */
+/** @typedef {import("../mesh.js").Message} Message */
 /**
  * Connects to members that have this page's origin in `--allow-origin`. Bytes come back as `Uint8Array`s.
  * @param {string | string[]} urls
- * @param {Omit<import("../index.js").ClientOptions, "program"> & { token: string, allowHttp?: boolean, lazy?: boolean }} options
+ * @param {Omit<import("../settings.js").ClientOptions, "program"> & { token: import("../url.js").Token, allowHttp?: boolean, lazy?: boolean }} options
  */
-declare function attach(urls: string | string[], options: Omit<import("../index.js").ClientOptions, "program"> & {
-    token: string;
+declare function attach(urls: string | string[], options: Omit<import("../settings.js").ClientOptions, "program"> & {
+    token: import("../url.js").Token;
     allowHttp?: boolean;
     lazy?: boolean;
 }): Promise<Dictionary>;

@@ -9,7 +9,8 @@ export declare var copy: (chunk: Uint8Array, start: number, end: number) => Uint
 export declare var digest: (data: string | Uint8Array) => string;
 export declare var randomText: () => string;
 export declare var soon: (work: () => void) => void;
-export declare var afterInput: (work: () => void) => undefined;
+export declare var afterInput: (work: () => void) => void;
+export declare var lateness: () => 0 | 1000;
 export declare var unref: (timer: unknown) => unknown;
 export declare var emitWarning: (text: string) => void;
 /** @param {string | Uint8Array} data @returns {Uint8Array} */
