@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import select
 import socket
 import threading
 import time
@@ -19,6 +20,10 @@ class Relay:
         #: While this is set, it is the answer to each new connection.
         self.status: int | None = None
         self.refused = 0
+        #: So many further connections get no answer, as if they had led to a member that hangs.
+        self.unanswered = 0
+        #: The connections that have come while such a one was still open.
+        self.overlapping_dials = 0
         #: Bytes a second in each direction of each connection.
         self.rate = None
         #: The sockets whose data vanishes.
@@ -54,6 +59,10 @@ class Relay:
                 if status := self.status:
                     threading.Thread(target=self.refuse, args=(client, status), daemon=True).start()
                     continue
+                if self.unanswered:
+                    self.unanswered -= 1
+                    self.ignore(client)
+                    continue
                 node = socket.socket(self.family)
                 self.sockets += [client, node]
                 if self.is_down or node.connect_ex(self.target):
@@ -62,6 +71,18 @@ class Relay:
                 self.accepted += 1
                 for ends in ((client, node, False), (node, client, True)):
                     threading.Thread(target=self.copy, args=ends, daemon=True).start()
+
+    def ignore(self, client: socket.socket) -> None:
+        """Waits until the client has ended its dial."""
+        with client:
+            while True:
+                ready = select.select([client, self.listener], [], [], 60)[0]
+                if client in ready and client.recv(65536):
+                    continue
+                # The end of one dial and the next one can arrive in either order.
+                if client not in ready and not select.select([client], [], [], 0.5)[0]:
+                    self.overlapping_dials += 1
+                return
 
     def refuse(self, client: socket.socket, status: int) -> None:
         with suppress(OSError), client:

@@ -2,6 +2,7 @@
 
 `test_services.py` starts this in new namespaces. Each member gets a further network namespace.
 The argument can name a proxy. The services then have its URL, and each member is cut off first.
+With `clocks` instead, the clocks of the members step, and a hidden tab leads and is cut off.
 """
 
 import http.client
@@ -15,15 +16,18 @@ import time
 from pathlib import Path
 
 import proxies
-from support import ROOT, certificate, rust_example, states, until
+import tab
+from relay import Relay
+from support import ROOT, certificate, clock_variables, rust_example, set_clock, states, until
 
 import rs2p
 
-HOME, WORKERS, PROXY = Path.cwd(), 3, sys.argv[1]
+HOME, WORKERS, HAS_CLOCKS = Path.cwd(), 3, sys.argv[1] == "clocks"
+PROXY = "" if HAS_CLOCKS else sys.argv[1]
 PORTS = {"python": 8000, "node": 8001, "rust": 8002}
 HOSTS = [f"10.77.0.{2 + number}" for number in range(3)]
 URLS = [f"https://{host}:4480" for host in HOSTS]
-#: Rust has no monotonic time that processes share, so its service prints milliseconds from 1970.
+#: Rust has no shared monotonic time, nor has a page. They print milliseconds from 1970.
 BOOT = time.time_ns() - time.monotonic_ns()
 
 
@@ -63,8 +67,11 @@ class Ring:
         command += [f"--name=m{number}", f"--listen={HOSTS[number]}:4440", "--insecure", *others]
         command += [f"--http={HOSTS[number]}:4480", f"--http-token={self.token}"]
         command += [f"--http-cert={self.cert}", f"--http-key={self.key}"]
+        command += [f"--allow-origin={tab.ORIGIN}"]
+        (HOME / str(number)).mkdir(exist_ok=True)
+        env = os.environ | (clock_variables(HOME / str(number)) if HAS_CLOCKS else {})
         self.members[number] = subprocess.Popen(
-            [*self.machines[number], *command], stdin=subprocess.DEVNULL
+            [*self.machines[number], *command], stdin=subprocess.DEVNULL, env=env
         )
 
     def cut(self, number, action):
@@ -157,7 +164,8 @@ def leaders():
     rows = (line.split() for line in (HOME / "leaders").read_text().split("\n")[:-1])
     rows = ((int(row[3]), int(row[2]), row[1]) for row in rows if row[:1] == ["leader"])
     return sorted(
-        (at * 10**6 - BOOT if "rust" in name else at, token, name) for at, token, name in rows
+        (at * 10**6 - BOOT if name.startswith(("rust", "tab")) else at, token, name)
+        for at, token, name in rows
     )
 
 
@@ -195,6 +203,40 @@ def persist(call):
     until(succeeds)
 
 
+def step_clocks(visitors: Visitors) -> None:
+    """After each step, all three languages have to lead again."""
+    for seconds in (-30, 0):
+        for number in range(3):
+            set_clock(HOME / str(number), seconds)
+        visitors.await_progress()
+        for language in PORTS:
+            await_leader(language)
+
+
+def lead_in_hidden_tab(ring: Ring) -> None:
+    """The tab works until its signal aborts, which has to be before the next leader begins."""
+    line, page = Relay(URLS[0]), tab.Tab(HOME)
+    line.target = (HOSTS[0], 4480)
+    url, token = line.url.replace("http", "https"), ring.token.read_text().strip()
+    page.run(f"""
+        const ring = await rs2p.attach("{url}", {{ token: "{token}" }});
+        const lock = (globalThis.lock = await ring.lock("leader", {{ lease: 20_000 }}));
+        globalThis.lines = [`leader tab ${{lock.token}} ${{Date.now()}}`];
+        lock.signal.onabort = () => lines.push(`leader tab ${{lock.token}} ${{Date.now()}}`);
+    """)
+    page.hide()
+    time.sleep(20)
+    assert not page.run("return lock.signal.aborted"), "a hidden tab has not renewed its lock"
+    line.silent = list(line.sockets)
+    line.is_down = True
+    await_leader()
+    lines = page.run("return lines")
+    assert len(lines) == 2, "the tab still leads"
+    with open(HOME / "leaders", "a") as log:
+        log.write("".join(f"{it}\n" for it in lines))
+    page.browser.terminate()
+
+
 def main():
     ring = Ring()
     admin = rs2p.attach(URLS, token_file=ring.token, ca=ring.cert)
@@ -208,6 +250,9 @@ def main():
     visitors = Visitors()
     visitors.await_progress()
 
+    if HAS_CLOCKS:
+        step_clocks(visitors)
+        lead_in_hidden_tab(ring)
     for number in range(3):
         await_leader()
         if PROXY:

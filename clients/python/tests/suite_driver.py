@@ -1,6 +1,7 @@
 """Runs the steps of the cases in `test_suite.py`."""
 
 import json
+import signal
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -35,7 +36,22 @@ def lock(key, lease, wait):
         return len(locks) - 1
 
 
+def cancel(step: str, key: str, delay: float) -> None:
+    signal.signal(signal.SIGALRM, signal.default_int_handler)
+    holder = None
+    with suppress(KeyboardInterrupt):
+        signal.setitimer(signal.ITIMER_REAL, delay + 1e-4)
+        if step == "lock":
+            holder = ring.lock(key, lease=3600).acquire()
+        else:
+            holder = ring.register(key, 1, expire=3600)
+        signal.setitimer(signal.ITIMER_REAL, 0)
+    if holder:
+        holder.release() if step == "lock" else holder.close()
+
+
 STEPS = {
+    "cancel": cancel,
     "attach": attach,
     "has": lambda key: key in ring,
     "fill": lambda key, size: ring.set(key, bytes(size)),

@@ -1,9 +1,14 @@
 """Waiting, and the processes of a test."""
 
+from __future__ import annotations
+
+import glob
 import os
 import subprocess
 import time
 from pathlib import Path
+
+import pytest
 
 import rs2p
 
@@ -53,6 +58,25 @@ def rust_example(name):
     path = Path(os.environ["RS2P_BIN"]).parent / "examples" / name
     assert path.exists(), f"{path} is missing: cargo build --example {name}"
     return path
+
+
+def clock_variables(folder: str | Path) -> dict[str, str]:
+    """The environment of a process whose wall clock follows `set_clock`."""
+    libraries = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    if not libraries:
+        pytest.skip("faketime is not installed")
+    set_clock(folder, 0)
+    return {
+        "LD_PRELOAD": libraries[0],
+        "FAKETIME_TIMESTAMP_FILE": f"{folder}/clock",
+        "FAKETIME_CACHE_DURATION": "1",
+        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+    }
+
+
+def set_clock(folder: str | Path, seconds_ahead: int) -> None:
+    Path(folder, "clock.new").write_text(f"{seconds_ahead:+}")
+    os.replace(f"{folder}/clock.new", f"{folder}/clock")
 
 
 def certificate(folder, names=None):

@@ -5,7 +5,7 @@ import subprocess
 import sys
 
 import pytest
-from support import LIMIT, ROOT, rust_example
+from support import LIMIT, ROOT, clock_variables, rust_example
 
 # All processes end with the first one of this namespace.
 ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]
@@ -13,16 +13,19 @@ ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--k
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
-    "proxy", ["", *(pytest.param(it, marks=pytest.mark.long) for it in ("haproxy", "apache2"))]
+    "variant",
+    ["", *(pytest.param(it, marks=pytest.mark.long) for it in ("haproxy", "apache2", "clocks"))],
 )
-def test_the_services_outlive_each_member_of_their_ring(home, monkeypatch, proxy):
+def test_the_services_outlive_each_member_of_their_ring(home, monkeypatch, variant):
+    if variant == "clocks":
+        clock_variables(home)  # This skips the test without faketime.
     monkeypatch.setenv("PATH", f"{os.environ['PATH']}:/usr/sbin:/sbin")
     probe = " ".join([*ISOLATED, "ip link add near type veth peer name far"])
     if subprocess.run(probe, shell=True, capture_output=True).returncode:
         pytest.skip("the services need `ip`, and root or user namespaces")
     script = ROOT / "clients/python/tests/run_services.py"
     subprocess.run(
-        [*ISOLATED, sys.executable, "-u", script, proxy], cwd=home, check=True, timeout=570
+        [*ISOLATED, sys.executable, "-u", script, variant], cwd=home, check=True, timeout=570
     )
 
 

@@ -6,6 +6,7 @@ Each language has a driver, which reads one step as a JSON array, runs it, and p
 import json
 import os
 import re
+import signal
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -14,7 +15,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from support import LIMIT, ROOT, VALUES, rust_example, until
+from support import LIMIT, ROOT, VALUES, clock_variables, rust_example, set_clock, until
 
 import rs2p
 
@@ -177,13 +178,8 @@ def test_a_registration_that_continues_overwrites_no_later_holder(client, member
     client.attach(line.url)
     client.register("service", 1, HOUR)
 
-    def overtake(data):
-        if b'"keep"' in data:
-            node["service"] = 2
-        return data.replace(b"pgrade: websocket", b"pgrade: other")  # WebSocket masks the calls.
-
-    line.rewrite = overtake
     line.cut()
+    node["service"] = 2
     line.is_down = False
     until(lambda: not client.registered("service"))
     assert node["service"] == 2
@@ -233,28 +229,114 @@ def test_only_a_member_that_refuses_the_token_ends_a_client(client, member, rela
         client.changes_until_resumed("w/")
 
 
-@pytest.mark.parametrize("lost", [b"websocket", b"rs2p-control"])
-def test_either_upgrade_is_enough(client, member, relay, lost):
+@pytest.mark.parametrize("way", ["name", "url"])
+@pytest.mark.parametrize("kind", ["chord", "sync"])
+def test_a_node_renews_nothing_for_a_frozen_holder(client, member, kind, way):
+    node = member(kind, name="n", memory=True)
+    client.attach(node.url if way == "url" else "n")
+    lock = client.lock("job", 6, LIMIT)
+    client.register("service", 1, 6)
+    client.process.send_signal(signal.SIGSTOP)
+    # One lease, and the second to which a node rounds its end.
+    time.sleep(6 + 1.5)
+    assert "service" not in node
+    with node.lock("job", wait=2):
+        client.process.send_signal(signal.SIGCONT)
+        assert not client.held(lock)
+
+
+@pytest.mark.parametrize("way", ["name", "url"])
+def test_locks_need_no_clock_of_their_member(client, member, home, way):
+    program = Path(home, "stepping")
+    variables = " ".join(f"{name}={value}" for name, value in clock_variables(home).items())
+    program.write_text(f'#!/bin/sh\n{variables} exec "$RS2P_BIN" "$@"\n')
+    program.chmod(0o700)
+    node = member(name="n", memory=True, program=program)
+    client.attach(node.url if way == "url" else "n")
+    lock = client.lock("job", 8, LIMIT)
+    set_clock(home, -30)
+    time.sleep(9)
+    assert client.held(lock) and client.held(client.lock("other", 8, LIMIT))
+
+
+def test_a_holder_learns_at_once_that_its_key_was_overwritten(client, member):
+    node = member("sync")
+    other = member("sync", connect=node.address)
+    client.attach(node.url)
+    lock = client.lock("job", HOUR, LIMIT)
+    until(lambda: not is_free(other, "job"))
+    other.set("job", "taken", force=True)
+    until(lambda: not client.held(lock))
+
+
+@pytest.mark.parametrize("step", ["register", "lock"])
+def test_a_request_that_is_cancelled_leaves_nothing_behind(client, member, relay, step):
     node = member()
-    line = relay(node.url, rewrite=lambda it: it.replace(b"pgrade: " + lost, b"pgrade: other"))
+    line = relay(node.url)
     client.attach(line.url)
-    assert client.count("n", 1) == [1]
+    client.release(client.lock("first", HOUR, LIMIT))  # This opens the connection.
+
+    def exists():
+        return "job" in node or not is_free(node, "job")
+
+    for delay in range(10):
+        client.cancel(step, "job", delay / 1000)
+        until(lambda: not exists())
+    line.answers.clear()
+    client.cancel(step, "job", 0.5)
+    until(exists)
+    line.answers.set()
+    until(lambda: not exists())
+
+
+def test_times_are_rounded_up_to_whole_seconds(client, member):
+    node = member()
+    client.attach(node.url)
+    client.set("a", 1)
+    assert client.touch("a", HOUR + 0.5) and client.ttl("a") > HOUR - LIMIT
+    client.register("service", 1, HOUR + 0.5)
+    for lease in (0, 1.5):
+        # A loaded machine can take longer than such a lease.
+        try:
+            assert client.lock(f"job {lease}", lease, LIMIT) is not None
+        except Failure as failure:
+            assert "too late" in failure.args[0]["text"]
+
+
+def test_one_url_gets_one_dial_at_a_time_and_a_silent_one_is_ended(client, member, relay):
+    node = member()
+    line = relay(node.url)
+    line.unanswered = 2
+    client.attach(line.url, timeout=HOUR, lazy=True)
+    client.watch("w/", True)
+    assert client.held(client.lock("job", HOUR, LIMIT)) and client.get("a") is None
+    assert line.unanswered == 0 and not line.overlapping_dials
 
 
 @pytest.mark.long
-def test_a_node_of_the_last_release_is_reached(client, member, relay):
+@pytest.mark.parametrize("kind", ["chord", "sync"])
+def test_a_node_of_the_last_release_is_reached(client, member, relay, kind):
     program = os.environ.get("RS2P_RELEASED") or pytest.skip("RS2P_RELEASED names no program")
-    node = member(program=program)
+    node = member(kind, program=program)
     line = relay(node.url)
     client.attach(line.url)
     client.set("a", "text")
-    client.release(client.lock("job", HOUR, LIMIT))
+    client.watch("w/", False)
     assert (client.keys(""), client.sizes("")) == (["a"], [4])
-    client.register("service", 1, HOUR)
+    lock = client.lock("job", 6, LIMIT)
+    client.register("service", 1, 6)
+    time.sleep(8)
+    assert client.held(lock) and client.lock("job", 6, 0) is None and node["service"] == 1
+    client.release(lock)
+    assert is_free(node, "job")
     line.cut()
     node.pop("service", None)
+    node["w/a"] = 1
     line.is_down = False
+    assert client.changes_until_resumed("w/") == {"w/a": 1}
     until(lambda: node.get("service"))
+    client.unregister("service")
+    assert "service" not in node
 
 
 @pytest.mark.long
