@@ -110,6 +110,8 @@ pub(crate) enum Op {
         counts: bool,
         /// Asks for [`Answer::Sorted`]. Owners that do not know it answer as if it were missing.
         order: Option<Order>,
+        /// Without an order, asks for that answer in the order of the ring. Owners that do not know it list the keys.
+        values: Option<bool>,
     },
     /// A step of a request for the lock `name`, whose record is in the slot.
     Lock {
@@ -117,6 +119,9 @@ pub(crate) enum Op {
         name: Bytes,
         ticket: Ticket,
         step: LockStep,
+        /// A release ends the grant with this token, and its ticket only identifies the release. The answer is
+        /// [`Held`](LockAnswer::Held) if it has. Owners that do not know the field find no such ticket.
+        token: Option<u64>,
     },
     /// Asks for the changes of keys. The owner can hold it until it has some.
     Watch {
@@ -262,7 +267,7 @@ pub(crate) enum Answer {
     Changes {
         changes: Changes,
     },
-    /// All keys of the owner up to the key `until`, or without exception. `next` is as in [`Listed`](Self::Listed).
+    /// All keys of the owner up to the key `until`, or without exception up to `next`, which is as in [`Listed`](Self::Listed).
     Sorted {
         items: Vec<Item>,
         until: Option<Bytes>,
@@ -336,8 +341,8 @@ wire_enum!(Op {
     7 => Flush { slot, version },
     9 => Supersede { point, epoch },
     10 => Watch { poll },
-    14 => Scan { from, prefix, counts; order },
-    15 => Lock { slot, name, ticket, step },
+    14 => Scan { from, prefix, counts; order, values },
+    15 => Lock { slot, name, ticket, step; token },
     28 => Inquire { point, attempt },
     29 => Check { slot, key },
 });
