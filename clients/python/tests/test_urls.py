@@ -382,7 +382,7 @@ def test_a_waiter_that_is_paused_past_its_lease_still_gets_the_lock(serve, pytho
         assert waiter.stdout.readline() == "sent\n"
         waiter.send_signal(signal.SIGSTOP)
     late = int(until(lambda: is_locked(node, "job"))["token"])
-    time.sleep(4)
+    until(lambda: not is_locked(node, "job"))  # As long as the grant lasts, it can be renewed.
     waiter.send_signal(signal.SIGCONT)
     assert int(waiter.communicate(timeout=LIMIT)[0].replace("sent", "")) > late
     assert waiter.returncode == 0
