@@ -74,6 +74,8 @@ const LAST_SECOND: u64 = 253_402_300_799;
 
 #[cfg(test)]
 mod tests {
+    use rs2p_control::json;
+
     use super::*;
     use crate::node::render::duration;
 
