@@ -185,9 +185,6 @@ pub struct Tolerance {
     /// Zones that can fail at once. Only if there are several, and members share one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zones: Option<usize>,
-    /// Members whose range would be out of service for a copy, because the predecessor lacks it. Only if there are any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub slow_takeovers: Option<usize>,
 }
 
 /// Of `help`.

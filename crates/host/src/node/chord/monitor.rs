@@ -57,7 +57,6 @@ impl Monitored for ChordNode {
                 whole_ring: false,
                 durable_replicas: None,
                 zones: None,
-                slow_takeovers: None,
             });
             if is_hidden(self.socket.mesh()) {
                 health.warn(HIDDEN);

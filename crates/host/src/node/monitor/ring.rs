@@ -41,20 +41,7 @@ pub(super) fn tolerance(listing: &Members) -> Option<Tolerance> {
         whole_ring: true,
         durable_replicas: listing.durable_replicas(),
         zones: listing.tolerated_zones(),
-        slow_takeovers: Some(slow_takeovers(listing)).filter(|count| *count > 0 && failures > 0),
     })
-}
-
-/// The owners whose predecessor would have to copy their range before it serves it, as in the owner's own zone.
-fn slow_takeovers(listing: &Members) -> usize {
-    let lease_end = |member: &Member| Some(member.description.lease.as_ref()?.to.clone());
-    let heirs: BTreeMap<_, _> =
-        own_ring(listing).filter_map(|member| Some((lease_end(member)?, &member.id))).collect();
-    let lacks_heir = |owner: &MemberInfo| {
-        let heir = heirs.get(&owner.lease.as_ref()?.from)?;
-        Some(!owner.replicas.as_ref()?.contains(heir))
-    };
-    own_ring(listing).filter(|owner| lacks_heir(&owner.description) == Some(true)).count()
 }
 
 /// Adds its line for people.
@@ -62,8 +49,7 @@ pub(super) fn with_tolerance(output: Output, tolerance: Tolerance) -> Output {
     output.line([(Style::Faint, sentence(tolerance))])
 }
 
-pub fn sentence(tolerance: Tolerance) -> String {
-    let Tolerance { failures, whole_ring, durable_replicas, zones, slow_takeovers } = tolerance;
+pub fn sentence(Tolerance { failures, whole_ring, durable_replicas, zones }: Tolerance) -> String {
     let subject = if whole_ring { "the ring" } else { "this node's range" };
     let plural = if failures == 1 { "" } else { "s" };
     let disks = match durable_replicas {
@@ -78,12 +64,7 @@ pub fn sentence(tolerance: Tolerance) -> String {
         Some(1) => ", or the loss of 1 zone".to_owned(),
         Some(count) => format!(", or the loss of {count} zones"),
     };
-    let wait = match slow_takeovers {
-        None => String::new(),
-        Some(1) => "; the takeover of 1 member's range would wait for a copy".to_owned(),
-        Some(count) => format!("; the takeovers of {count} members' ranges would wait for a copy"),
-    };
-    format!("{subject} can bear {failures} failure{plural} now{zones}{disks}{wait}")
+    format!("{subject} can bear {failures} failure{plural} now{zones}{disks}")
 }
 
 /// Names the keys that are out of service, the copies that run or wait, and the members that are
@@ -302,7 +283,6 @@ mod tests {
                 whole_ring: false,
                 durable_replicas: None,
                 zones: None,
-                slow_takeovers: None,
             });
             assess(&mut health, &pair());
             assert_eq!(
@@ -310,20 +290,6 @@ mod tests {
                 Some((expected, true))
             );
         }
-    }
-
-    #[test]
-    fn a_predecessor_that_is_no_replica_is_reported_before_it_has_to_copy() {
-        let mut listing = pair();
-        for (member, next) in listing.members.iter_mut().zip(["b", "a"]) {
-            let lease = member.description.lease.get_or_insert_default();
-            (lease.from, lease.to) = (member.id.clone(), next.to_owned());
-            member.description.replicas = Some(vec![member.id.clone(), next.to_owned()]);
-        }
-        assert_eq!(tolerance(&listing).unwrap().slow_takeovers, None);
-        listing.members[0].description.replicas = Some(vec!["a".to_owned(), "c".to_owned()]);
-        let text = sentence(tolerance(&listing).unwrap());
-        assert!(text.ends_with("the takeover of 1 member's range would wait for a copy"), "{text}");
     }
 
     #[test]
