@@ -22,6 +22,14 @@ pub(crate) enum Mark {
     Withdrawn,
     /// The line to a peer was found to be far slower than another.
     ThinLine,
+    /// A copy has put off its claim for longer than a step of that may take.
+    LongCopy,
+    /// A lease has begun with the records on a minority.
+    Thin,
+    /// A lease has got a new epoch during a copy.
+    Renewed,
+    /// A member has withdrawn, so that one with the records takes over.
+    MadeWay,
     /// A claim has carried out a recovery.
     Recovered,
 }
@@ -54,5 +62,9 @@ const NAMES: [&str; Mark::Recovered as usize + 1] = [
     "belated",
     "withdrawn",
     "thin_line",
+    "long_copy",
+    "thin",
+    "renewed",
+    "made_way",
     "recovered",
 ];

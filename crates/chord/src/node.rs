@@ -432,6 +432,10 @@ impl Node {
                 self.unpark(cx);
                 let has_legacy = self.legacy.is_present();
                 self.replica.flush(cx, &mut self.peers, &self.member, has_legacy);
+                if self.replica.take_should_make_way() && self.standing.on_lacking(cx) {
+                    self.review_standing(cx);
+                    continue;
+                }
                 let Self { handoff, peers, calls, replica, standing, .. } = self;
                 handoff.flush(cx, peers, calls, replica, standing.has_withdrawn());
                 self.withheld.flush(cx, calls, replica, self.lifecycle.admission.settings().id);

@@ -4,7 +4,7 @@
 //!
 //! | role | responsibility | parts |
 //! | --- | --- | --- |
-//! | `claimant` | obtains a lease | `planner`, `stand_ins`, `claim`, `proposer`, `quorum`, `doubts`, `recovery` |
+//! | `claimant` | obtains a lease | `planner`, `stand_ins`, `fills`, `claim`, `proposer`, `quorum`, `doubts`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
 //! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `disk`, `copies`, `transfer`, `survey`, `pacing`, `departure` |
 //!
@@ -25,6 +25,7 @@ mod departure;
 mod disk;
 mod dispatch;
 mod doubts;
+mod fills;
 mod intake;
 mod message;
 mod numbers;
@@ -252,17 +253,15 @@ impl Replica {
 
     pub(crate) fn on_disconnected(&mut self, peer: NodeId) {
         self.acceptor.on_disconnected(peer);
-        if let Some(claim) = &mut self.claimant.claim {
-            claim.on_disconnected(peer);
-        }
+        self.claimant.on_disconnected(peer);
     }
 
     pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
         let Self { claimant, owner, acceptor, outbox: out, answers, .. } = self;
         let stalled = owner.as_mut().map(|owner| owner.on_tick(cx, peers, out, answers));
-        claimant.on_tick(cx, out, peers, &self.store, &stalled.unwrap_or_default());
+        claimant.on_tick(cx, out, peers, acceptor, &stalled.unwrap_or_default());
         acceptor.leases.on_tick();
-        let me = claimant.claim.is_some().then_some(cx.id);
+        let me = (claimant.claim.is_some() || claimant.planner.fills.is_some()).then_some(cx.id);
         acceptor.transfers.on_tick(out, me, |id| peers.is_transferring(cx.now, id));
         for (to, request) in self.pacing.on_tick() {
             cx.send(to, REPLICA, &request);
@@ -383,6 +382,12 @@ impl Replica {
         let Some(claim) = claimant.advance(cx, out, peers, store, acceptor, owner.as_ref()) else {
             return;
         };
+        if claim.proposer.is_thin() {
+            cx.counts.marks.hit(Mark::Thin);
+        }
+        if claim.is_renewal {
+            cx.counts.marks.hit(Mark::Renewed);
+        }
         let reports = claim.proposer.reports();
         let parts = reports.parts(claim.range());
         let inherited = parts.iter().filter(|part| !reports.has_owners(part));

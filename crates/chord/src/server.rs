@@ -179,6 +179,10 @@ fn run(
             }
             (Some(slot), answer)
         }
+        // The sender would drop its copy. An available ring has mirrors, whose offers must not wait.
+        Op::Offer { .. } if permit.is_thin() && cx.config.partition == Partition::Consistency => {
+            return None;
+        }
         Op::Offer { slot, record } if permit.is_single_copy(slot, &record) => {
             let result = permit.accept(cx, slot, record);
             return Some(Outcome::Now(accepted(result, sender == Some(cx.id))));

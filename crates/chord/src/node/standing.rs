@@ -13,6 +13,7 @@ use rs2p_base::{NodeId, Time, VecMap};
 
 use self::rules::{Cause, Others, Service, Symptoms, Votes};
 use crate::context::{Cx, Timer};
+use crate::marks::Mark;
 use crate::replica::{DiskState, Epoch, Replica};
 use crate::ring::{Ballast, Peers, RING, Reach, RingMessage};
 use crate::space::{Contact, Range};
@@ -51,6 +52,10 @@ pub(super) struct Standing {
     withdrawn: Option<(Cause, u32)>,
     /// The epoch of a range with a majority that it has given up for the sake of an inherited one, and when.
     ceded: Option<(Option<Epoch>, Time)>,
+    /// Whether it lacks the records of a range that another member could serve, until the next tick.
+    is_lacking: bool,
+    /// The leases that it had obtained when it last withdrew for that. If no heir took over, it copies after all.
+    made_way: Option<u64>,
     /// The size of its groups. A small ring has fewer replicas than it is configured for.
     replicas: usize,
     /// For how long it has to be well before it returns.
@@ -132,6 +137,12 @@ impl Standing {
         mem::replace(&mut self.slow, THIN_LINE_LASTS) == 0
     }
 
+    /// Another member could serve this node's range much sooner. Returns whether that is news.
+    pub(super) fn on_lacking(&mut self, cx: &Cx<'_>) -> bool {
+        self.is_lacking = self.made_way != Some(cx.counts.leases);
+        self.is_lacking
+    }
+
     pub(super) fn on_connected(&self, cx: &mut Cx<'_>, peers: &Peers, peer: NodeId) {
         if self.failing > 0 {
             peers.announce_failing(cx, peer, true);
@@ -173,6 +184,7 @@ impl Standing {
         self.due = None;
         self.late = if is_late { self.late.saturating_add(1) } else { 0 };
         self.ticks += 1;
+        let is_lacking = mem::take(&mut self.is_lacking);
         self.slow = self.slow.saturating_sub(1);
         self.check_storage(cx, peers, replica);
         let Some(groups) = groups else {
@@ -192,6 +204,7 @@ impl Standing {
             let is_well = match cause {
                 Cause::Failing => self.failing == 0,
                 Cause::CutOff => self.present.is_empty(),
+                Cause::Lacking => true,
                 Cause::Slow(ballast) => peers.try_own_line(cx, ballast) && !is_late,
             };
             let is_needed = !self.others(cx, peers, replica, &groups).form_a_group(cause);
@@ -204,9 +217,8 @@ impl Standing {
             return false;
         }
 
-        let Some(cause) = self.symptoms(cx.now, peers, replica, &groups).cause() else {
-            return false;
-        };
+        let symptoms = Symptoms { is_lacking, ..self.symptoms(cx.now, peers, replica, &groups) };
+        let Some(cause) = symptoms.cause() else { return false };
         // With availability, a group shrinks when replicas fail.
         self.replicas = groups.all().map(Vec::len).fold(3, usize::max).min(cx.config.replicas());
         let service = match replica.lease() {
@@ -222,11 +234,15 @@ impl Standing {
         withdraws
     }
 
-    fn withdraw(&mut self, cx: &Cx<'_>, replica: &Replica, groups: &Groups, cause: Cause) {
+    fn withdraw(&mut self, cx: &mut Cx<'_>, replica: &Replica, groups: &Groups, cause: Cause) {
         let has_relapsed = self.returned.is_some_and(|at| cx.now.since(at) < RELAPSE);
         let first = if cause == Cause::CutOff { HOLD_AFTER_CUT } else { FIRST_HOLD };
         self.hold = if has_relapsed { (2 * self.hold).clamp(first, LONGEST_HOLD) } else { first };
         self.withdrawn = Some((cause, 0));
+        if cause == Cause::Lacking {
+            cx.counts.marks.hit(Mark::MadeWay);
+            self.made_way = Some(cx.counts.leases);
+        }
         let could_serve = cause == Cause::CutOff && !groups.reached.is_empty();
         self.ceded = could_serve.then(|| (replica.committed_epoch(cx.id), cx.now));
         self.stuck = 0;
@@ -278,6 +294,7 @@ impl Standing {
             blocked: self.blocked,
             late_ticks: self.late,
             has_thin_line: self.slow > 0,
+            is_lacking: false,
             is_cut_off: !self.present.is_empty(),
             has_ceded_in_vain: self
                 .ceded

@@ -95,6 +95,8 @@ impl Acceptor {
             is_partial: self.copies.is_partial(range),
             has_left: self.has_left,
             quiet: self.leases.quiet(cx.now, range),
+            is_large: false,
+            current: None,
         }
     }
 

@@ -7,8 +7,8 @@
 //! Otherwise it ends when a quorum has replied and one grace period has passed, whatever delays the others. No step
 //! waits for a dead voter.
 //!
-//! While the previous owner serves, the prefetch waits for all future replicas. In a takeover,
-//! clients wait too, so a majority is enough, and a later claim fills the others.
+//! A claim waits for no long copy. It ends, and leaves that to the [`Fills`]. While the previous owner serves, all future
+//! replicas have to catch up first. In a takeover, clients wait too, so the claim leaves behind those that lack much.
 
 use std::collections::BTreeSet;
 
@@ -17,36 +17,35 @@ use rs2p_base::NodeId;
 
 use super::acceptor::Acceptor;
 use super::availability::renewals::Renewals;
-use super::message::{Outbox, ReplicaMessage, UNAWAITED};
+use super::fills::Fills;
+use super::message::{Outbox, ReplicaMessage};
 use super::numbers::Epoch;
 use super::proposer::{Proposer, Quorum, Step};
 use super::quorum::Trust;
+use super::transfer::is_large;
 use crate::context::Cx;
 use crate::marks::Mark;
 use crate::ring::{Peers, Reach};
 use crate::space::{Contact, FORCED_EPOCHS, Range, ceiling};
 use crate::storage::Store;
-use crate::timeouts::{
-    GRACE, IDLE_TRANSFER, LATE, LONG_DELAY, LONGEST_OUTAGE, STALLED, SUSPECT, UNREACHABLE,
-};
+use crate::timeouts::{GRACE, LATE, LONGEST_OUTAGE, STALLED, SUSPECT, UNREACHABLE};
 
 #[derive(Debug)]
 pub(super) struct Claim {
     pub(super) proposer: Proposer,
     /// The range that the ring assigned to this node when the attempt began.
     pub(super) assigned: Range,
+    /// Whether it only gives the present lease a new epoch, because the claim that is due waits for a copy.
+    pub(super) is_renewal: bool,
     pub(super) terms: Terms,
     wait: Wait,
     /// Ticks until the lease of an owner that has not answered has expired.
     expiry: u32,
-    /// Ticks for which a new successor may still be claiming the end of this node's lease.
-    patience: u32,
     renewals: Renewals,
-    /// Completed passes of `Prefetch` and `CatchUp`, and the ticks of this one.
-    passes: u32,
-    pass_age: u32,
     /// Ticks for which it has kept the range out of service, while it waited for voters.
     pub(super) outage: u32,
+    /// The replicas that it leaves behind, unless they catch up while it waits for something else.
+    unfilled: Vec<NodeId>,
     /// Voters without which it has gone on.
     pub(super) late: Vec<NodeId>,
     /// Replicas that have withdrawn, but count as live, because there is no quorum without them.
@@ -64,6 +63,8 @@ pub(super) struct Terms {
     pub(super) members: Vec<NodeId>,
     /// The replicas that receive no records yet, if the others are a majority.
     pub(super) stand_ins: Vec<NodeId>,
+    /// The replicas that differ from this node only by the last rounds, so that a takeover need not fill them first.
+    pub(super) current: Vec<NodeId>,
     /// The owners for whose leases it has to wait. If one returns, a new claim with its promise is quicker.
     pub(super) silent_owners: Vec<NodeId>,
     /// Whether a part of the range has no owner meanwhile.
@@ -118,6 +119,8 @@ pub(super) enum Failure {
     NothingToGain,
     /// This node has granted another node's claim.
     Displaced,
+    /// Records have to be copied first, and the reports are getting old.
+    Postponed,
     /// The range, the reachable replicas or the decision of an operator have changed.
     Outdated,
 }
@@ -133,14 +136,13 @@ impl Claim {
         let mut claim = Self {
             proposer,
             assigned: range,
+            is_renewal: false,
             terms: Terms::default(),
             wait: Wait::default(),
             expiry: 0,
-            patience: AWAIT_SUCCESSOR,
             renewals: Renewals::default(),
-            passes: 0,
-            pass_age: 0,
             outage: 0,
+            unfilled: Vec::new(),
             late: Vec::new(),
             recalled: Vec::new(),
             disconnected: Vec::new(),
@@ -167,11 +169,6 @@ impl Claim {
     /// Whether the range is out of service.
     pub(super) fn has_claimed(&self) -> bool {
         self.step() >= Step::Prepare
-    }
-
-    /// Whether records have been moving for at least a tick.
-    pub(super) fn is_copying(&self) -> bool {
-        matches!(self.step(), Step::Prefetch | Step::CatchUp) && self.pass_age + self.passes > 0
     }
 
     pub(super) fn is_forced(&self) -> bool {
@@ -211,33 +208,21 @@ impl Claim {
         }
     }
 
-    /// This node's successor is moving records.
-    pub(super) fn postpone(&mut self) {
-        self.patience = AWAIT_SUCCESSOR;
-    }
-
-    pub(super) fn on_tick(&mut self, out: &mut Outbox, peers: &Peers, store: &Store) {
-        let is_pre_vote = self.step() == Step::PreVote;
-        if self.wait.ticks == 0 && self.wait.age > 0 && !is_pre_vote && self.expiry == 0 {
-            let told = self.proposer.voters().filter(|id| peers.knows_horizons(*id));
-            out.extend(told.map(|id| (id, ReplicaMessage::Working)));
+    pub(super) fn on_tick(&mut self, out: &mut Outbox) {
+        if self.wait.ticks == 0 && self.wait.age > 0 && self.has_claimed() && self.expiry == 0 {
+            out.extend(self.proposer.voters().map(|id| (id, ReplicaMessage::Working)));
         }
         self.wait.ticks += 1;
         self.wait.age += 1;
         if self.has_claimed() && !self.proposer.is_chosen() {
             self.outage += 1;
         }
-        if self.wait.age.is_multiple_of(REMIND_EVERY) && !self.has_claimed() {
-            self.remind(out, store);
-        }
         self.renewals.on_tick();
         self.expiry = self.expiry.saturating_sub(1);
-        self.patience = self.patience.saturating_sub(1);
         if self.wait.ticks >= REPEAT_AFTER {
             self.wait.asked.clear();
         }
-        if !is_pre_vote {
-            self.pass_age += 1;
+        if self.step() != Step::PreVote {
             return;
         }
         // Otherwise the waits for late voters would add up.
@@ -262,34 +247,29 @@ impl Claim {
         cx: &mut Cx<'_>,
         out: &mut Outbox,
         peers: &mut Peers,
-        store: &mut Store,
-        acceptor: &mut Acceptor,
+        (store, acceptor): (&mut Store, &mut Acceptor),
+        mut fills: Option<&mut Fills>,
         served: Option<Range>,
     ) -> Outcome {
         loop {
             if matches!(self.step(), Step::PreVote | Step::Prepare) {
                 self.renewals.note(cx, peers, &self.proposer);
             }
-            let awaited = match self.step() {
-                Step::Prefetch | Step::Fetch => self.fetch(cx, out, store, acceptor),
-                _ => self.ask(cx, out, peers),
+            let awaited = match (self.step(), fills.as_deref_mut()) {
+                (Step::Planned, Some(fills)) if !self.is_renewal => {
+                    self.fill(out, peers, store, fills)
+                }
+                (Step::Planned, _) => Vec::new(),
+                (Step::Fetch, _) => self.fetch(cx, out, store, acceptor),
+                (Step::PreVote | Step::Prepare | Step::Accept, _) => self.ask(cx, out, peers),
             };
+            let fills = fills.as_deref();
             if self.step() == Step::PreVote {
-                if self.waits_for_reports(peers, &awaited) {
+                if self.waits_for_reports(cx, peers, fills, &awaited) {
                     return Outcome::Waiting;
                 }
-            } else if !awaited.is_empty() && self.has_timed_out() {
-                return Outcome::Failed(Failure::TimedOut(awaited));
-            } else if !awaited.is_empty() && !self.go_on_without(cx, peers, &awaited) {
-                for id in &awaited {
-                    peers.expect_reply(cx, *id);
-                }
-                let is_lost = |id: &NodeId| *id != cx.id && self.reach(peers, *id) != Reach::Live;
-                let lost = Vec::from_iter(awaited.into_iter().filter(is_lost));
-                if !lost.is_empty() {
-                    return Outcome::Failed(Failure::VoterLost(lost));
-                }
-                return Outcome::Waiting;
+            } else if let Some(outcome) = self.wait_for(cx, peers, fills, awaited) {
+                return outcome;
             }
             // A node that is leaving can stop at any moment, and a proposed group would need its vote.
             if self.step() != Step::Accept
@@ -298,20 +278,62 @@ impl Claim {
                 return Outcome::Failed(Failure::ReplicaLeft);
             }
             // The next step would end this node's lease in vain.
-            if self.step() == Step::CatchUp
+            if self.step() == Step::Planned
                 && !self.disconnected.is_empty()
                 && !self.proposer.is_quorum_without(&self.disconnected, self.proposer.quorum())
             {
                 return Outcome::Failed(Failure::VoterLost(self.disconnected.clone()));
             }
-            if self.step() == Step::CatchUp
-                && served.is_some_and(|range| self.keeps_serving(cx, peers, acceptor, range))
+            if self.step() == Step::Planned
+                && served.is_some_and(|range| self.keeps_serving(cx, peers, acceptor, fills, range))
             {
-                return Outcome::Waiting;
+                return self.wait_or_postpone();
             }
             if let Some(outcome) = self.end_step(cx, store, acceptor) {
                 return outcome;
             }
+        }
+    }
+
+    /// `None` if the step ends without these voters.
+    fn wait_for(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
+        fills: Option<&Fills>,
+        awaited: Vec<NodeId>,
+    ) -> Option<Outcome> {
+        let has_timed_out = |id: &NodeId| {
+            if self.has_claimed() {
+                self.wait.ticks >= STALLED || self.wait.age >= LONGEST_OUTAGE
+            } else {
+                fills.is_some_and(|fills| fills.is_stalled(*id))
+            }
+        };
+        let stalled = Vec::from_iter(awaited.iter().copied().filter(has_timed_out));
+        if !stalled.is_empty() {
+            return Some(Outcome::Failed(Failure::TimedOut(stalled)));
+        }
+        if awaited.is_empty() || self.has_claimed() && self.go_on_without(cx, peers, &awaited) {
+            return None;
+        }
+        for id in &awaited {
+            peers.expect_reply(cx, *id);
+        }
+        let is_lost = |id: &NodeId| *id != cx.id && self.reach(peers, *id) != Reach::Live;
+        let lost = Vec::from_iter(awaited.into_iter().filter(is_lost));
+        if lost.is_empty() {
+            Some(self.wait_or_postpone())
+        } else {
+            Some(Outcome::Failed(Failure::VoterLost(lost)))
+        }
+    }
+
+    fn wait_or_postpone(&self) -> Outcome {
+        if self.step() == Step::Planned && self.wait.age >= LONGEST_PLAN {
+            Outcome::Failed(Failure::Postponed)
+        } else {
+            Outcome::Waiting
         }
     }
 
@@ -338,10 +360,13 @@ impl Claim {
         cx: &Cx<'_>,
         peers: &Peers,
         acceptor: &Acceptor,
+        fills: Option<&Fills>,
         served: Range,
     ) -> bool {
         // A merge must not wait: the successor may serve its part already.
-        served.exceeds(self.range()) && self.patience > 0 && !peers.has_strangers()
+        served.exceeds(self.range())
+            && fills.is_some_and(Fills::awaits_successor)
+            && !peers.has_strangers()
             || self.renewals.are_recent(cx, &self.proposer, &acceptor.leases)
     }
 
@@ -353,7 +378,22 @@ impl Claim {
     }
 
     /// A pre-vote changes nothing, so it also ends without a quorum.
-    fn waits_for_reports(&mut self, peers: &Peers, awaited: &[NodeId]) -> bool {
+    fn waits_for_reports(
+        &mut self,
+        cx: &Cx<'_>,
+        peers: &Peers,
+        fills: Option<&Fills>,
+        awaited: &[NodeId],
+    ) -> bool {
+        // The request or the report waits behind a page. Without that report, the copy would turn to another node.
+        let is_copying = |id: &NodeId| {
+            fills.is_some_and(|fills| fills.involves(*id))
+                && peers.is_transferring(cx.now, *id)
+                && self.reach(peers, *id) == Reach::Live
+        };
+        if self.wait.age < LONGEST_OUTAGE && awaited.iter().any(is_copying) {
+            return true;
+        }
         // A node that cannot save does not report.
         let is_mute =
             |id| peers.is_failing(id) && !self.recalled.contains(&id) && self.wait.ticks >= GRACE;
@@ -374,11 +414,6 @@ impl Claim {
 
     /// Returns whether the step ends without these voters.
     fn go_on_without(&mut self, cx: &mut Cx<'_>, peers: &Peers, awaited: &[NodeId]) -> bool {
-        if !self.has_claimed() {
-            // A copy takes far longer than a vote, so no grace period would help.
-            let waits = !self.terms.is_urgent && awaited.iter().any(|id| !peers.is_failing(*id));
-            return !waits && self.proposer.leave_behind(awaited);
-        }
         // Where the quorum is a weak one, each healthy voter may have the only copy of a write.
         let are_failing = awaited.iter().all(|id| peers.is_failing(*id));
         let needed = if are_failing { self.proposer.quorum() } else { Quorum::Of(Trust::Runs) };
@@ -406,24 +441,8 @@ impl Claim {
         match self.step() {
             Step::PreVote if self.add_replicas() => return None,
             Step::PreVote => return Some(Outcome::Reported),
-            Step::Prefetch => {
-                self.proposer.catch_up(store.head_of(range));
-                if self.proposer.head() > 0 && !self.terms.stand_ins.is_empty() {
-                    self.proposer.leave_behind(&self.terms.stand_ins);
-                }
-            }
-            // What has changed during a long pass would move while the range is out of service.
-            Step::CatchUp
-                if self.pass_age >= LONG_PASS
-                    && self.passes < MAX_PASSES
-                    && !self.terms.is_urgent =>
-            {
-                self.passes += 1;
-                self.pass_age = 0;
-                acceptor.transfers.renew(cx.id);
-                self.proposer.prefetch_again();
-            }
-            Step::CatchUp => {
+            Step::Planned => {
+                self.proposer.leave_behind(&self.unfilled);
                 self.renewals = Renewals::default();
                 self.proposer.prepare(self.next_epoch(cx, store));
             }
@@ -501,23 +520,52 @@ impl Claim {
         awaited
     }
 
-    /// A replica forgets an idle transfer, and would list the whole range again.
-    fn remind(&self, out: &mut Outbox, store: &Store) {
-        let (end, head) = (self.range().to, Some(store.head_of(self.range())));
-        let has_caught_up = |id: &NodeId| match self.step() {
-            Step::CatchUp => self.proposer.is_done(*id),
-            _ if self.terms.stand_ins.contains(id) => false,
-            _ => self.passes > 0 && self.proposer.voters().any(|voter| voter == *id),
-        };
-        for id in self.proposer.group().ids().filter(has_caught_up) {
-            out.push_back((
-                id,
-                ReplicaMessage::Accept { number: UNAWAITED, end, head, proposal: None },
-            ));
+    /// Decides which replicas receive the records. Returns the nodes from or to which too many still have to move.
+    fn fill(
+        &mut self,
+        out: &mut Outbox,
+        peers: &Peers,
+        store: &Store,
+        fills: &mut Fills,
+    ) -> Vec<NodeId> {
+        let is_urgent = self.terms.is_urgent;
+        let sources = fills.awaited_sources(is_urgent);
+        if !sources.is_empty() || store.head_of(self.range()) == 0 {
+            return sources;
         }
+        self.proposer.leave_behind(&self.terms.stand_ins);
+        if is_urgent && self.proposer.reports().know_thin_groups() {
+            let mut lacking = self.lacking_much(store);
+            lacking.retain(|id| !fills.is_filled(*id, is_urgent));
+            self.proposer.allow_thin(&lacking);
+        }
+        let replicas = self.proposer.group().ids().skip(1);
+        let needs_copy =
+            |id: &NodeId| self.proposer.receives_records(*id) && !self.terms.current.contains(id);
+        let learners = Vec::from_iter(replicas.filter(needs_copy));
+        let awaited =
+            Vec::from_iter(learners.iter().copied().filter(|id| !fills.is_filled(*id, is_urgent)));
+        fills.set_learners(&learners);
+        fills.ask_learners(out, store);
+        // A copy takes far longer than a vote, so no grace period would help.
+        let may_skip = is_urgent || awaited.iter().all(|id| peers.is_failing(*id));
+        if may_skip && self.proposer.may_leave_behind(&awaited) {
+            self.unfilled = awaited;
+            return Vec::new();
+        }
+        awaited
     }
 
-    /// Fetches records. Returns the voters from which they are on their way.
+    /// The other replicas for which a copy of a large part has not even begun, or has not ended.
+    fn lacking_much(&self, store: &Store) -> Vec<NodeId> {
+        let reports = self.proposer.reports();
+        let mut parts = reports.parts(self.range());
+        parts.retain(|part| is_large(store, part.range));
+        let replicas = self.proposer.group().ids().skip(1);
+        replicas.filter(|id| parts.iter().any(|part| !reports.has_records(part, *id))).collect()
+    }
+
+    /// Fetches the last changes. Returns the voters from which they are on their way.
     fn fetch(
         &mut self,
         cx: &Cx<'_>,
@@ -529,30 +577,14 @@ impl Claim {
             self.wait.ticks = 0;
             self.has_progressed = true;
         }
-        // The reports are older than what the replicas have fetched in the last pass.
-        let has_sent = self.step() == Step::Prefetch && self.passes > 0 && self.proposer.head() > 0;
-        let (mut unfinished, mut has_copy) = (Vec::new(), false);
+        let mut unfinished = Vec::new();
         for (id, report) in self.proposer.reports().0 {
-            let is_empty = report.head == 0 && !has_sent;
-            if is_empty || acceptor.pull(cx, out, store, id, self.range(), report.head) {
-                has_copy |= id != cx.id && report.head > 0;
-                continue;
-            }
-            unfinished.push(id);
-            // They have the same records, so one at a time. But clients must not wait for each to confirm that.
-            if self.step() == Step::Prefetch && !(has_copy && self.terms.is_urgent) {
-                break;
+            if report.head > 0 && !acceptor.pull(cx, out, store, id, self.range(), report.head) {
+                unfinished.push(id);
             }
         }
-        if self.step() == Step::Fetch {
-            self.proposer.on_fetched(&unfinished);
-        }
+        self.proposer.on_fetched(&unfinished);
         unfinished
-    }
-
-    /// While the range is in service, only a lack of progress ends a step: another receiver would be no faster.
-    fn has_timed_out(&self) -> bool {
-        self.wait.ticks >= STALLED || self.has_claimed() && self.wait.age >= LONGEST_OUTAGE
     }
 
     /// Also asks the groups that the reports name. Returns whether that adds a voter.
@@ -580,14 +612,9 @@ fn short(ids: impl IntoIterator<Item = NodeId>) -> String {
 
 /// Ticks until a request is repeated.
 const REPEAT_AFTER: u32 = LATE;
-/// Ticks for which a new successor may show no progress with its own claim.
-const AWAIT_SUCCESSOR: u32 = LONG_DELAY;
 /// Ticks after which a silent voter counts as dead, while the range is out of service.
 const OVERDUE_VOTE: u32 = SUSPECT;
 /// A pre-vote may need a dial.
 const LONGEST_PRE_VOTE: u32 = UNREACHABLE;
-/// Ticks between the reminders that keep the transfers of the replicas alive.
-const REMIND_EVERY: u32 = IDLE_TRANSFER / 3;
-/// Ticks of a pass from which another one is worth its time.
-const LONG_PASS: u32 = SUSPECT;
-const MAX_PASSES: u32 = 2;
+/// Ticks for which a claim waits for copies, before the next one asks for new reports.
+pub(super) const LONGEST_PLAN: u32 = SUSPECT;

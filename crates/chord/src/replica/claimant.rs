@@ -9,6 +9,9 @@
 //!   before its promise, because it rejects the old epoch afterwards. The claimant fetches from
 //!   the whole quorum, so replicas that are behind do no harm.
 //!   (`a_claimant_finds_each_acknowledged_write`)
+//! - **So it does after a thin group**, in which only a minority began with the records. Its rounds are on a majority as
+//!   ever. All replicas but the partial ones have saved the earlier records before it served, and a quorum includes one of them.
+//!   (`a_claimant_finds_what_a_thin_group_began_with`, `a_thin_group_loses_no_write`)
 //! - **A previous owner completes no new round.** Every majority of its group contains a replica
 //!   that rejects its epoch. It therefore acknowledges no further write, and cannot renew its
 //!   lease. If it loses only the end of its range, it drops the waiting answers for those points,
@@ -65,11 +68,11 @@ use rs2p_base::NodeId;
 
 use super::acceptor::Acceptor;
 use super::claim::{Claim, Failure, Outcome};
-use super::message::{Outbox, ReplicaMessage, Report, UNAWAITED};
+use super::fills::Fills;
+use super::message::{Outbox, ReplicaMessage, Report};
 use super::owner::Owner;
-use super::planner::Planner;
+use super::planner::{Planner, plan_renewal};
 use super::promises::Promises;
-use super::proposer::Step;
 use super::recovery::Recovery;
 use crate::context::Cx;
 use crate::marks::Mark;
@@ -108,13 +111,6 @@ impl Claimant {
                 .all(|(_, it)| it.is_valid() && it.epoch.get() <= ceiling(cx.now))
         {
             cx.counts.malformed += 1;
-        } else if number == UNAWAITED {
-            if report.occupant.is_none()
-                && self.aging_detour().is_some_and(|(_, peer)| peer == from)
-            {
-                self.planner.detour = None;
-                self.abandon(out, &Failure::Outdated);
-            }
         } else if let Some(claim) = &mut self.claim
             && !claim.proposer.on_report(from, number, report, is_promise)
         {
@@ -153,31 +149,38 @@ impl Claimant {
     /// `stalled`: replicas that should be replaced.
     pub(super) fn on_tick(
         &mut self,
-        cx: &Cx<'_>,
+        cx: &mut Cx<'_>,
         out: &mut Outbox,
         peers: &Peers,
-        store: &Store,
+        acceptor: &mut Acceptor,
         stalled: &[NodeId],
     ) {
         self.planner.avoid(cx, stalled, AVOID_STALLED);
         self.is_due |= !stalled.is_empty() || self.needs_ticks();
         if let Some(claim) = &mut self.claim {
-            claim.on_tick(out, peers, store);
+            claim.on_tick(out);
         }
-        if let Some((range, peer)) = self.aging_detour() {
-            out.push_back((peer, ReplicaMessage::PreVote { number: UNAWAITED, end: range.to }));
+        if let Some(fills) = self.running_fills() {
+            fills.on_tick(cx, out, peers, acceptor);
         }
         self.planner.on_tick();
     }
 
-    /// The detour, while a claim copies records and so no pre-vote confirms it. If its member fails meanwhile, the
-    /// takeover must not wait for that copy.
-    fn aging_detour(&self) -> Option<(Range, NodeId)> {
-        let claim = self.claim.as_ref()?;
-        if claim.proposer.step() == Step::PreVote || claim.has_claimed() {
+    pub(super) fn on_disconnected(&mut self, peer: NodeId) {
+        if let Some(claim) = &mut self.claim {
+            claim.on_disconnected(peer);
+        }
+        if let Some(fills) = &mut self.planner.fills {
+            fills.remove(peer);
+        }
+    }
+
+    /// The copies pause while the range is out of service: a replica serves one request of a claimant at a time.
+    fn running_fills(&mut self) -> Option<&mut Fills> {
+        if self.claim.as_ref().is_some_and(|claim| claim.has_claimed()) {
             None
         } else {
-            self.planner.detour
+            self.planner.fills.as_mut()
         }
     }
 
@@ -192,8 +195,12 @@ impl Claimant {
         owner: Option<&Owner>,
     ) {
         // A range that has lost its owner must not wait for a copy of another one.
+        self.planner
+            .fills
+            .take_if(|fills| range.exceeds(fills.assigned()) || fills.range().exceeds(range));
+        let needs_renewal = !self.recovery.is_active() && self.planner.needs_renewal(owner);
         let is_current = |it: &Claim| {
-            !it.range().exceeds(range)
+            (it.is_renewal || !needs_renewal && !it.range().exceeds(range))
                 && !range.exceeds(it.assigned)
                 && !it.terms.silent_owners.iter().any(|id| peers.answers(*id))
         };
@@ -202,11 +209,16 @@ impl Claimant {
         {
             self.abandon(out, &Failure::Outdated);
         }
-        if self.claim.is_none() {
-            let is_recovering = self.recovery.is_active();
-            let claim = self.planner.start(cx, peers, range, predecessor, owner, is_recovering);
-            self.claim = claim.map(Box::new);
+        if self.claim.is_some() {
+            return;
         }
+        let claim = match owner {
+            Some(owner) if needs_renewal => Some(self.planner.start_renewal(cx, range, owner)),
+            _ => {
+                self.planner.start(cx, peers, range, predecessor, owner, self.recovery.is_active())
+            }
+        };
+        self.claim = claim.map(Box::new);
     }
 
     pub(super) fn abandon(&mut self, out: &mut Outbox, cause: &Failure) {
@@ -226,9 +238,27 @@ impl Claimant {
         acceptor: &mut Acceptor,
         owner: Option<&Owner>,
     ) -> Option<Box<Claim>> {
+        let is_urgent = self.claim.as_ref().is_some_and(|claim| claim.terms.is_urgent);
+        if let Some(fills) = self.running_fills() {
+            fills.advance(cx, out, store, acceptor, is_urgent);
+        }
         let mut claim = self.claim.take()?;
         let served = owner.filter(|it| !it.is_stalled()).map(|it| it.lease.range);
-        match claim.advance(cx, out, peers, store, acceptor, served) {
+        match claim.advance(cx, out, peers, (store, acceptor), self.planner.fills.as_mut(), served)
+        {
+            Outcome::Reported if claim.is_renewal => {
+                if owner.is_some_and(|owner| plan_renewal(&mut claim, owner)) {
+                    self.claim = Some(claim);
+                } else {
+                    claim.fail(out, &Failure::NothingToGain);
+                }
+                self.is_due = true;
+            }
+            Outcome::Failed(Failure::Postponed) => {
+                self.planner.on_postponed(&claim);
+                claim.fail(out, &Failure::Postponed);
+                self.is_due = true;
+            }
             Outcome::Waiting => self.claim = Some(claim),
             Outcome::Reported => {
                 acceptor.learn(cx, &claim.proposer.reports());
@@ -237,13 +267,14 @@ impl Claimant {
                     self.is_due = true;
                 } else {
                     claim.fail(out, &Failure::NothingToGain);
+                    self.planner.fills = None;
                     self.end_merge(cx, peers);
                     self.planner.on_failed();
                 }
             }
             Outcome::Failed(cause) => {
                 if let Failure::TimedOut(voters) = &cause {
-                    self.planner.avoid(cx, voters, AVOID_STALLED);
+                    self.planner.on_stalled(cx, voters);
                 }
                 if let Failure::VoterLost(voters) = &cause
                     && owner.is_none()
@@ -268,9 +299,16 @@ impl Claimant {
                     end: claim.range().to,
                     epoch: claim.proposer.group().epoch,
                 };
-                out.extend(claim.proposer.voters().map(|id| (id, commit.clone())));
+                // A commit lets former replicas drop their records, of which a thin group has too few copies.
+                let proposer = &claim.proposer;
+                let told = proposer
+                    .voters()
+                    .filter(|id| !proposer.is_thin() || proposer.group().contains(*id));
+                out.extend(told.map(|id| (id, commit.clone())));
                 self.planner.on_obtained(cx, &claim);
-                self.end_merge(cx, peers);
+                if !claim.is_renewal {
+                    self.end_merge(cx, peers);
+                }
                 if claim.terms.ends_recovery {
                     let (range, epoch) = (claim.range(), claim.proposer.group().epoch);
                     let history = claim.proposer.reports().history(range, epoch, true);

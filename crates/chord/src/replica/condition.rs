@@ -8,6 +8,7 @@
 //! | its disk is slow: a reply has waited for 1 s | when it has to claim a range, its rounds stall, it lacks a replica that a witness reaches, or after 5 s | likewise |
 //! | it lacks a majority, but a witness reaches the missing replicas | with that answer, but 0.25 s after a new lease at the earliest | 1.5 s after it reaches them, or no witness does; after 2.5 s if it has given up a range with a majority, and nobody obtains that |
 //! | no round or claim completes despite a quorum, or two timers in a row are 750 ms late | after 2.5 s, or at once; not while one of its replicas is failing | when its trials have passed for 5 s |
+//! | it would have to copy a large range that no member serves, and that another one has | at once, and once for each lease | after 5 s |
 //! | a peer finds its line far slower than another | at once | when its trials with ballast have passed for 5 s |
 //!
 //! A member stays if the other replicas could not serve without it, and returns at once if too few
@@ -57,7 +58,7 @@ impl Replica {
 
     /// See [`Chord::is_copying`](crate::Chord::is_copying).
     pub(crate) fn is_copying(&self) -> bool {
-        self.claimant.claim.as_ref().is_some_and(|claim| claim.is_copying())
+        self.claimant.planner.fills.as_ref().is_some_and(|fills| fills.age() > 0)
     }
 
     /// The replicas that lack records, each with the time for which its copy is delayed.
@@ -131,9 +132,9 @@ impl Replica {
     /// A peer is moving records. If it is a new successor, this node goes on serving its part meanwhile.
     pub(super) fn on_working(&mut self, peer: NodeId) {
         if self.assigned.is_some_and(|range| range.to == peer)
-            && let Some(claim) = &mut self.claimant.claim
+            && let Some(fills) = &mut self.claimant.planner.fills
         {
-            claim.postpone();
+            fills.postpone();
         }
     }
 
@@ -147,6 +148,11 @@ impl Replica {
         let lacks_end =
             |range: Range, owned: Range| range.exceeds(owned) && self.detour(owned.to).is_none();
         self.assigned.is_some_and(|range| self.lease().is_none_or(|it| lacks_end(range, it.range)))
+    }
+
+    /// Whether a pre-vote has found, since the last call, that another member could serve the range much sooner.
+    pub(crate) fn take_should_make_way(&mut self) -> bool {
+        mem::take(&mut self.claimant.planner.should_make_way)
     }
 
     pub(crate) fn is_stalled(&self) -> bool {
@@ -185,7 +191,10 @@ impl Replica {
     pub(crate) fn is_stuck(&mut self) -> bool {
         let claim = self.claimant.claim.as_mut();
         let has_claimed = claim.as_ref().is_some_and(|it| it.has_claimed());
-        let has_progressed = claim.is_some_and(|it| mem::take(&mut it.has_progressed));
+        let mut has_progressed = claim.is_some_and(|it| mem::take(&mut it.has_progressed));
+        if let Some(fills) = &mut self.claimant.planner.fills {
+            has_progressed |= mem::take(&mut fills.has_progressed);
+        }
         let planner = &self.claimant.planner;
         let is_served = match (&self.owner, self.assigned) {
             (Some(owner), _) => !owner.is_stalled(),

@@ -48,6 +48,12 @@ struct Rounds {
     is_mixed: bool,
 }
 
+impl Checkpoint {
+    pub(super) fn covers(&self, point: NodeId, epoch: Epoch) -> bool {
+        self.epoch == epoch && self.range.contains(point)
+    }
+}
+
 impl Copies {
     pub(super) fn ranges(&self) -> impl Iterator<Item = Range> {
         self.0.iter().map(|copy| copy.range)
@@ -144,13 +150,12 @@ impl Copies {
 
     /// What this node has of a range.
     pub(super) fn checkpoints(&self, range: Range) -> Vec<Checkpoint> {
-        let copies = self.confirmed().filter(|(copy, _)| copy.range.overlaps(range));
-        let checkpoint = |(copy, rounds): (&Replicated, &Rounds)| Checkpoint {
-            range: copy.range,
-            epoch: copy.epoch,
-            round: rounds.next,
-        };
-        copies.take(MAX_CHECKPOINTS).map(checkpoint).collect()
+        self.checkpoints_if(range, |_| true)
+    }
+
+    /// The same, without the copies that have missed a round before their last one.
+    pub(super) fn current(&self, range: Range) -> Vec<Checkpoint> {
+        self.checkpoints_if(range, |rounds| rounds.ahead.is_empty())
     }
 
     /// The change of the store up to which a node with these checkpoints has the records of a range.
@@ -194,6 +199,17 @@ impl Copies {
             rest.from = done.to;
         }
         0
+    }
+
+    fn checkpoints_if(&self, range: Range, holds: impl Fn(&Rounds) -> bool) -> Vec<Checkpoint> {
+        let copies =
+            self.confirmed().filter(|(copy, rounds)| copy.range.overlaps(range) && holds(rounds));
+        let checkpoint = |(copy, rounds): (&Replicated, &Rounds)| Checkpoint {
+            range: copy.range,
+            epoch: copy.epoch,
+            round: rounds.next,
+        };
+        copies.take(MAX_CHECKPOINTS).map(checkpoint).collect()
     }
 
     fn confirmed(&self) -> impl Iterator<Item = (&Replicated, &Rounds)> {

@@ -27,14 +27,24 @@ impl Replica {
             // The claimant would count on a vote that this node cannot save.
             ReplicaMessage::PreVote { .. } if from != cx.id && acceptor.disk.cannot_vote(cx) => {}
             ReplicaMessage::PreVote { number, end } => {
-                let report = acceptor.report(cx, peers, store, is_member, up_to(end));
+                let mut report = acceptor.report(cx, peers, store, is_member, up_to(end));
+                report.is_large = transfer::is_large(store, up_to(end));
+                // Beside legacy peers, a transfer cannot use checkpoints.
+                report.current = Some(if intake.has_legacy_peers {
+                    Vec::new()
+                } else {
+                    acceptor.copies.current(up_to(end))
+                });
                 let lacks_records = from != cx.id && (report.head == 0 || report.is_partial);
                 let room = lacks_records.then(|| store.room(cx, up_to(end))).flatten();
                 out.push_back((from, ReplicaMessage::Report { number, report, room }));
             }
             ReplicaMessage::Prepare { number, end, epoch } => {
                 let report = acceptor.report(cx, peers, store, is_member, up_to(end));
-                if report.occupant.is_some() || !acceptor.grant(cx, up_to(end), epoch) {
+                // An owner may renew its lease while a new member still copies a part of it.
+                let is_occupied =
+                    report.occupant.is_some() && !acceptor.promises.is_owned(up_to(end));
+                if is_occupied || !acceptor.grant(cx, up_to(end), epoch) {
                     return out
                         .push_back((from, ReplicaMessage::Report { number, report, room: None }));
                 }
@@ -71,6 +81,9 @@ impl Replica {
             ReplicaMessage::Accepted { number, is_done } => {
                 if let Some(claim) = &mut claimant.claim {
                     claim.on_accepted(from, number, is_done);
+                }
+                if let Some(fills) = &mut claimant.planner.fills {
+                    fills.on_accepted(from, number, is_done);
                 }
                 claimant.is_due = true;
             }

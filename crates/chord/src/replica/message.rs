@@ -15,7 +15,7 @@ use crate::storage::{Held, Room};
 /// The sub-flag of a [`ReplicaMessage`].
 pub(crate) const REPLICA: u64 = 0x2f;
 
-/// The number of a request whose reply advances no claim or transfer.
+/// The number of a request whose reply advances no transfer.
 pub(super) const UNAWAITED: u64 = 0;
 
 /// Messages that are about to be sent. A node is a replica of its own range, and so also a receiver.
@@ -178,7 +178,7 @@ pub(crate) enum ReplicaMessage {
 }
 
 /// What a node knows about a range.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Report {
     pub(super) incarnation: Incarnation,
     /// The number of the last change in its store; 0 if it has no records in the range.
@@ -194,6 +194,10 @@ pub(crate) struct Report {
     pub(super) has_left: bool,
     /// See [`Leases::quiet`](super::availability::leases::Leases::quiet).
     pub(super) quiet: u64,
+    /// Whether a copy of its records in the range would take several pages. Only after a pre-vote.
+    pub(super) is_large: bool,
+    /// The leases within the range of which it lacks no round but the last ones. Only after a pre-vote, and not from 0.1.3.
+    pub(super) current: Option<Vec<Checkpoint>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -244,7 +248,7 @@ wire_enum!(ReplicaMessage {
     25 => Resign { epoch },
     26 => Surveyed { number, head, parts, listed; horizons },
 });
-wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet });
+wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet, is_large, current });
 wire_struct!(Batch { records, purged; after });
 wire_enum!(Ack {
     0 => Stored { end, is_saved, is_full },

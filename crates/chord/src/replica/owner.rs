@@ -34,6 +34,8 @@ pub(super) struct Owner {
     pub(super) group: Group,
     /// Whether the range needs a new epoch, even with the same replicas.
     pub(super) is_outdated: bool,
+    /// Whether only a minority of the replicas has begun the lease with the records.
+    pub(super) is_thin: bool,
     /// The change of the store with which the lease began.
     pub(super) first_change: u64,
     /// The incomplete rounds: first those in flight, then unsent ones.
@@ -110,6 +112,7 @@ impl Owner {
         }
         Self {
             lease,
+            is_thin: group.replicas.len() - backlog.behind().count() < group.majority(),
             group,
             is_outdated: false,
             first_change,
@@ -176,7 +179,7 @@ impl Owner {
         self.backlog.is_complete()
     }
 
-    /// The replicas that lack records which no round will bring. Only a new claim brings them up to date.
+    /// The replicas that lack records which no round will bring. They count as complete again after a copy and a claim.
     pub(super) fn behind(&self) -> impl Iterator<Item = NodeId> {
         self.backlog.behind()
     }

@@ -43,6 +43,11 @@ impl Permit<'_> {
         self.owner.group.contains(id)
     }
 
+    /// Whether a minority of the replicas has the older records, so that other nodes should keep their copies.
+    pub(crate) fn is_thin(&self) -> bool {
+        self.owner.is_thin
+    }
+
     /// With consistency: whether a write that no node here knows of may replace a record, without following it.
     pub(crate) fn doubts(&self, slot: Slot, version: Version) -> bool {
         self.owner

@@ -9,11 +9,15 @@
 //! - **Failing voters.** A claim interrupts the claimant's own range, so it does not wait for a
 //!   failing voter that this range does not need. A failing replica that has withdrawn counts as
 //!   dead, until claims have lacked its vote for [`RECALL_AFTER`] ticks.
+//! - **Copies.** A plan starts the [`Fills`], which outlast its claim. Meanwhile, only a `renewal` changes the lease.
+//! - **Making way.** A range that has lost its owner must not wait for a copy to this node. If another member has all
+//!   records, this one withdraws, so that the range falls to that member. It then returns, and copies like a new member.
 //! - **Failed attempts.** The next attempt avoids the voters that stalled the last one. An owner
 //!   that has promised the failed epoch serves no more, so that attempt is a takeover.
 
 mod lineup;
 mod reach;
+mod renewal;
 mod shortage;
 
 use std::mem;
@@ -22,11 +26,13 @@ use std::time::Duration;
 use rs2p_base::{NodeId, Time, VecMap};
 
 use self::lineup::{Candidates, Lineup};
+pub(super) use self::renewal::plan_renewal;
 use self::shortage::{Attempt, Shortage};
 use super::availability::footing::Footing;
 use super::availability::renewals::silent_owners;
 use super::availability::yielding::Yielding;
-use super::claim::{Claim, Terms};
+use super::claim::{Claim, LONGEST_PLAN, Terms};
+use super::fills::Fills;
 use super::numbers::Epoch;
 use super::owner::Owner;
 use super::promises::Group;
@@ -36,7 +42,7 @@ use super::stand_ins::StandIns;
 use crate::context::Cx;
 use crate::ring::{Peers, Reach};
 use crate::space::{Contact, Range};
-use crate::timeouts::{AVOID_LATE, GRACE, LATE, LONGEST_PAUSE, STALLED};
+use crate::timeouts::{AVOID_LATE, AVOID_STALLED, GRACE, LATE, LONG_DELAY, LONGEST_PAUSE, STALLED};
 
 #[derive(Debug, Default)]
 pub(super) struct Planner {
@@ -57,6 +63,14 @@ pub(super) struct Planner {
     pub(super) yielding: Yielding,
     pub(super) footing: Footing,
     pub(super) stand_ins: StandIns,
+    /// The copies of the last plan, until a claim has used them or none is needed.
+    pub(super) fills: Option<Fills>,
+    /// Ticks until the next renewal. One that fails must leave time for the other claims.
+    renewal_pause: u32,
+    /// Whether the last claim was a forced one, and has only been postponed.
+    repeats_forced: bool,
+    /// Whether the last pre-vote has found that this node should make way. The reader resets it.
+    pub(super) should_make_way: bool,
     /// A part of this node's range that belongs to a member which only this peer can reach.
     pub(super) detour: Option<(Range, NodeId)>,
     /// The owners that the last pre-vote has found.
@@ -81,7 +95,7 @@ impl Planner {
     }
 
     pub(super) fn needs_ticks(&self) -> bool {
-        self.pause > 0 || self.rest > 0 || self.footing.is_waiting()
+        self.pause > 0 || self.rest > 0 || self.footing.is_waiting() || self.fills.is_some()
     }
 
     pub(super) fn detour(&self, point: NodeId) -> Option<NodeId> {
@@ -102,11 +116,16 @@ impl Planner {
     pub(super) fn on_tick(&mut self) {
         self.pause = self.pause.saturating_sub(1);
         self.rest = self.rest.saturating_sub(1);
+        self.renewal_pause = self.renewal_pause.saturating_sub(1);
         self.footing.on_tick();
         self.shortage.on_tick();
     }
 
     pub(super) fn on_obtained(&mut self, cx: &Cx<'_>, claim: &Claim) {
+        match &mut self.fills {
+            Some(fills) if claim.is_renewal => fills.restart(),
+            _ => self.fills = None,
+        }
         let replicas = claim.proposer.group().replicas.len();
         // With a single replica, every takeover is forced, and every owner is alone.
         if cx.config.replicas() > 1 || !self.footing.has_quorum() {
@@ -137,7 +156,46 @@ impl Planner {
         if claim.has_claimed() {
             self.spent = claim.proposer.group().epoch;
             self.owners.clear();
+            self.fills = None;
         }
+    }
+
+    /// A claim has ended only because its copies take longer.
+    pub(super) fn on_postponed(&mut self, claim: &Claim) {
+        self.attempts = self.attempts.saturating_sub(1);
+        self.repeats_forced = claim.is_forced();
+    }
+
+    /// These nodes answer pings, but have made no progress with a step or a copy.
+    pub(super) fn on_stalled(&mut self, cx: &Cx<'_>, nodes: &[NodeId]) {
+        self.avoid(cx, nodes, AVOID_STALLED);
+        if let Some(fills) = &mut self.fills {
+            for id in nodes {
+                fills.remove(*id);
+            }
+        }
+    }
+
+    /// Whether the lease needs a new epoch, and the claim that would give it one has been postponed.
+    pub(super) fn needs_renewal(&self, owner: Option<&Owner>) -> bool {
+        self.renewal_pause == 0
+            && owner.is_some_and(|owner| owner.is_outdated && !owner.is_stalled())
+            && self.fills.as_ref().is_some_and(|fills| fills.age() >= LONGEST_PLAN)
+    }
+
+    pub(super) fn start_renewal(
+        &mut self,
+        cx: &mut Cx<'_>,
+        assigned: Range,
+        owner: &Owner,
+    ) -> Claim {
+        self.renewal_pause = RENEW_EVERY;
+        self.yielding.on_attempt();
+        let replicas = owner.group.replicas.iter().map(|(contact, _)| contact.clone());
+        let mut claim = Claim::new(cx, owner.lease.range, replicas);
+        claim.assigned = assigned;
+        claim.is_renewal = true;
+        claim
     }
 
     /// An attempt has ended without a lease.
@@ -216,6 +274,7 @@ impl Planner {
         owner: Option<&Owner>,
         is_recovering: bool,
     ) -> bool {
+        let repeats_forced = mem::take(&mut self.repeats_forced);
         let (reports, wanted) = self.free_range(cx, peers, claim);
         self.note_owners(cx, peers, &reports, wanted);
         let reports = self.without_sick_voters(cx, peers, reports, wanted);
@@ -240,18 +299,43 @@ impl Planner {
             return false;
         }
         if quorum == Quorum::Forced {
-            self.on_forced(cx, peers, &reports, &parts);
+            if !repeats_forced {
+                tracing::warn!("taking over a range without a majority of its replicas");
+                cx.counts.forced += 1;
+            }
+            self.on_forced(peers, &reports, &parts);
         }
 
-        let is_served = |part| {
+        let is_served = |part: &Part<'_>| {
             reports.is_served(part, |id| peers.is_gone(id))
                 && (has_lease || self.owner_of(part.range.from).is_some())
         };
+        let unserved = Vec::from_iter(parts.iter().filter(|part| !is_served(part)));
+        let is_urgent = !unserved.is_empty();
+        self.should_make_way = unserved.iter().any(|part| !reports.has_records(part, cx.id))
+            && has_better_heir(peers, &reports, &parts);
+        // While the range is in service, a pass costs clients nothing, and shows that a replica can store.
+        let is_current =
+            |id: NodeId| is_urgent && parts.iter().all(|part| reports.is_current(part, id));
+        let (mut current, mut sources) = (Vec::new(), Vec::new());
+        if is_current(cx.id) {
+            current
+                .extend(replicas.iter().filter(|id| is_current(**id) && !peers.is_failing(**id)));
+        } else {
+            let heads = reports.0.iter().map(|(id, report)| (*id, report.head));
+            sources.extend(
+                heads.filter(|(id, head)| *id != cx.id && *head > 0 && voters.contains(id)),
+            );
+        }
+        self.fills.take_if(|fills| fills.range() != range);
+        let fills = self.fills.get_or_insert_with(|| Fills::new(cx, range, claim.assigned));
+        fills.set_voters(voters.clone(), &sources);
         let terms = Terms {
+            current,
             members: members.into_iter().filter(|id| !peers.is_gone(*id)).collect(),
             stand_ins: self.stand_ins.ids().to_vec(),
             silent_owners: silent_owners(cx, peers, &reports, &parts),
-            is_urgent: !parts.iter().all(is_served),
+            is_urgent,
             ends_recovery,
         };
         let absent = |id| {
@@ -367,15 +451,7 @@ impl Planner {
         }
     }
 
-    fn on_forced(
-        &mut self,
-        cx: &mut Cx<'_>,
-        peers: &Peers,
-        reports: &Reports<'_>,
-        parts: &[Part<'_>],
-    ) {
-        tracing::warn!("taking over a range without a majority of its replicas");
-        cx.counts.forced += 1;
+    fn on_forced(&mut self, peers: &Peers, reports: &Reports<'_>, parts: &[Part<'_>]) {
         let own = parts.first().into_iter().flat_map(|part| &part.groups);
         for (contact, _) in own.flat_map(|group| &group.replicas) {
             if !reports.contains(contact.id) {
@@ -394,7 +470,9 @@ impl Planner {
         replicas: &[NodeId],
         answers: impl Fn(NodeId) -> bool,
     ) -> bool {
-        let can_wait = |id| self.avoided.contains_key(&id) || self.stand_ins.ids().contains(&id);
+        let can_wait = |id| {
+            !owner.is_thin && (self.avoided.contains_key(&id) || self.stand_ins.ids().contains(&id))
+        };
         !owner.is_outdated
             && !range.exceeds(owner.lease.range)
             && owner.group.replicas.len() == replicas.len()
@@ -403,6 +481,17 @@ impl Planner {
     }
 }
 
+/// Whether another member has all records of these parts, and a copy from it would take long.
+fn has_better_heir(peers: &Peers, reports: &Reports<'_>, parts: &[Part<'_>]) -> bool {
+    reports.0.iter().any(|(id, report)| {
+        report.is_large
+            && peers.is_sound(*id)
+            && parts.iter().all(|part| reports.has_records(part, *id))
+    })
+}
+
+/// Ticks between two attempts to renew a lease.
+const RENEW_EVERY: u32 = LONG_DELAY;
 /// Ticks without a quorum, after which claims count on failing replicas again.
 const RECALL_AFTER: u32 = STALLED;
 /// Ticks out of service, from which a range rests before its next claim.

@@ -37,7 +37,7 @@ impl PartialEq for Group {
 
 /// Identifies a replica in a group by two random numbers of 32 bits each: that of its disk, which
 /// keeps its promises, and that of its run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Incarnation(u64);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -97,6 +97,15 @@ impl Incarnation {
     pub(super) fn disk(self) -> u64 {
         self.0 >> 32
     }
+
+    /// How a thin group names a replica that begins without its records. Releases up to 0.1.3 take that for another
+    /// disk, so they never count on such a replica, and they pass the mark on.
+    pub(super) fn as_partial(self) -> Self {
+        Self(self.0.wrapping_add(Self::PARTIAL << 32))
+    }
+
+    /// Any odd number would do: marking a replica again must not restore its disk.
+    const PARTIAL: u64 = 0x9e37_79b9;
 }
 
 impl Promise {
@@ -104,6 +113,10 @@ impl Promise {
 
     pub(super) fn groups(&self) -> impl Iterator<Item = &Group> {
         self.committed.iter().chain(&self.proposed)
+    }
+
+    pub(super) fn is_owned_by(&self, id: NodeId) -> bool {
+        self.committed.as_ref().is_some_and(|group| group.ids().next() == Some(id))
     }
 
     pub(super) fn is_valid(&self) -> bool {
@@ -186,6 +199,11 @@ impl Promises {
             });
         }
         self.granted(range, epoch) == Some(range)
+    }
+
+    /// Whether the node at the beginning of a range is the last known owner of all of it.
+    pub(super) fn is_owned(&self, range: Range) -> bool {
+        self.segments.overlapping(range).all(|(_, segment)| segment.promise.is_owned_by(range.from))
     }
 
     /// The beginning of a range for which a grant still holds.

@@ -1,13 +1,15 @@
 //! The rules of a claim: what each step sends, and whose answers end it.
 //!
 //! ```text
-//! PreVote ─► Prefetch ─► CatchUp ─► Prepare ─► Fetch ─► Accept ─► lease
-//! └──── the range is in service ┘   └ it is not: only the last changes move ┘
+//! PreVote ─► Planned ─► Prepare ─► Fetch ─► Accept ─► lease
+//! └─ in service ────┘   └─ only the last changes move ─┘
 //! ```
 //!
-//! `Prepare` and `Accept` are the two phases of Paxos, and the value is the next group with its records. The steps before
-//! them only shorten the outage. The same voters take all three last steps, and any of them can be excluded as long as
-//! the others are a [quorum](Proposer::is_quorum_without).
+//! `Prepare` and `Accept` are the two phases of Paxos, and the value is the next group with its records. The same voters
+//! take all three last steps, and any of them can be excluded as long as the others are a
+//! [quorum](Proposer::is_quorum_without).
+//!
+//! A majority of the new group receives the records, or else the group is [thin](Proposer::allow_thin).
 //!
 //! This file knows no time, and nothing of the health of peers. [`Claim`](super::claim::Claim) decides when to repeat,
 //! exclude and give up, and the models in `tests.rs` try all such decisions.
@@ -33,6 +35,8 @@ pub(super) struct Proposer {
     /// The replicas fetch this node's records up to this change.
     head: u64,
     voters: VecMap<NodeId, Voter>,
+    /// Whether the replicas that receive the records are a minority. The group marks the others as partial.
+    is_thin: bool,
 }
 
 /// What a claim needs from the earlier groups.
@@ -47,10 +51,8 @@ pub(super) enum Quorum {
 pub(super) enum Step {
     /// Collects reports.
     PreVote,
-    /// Fetches the records of all voters.
-    Prefetch,
-    /// The future replicas fetch the records of this node.
-    CatchUp,
+    /// The replicas and the voters are chosen. Sends nothing.
+    Planned,
     /// Collects promises.
     Prepare,
     /// Fetches what the voters had at their promises.
@@ -65,8 +67,8 @@ struct Voter {
     report: Option<Report>,
     /// In this step.
     is_done: bool,
-    /// The number of a `CatchUp` that has ended without this replica. A later claim fills it.
-    behind: Option<u64>,
+    /// Whether this replica receives no records. It is filled after the claim.
+    is_behind: bool,
 }
 
 impl Proposer {
@@ -80,6 +82,7 @@ impl Proposer {
             number,
             head: 0,
             voters: VecMap::new(),
+            is_thin: false,
         }
     }
 
@@ -103,6 +106,10 @@ impl Proposer {
         self.head
     }
 
+    pub(super) fn is_thin(&self) -> bool {
+        self.is_thin
+    }
+
     pub(super) fn voters(&self) -> impl Iterator<Item = NodeId> {
         self.voters.keys().copied()
     }
@@ -123,31 +130,30 @@ impl Proposer {
         self.group.ids().filter(|id| !self.receives_records(*id))
     }
 
+    pub(super) fn receives_records(&self, id: NodeId) -> bool {
+        self.group.contains(id) && self.voters.get(&id).is_some_and(|voter| !voter.is_behind)
+    }
+
     pub(super) fn is_done(&self, id: NodeId) -> bool {
         self.voters.get(&id).is_some_and(|voter| voter.is_done)
     }
 
     /// The voters that have not completed this step.
     pub(super) fn awaited(&self) -> impl Iterator<Item = &Contact> {
-        let takes_part =
-            |id| self.step != Step::CatchUp || self.head > 0 && self.receives_records(id);
-        let awaited =
-            self.voters.values().filter(move |it| !it.is_done && takes_part(it.contact.id));
-        awaited.map(|voter| &voter.contact)
+        self.voters.values().filter(|voter| !voter.is_done).map(|voter| &voter.contact)
     }
 
-    /// The message of this step for a voter. `None` in the steps that consist of transfers.
+    /// The message of this step for a voter. `None` in the steps that have none.
     pub(super) fn request(&self, to: NodeId) -> Option<ReplicaMessage> {
         let (number, end) = (self.number, self.range.to);
         let head = self.receives_records(to).then_some(self.head);
         Some(match self.step {
             Step::PreVote => ReplicaMessage::PreVote { number, end },
-            Step::CatchUp => ReplicaMessage::Accept { number, end, head, proposal: None },
             Step::Prepare => ReplicaMessage::Prepare { number, end, epoch: self.group.epoch },
             Step::Accept => {
                 ReplicaMessage::Accept { number, end, head, proposal: Some(self.group.clone()) }
             }
-            Step::Prefetch | Step::Fetch => return None,
+            Step::Planned | Step::Fetch => return None,
         })
     }
 
@@ -159,6 +165,11 @@ impl Proposer {
         let Quorum::Of(trust) = quorum else { return true };
         let others = self.reports().without(|id| missing.contains(&id));
         others.obtainable(self.range, trust) == Some(self.range)
+    }
+
+    /// Whether a majority would receive the records without these replicas.
+    pub(super) fn may_leave_behind(&self, replicas: &[NodeId]) -> bool {
+        !self.is_thin && self.is_majority_without(replicas)
     }
 
     /// Whether this node may serve the range, as far as no earlier lease permits reads.
@@ -176,7 +187,7 @@ impl Proposer {
                     voter.contact = contact;
                 }
             } else if self.voters.len() < MAX_VOTERS {
-                let voter = Voter { contact, report: None, is_done: false, behind: None };
+                let voter = Voter { contact, report: None, is_done: false, is_behind: false };
                 self.voters.insert(voter.contact.id, voter);
             }
         }
@@ -230,14 +241,7 @@ impl Proposer {
     /// Returns whether this step has waited for the reply.
     pub(super) fn on_accepted(&mut self, from: NodeId, number: u64, is_done: bool) -> bool {
         let Some(voter) = self.voters.get_mut(&from) else { return false };
-        // `Accept` tells each replica whether it receives the records.
-        if is_done && voter.behind == Some(number) && self.step != Step::Accept {
-            voter.behind = None;
-        }
-        if !matches!(self.step, Step::CatchUp | Step::Accept) {
-            return false;
-        }
-        let is_awaited = number == self.number && !voter.is_done;
+        let is_awaited = self.step == Step::Accept && number == self.number && !voter.is_done;
         if is_awaited {
             voter.is_done = is_done;
         }
@@ -258,35 +262,44 @@ impl Proposer {
         self.group.replicas = replicas;
         self.quorum = quorum;
         debug_assert!(self.group.is_valid() && self.group.ids().next() == Some(range.from));
-        self.begin(Step::Prefetch);
-    }
-
-    /// `head`: the last change of this node's store.
-    pub(super) fn catch_up(&mut self, head: u64) {
-        debug_assert_eq!(self.step, Step::Prefetch);
-        self.head = head;
-        self.begin(Step::CatchUp);
-    }
-
-    pub(super) fn prefetch_again(&mut self) {
-        debug_assert_eq!(self.step, Step::CatchUp);
-        self.begin(Step::Prefetch);
+        self.begin(Step::Planned);
     }
 
     /// Sends no records to these replicas, if a majority remains. Returns whether it does.
     pub(super) fn leave_behind(&mut self, replicas: &[NodeId]) -> bool {
-        if self.step != Step::CatchUp || !self.is_majority_without(replicas) {
+        debug_assert_eq!(self.step, Step::Planned);
+        let remains = self.may_leave_behind(replicas);
+        if remains {
+            self.set_behind(replicas);
+        }
+        remains
+    }
+
+    /// Sends no records to these replicas, even if only a minority remains. Returns whether it does.
+    ///
+    /// Such a group is *thin*. A majority of it has each round, but not the records with which it began. So it marks all
+    /// replicas without these as [partial](Incarnation::as_partial), and a quorum has to include one of the others.
+    pub(super) fn allow_thin(&mut self, replicas: &[NodeId]) -> bool {
+        if self.leave_behind(replicas) {
+            return true;
+        }
+        if self.is_thin || replicas.contains(&self.range.from) || !self.has_votes_without(&[]) {
             return false;
         }
-        for voter in self.voters.values_mut().filter(|it| replicas.contains(&it.contact.id)) {
-            voter.behind = Some(self.number);
+        self.set_behind(replicas);
+        let partial = Vec::from_iter(self.behind());
+        for (contact, incarnation) in &mut self.group.replicas {
+            if partial.contains(&contact.id) {
+                *incarnation = incarnation.as_partial();
+            }
         }
+        self.is_thin = true;
         true
     }
 
     /// Begins phase 1. Any epoch is safe, but voters grant only one above their promises.
     pub(super) fn prepare(&mut self, epoch: Epoch) {
-        debug_assert!(self.step == Step::CatchUp && epoch > Epoch::NONE);
+        debug_assert!(self.step == Step::Planned && epoch > Epoch::NONE);
         self.group.epoch = epoch;
         self.begin(Step::Prepare);
     }
@@ -347,14 +360,27 @@ impl Proposer {
         self.step == step && self.awaited().next().is_none()
     }
 
-    fn receives_records(&self, id: NodeId) -> bool {
-        self.group.contains(id) && self.voters.get(&id).is_some_and(|it| it.behind.is_none())
+    fn set_behind(&mut self, replicas: &[NodeId]) {
+        for voter in self.voters.values_mut() {
+            voter.is_behind |= replicas.contains(&voter.contact.id);
+        }
     }
 
-    /// Whether the other replicas that receive the records are a majority, and include the owner.
+    /// Whether the new group can begin without these voters.
     fn is_majority_without(&self, missing: &[NodeId]) -> bool {
+        if self.is_thin {
+            // A later quorum can rely on any replica that is not partial.
+            return self.has_votes_without(missing)
+                && !missing.iter().any(|id| self.receives_records(*id));
+        }
         let counts = |id: &NodeId| !missing.contains(id) && self.receives_records(*id);
         counts(&self.range.from) && self.group.ids().filter(counts).count() >= self.group.majority()
+    }
+
+    /// Whether the other voters include a majority of the new group.
+    fn has_votes_without(&self, missing: &[NodeId]) -> bool {
+        let votes = |id: &NodeId| !missing.contains(id) && self.voters.contains_key(id);
+        self.group.ids().filter(votes).count() >= self.group.majority()
     }
 
     fn begin(&mut self, step: Step) {

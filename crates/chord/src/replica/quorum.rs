@@ -5,7 +5,7 @@
 //! was proposed to a quorum of the groups before it, so none is overlooked.
 //!
 //! A quorum is a majority of replicas that still have the disks with which they joined the group, or
-//! else all of its replicas.
+//! else all of its replicas. It includes one that is not partial, and so has the records with which the group began.
 
 use rs2p_base::NodeId;
 
@@ -118,6 +118,28 @@ impl<'a> Reports<'a> {
         })
     }
 
+    /// Whether a node should have the records of a part on its disk.
+    pub(super) fn has_records(&self, part: &Part<'_>, id: NodeId) -> bool {
+        let replicas = part.groups.iter().flat_map(|group| &group.replicas);
+        let mut reports = replicas
+            .filter(|(contact, _)| contact.id == id)
+            .filter_map(|replica| self.of(replica, Trust::Disks));
+        reports.any(|report| !report.is_partial)
+    }
+
+    /// Whether a node has followed the rounds of the last lease of a part. Two such nodes differ only by the last ones.
+    pub(super) fn is_current(&self, part: &Part<'_>, id: NodeId) -> bool {
+        let point = part.range.from;
+        let mut checkpoints = self.get(id).into_iter().flat_map(|report| &report.current).flatten();
+        self.committed(point)
+            .is_some_and(|epoch| checkpoints.any(|checkpoint| checkpoint.covers(point, epoch)))
+    }
+
+    /// Whether no node runs 0.1.3, which would need a vote of all replicas of a thin group.
+    pub(super) fn know_thin_groups(&self) -> bool {
+        self.0.iter().all(|(_, report)| report.current.is_some())
+    }
+
     /// The spans of epochs of which these reports have every acknowledged write, once they have granted `epoch`.
     pub(super) fn closed(
         &self,
@@ -127,8 +149,8 @@ impl<'a> Reports<'a> {
     ) -> Vec<(Range, (Epoch, Epoch))> {
         // Every majority has to include one of them. Of two replicas, one is enough.
         let has_disks = |group: &Group| {
-            let others = group.replicas.iter().filter(|it| self.of(it, Trust::Disks).is_none());
-            others.count() < group.majority()
+            let others = group.replicas.iter().filter(|it| self.vote(it, Trust::Disks).is_none());
+            others.count() < group.majority() && !self.are_all_partial(group, Trust::Disks)
         };
         let span = |group: &Group| {
             if partition.has_branches() {
@@ -146,7 +168,11 @@ impl<'a> Reports<'a> {
     /// What the replicas that have not reported may hide. Any node may have writes up to an `unknown` epoch.
     pub(super) fn doubts(&self, range: Range, unknown: Option<Epoch>) -> Doubts {
         let mut doubts = Doubts::default();
-        let is_heard = |(id, disk)| self.get(id).is_some_and(|it| it.incarnation.disk() == disk);
+        let is_heard = |(id, disk)| {
+            self.get(id).is_some_and(|Report { incarnation, .. }| {
+                [incarnation.disk(), incarnation.as_partial().disk()].contains(&disk)
+            })
+        };
         if let Some(epoch) = unknown {
             doubts.inherit(range, (epoch, None), [].into_iter(), is_heard);
         }
@@ -206,20 +232,25 @@ impl<'a> Reports<'a> {
                 |id| !is_committed || promises.clone().any(|(of, it)| of == id && has_group(it));
             // A replica that lacks the group was absent when it was proposed. But if it has forgotten
             // the group, it may have forgotten the later ones as well.
-            let (mut count, mut is_orphaned) = (0, false);
+            let (mut count, mut has_records, mut is_orphaned) = (0, false, false);
             for replica in &group.replicas {
-                let (id, Some(report)) = (replica.0.id, self.of(replica, trust)) else { continue };
+                let (id, Some(report)) = (replica.0.id, self.vote(replica, trust)) else {
+                    continue;
+                };
                 if remembers(id) || report.forgotten < group.epoch {
                     count += 1;
+                    has_records |= self.of(replica, trust).is_some();
                 } else {
                     // It keeps its promise when it learns that the group is orphaned.
                     is_orphaned |= promises.clone().any(|(of, _)| of == id);
                 }
             }
-            count >= group.majority()
+            count >= group.majority() && has_records
                 || group.ids().all(|id| self.contains(id))
                     && group.ids().any(remembers)
                     && !is_orphaned
+                    // The disks of earlier groups may still have what a thin group has lost.
+                    && !self.are_all_partial(group, Trust::Disks)
         })
     }
 
@@ -232,16 +263,26 @@ impl<'a> Reports<'a> {
         })
     }
 
-    /// The report of a replica, if it counts.
+    /// The report of a replica, if it counts and is not partial.
     pub(super) fn of(
         &self,
         (contact, joined): &(Contact, Incarnation),
         trust: Trust,
     ) -> Option<&'a Report> {
-        self.get(contact.id).filter(|report| match trust {
-            Trust::Runs => report.incarnation == *joined,
-            Trust::Disks => report.incarnation.disk() == joined.disk(),
-        })
+        self.get(contact.id).filter(|report| trust.accepts(report.incarnation, *joined))
+    }
+
+    /// The report of a replica, if it counts.
+    fn vote(&self, replica: &(Contact, Incarnation), trust: Trust) -> Option<&'a Report> {
+        let (contact, joined) = replica;
+        let is_marked = |report: &&Report| trust.accepts(report.incarnation.as_partial(), *joined);
+        self.of(replica, trust).or_else(|| self.get(contact.id).filter(is_marked))
+    }
+
+    /// Whether replicas of a group count, and all of them are partial.
+    fn are_all_partial(&self, group: &Group, trust: Trust) -> bool {
+        group.replicas.iter().any(|replica| self.vote(replica, trust).is_some())
+            && group.replicas.iter().all(|replica| self.of(replica, trust).is_none())
     }
 
     fn groups_at(&self, point: NodeId) -> Vec<&'a Group> {
@@ -259,6 +300,15 @@ impl<'a> Reports<'a> {
             }
         }
         groups
+    }
+}
+
+impl Trust {
+    fn accepts(self, reported: Incarnation, joined: Incarnation) -> bool {
+        match self {
+            Self::Runs => reported == joined,
+            Self::Disks => reported.disk() == joined.disk(),
+        }
     }
 }
 
@@ -319,17 +369,13 @@ mod tests {
                 matches!(fate, NewDisk).into(),
                 matches!(fate, Restarted).into(),
             ),
-            head: 0,
-            occupant: None,
             promises: match fate {
                 Absent | Forgot => Vec::new(),
                 Orphaned => vec![(range, Promise { epoch: Epoch::new(9), ..Promise::default() })],
                 _ => vec![(range, promise.clone())],
             },
             forgotten: Epoch::new(if matches!(fate, Forgot | Orphaned) { 5 } else { 4 }),
-            is_partial: false,
-            has_left: false,
-            quiet: 0,
+            ..Report::default()
         };
         let reports: Vec<_> = nodes.iter().map(|(node, fate)| (id(*node), report(*fate))).collect();
         let reports = Reports(reports.iter().map(|(id, report)| (*id, report)).collect());
@@ -346,17 +392,11 @@ mod tests {
         let report = |doubts| {
             let committed = Some(Group { doubts, ..group(5, [1, 2, 3]) });
             Report {
-                incarnation: Incarnation::new(0, 0),
-                head: 0,
-                occupant: None,
                 promises: vec![(
                     range,
                     Promise { epoch: Epoch::new(6), committed, proposed: Vec::new() },
                 )],
-                forgotten: Epoch::NONE,
-                is_partial: false,
-                has_left: false,
-                quiet: 0,
+                ..Report::default()
             }
         };
         let (new, old) = (report(Some(Doubts::default())), report(None));
@@ -372,16 +412,7 @@ mod tests {
         let has_yielded = |voter, promised, claimed| {
             let committed = Some(group(5, [1, 2, 3]));
             let promise = Promise { epoch: Epoch::new(promised), committed, proposed: vec![] };
-            let report = Report {
-                incarnation: Incarnation::new(0, 0),
-                head: 0,
-                occupant: None,
-                promises: vec![(range, promise)],
-                forgotten: Epoch::NONE,
-                is_partial: false,
-                has_left: false,
-                quiet: 0,
-            };
+            let report = Report { promises: vec![(range, promise)], ..Report::default() };
             let reports = Reports(vec![(id(voter), &report)]);
             reports.has_yielded(&reports.parts(range)[0], Epoch::new(claimed))
         };
@@ -399,13 +430,8 @@ mod tests {
             Promise { epoch: Epoch::new(6), committed: Some(committed), proposed: vec![] };
         let reports = Vec::from_iter(voters.iter().map(|(_, disk, _)| Report {
             incarnation: Incarnation::new(*disk, 7),
-            head: 0,
-            occupant: None,
             promises: vec![(range, promise.clone())],
-            forgotten: Epoch::NONE,
-            is_partial: false,
-            has_left: false,
-            quiet: 0,
+            ..Report::default()
         }));
         let left = |voter| voters.iter().find(|it| id(it.0) == voter).unwrap().2;
         let reports = Reports(voters.iter().map(|it| id(it.0)).zip(&reports).collect());
@@ -460,6 +486,29 @@ mod tests {
     fn replicas_with_other_disks_count_only_if_all_report() {
         assert_eq!(obtainable(&[], &[(1, Intact), (2, NewDisk)]), [false; 2]);
         assert_eq!(obtainable(&[], &[(1, NewDisk), (2, NewDisk), (3, NewDisk)]), [true; 2]);
+    }
+
+    #[test]
+    fn partial_replicas_count_only_beside_one_that_has_kept_the_records() {
+        let range = Range { from: id(10), to: id(20) };
+        let mut thin = group(5, [1, 2, 3]);
+        for (_, incarnation) in &mut thin.replicas[1..] {
+            *incarnation = incarnation.as_partial();
+        }
+        let promise = Promise { epoch: thin.epoch, committed: Some(thin), proposed: Vec::new() };
+        let kept = Report { promises: vec![(range, promise)], ..Report::default() };
+        let lost = Report { incarnation: Incarnation::new(1, 1), ..Report::default() };
+        for (reports, is_quorum) in [
+            (vec![(id(1), &kept), (id(3), &kept)], true),
+            (vec![(id(1), &kept)], false),
+            (vec![(id(2), &kept), (id(3), &kept)], false),
+            (vec![(id(1), &lost), (id(2), &kept), (id(3), &kept)], false),
+        ] {
+            let reports = Reports(reports);
+            assert_eq!(reports.obtainable(range, Trust::Disks).is_some(), is_quorum);
+            let closed = reports.closed(range, Epoch::new(6), Partition::Consistency);
+            assert_eq!(!closed.is_empty(), is_quorum);
+        }
     }
 
     #[test]

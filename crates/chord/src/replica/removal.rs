@@ -110,7 +110,8 @@ impl Replica {
                 self.store.change_horizons(|it| it.on_purged(owner.lease.range, owner.lease.epoch));
             }
             owner.purge(tombstones);
-            owner.is_outdated |= needs_epoch;
+            // Each new epoch would make a running copy compare the whole range again.
+            owner.is_outdated |= needs_epoch && self.claimant.planner.fills.is_none();
         }
     }
 

@@ -5,7 +5,7 @@
 //! A group has at most one stand-in. The number of absent members does not matter: when a zone fails, an heir misses
 //! one member for each range that it has, and still lacks only one copy of each record.
 //!
-//! Safety does not depend on this file. The proposer leaves replicas behind only if a majority has the records.
+//! Safety does not depend on this file. A stand-in stays behind only while a majority has the records.
 
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ mod world;
 use std::cell::RefCell;
 use std::hash::{Hash, Hasher};
 
-use self::Event::{Claim, Hang, Offer, Purge, Restart, Send};
+use self::Event::{Claim, ClaimThin, Hang, Offer, Purge, Restart, Send};
 use self::judge::Call::{self, Add, Delete, Read};
 use self::world::World;
 use crate::context::{Cx, with_cx};
@@ -21,6 +21,8 @@ enum Event {
     /// An attempt reaches a node that believes in its lease. Equal calls are attempts of one request.
     Send(Call),
     Claim,
+    /// A claim whose other replicas begin without the records.
+    ClaimThin,
     /// An owner purges a tombstone from before its lease.
     Purge,
     /// Other nodes hand their records to an owner.
@@ -43,6 +45,8 @@ struct Action {
 enum Without {
     /// A claimant fetches the records of its voters.
     Fetching,
+    /// A thin group marks the replicas that lack its records.
+    Marks,
     /// Replicas reject the rounds of an earlier epoch.
     Fencing,
     /// An owner writes nothing on top of a record of a later epoch.
@@ -94,7 +98,7 @@ impl Model for State<'_, '_> {
             let is_possible = match event {
                 Send(_) | Purge => self.owners.contains(&node) && bits.count_ones() < 3,
                 Offer => self.owners.contains(&node) && bits.count_ones() == 2,
-                Claim => bits.count_ones() == 2,
+                Claim | ClaimThin => bits.count_ones() == 2,
                 Hang | Restart => bits.count_ones() == 1,
             };
             // The two replicas are alike at first.
@@ -148,6 +152,8 @@ macro_rules! stories {
 stories! {
     a_claimant_finds_each_acknowledged_write:
         [Send(Add(1)), Claim, Send(Read(1))], [Without::Fetching];
+    a_claimant_finds_what_a_thin_group_began_with:
+        [Send(Add(1)), ClaimThin, Send(Read(1)), Claim, Send(Read(2))], [Without::Marks];
     a_previous_owner_answers_nothing:
         [Claim, Send(Add(1)), Send(Read(1))], [Without::Fencing, Without::ConfirmedReads];
 }

@@ -488,6 +488,16 @@ impl Transfer {
     }
 }
 
+/// Whether a transfer of a range would take longer than a takeover.
+pub(super) fn is_large(store: &Store, range: Range) -> bool {
+    let (mut records, mut bytes) = (0, 0);
+    store.iter(range, None).any(|(_, held)| {
+        records += 1;
+        bytes += held.size();
+        records > FEW_PAGES * PAGE_RECORDS || bytes > FEW_PAGES * PAGE_BYTES
+    })
+}
+
 /// Whether the store has this record, or a later one.
 fn has(store: &Store, slot: Slot, rank: Rank) -> bool {
     store.get(slot).is_some_and(|held| held.rank() >= rank)
@@ -496,6 +506,7 @@ fn has(store: &Store, slot: Slot, rank: Rank) -> bool {
 /// Ticks between the repetitions of a request that is not urgent.
 const REPEAT_EVERY: u32 = 2 * LATE;
 const FEW: usize = 16;
+const FEW_PAGES: usize = 4;
 
 #[cfg(test)]
 mod tests;

@@ -1,21 +1,39 @@
-//! Copies on long and on narrow lines.
+//! Copies on long and on narrow lines, and what happens meanwhile.
 
 use std::time::Duration;
 
 use rs2p_base::NodeId;
-use rs2p_chord::{Chord, ChordConfig, Range, Table};
-use rs2p_simnet::{Effect, Latency, Network, NodeIndex, NodeSet, Rule};
+use rs2p_chord::{Chord, ChordConfig, ChordOptions, LockState, Membership, Range, Table};
+use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use rs2p_wire::Value;
 
 use crate::chord::majorities::consistency;
-use crate::chord::network::{ChordNet as _, Net, SECOND};
+use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// A consistent ring on a fast network, with members at these places.
 fn ring(places: &[u8], config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
+    ring_with(places.iter().map(|place| (*place, None)), config)
+}
+
+/// Members with disks at the places 10, 20 and so on. Each letter is the zone of one.
+fn ring_in_zones(zones: &str, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
+    let in_zone = |zone: char| {
+        let mut options = ChordOptions::default();
+        options.zone = Some(zone.to_string());
+        Some(options)
+    };
+    ring_with((1..).map(|index| 10 * index).zip(zones.chars().map(in_zone)), config)
+}
+
+fn ring_with(
+    members: impl Iterator<Item = (u8, Option<ChordOptions>)>,
+    config: &ChordConfig,
+) -> (Net, Vec<NodeIndex>) {
     let latency = Latency::uniform(SECOND / 2_000, SECOND / 1_000);
     let mut net = Net::within(1, Network { latency, ..Network::default() });
-    for place in places {
-        net.join_as(config, Some(id(*place)));
+    for (place, options) in members {
+        net.paged = options;
+        net.join_as(config, Some(id(place)));
         net.run_for(SECOND / 10);
     }
     net.wait_for_ring();
@@ -146,4 +164,166 @@ fn a_copy_that_is_interrupted_keeps_its_records() {
     net.sim.heal(cut);
     time_until(&mut net, 90 * SECOND, |net| net.chord(owner).status().replicas.len() == 4);
     assert!(transferred(&net, new) <= 220, "{} records", transferred(&net, new));
+}
+
+/// What fails, in a ring whose last member owns the records.
+#[derive(Clone, Copy, Debug)]
+enum Layout {
+    /// Only the owner. Its predecessor is a replica.
+    Plain,
+    /// Only the owner. So many of its predecessors are in its zone, and so no replicas.
+    Crowded(usize),
+    /// Its predecessor, and the owner ten seconds later. Only one running member has the records then.
+    SecondFailure,
+}
+
+const LAYOUTS: [Layout; 4] =
+    [Layout::Plain, Layout::Crowded(1), Layout::Crowded(2), Layout::SecondFailure];
+
+/// Fails the owner of so many values of 50 kB, with members 200 ms apart. Returns the time until a key can be read.
+fn take_over(
+    layout: Layout,
+    config: &ChordConfig,
+    (records, line): (usize, u64),
+    crash: Crash,
+) -> (Net, Duration) {
+    let zones = match layout {
+        Layout::Plain | Layout::SecondFailure => "abcde".to_owned(),
+        Layout::Crowded(count) => format!("abc{}", "a".repeat(count + 1)),
+    };
+    let (mut net, members) = ring_in_zones(&zones, config);
+    let [front, .., predecessor, owner] = members[..] else { unreachable!() };
+    let keys = || keys_between(10 * zones.len() as u8, 10, "key ");
+    fill(&mut net, owner, keys().take(records), 50_000);
+    let small = keys_between(10 * zones.len() as u8, 10, "small ").next().unwrap();
+    if records > 0 {
+        net.set(owner, &small, 1).unwrap();
+    }
+    net.run_for(20 * SECOND);
+    limit_all(&mut net, SECOND / 5, line);
+    net.run_for(10 * SECOND);
+    if matches!(layout, Layout::SecondFailure) {
+        net.sim.crash(predecessor, Crash::Process);
+        net.run_for(10 * SECOND);
+    }
+    let began = net.sim.elapsed();
+    net.sim.crash(owner, crash);
+    let expected = (records > 0).then(|| Value::from(1));
+    assert_eq!(net.get(front, &small), Ok(expected), "{layout:?}");
+    let took = net.sim.elapsed() - began;
+    (net, took)
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn no_takeover_waits_for_a_copy_and_the_ring_regains_its_replicas() {
+    for (layout, config) in LAYOUTS.into_iter().flat_map(|it| both_modes().map(|mode| (it, mode))) {
+        // A copy takes 20 s.
+        let (mut net, took) = take_over(layout, &config, (80, 200_000), Crash::Process);
+        println!("{layout:?}, {:?}: {took:?}", config.partition);
+        assert!(took < 30 * SECOND / 5);
+        let is_whole = |chord: &Chord| chord.serves().is_ok() && chord.status().replicas.len() == 3;
+        time_until(&mut net, 600 * SECOND, |net| net.sim.all(|chord| is_whole(chord)));
+        let holders = |key: String| net.holders(Table::HOME, &key).len();
+        let last = 10 * net.sim.nodes().len() as u8;
+        assert!(keys_between(last, 10, "key ").take(80).map(holders).all(|count| count >= 3));
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn no_majority_serves_without_the_only_member_that_has_the_records() {
+    let (mut net, _) =
+        take_over(Layout::SecondFailure, &consistency(), (80, 200_000), Crash::Process);
+    let [front, _, heir] = net.ring()[..] else { unreachable!() };
+    assert!(net.marks("thin") > 0);
+    let key = keys_between(50, 10, "small ").next().unwrap();
+    net.set(front, &key, 2).unwrap();
+    net.sim.crash(heir, Crash::Process);
+    net.run_for(60 * SECOND);
+    assert!(net.get(front, &key).is_err());
+
+    net.restart(heir, &consistency(), &net.disks[&heir].saved.clone());
+    net.run_for(120 * SECOND);
+    assert_eq!(net.get(front, &key), Ok(Some(Value::from(2))));
+    for key in keys_between(50, 10, "key ").take(80) {
+        assert_eq!(net.holders(Table::HOME, &key).len(), 3, "{key}");
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_new_member_makes_way_if_the_owner_fails_during_its_copy() {
+    let (mut net, members) = ring(&[10, 20, 30, 40], &consistency());
+    fill(&mut net, members[3], keys_between(50, 10, "key ").take(120), 50_000);
+    let key = keys_between(50, 10, "small ").next().unwrap();
+    net.set(members[0], &key, 1).unwrap();
+    limit_all(&mut net, SECOND / 5, 200_000);
+    let new = net.join_as(&consistency(), Some(id(50)));
+    time_until(&mut net, 30 * SECOND, |net| transferred(net, new) >= 20);
+    let began = net.sim.elapsed();
+    net.sim.crash(members[3], Crash::Process);
+    assert_eq!(net.get(members[0], &key), Ok(Some(Value::from(1))));
+    assert!(net.sim.elapsed() - began < 30 * SECOND / 5 && net.marks("made_way") == 1);
+    time_until(&mut net, 120 * SECOND, |net| net.chord(new).membership() == Membership::Joined);
+    assert!(transferred(&net, new) <= 135, "{} records", transferred(&net, new));
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn an_owner_grants_its_first_lock_during_a_copy_to_a_replica_or_to_a_new_member() {
+    for joins in [false, true] {
+        let (mut net, members) = ring(&[10, 20, 30, 40], &consistency());
+        let owner = members[3];
+        fill(&mut net, owner, keys_between(50, 10, "key ").take(120), 50_000);
+        limit_all(&mut net, SECOND / 5, 200_000);
+        let receiver = if joins {
+            net.join_as(&consistency(), Some(id(50)))
+        } else {
+            net.call(owner, |chord, cx| chord.set_replicas(cx, 4)).unwrap().unwrap();
+            members[0]
+        };
+        time_until(&mut net, 30 * SECOND, |net| transferred(net, receiver) >= 20);
+        let record = keys_between(50, 10, "rs2p:lock/job ").next().unwrap();
+        let name = record.strip_prefix("rs2p:lock/").unwrap();
+        let lock = net.call(members[1], |chord, cx| chord.lock(cx, name, 30 * SECOND, None));
+        let lock = lock.unwrap().unwrap();
+        let is_held =
+            |net: &Net| matches!(net.chord(members[1]).lock_state(lock), LockState::Held { .. });
+        let took = time_until(&mut net, 20 * SECOND / 5, is_held);
+        println!("{took:?}");
+        assert!(transferred(&net, receiver) < 60 && net.marks("renewed") == 1);
+
+        let has_ended =
+            |net: &Net| net.sim.all(|chord| chord.serves().is_ok() && !chord.is_copying());
+        net.run_for(SECOND);
+        time_until(&mut net, 60 * SECOND, has_ended);
+        assert!(
+            (120..135).contains(&transferred(&net, receiver)),
+            "{}",
+            transferred(&net, receiver)
+        );
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn a_takeover_of_400_mb_takes_at_most_twice_as_long_as_that_of_an_empty_ring() {
+        let mut worst = 0.0_f64;
+        for (layout, crash) in
+            LAYOUTS.into_iter().flat_map(|it| [(it, Crash::Process), (it, Crash::Host)])
+        {
+            let [empty, full] = [0, 8_000]
+                .map(|records| take_over(layout, &consistency(), (records, 12_500_000), crash).1);
+            println!(
+                "{layout:?}, {crash:?}: {empty:?} and {full:?}, {:.2}",
+                full.div_duration_f64(empty)
+            );
+            worst = worst.max(full.div_duration_f64(empty));
+        }
+        assert!(worst <= 2.0);
+    }
 }

@@ -49,6 +49,10 @@ figures! {
     "belated", Operations, "times", "Writes rejected after a long silence";
     "withdrawn", Operations, "times", "Withdrawals of sick members";
     "thin_line", Operations, "times", "Lines found far slower than another";
+    "long_copy", Operations, "times", "Copies that put off their claim for 6 s";
+    "thin", Operations, "times", "Leases that began with the records on a minority";
+    "renewed", Operations, "times", "Leases that got a new epoch during a copy";
+    "made_way", Operations, "times", "Members that left a range to one with its records";
     "recovered", Operations, "times", "Claims that carried out a recovery";
     charts {
         "members in order", "share", "Members with the correct neighbours";

@@ -94,6 +94,8 @@ pub struct ChordLayer {
     counters: Counters,
     watches: Watches,
     progress: Progress,
+    /// Whether the members have their distance.
+    is_apart: bool,
     /// Whether the run is the swarm, or one of its presets.
     is_swarm: bool,
     /// Whether members may force claims in this phase, and whether one has.
@@ -216,6 +218,7 @@ impl Trial for ChordLayer {
 
     const SCENARIOS: &'static [&'static str] = scenarios![
         "chord/swarm",
+        "chord/copies",
         "chord/changes",
         "chord/path",
         "chord/paper",
@@ -266,7 +269,8 @@ impl Trial for ChordLayer {
             locks: Locks::default(),
             counters: Counters::default(),
             watches: Watches::default(),
-            progress: Progress::default(),
+            progress: Progress::new(options.round_trip(seed)),
+            is_apart: false,
             is_swarm: false,
             may_force: false,
             has_forced: false,
@@ -374,6 +378,7 @@ impl Trial for ChordLayer {
             return;
         }
         let workload = &workload.resolved();
+        self.move_apart(world);
         self.freeze(world, workload.frozen);
         if workload.disturbed {
             self.checks_order = false;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use rand::RngExt as _;
 use rs2p_chord::{ChordConfig, ChordOptions, Partition, Table};
-use rs2p_simnet::{NodeIndex, Span, Spread};
+use rs2p_simnet::{NodeIndex, Span, Spread, stream};
 use serde::Deserialize;
 
 /// Options of the nodes; what is left out is as in [`ChordConfig::default`].
@@ -37,6 +38,9 @@ pub struct Options {
     tombstone_age: Option<Spread<Span>>,
     /// Nodes keep values of 256 bytes or more on disk, cache few of them, and need up to this long to read one.
     read_delay: Option<Spread<Span>>,
+    /// The share of the runs in which members move apart with the first operation, and their round trip then.
+    far: f64,
+    round_trip: Option<Spread<Span>>,
     /// How long users wait for what they read. 30 s if nothing is said.
     patience: Option<Spread<Span>>,
     /// For how long after a partition the ring may be out of order and, with availability, reads may
@@ -102,6 +106,16 @@ impl Options {
     pub(super) fn patience(&self, seed: u64) -> Duration {
         let patience = self.patience.unwrap_or(Spread::fixed(Span::from_secs(30)));
         patience.draw(seed, "options.patience").into()
+    }
+
+    /// The time that distance adds to each round trip.
+    pub(super) fn round_trip(&self, seed: u64) -> Duration {
+        match self.round_trip {
+            Some(time) if stream(seed, "options.far", 0).random::<f64>() < self.far => {
+                time.draw(seed, "options.round_trip").into()
+            }
+            _ => Duration::ZERO,
+        }
     }
 
     pub(super) fn read_delay(&self, seed: u64) -> Option<Duration> {

@@ -20,6 +20,8 @@ const HONESTY: &str = "a node that cannot do its job is not ready";
 /// All times are since the start of the run.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
+    /// What the distance between the members adds to each limit.
+    travel: Duration,
     /// Since when operations have to succeed, and within which time.
     demand: Option<(Duration, Duration)>,
     /// The ranges of the groups whose majority is not in the core.
@@ -33,6 +35,10 @@ pub(super) struct Progress {
 }
 
 impl Progress {
+    pub(super) fn new(round_trip: Duration) -> Self {
+        Self { travel: round_trip * ROUND_TRIPS, ..Self::default() }
+    }
+
     /// The demand ends with its phase.
     pub(super) fn begin_phase(&mut self) {
         self.demand = None;
@@ -48,7 +54,7 @@ impl Progress {
     /// From now on, operations have to succeed within this time.
     pub(super) fn demand(&mut self, world: &World<Node>, ids: &[NodeId], within: Duration) {
         if self.demand.is_none() {
-            self.demand = Some((world.sim.elapsed(), within));
+            self.demand = Some((world.sim.elapsed(), within + self.travel));
             let nodes = world.sim.nodes().filter_map(|node| world.machine(node)?.chord());
             nodes.for_each(|chord| self.note_group(world, ids, chord, false));
         }
@@ -78,7 +84,7 @@ impl Progress {
         let took = now.saturating_sub(open.begun);
         let lease = world.machine(node).and_then(|it| it.chord()?.lease());
         let demand = self.demand.filter(|(since, _)| *since <= open.begun && self.is_sound(home));
-        self.was_slow |= demand.is_some() && took > SLOW;
+        self.was_slow |= demand.is_some() && took > SLOW + self.travel;
         let rule = match demand {
             Some((_, within)) if failure.is_some() || took > within => PROGRESS,
             _ if failure.is_some()
@@ -123,7 +129,7 @@ impl Progress {
         let Some((since, within)) = self.demand else { return Ok(()) };
         let home =
             |name: &str| Table::HOME.position(format!("rs2p:lock/{name}").as_bytes()).point();
-        let [slow, starving] = [SLOW, within].map(|time| {
+        let [slow, starving] = [SLOW + self.travel, within].map(|time| {
             locks.starving(world, since, time).find(|(_, name)| self.is_sound(home(name)))
         });
         self.was_slow |= slow.is_some();
@@ -140,15 +146,16 @@ impl Progress {
     }
 
     fn note_group(&mut self, world: &World<Node>, ids: &[NodeId], chord: &Chord, has_forced: bool) {
+        let in_core = |replicas: &[NodeId]| {
+            let nodes = world.sim.nodes().zip(ids);
+            nodes.filter(|(node, id)| world.is_core(*node) && replicas.contains(id)).count()
+        };
         let group = chord.group();
-        let core = world
-            .sim
-            .nodes()
-            .zip(ids)
-            .filter(|(node, id)| world.is_core(*node) && group.contains(id));
-        let core = core.count();
+        let core = in_core(&group);
+        // Votes cannot replace the records.
+        let lacks_records = in_core(&chord.status().replicas) == 0;
         // With availability, sick nodes can take any range by force, which excuses nothing.
-        if 2 * core <= group.len() && (core > 0 || !has_forced) {
+        if (2 * core <= group.len() || lacks_records) && (core > 0 || !has_forced) {
             self.excused.extend(chord.lease().map(|lease| lease.range));
         }
     }
@@ -156,5 +163,7 @@ impl Progress {
 
 /// Only rare runs may have an operation that takes longer.
 const SLOW: Duration = Duration::from_secs(5);
+/// An operation that meets a takeover, and its own repetition.
+const ROUND_TRIPS: u32 = 20;
 /// A node has to notice within this time that it cannot do its job.
 const NOTICED: Duration = Duration::from_secs(9);

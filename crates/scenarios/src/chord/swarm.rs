@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_chord::Membership;
-use rs2p_simnet::{NodeIndex, World};
+use rs2p_simnet::{Effect, NodeIndex, NodeSet, Rule, World};
 
 use super::ChordLayer;
 use super::node::Node;
@@ -16,6 +16,18 @@ impl ChordLayer {
     pub(super) fn disturb(&mut self, now: Duration) {
         self.lenient_until = now + self.settle;
         self.operations.disturb(now, self.lenient_until);
+    }
+
+    /// Distance is not a fault, so it stays for the core as well.
+    pub(super) fn move_apart(&mut self, world: &mut World<Node>) {
+        if std::mem::replace(&mut self.is_apart, true) {
+            return;
+        }
+        let round_trip = self.options.round_trip(self.seed);
+        if !round_trip.is_zero() {
+            let effect = Effect::Delay(round_trip / 2);
+            world.sim.add_rule(Rule { from: NodeSet::all(), to: NodeSet::all(), effect });
+        }
     }
 
     /// If that is `wanted` and due, a member leaves. A node that has left joins again.

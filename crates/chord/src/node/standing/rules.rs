@@ -7,6 +7,8 @@ use crate::timeouts::{LATE, LONG_DELAY};
 pub(super) enum Cause {
     Failing,
     CutOff,
+    /// The member would have to copy a range that no member serves, and that another one has.
+    Lacking,
     /// The member's results were too late. It has to pass trials with this ballast.
     Slow(Ballast),
 }
@@ -29,6 +31,8 @@ pub(super) struct Symptoms {
     pub(super) is_cut_off: bool,
     /// Whether it has just made way for an heir, and none has taken over.
     pub(super) has_ceded_in_vain: bool,
+    /// See [`Cause::Lacking`].
+    pub(super) is_lacking: bool,
     /// If a replica fails, that probably explains a delay.
     pub(super) has_failing_replica: bool,
 }
@@ -44,6 +48,8 @@ impl Symptoms {
             Some(Cause::Slow(Ballast::Large))
         } else if self.is_cut_off && self.blocked >= HARMFUL_OUTAGE {
             (!self.has_ceded_in_vain).then_some(Cause::CutOff)
+        } else if self.is_lacking {
+            Some(Cause::Lacking)
         } else if is_slow && !self.has_failing_replica {
             Some(Cause::Slow(Ballast::Small))
         } else {
@@ -92,6 +98,8 @@ impl Others {
         let voters = match cause {
             // This member stays a replica of its heir.
             Cause::CutOff => self.sound + 1,
+            // Its pre-vote has found a quorum, and it still votes.
+            Cause::Lacking => return self.sound > 0,
             Cause::Failing if self.sound > 0 && self.is_outsider => return true,
             Cause::Failing if self.sound > 0 => self.sound + self.made_way,
             Cause::Failing | Cause::Slow(_) => self.sound,
@@ -110,7 +118,7 @@ impl Others {
         self.form_a_group(cause)
             && match (cause, service) {
                 // The claims of others would wait for this member.
-                (Cause::Failing, Service::None) => true,
+                (Cause::Failing, Service::None) | (Cause::Lacking, _) => true,
                 (Cause::Failing, Service::Stalled) => loses_nothing,
                 _ => loses_nothing && gains,
             }

@@ -25,6 +25,10 @@ struct Plan {
     end: usize,
     /// Whether it may give up with a retraction. Any claim can just stop.
     retracts: bool,
+    /// The replicas that it leaves without the records, even if they are a majority.
+    partial: &'static [usize],
+    /// Whether its group marks them. Otherwise the model has to find a loss.
+    marks_partial: bool,
 }
 
 #[derive(Clone)]
@@ -117,7 +121,7 @@ impl World {
             let replicas = attempt.plan.replicas.iter().copied();
             match &attempt.phase {
                 Phase::Idle => {
-                    if self.has_successor(claim) {
+                    if self.has_successor(claim) && attempt.plan.partial.is_empty() {
                         for replica in replicas.skip(1) {
                             actions.push(Action::Begin { claim, behind: Some(replica) });
                         }
@@ -184,8 +188,12 @@ impl World {
             &Vec::from_iter(proposer.voters()),
             Quorum::Of(Trust::Disks),
         );
-        proposer.catch_up(0);
         proposer.leave_behind(behind.map(id).as_slice()).then_some(())?;
+        let unmarked = proposer.group.replicas.clone();
+        proposer.allow_thin(&Vec::from_iter(plan.partial.iter().copied().map(id))).then_some(())?;
+        if !plan.marks_partial {
+            proposer.group.replicas = unmarked;
+        }
         proposer.prepare(plan.epoch);
         attempt.sent.extend(requests(&proposer));
         attempt.phase = Phase::Proposing(proposer);
@@ -399,12 +407,9 @@ impl Node {
         Report {
             incarnation: Incarnation::new(self.disk, self.run),
             head: self.writes,
-            occupant: None,
             promises: self.promises.report(range),
             forgotten: self.promises.forgotten,
-            is_partial: false,
-            has_left: false,
-            quiet: 0,
+            ..Report::default()
         }
     }
 }
@@ -439,7 +444,14 @@ fn contact(index: usize) -> Contact {
 const OLD_WRITE: Set = 1 << 8;
 
 const fn plan(epoch: u64, replicas: &'static [usize], end: usize) -> Plan {
-    Plan { epoch: Epoch::new(epoch), replicas, end, retracts: false }
+    Plan {
+        epoch: Epoch::new(epoch),
+        replicas,
+        end,
+        retracts: false,
+        partial: &[],
+        marks_partial: true,
+    }
 }
 
 /// Node 0 owns the whole ring.
@@ -481,8 +493,34 @@ fn a_retraction_hides_no_group_that_has_served() {
     check(2, 0, 0, &[plan(1, &[0], 0), plan(2, &[1], 1), retracted, plan(4, &[0], 0)]);
 }
 
+/// Node 0 has the only copy, and takes two partial replicas. One of them takes over.
+const fn after_thin_group(marks_partial: bool) -> [Plan; 3] {
+    let thin = Plan { partial: &[1, 2], marks_partial, ..plan(2, &[0, 1, 2], 0) };
+    [plan(1, &[0], 0), thin, plan(3, &[1], 1)]
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_thin_group_loses_no_write() {
+    check(3, 0, 0, &after_thin_group(true));
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+#[should_panic(expected = "lacks an acknowledged write")]
+fn a_thin_group_that_marks_no_replica_loses_a_write() {
+    check(3, 0, 0, &after_thin_group(false));
+}
+
 mod long {
     use super::*;
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn a_thin_group_of_two_is_safe_with_a_restart() {
+        let thin = Plan { partial: &[1], ..plan(2, &[0, 1], 0) };
+        check(2, 0, 1, &[plan(1, &[0], 0), thin, plan(3, &[1], 1)]);
+    }
 
     #[test]
     #[ignore = "slow: cargo xtask ci long runs it"]

@@ -30,6 +30,8 @@ pub(super) struct World<'a, 'b> {
     reached: [bool; 3],
     /// The replies of voters to the claim in progress.
     votes: Vec<(NodeId, ReplicaMessage)>,
+    /// The owner of the last lease, if its group is thin.
+    thin: Option<usize>,
     pub(super) calls: History,
 }
 
@@ -72,12 +74,13 @@ impl<'a, 'b> World<'a, 'b> {
             links: Vec::new(),
             reached: [true; 3],
             votes: Vec::new(),
+            thin: None,
             calls: History::default(),
         };
         let (cx, first) = world.at(0);
         first.replica.create(cx, RingId(1));
         world.settle(0);
-        world.claim(0).unwrap();
+        world.claim(0, false).unwrap();
         world
     }
 
@@ -86,11 +89,16 @@ impl<'a, 'b> World<'a, 'b> {
         self.reached = reached;
         match event {
             Event::Send(call) => self.send(node, call),
-            Event::Claim => {
+            Event::Claim | Event::ClaimThin => {
                 // What a claimant has sent as an owner is lost, so that an incomplete write can stay hidden.
                 self.links.retain(|(from, to, _)| !reached[*from] || !reached[*to]);
-                let may_fail = self.nodes.iter().any(|node| node.hung.is_some());
-                assert!(self.claim(node).is_some() || may_fail, "a sound majority has no lease");
+                let is_thin = matches!(event, Event::ClaimThin);
+                let lacks_records = self.thin.is_some_and(|owner| !reached[owner]);
+                let may_fail = lacks_records || self.nodes.iter().any(|node| node.hung.is_some());
+                match self.claim(node, is_thin) {
+                    Some(()) => self.thin = is_thin.then_some(node),
+                    None => assert!(may_fail, "a sound majority has no lease"),
+                }
             }
             Event::Purge => self.purge(node),
             Event::Offer => self.offer(node),
@@ -107,6 +115,7 @@ impl<'a, 'b> World<'a, 'b> {
     /// Covers records, horizons, promises, leases and waiting rounds, but no numbers of changes or checkpoints.
     pub(super) fn digest(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
+        self.thin.hash(&mut hasher);
         for Node { replica, run, hung, .. } in &self.nodes {
             let record = replica.store.load(self.slot).unwrap();
             let horizons = Vec::from_iter(
@@ -202,8 +211,9 @@ impl<'a, 'b> World<'a, 'b> {
         self.nodes.iter_mut().for_each(|other| other.replica.on_disconnected(id(index)));
     }
 
-    /// Takes the steps of a claim with the reached nodes. `None` if it gets stuck.
-    fn claim(&mut self, index: usize) -> Option<()> {
+    /// Takes the steps of a claim with the reached nodes. `None` if it gets stuck. If it `is_thin`, only the claimant
+    /// begins with the records.
+    fn claim(&mut self, index: usize, is_thin: bool) -> Option<()> {
         let range = Range { from: id(index), to: id(index) };
         let address = self.cx.contact()?.address;
         let contact = |id| Contact { id, address: address.clone() };
@@ -215,7 +225,10 @@ impl<'a, 'b> World<'a, 'b> {
             |node: usize| (contact(id(node)), Incarnation::new(node as u64, self.nodes[node].run));
         let replicas = (0..3).map(|step| replica((index + step) % 3)).collect();
         proposer.plan(range, replicas, &voters, Quorum::Of(Trust::Disks));
-        proposer.catch_up(0);
+        if is_thin {
+            let others = Vec::from_iter(proposer.group().ids().skip(1));
+            assert!(proposer.allow_thin(&others) && proposer.is_thin());
+        }
         let epoch = proposer.reports().highest_epoch().next();
         proposer.prepare(epoch);
         self.ask(index, &mut proposer)?;
@@ -305,6 +318,12 @@ impl<'a, 'b> World<'a, 'b> {
                 _,
             ) => {
                 return self.votes.push((from, message));
+            }
+            (ReplicaMessage::Accept { proposal: Some(group), .. }, Some(Without::Marks)) => {
+                for (contact, incarnation) in &mut group.replicas {
+                    let node = (0..3).find(|node| id(*node) == contact.id).unwrap();
+                    *incarnation = Incarnation::new(node as u64, self.nodes[node].run);
+                }
             }
             (
                 ReplicaMessage::Replicated { ack: ack @ Ack::Superseded, .. },
