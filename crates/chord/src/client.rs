@@ -20,7 +20,6 @@ use crate::context::Cx;
 use crate::error::{KeyTooLong, ReadError, Refusal, TooManyOperations, Unavailable, WriteError};
 use crate::event::{self, Acknowledgement, ChordEvent, Path, SortedKeys};
 use crate::lock_state::LockHolder;
-use crate::ring::Revision;
 use crate::route::{Answer, Caller, Calls, Change, Completed, Item, Op, Order, Reply};
 use crate::space::{Expiry, LOCK_PREFIX, Range, Signed, Slot, Table, lock_key};
 
@@ -209,13 +208,13 @@ impl Client {
         Ok(request)
     }
 
-    /// The next writes of the key share a request as far as the `revision` of the members permits: see [`Op::Write`].
+    /// The next writes of the key share a request if they `may_share` one: see [`Op::Write`].
     pub(crate) fn on_completed(
         &mut self,
         cx: &mut Cx<'_>,
         calls: &mut Calls,
         call: Completed,
-        revision: Revision,
+        may_share: bool,
     ) {
         self.late.remove(&call.number);
         let Some(mut operation) = self.running.remove(&call.number) else {
@@ -338,7 +337,7 @@ impl Client {
             {
                 let key = key.clone();
                 queue.separate(operation);
-                return self.run_next(cx, calls, &key, Unavailable::Queued, Revision::First);
+                return self.run_next(cx, calls, &key, Unavailable::Queued, false);
             }
             (Kind::Write(key) | Kind::Pop(key), answer) => {
                 let result = match answer {
@@ -361,13 +360,13 @@ impl Client {
                 ) => it,
                 _ => Unavailable::Queued,
             };
-            let revision = if Signed::is_key(key) { Revision::First } else { revision };
+            let may_share = may_share && !Signed::is_key(key);
             if let Some(value) = outcome
-                && revision >= Revision::Horizons
+                && may_share
             {
                 self.fail_waiting(cx, key, value.as_ref());
             }
-            self.run_next(cx, calls, key, reason, revision);
+            self.run_next(cx, calls, key, reason, may_share);
         }
     }
 
@@ -400,13 +399,13 @@ impl Client {
         calls: &mut Calls,
         key: &Bytes,
         reason: Unavailable,
-        revision: Revision,
+        may_share: bool,
     ) {
         while let Some(queue) = self.queues.get_mut(key)
             && let Some((next, op)) = queue.waiting.pop_front()
         {
             if cx.now.since(next.began) < next.timeout {
-                let (next, op) = queue.begin(cx, (next, op), revision);
+                let (next, op) = queue.begin(cx, (next, op), may_share);
                 self.run(cx, calls, next, op);
                 return;
             }
@@ -480,7 +479,7 @@ fn unsent(
     reason: Unavailable,
 ) -> Result<Acknowledgement, WriteError> {
     // Programs for 0.1.1 expect `NotAcknowledged` from its operations.
-    if op.revision() == Revision::First {
+    if op.is_basic() {
         return write_result(cx, operation, op, Err(reason));
     }
     cx.mesh.check_id()?;

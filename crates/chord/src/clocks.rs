@@ -62,8 +62,7 @@ impl Clocks {
         let (now, mut ids) = (cx.now, Vec::from_iter(peers.witnesses(cx.id)));
         if let [only] = ids[..] {
             // A replica that has restarted or withdrawn is no member, but has the third clock.
-            let is_fit =
-                |id: &NodeId| *id != only && peers.answers(*id) && peers.knows_horizons(*id);
+            let is_fit = |id: &NodeId| *id != only && peers.answers(*id);
             ids.extend(replica.group().into_iter().find(is_fit));
         }
         self.witnesses.retain(|id, _| ids.contains(id));

@@ -60,7 +60,7 @@ use crate::marks::Mark;
 use crate::mirrors::{LossMessage, Mirrors};
 use crate::parked::Parked;
 use crate::replica::{REPLICA, Replica, ReplicaMessage};
-use crate::ring::{CAPABILITY, Member, Neighbours, Peers, RING, Reach, Revision, RingMessage};
+use crate::ring::{CAPABILITY, Member, Neighbours, Peers, RING, Reach, RingMessage};
 use crate::route::{
     self, Answer, Caller, Calls, Completed, Fingers, Locator, LockAnswer, NextHop, Op, REPLY,
     REQUEST, Reply, Request, Route,
@@ -214,10 +214,6 @@ impl Node {
             {
                 self.answer(cx, request.route, Answer::NotReady);
             }
-            // Releases up to 0.1.1 would drop it without an answer.
-            (NextHop::Peer(peer), op) if self.peers.lacks(peer, op.revision()) => {
-                self.answer(cx, request.route, Answer::Unsupported);
-            }
             (NextHop::Peer(peer), _) => self.forward(cx, peer, request),
             (NextHop::Local, Op::Find { point, wants_neighbours: true })
                 if !self.admits(cx.now, *point) =>
@@ -237,9 +233,7 @@ impl Node {
             }
             (NextHop::Local, Op::Lock { .. }) => {
                 let Request { route, op, .. } = request;
-                if let Some((route, op)) =
-                    self.grants.intercept(cx, &self.peers, &mut self.replica, route, op)
-                {
+                if let Some((route, op)) = self.grants.intercept(cx, &mut self.replica, route, op) {
                     self.serve(cx, route, op);
                 }
             }
@@ -360,15 +354,10 @@ impl Node {
                     self.grants.name_holder(cx, &mut reply.answer);
                 }
                 let owner = call.result.as_ref().ok().and_then(|it| it.route.hops.last());
-                let knows_earlier = !self.legacy.is_present()
-                    && owner.is_some_and(|id| *id == cx.id || self.peers.knows_horizons(*id));
-                let revision = if knows_earlier {
-                    self.peers.common_revision().max(Revision::Horizons)
-                } else {
-                    Revision::First
-                };
+                let may_share = !self.legacy.is_present()
+                    && owner.is_some_and(|id| *id == cx.id || self.peers.contains(*id));
                 if let Some(call) = self.legacy.on_result(cx, &mut self.calls, call) {
-                    self.client.on_completed(cx, &mut self.calls, call, revision);
+                    self.client.on_completed(cx, &mut self.calls, call, may_share);
                 }
             }
             Caller::Legacy => self.legacy.on_completed(cx, &mut self.calls, &call),
@@ -407,7 +396,7 @@ impl Node {
                     Effect::Serve(route, op) => self.serve(cx, route, op),
                     Effect::Answer(route, answer) => self.answer(cx, route, answer),
                     Effect::Complete(call) => {
-                        self.client.on_completed(cx, &mut self.calls, *call, Revision::First)
+                        self.client.on_completed(cx, &mut self.calls, *call, false)
                     }
                 }
             } else if let Some((route, poll)) = self.publisher.poll_released(&mut self.replica) {
@@ -493,13 +482,13 @@ impl Node {
             Timer::Ephemeral => self.client.on_timer(cx, calls),
             Timer::Grants => self.grants.on_tick(cx, replica),
             Timer::Standing => self.review_standing(cx),
-            Timer::Purge => self.tombstones.purge(cx, peers, replica),
+            Timer::Purge => self.tombstones.purge(cx, replica),
             Timer::Heartbeat => {
                 self.expiries.on_heartbeat(cx, peers, replica);
                 self.lifecycle.admission.on_heartbeat(cx, peers);
                 legacy.on_heartbeat(cx);
                 replica.on_heartbeat(cx, peers, calls);
-                self.tombstones.on_heartbeat(cx, peers, replica);
+                self.tombstones.on_heartbeat(cx, replica);
                 self.withheld.on_heartbeat(replica);
                 self.handoff.on_heartbeat(self.standing.has_withdrawn());
                 self.mirrors.on_heartbeat(cx, replica);
@@ -539,7 +528,7 @@ impl Node {
         if peer.kind == PeerKind::Rs2p && handshake.can(CAPABILITY) {
             self.peers.on_connected(cx, peer.id, &handshake);
             self.lifecycle.admission.introduce(cx, peer.id, false);
-            self.standing.on_connected(cx, &self.peers, peer.id);
+            self.standing.on_connected(cx, peer.id);
             self.legacy.on_rs2p_connected(cx, peer.id);
         } else {
             self.legacy.on_connected(cx, peer, handshake.address.clone());

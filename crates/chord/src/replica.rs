@@ -319,8 +319,6 @@ impl Replica {
             }
             match self.outbox.pop_front() {
                 Some((to, message)) if to == cx.id => self.on_message(cx, peers, to, message),
-                Some((to, ReplicaMessage::Retract { .. } | ReplicaMessage::Resign { .. }))
-                    if !peers.knows_branches(to) => {}
                 Some(request @ (_, ReplicaMessage::FetchRecords { .. })) if !is_open => {
                     self.pacing.requests.push_back(request);
                 }

@@ -149,6 +149,18 @@ pub enum NotServing {
         /// The seeds that do not answer, and so may have the ring.
         silent: Vec<Endpoint>,
     },
+    /// It has no member among its peers, and refuses one that runs rs2p 0.1.2 or earlier.
+    #[error(
+        "this node refuses node {peer:.8}{}, because that runs rs2p 0.1.2 or earlier: upgrade all members and clients to \
+         0.1.3 first, one at a time, or stop them all and start them with this release",
+        .address.as_ref().map_or(String::new(), |address| format!(" at {address}"))
+    )]
+    EarlierRelease {
+        /// The id of the peer.
+        peer: NodeId,
+        /// The address that it advertises.
+        address: Option<Endpoint>,
+    },
 }
 
 fn awaited(silent: &[Endpoint]) -> String {

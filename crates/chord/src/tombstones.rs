@@ -11,7 +11,6 @@ use rs2p_base::Time;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::replica::Replica;
-use crate::ring::Peers;
 use crate::space::FORCED_EPOCHS;
 use crate::storage::Store;
 
@@ -32,7 +31,7 @@ pub(crate) struct Tombstones {
 }
 
 impl Tombstones {
-    pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica) {
+    pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, replica: &mut Replica) {
         let store = replica.store();
         let (now, interval) = (cx.mesh.network_time(cx.now), cx.config.stabilise());
         let age = cx.config.tombstone_age.div_duration_f64(interval) as u64;
@@ -52,16 +51,16 @@ impl Tombstones {
         while let Some((_, head)) = self.marks.pop_front_if(|(at, _)| self.heartbeats - *at > age) {
             self.expired = self.expired.max(head);
         }
-        if has_many(cx, store) && peers.members().all(|id| peers.knows_horizons(id)) {
+        if has_many(cx, store) {
             self.expired = self.expired.max(settled);
         }
-        self.purge(cx, peers, replica);
+        self.purge(cx, replica);
     }
 
     /// Checks some tombstones, and continues soon if it has found any.
-    pub(crate) fn purge(&mut self, cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica) {
+    pub(crate) fn purge(&mut self, cx: &mut Cx<'_>, replica: &mut Replica) {
         let (Some(lease), Some(first_change), Some(clock)) =
-            (replica.lease(), replica.purgeable(cx, peers), self.clock)
+            (replica.lease(), replica.purgeable(), self.clock)
         else {
             return;
         };
@@ -111,7 +110,7 @@ impl Tombstones {
         let needs_epoch =
             needs_epoch && (replica.writes_promptly() || has_many(cx, replica.store()));
         replica.purge(found, needs_epoch);
-        replica.repeat_purges(peers, missed);
+        replica.repeat_purges(missed);
     }
 
     /// Continues after the claim that it has requested.

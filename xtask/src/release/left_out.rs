@@ -17,6 +17,8 @@ const INTERNAL: &str = "they script or list messages between rs2p nodes, which n
     the upgrades check that both versions understand each other";
 const HISTORIES: &str = "their scripted peers announce the histories of maps, or they inspect or edit \
     stored bytes; today's copies announce entries";
+const REVISIONS: &str = "their scripted peers announce the capabilities of 0.1.0, which a ring \
+    refuses; today's copies announce those of 0.1.3";
 const SEEDS: &str = "they run the scenarios of today's crate with seeds that suited the release's; \
     `cargo xtask test` runs them with today's";
 
@@ -36,6 +38,31 @@ const MODULES: &[(&str, &[&str], &str)] = &[
             "page::",
         ],
         INTERNAL,
+    ),
+    (
+        "rs2p-chord/chord",
+        &[
+            "chord::durability::calls_to_leave_and_to_join_that_cross_all_end",
+            "chord::locks::an_owner_of_an_earlier_release_gets_a_read_and_a_step_with_the",
+            "chord::majorities::a_handover_waits_until_its_promise_is_saved",
+            "chord::mirrors::a_refused_offer_is_repeated_although_an_earlier_one_is",
+            "chord::mirrors::an_owner_accepts_a_mirror_without_a_round",
+            "chord::mirrors::mirrors_that_were_full_catch_up_and_cost_little_until_then",
+            "chord::mirrors::the_owner_of_a_lost_range_waits_longer_for_silent_mirrors",
+            "chord::outages::a_claim_whose_future_replica_withdraws_begins_again",
+            "chord::outages::a_voter_rejects_a_proposal_whose_epoch_it_has_not_granted",
+            "chord::outages::an_heir_serves_its_own_range_while_a_voter_of_the_inherited",
+            "chord::outages::an_owner_serves_the_part_of_a_member_that_only_others_reach",
+            "chord::partitions::an_owner_shows_no_range_of_which_a_replica_has_promised_a",
+            "chord::placement::the_number_of_replicas_changes_only_through_a_member",
+            "chord::renewals::a_late_copy_of_a_renewal_changes_no_later_value",
+            "chord::renewals::an_owner_of_an_earlier_release_renews_a_known_value_by",
+            "chord::sickness::a_voter_asks_a_member_within_a_claimed_range_whether_it",
+            "legacy::keys::keys_are_announced_only_while_the_network_has_legacy_peers",
+            "legacy::limits::adoptions_cause_a_limited_number_of_dials",
+            "legacy::member::mirrors_that_still_had_a_tombstone_confirm_a_write_to_a_home",
+        ],
+        REVISIONS,
     ),
     ("rs2p-files/files", &["protocol::access::"], INTERNAL),
     ("rs2p-mesh/mesh", &["mesh::liars::", "mesh::notices::"], INTERNAL),

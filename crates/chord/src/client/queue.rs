@@ -11,7 +11,6 @@ use super::{Kind, Operation};
 use crate::context::Cx;
 use crate::error::WriteError;
 use crate::event::Acknowledgement;
-use crate::ring::Revision;
 use crate::route::{Answer, Change, Op};
 
 type Written = Result<Acknowledgement, WriteError>;
@@ -51,17 +50,14 @@ impl Queue {
         &mut self,
         cx: &Cx<'_>,
         first: (Operation, Op),
-        revision: Revision,
+        may_share: bool,
     ) -> (Operation, Op) {
         let request = if self.separated > 0 {
             self.separated -= 1;
             first
-        } else if revision >= Revision::Placement
-            && self.waiting.len() >= LONG_QUEUE
-            && increment(&first.1).is_some()
-        {
+        } else if may_share && self.waiting.len() >= LONG_QUEUE && increment(&first.1).is_some() {
             self.join_increments(cx, first)
-        } else if revision >= Revision::Horizons {
+        } else if may_share {
             self.join_sets(cx, first)
         } else {
             first

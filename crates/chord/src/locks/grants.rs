@@ -17,7 +17,6 @@ use crate::context::{Cx, Timer};
 use crate::error::Refusal;
 use crate::limits;
 use crate::replica::Replica;
-use crate::ring::Peers;
 use crate::route::{Answer, LockAnswer, LockStep, Op, Request, Route, Ticket};
 use crate::server::Owned;
 use crate::space::{Expiry, Record, Slot, Table, UNLIMITED, Version, lock_key};
@@ -65,7 +64,6 @@ impl Grants {
     pub(crate) fn intercept(
         &mut self,
         cx: &mut Cx<'_>,
-        peers: &Peers,
         replica: &mut Replica,
         route: Route,
         op: Op,
@@ -87,7 +85,7 @@ impl Grants {
             (LockStep::Release, _) => self.release(cx, &mut owned, ticket, holder),
             (_, Some(holder)) if holder.ticket == ticket => self.renew(cx, &mut owned, holder),
             (LockStep::Acquire { lease, turn, waits }, _) if !self.ended.contains(&ticket) => {
-                let Some(number) = self.tokens.next(cx, peers, &mut owned) else {
+                let Some(number) = self.tokens.next(cx, &mut owned) else {
                     return self.park(cx, route, op);
                 };
                 let lease = Duration::from_millis(lease).clamp(SHORTEST_LEASE, LONGEST_LEASE);

@@ -9,7 +9,6 @@
 
 use crate::config::Partition;
 use crate::context::Cx;
-use crate::ring::Peers;
 use crate::server::Owned;
 use crate::space::{LAST_MILLISECOND, PER_MILLISECOND};
 
@@ -27,25 +26,18 @@ impl Tokens {
     }
 
     /// A number above all that this owner and those before it have given out. `None` until it has a new epoch.
-    pub(super) fn next(
-        &mut self,
-        cx: &Cx<'_>,
-        peers: &Peers,
-        owned: &mut Owned<'_>,
-    ) -> Option<u64> {
+    pub(super) fn next(&mut self, cx: &Cx<'_>, owned: &mut Owned<'_>) -> Option<u64> {
         let epoch = owned.epoch();
         let first = epoch.checked_mul(PER_MILLISECOND)?;
         let last = self.last.filter(|(_, of)| *of == epoch).map_or(0, |(token, _)| token);
         let known = last.max(owned.highest_token());
         let last = known.max(first);
         let token = match cx.config.partition {
-            // An owner of an earlier release would continue with its epoch.
-            Partition::Availability if peers.members().all(|id| peers.knows_branches(id)) => {
+            Partition::Availability => {
                 // Forced claims carry the epoch ahead of the time, where no other ring would follow.
                 let is_misdated = epoch > millis(cx) + MAX_LEAD;
                 cx.hybrid_time(if is_misdated { last } else { known })
             }
-            Partition::Availability => last.checked_add(1)?,
             Partition::Consistency => {
                 let started = self.started?;
                 if epoch < started {

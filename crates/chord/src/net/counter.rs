@@ -32,8 +32,8 @@ impl ChordSocket {
     /// ```
     ///
     /// # Errors
-    /// [`WriteError::NoInteger`], [`WriteError::Overflow`], or [`WriteError::Unsupported`] while the owner or a member
-    /// on the way runs rs2p 0.1.1 or earlier; or as [`get`](Self::get) and [`set`](Self::set). After [`WriteError::NotAcknowledged`], the
+    /// [`WriteError::NoInteger`], [`WriteError::Overflow`], or [`WriteError::Unsupported`] if the network has only
+    /// legacy peers; or as [`get`](Self::get) and [`set`](Self::set). After [`WriteError::NotAcknowledged`], the
     /// call may have counted, so a second one can count again. The same holds for
     /// [`Refusal::Unsaved`](crate::Refusal::Unsaved), [`WriteError::DuplicateId`] and [`ChordError::Stopped`]. After any
     /// other error, it has not counted.

@@ -44,7 +44,7 @@ impl ChordSocket {
     /// what the other side has done to the key before.
     ///
     /// # Errors
-    /// [`WriteError::Unsupported`] while the owner or a member on the way runs rs2p 0.1.1 or earlier; or as
+    /// [`WriteError::Unsupported`] if the network has only legacy peers; or as
     /// [`set_with`](Self::set_with).
     pub async fn expire(
         &self,
@@ -55,8 +55,7 @@ impl ChordSocket {
         is_applied(self.write(|chord, cx| chord.expire(cx, key, options)).await)
     }
 
-    /// As [`expire`](Self::expire), but also returns `false` if the value is not `expected`. It works with members of
-    /// all releases, but with 0.1.1 or earlier, watches report the value again.
+    /// As [`expire`](Self::expire), but also returns `false` if the value is not `expected`.
     ///
     /// # Errors
     /// As [`set_with`](Self::set_with).

@@ -136,6 +136,9 @@ impl Lifecycle {
 
     /// Why the node has no member among its peers.
     pub(super) fn obstacle(&self, peers: &Peers) -> NotServing {
+        if let Some(refusal) = peers.earlier_release() {
+            return refusal;
+        }
         let settings = self.admission.settings();
         match self.admission.other_rings(peers).find(|it| it.theirs.id.is_some()) {
             Some(other) => NotServing::OtherRing(Box::new(other)),
@@ -151,6 +154,7 @@ impl Lifecycle {
     pub(super) fn no_route(&self, peers: &Peers) -> Unavailable {
         match peers.members().next().is_none().then(|| self.obstacle(peers)) {
             Some(NotServing::OtherRing(_)) => Unavailable::OtherRing,
+            Some(NotServing::EarlierRelease { .. }) => Unavailable::Unsupported,
             Some(NotServing::Listening) if !self.creation.has_seeds() => Unavailable::Listening,
             _ => Unavailable::NoRoute,
         }
@@ -391,7 +395,8 @@ impl Lifecycle {
                 || self.seeds.is_some_and(|it| legacy.dialled_peers() >= it);
             is_entitled && !self.has_lost_data && is_alone() && !is_misplaced()
         };
-        if creates {
+        // The peer has a ring that this node cannot join, and a second one would serve outdated records.
+        if creates && peers.earlier_release().is_none() {
             let ring = self.admission.create(cx, peers);
             self.is_migrating = false;
             member.create(cx);

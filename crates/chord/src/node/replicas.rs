@@ -5,7 +5,6 @@ use rs2p_mesh::Context;
 use super::Chord;
 use crate::config::ChordConfig;
 use crate::error::ReplicasError;
-use crate::ring::Revision;
 
 impl Chord {
     /// Changes the number of replicas of the whole ring. Each owner then copies or drops records while it serves.
@@ -26,7 +25,7 @@ impl Chord {
         if self.ring().is_none() || self.serves().is_err() {
             return Err(ReplicasError::NotServing);
         }
-        if peers.ids().any(|id| peers.is_admitted(id) && peers.lacks(id, Revision::Placement)) {
+        if peers.earlier_release().is_some() {
             return Err(ReplicasError::EarlierRelease);
         }
         self.enter(cx, |node, cx| {

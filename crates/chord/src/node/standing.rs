@@ -143,9 +143,9 @@ impl Standing {
         self.is_lacking
     }
 
-    pub(super) fn on_connected(&self, cx: &mut Cx<'_>, peers: &Peers, peer: NodeId) {
+    pub(super) fn on_connected(&self, cx: &mut Cx<'_>, peer: NodeId) {
         if self.failing > 0 {
-            peers.announce_failing(cx, peer, true);
+            cx.send(peer, RING, &RingMessage::Failing { is_failing: true });
         }
     }
 
@@ -352,7 +352,7 @@ impl Standing {
             || is_failing && self.ticks.is_multiple_of(INDIRECT_PROBE_LIFETIME)
         {
             for id in peers.ids() {
-                peers.announce_failing(cx, id, is_failing);
+                cx.send(id, RING, &RingMessage::Failing { is_failing });
             }
         }
         self.failing = if is_failing { self.failing.saturating_add(1) } else { 0 };

@@ -69,6 +69,8 @@ struct Progress {
     /// Whether it lacks records that are in no entry: it began the epoch without them, has restarted,
     /// or has missed too many rounds.
     is_behind: bool,
+    /// Whether its last reply was that it does not know the epoch. It would reject records, so it gets only empty rounds.
+    lacks_epoch: bool,
 }
 
 /// What a replica has done with a round that it has acknowledged.
@@ -158,7 +160,8 @@ impl Backlog {
             progress.next = progress.next.max(self.first);
             let mut is_due = is_local || self.preferred & 1 << index != 0 || !progress.is_renewed;
             while let Some(entry) = self.entries.get((progress.next - self.first) as usize) {
-                if entry.lacking & 1 << index != 0 {
+                let is_useless = progress.lacks_epoch && !entry.batch.is_empty();
+                if entry.lacking & 1 << index != 0 && !is_useless {
                     let age = cx.now.since(entry.added);
                     if !is_due && age < COLLECT_FOR_OTHERS {
                         cx.wake(Timer::Rounds, COLLECT_FOR_OTHERS.saturating_sub(age));
@@ -193,6 +196,14 @@ impl Backlog {
         let progress = &mut self.replicas[index];
         progress.last_ack = Some(if has_stored { Receipt::Stored } else { Receipt::Rejected });
         progress.silent = 0;
+        progress.lacks_epoch = false;
+    }
+
+    /// A replica has restarted, or was not a voter of the claim.
+    pub(super) fn on_unknown(&mut self, index: usize) {
+        let progress = &mut self.replicas[index];
+        progress.is_behind = true;
+        progress.lacks_epoch = true;
     }
 
     /// The next round is complete, and these replicas have received it.
@@ -335,6 +346,7 @@ impl Progress {
             is_renewed: false,
             last_ack: None,
             is_behind: false,
+            lacks_epoch: false,
         }
     }
 

@@ -44,7 +44,7 @@ pub(super) struct Claim {
     renewals: Renewals,
     /// Ticks for which it has kept the range out of service, while it waited for voters.
     pub(super) outage: u32,
-    /// The replicas that it leaves behind, unless they catch up while it waits for something else.
+    /// The replicas that it leaves behind, unless they catch up before its proposal.
     unfilled: Vec<NodeId>,
     /// Voters without which it has gone on.
     pub(super) late: Vec<NodeId>,
@@ -253,7 +253,7 @@ impl Claim {
     ) -> Outcome {
         loop {
             if matches!(self.step(), Step::PreVote | Step::Prepare) {
-                self.renewals.note(cx, peers, &self.proposer);
+                self.renewals.note(&self.proposer);
             }
             let awaited = match (self.step(), fills.as_deref_mut()) {
                 (Step::Planned, Some(fills)) if !self.is_renewal => {
@@ -289,7 +289,7 @@ impl Claim {
             {
                 return self.wait_or_postpone();
             }
-            if let Some(outcome) = self.end_step(cx, store, acceptor) {
+            if let Some(outcome) = self.end_step(cx, store, acceptor, fills) {
                 return outcome;
             }
         }
@@ -436,6 +436,7 @@ impl Claim {
         cx: &mut Cx<'_>,
         store: &mut Store,
         acceptor: &mut Acceptor,
+        fills: Option<&Fills>,
     ) -> Option<Outcome> {
         let (range, partition) = (self.range(), cx.config.partition);
         match self.step() {
@@ -453,6 +454,12 @@ impl Claim {
                 self.expiry = self.renewals.expiry(cx, &self.proposer, &acceptor.leases);
             }
             Step::Fetch => {
+                // A replica that has caught up meanwhile needs no further claim.
+                for id in &self.unfilled {
+                    if fills.is_some_and(|fills| fills.is_filled(*id, self.terms.is_urgent)) {
+                        self.proposer.take_along(*id);
+                    }
+                }
                 let closed =
                     self.proposer.reports().closed(range, self.proposer.group().epoch, partition);
                 store.change_horizons(|horizons| {

@@ -198,7 +198,7 @@ impl Claimant {
         self.planner
             .fills
             .take_if(|fills| range.exceeds(fills.assigned()) || fills.range().exceeds(range));
-        let needs_renewal = !self.recovery.is_active() && self.planner.needs_renewal(owner);
+        let needs_renewal = !self.recovery.is_active() && self.planner.needs_renewal(cx, owner);
         let is_current = |it: &Claim| {
             (it.is_renewal || !needs_renewal && !it.range().exceeds(range))
                 && !range.exceeds(it.assigned)
@@ -244,8 +244,9 @@ impl Claimant {
         }
         let mut claim = self.claim.take()?;
         let served = owner.filter(|it| !it.is_stalled()).map(|it| it.lease.range);
-        match claim.advance(cx, out, peers, (store, acceptor), self.planner.fills.as_mut(), served)
-        {
+        let outcome =
+            claim.advance(cx, out, peers, (store, acceptor), self.planner.fills.as_mut(), served);
+        match outcome {
             Outcome::Reported if claim.is_renewal => {
                 if owner.is_some_and(|owner| plan_renewal(&mut claim, owner)) {
                     self.claim = Some(claim);

@@ -288,4 +288,13 @@ mod tests {
             prop_assert!(rounds.marks.len() <= MAX_MARKS);
         }
     }
+
+    #[test]
+    fn a_copy_that_has_forgotten_rounds_beyond_a_gap_never_passes_for_complete() {
+        let (mut rounds, last) = (Rounds::default(), MAX_AHEAD as u64 + 1);
+        for round in (1..=last).chain([0]).map(|number| RoundNumber::FIRST + number) {
+            rounds.insert(round..=round);
+        }
+        assert_eq!(rounds.next, RoundNumber::FIRST + last);
+    }
 }

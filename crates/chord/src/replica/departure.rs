@@ -101,4 +101,15 @@ mod tests {
             .map(|it| departure.has_passed_on(ZERO, 9, it));
         assert_eq!(passed, [true, false, true]);
     }
+
+    #[test]
+    fn the_records_of_a_forgotten_handover_have_to_be_offered() {
+        let mut departure = Departure::default();
+        for epoch in (1..=MAX_HANDOVERS as u64 + 1).map(Epoch::new) {
+            let (claimed, copies) = (Range::WHOLE, vec![Range::WHOLE]);
+            remember(&mut departure.committed, Handover { claimed, epoch, copies, head: 9 });
+        }
+        let passed = [1, 2].map(|epoch| departure.has_passed_on(ZERO, 9, Some(Epoch::new(epoch))));
+        assert_eq!(passed, [false, true]);
+    }
 }

@@ -170,14 +170,12 @@ impl Replica {
                 } else {
                     Spares::Omitted
                 };
-                let revision = peers.revision(from);
                 let changes = transfer::list_changes(
                     store,
                     number,
                     range,
                     (since, survey.as_ref()),
                     spares,
-                    revision,
                     transfer::list_limit(cx, limit),
                 );
                 out.push_back((from, changes));

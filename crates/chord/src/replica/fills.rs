@@ -11,7 +11,6 @@
 
 use std::mem;
 
-use rand::Rng as _;
 use rs2p_base::NodeId;
 
 use super::acceptor::Acceptor;
@@ -73,7 +72,8 @@ struct Passes {
 }
 
 impl Fills {
-    pub(super) fn new(cx: &mut Cx<'_>, range: Range, assigned: Range) -> Self {
+    /// No claim may use the numbers from `number` on.
+    pub(super) fn new(range: Range, assigned: Range, number: u64) -> Self {
         Self {
             range,
             assigned,
@@ -82,7 +82,7 @@ impl Fills {
             unfinished: Vec::new(),
             fetching: Passes::default(),
             learners: Vec::new(),
-            number: cx.rng.next_u64() >> 16,
+            number,
             age: 0,
             patience: AWAIT_SUCCESSOR,
             is_moving: false,

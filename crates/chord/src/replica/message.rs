@@ -26,7 +26,7 @@ pub(super) type Outbox = std::collections::VecDeque<(NodeId, ReplicaMessage)>;
 pub(crate) struct Listed {
     pub(super) slot: Slot,
     pub(super) rank: Rank,
-    /// Left out if the record has none, and for releases up to 0.1.1.
+    /// Left out if the record has none.
     pub(super) stamp: Option<Stamp>,
 }
 
@@ -94,12 +94,12 @@ pub(crate) enum ReplicaMessage {
         end: NodeId,
         epoch: Epoch,
     },
-    /// The proposal of this epoch has never served, and never will. Only for peers that know branches.
+    /// The proposal of this epoch has never served, and never will.
     Retract {
         end: NodeId,
         epoch: Epoch,
     },
-    /// The sender has given up its lease of this epoch. Only for peers that know branches.
+    /// The sender has given up its lease of this epoch.
     Resign {
         epoch: Epoch,
     },
@@ -143,7 +143,7 @@ pub(crate) enum ReplicaMessage {
         listed: Vec<Listed>,
         horizons: Option<HorizonList>,
     },
-    /// The changes up to `until`. With `is_last`, there are no later ones. Only revised peers get `horizons`.
+    /// The changes up to `until`. With `is_last`, there are no later ones.
     Changes {
         number: u64,
         changes: Vec<Listed>,
@@ -173,7 +173,7 @@ pub(crate) enum ReplicaMessage {
         forced: u64,
         emptied: Option<u64>,
     },
-    /// Records are moving for the sender's claim, in which the receiver votes. Only for revised peers.
+    /// Records are moving for the sender's claim, in which the receiver votes.
     Working,
 }
 

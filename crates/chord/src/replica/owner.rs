@@ -307,7 +307,7 @@ impl Owner {
         let Some(index) = self.group.ids().position(|id| id == from) else { return true };
         match ack {
             Ack::Superseded => return false,
-            Ack::Unknown => self.backlog.leave_behind(from),
+            Ack::Unknown => self.backlog.on_unknown(index),
             Ack::Stored { end, is_saved, is_full } if self.backlog.contains(number) => {
                 self.lease.range = self.lease.range.before(end).unwrap_or(self.lease.range);
                 if is_full && from != cx.id {

@@ -136,7 +136,9 @@ impl Planner {
         let outage =
             if claim.outage >= NOTICED_OUTAGE { claim.outage.min(LONGEST_PAUSE) } else { 0 };
         self.rest = if claim.terms.is_urgent { outage.max(REST_AFTER_TAKEOVER) } else { outage };
-        self.shortage.on_obtained();
+        if !claim.is_renewal {
+            self.shortage.on_obtained();
+        }
     }
 
     pub(super) fn on_withdrawn(&mut self) {
@@ -177,8 +179,10 @@ impl Planner {
     }
 
     /// Whether the lease needs a new epoch, and the claim that would give it one has been postponed.
-    pub(super) fn needs_renewal(&self, owner: Option<&Owner>) -> bool {
-        self.renewal_pause == 0
+    pub(super) fn needs_renewal(&self, cx: &Cx<'_>, owner: Option<&Owner>) -> bool {
+        // With availability, locks need no new epoch, and one side of a partition must not outrank the other in a merge.
+        !cx.config.partition.has_branches()
+            && self.renewal_pause == 0
             && owner.is_some_and(|owner| owner.is_outdated && !owner.is_stalled())
             && self.fills.as_ref().is_some_and(|fills| fills.age() >= LONGEST_PLAN)
     }
@@ -314,9 +318,11 @@ impl Planner {
         let is_urgent = !unserved.is_empty();
         self.should_make_way = unserved.iter().any(|part| !reports.has_records(part, cx.id))
             && has_better_heir(peers, &reports, &parts);
-        // While the range is in service, a pass costs clients nothing, and shows that a replica can store.
+        // A pass shows that a replica can store, and gives an owner that restarts time to return. Only the takeover of a
+        // large range skips it, which leaves time for a member to make way first.
+        let skips_pass = is_urgent && reports.0.iter().any(|(_, report)| report.is_large);
         let is_current =
-            |id: NodeId| is_urgent && parts.iter().all(|part| reports.is_current(part, id));
+            |id: NodeId| skips_pass && parts.iter().all(|part| reports.is_current(part, id));
         let (mut current, mut sources) = (Vec::new(), Vec::new());
         if is_current(cx.id) {
             current
@@ -328,7 +334,9 @@ impl Planner {
             );
         }
         self.fills.take_if(|fills| fills.range() != range);
-        let fills = self.fills.get_or_insert_with(|| Fills::new(cx, range, claim.assigned));
+        let fills = self.fills.get_or_insert_with(|| {
+            Fills::new(range, claim.assigned, claim.proposer.unused_number())
+        });
         fills.set_voters(voters.clone(), &sources);
         let terms = Terms {
             current,

@@ -106,6 +106,11 @@ impl Proposer {
         self.head
     }
 
+    /// No step of this claim has this number, or a higher one.
+    pub(super) fn unused_number(&self) -> u64 {
+        self.number + Step::Accept as u64 + 1
+    }
+
     pub(super) fn is_thin(&self) -> bool {
         self.is_thin
     }
@@ -295,6 +300,19 @@ impl Proposer {
         }
         self.is_thin = true;
         true
+    }
+
+    /// Sends the records to a replica after all. A thin group has marked it already, so it stays behind there.
+    pub(super) fn take_along(&mut self, id: NodeId) {
+        debug_assert!(
+            self.step < Step::Accept,
+            "`Accept` tells each replica whether it receives the records"
+        );
+        if let Some(voter) = self.voters.get_mut(&id)
+            && !self.is_thin
+        {
+            voter.is_behind = false;
+        }
     }
 
     /// Begins phase 1. Any epoch is safe, but voters grant only one above their promises.

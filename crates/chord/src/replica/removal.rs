@@ -5,7 +5,6 @@ use rs2p_base::{NodeId, Time};
 use super::Replica;
 use crate::context::Cx;
 use crate::marks::Mark;
-use crate::ring::Peers;
 use crate::space::{Range, Slot, Version, distance};
 use crate::storage::Held;
 
@@ -93,12 +92,10 @@ impl Replica {
 
     /// The last change from before the lease, if this node may purge tombstones now. A horizon only replaces those up
     /// to there.
-    pub(crate) fn purgeable(&self, cx: &Cx<'_>, peers: &Peers) -> Option<u64> {
+    pub(crate) fn purgeable(&self) -> Option<u64> {
         let owner = self.owner.as_ref().filter(|it| !it.is_busy() && !it.is_outdated)?;
-        let knows_horizons = |id| id == cx.id || peers.knows_horizons(id) || !peers.contains(id);
-        // Otherwise a replica that has missed a deletion would bring the key back.
-        let is_safe = owner.is_complete()
-            || !self.intake.has_legacy_peers && owner.group.ids().all(knows_horizons);
+        // Legacy peers know no horizons, so a replica that has missed a deletion would bring the key back.
+        let is_safe = owner.is_complete() || !self.intake.has_legacy_peers;
         is_safe.then_some(owner.first_change)
     }
 
@@ -117,8 +114,8 @@ impl Replica {
 
     /// Removes those old tombstones of other owners that a horizon replaces. A restart can undo their purge, and
     /// the owner, which no longer has them, does not repeat it.
-    pub(crate) fn repeat_purges(&mut self, peers: &Peers, mut tombstones: Vec<(Slot, Version)>) {
-        if self.intake.has_legacy_peers || !peers.members().all(|id| peers.knows_horizons(id)) {
+    pub(crate) fn repeat_purges(&mut self, mut tombstones: Vec<(Slot, Version)>) {
+        if self.intake.has_legacy_peers {
             return;
         }
         let horizons = self.store.horizons();

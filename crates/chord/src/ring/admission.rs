@@ -12,7 +12,7 @@ use rs2p_base::NodeId;
 use super::generations::Generations;
 use super::guides::Guides;
 use super::message::{Ballot, Hello, RING, RingMessage, Role};
-use super::peers::{Peers, Zone};
+use super::peers::{Peers, Zone, is_outdated};
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::space::{OtherRing, RingId, RingSettings};
@@ -150,6 +150,9 @@ impl Admission {
 
     /// Sends this node's hello. `asks`: the peer shall answer with its own.
     pub(crate) fn introduce(&self, cx: &mut Cx<'_>, to: NodeId, asks: bool) {
+        if is_outdated(cx, to) {
+            return;
+        }
         cx.send(
             to,
             RING,

@@ -44,8 +44,7 @@ pub(crate) enum RingMessage {
         /// A random member, if the sender knows only a part of the ring.
         other: Option<Endpoint>,
     },
-    /// Whether the sender is unable to store records. This and the following messages are only for
-    /// [revised](super::Peers::knows_horizons) peers.
+    /// Whether the sender is unable to store records.
     Failing {
         is_failing: bool,
     },

@@ -23,7 +23,8 @@ use rs2p_base::{Endpoint, Handshake, LinkId, NodeId, RequestId, Time, VecMap};
 pub(crate) use self::lines::Ballast;
 use self::lines::Trials;
 pub(super) use self::moved::is_host_name;
-pub(crate) use self::revision::{REVISIONS, Revision};
+pub(crate) use self::revision::REVISIONS;
+pub(super) use self::revision::is_outdated;
 use self::runs::Runs;
 pub(crate) use self::zones::Zone;
 use super::flow::Flow;
@@ -86,7 +87,8 @@ struct Peer {
     needed: Option<Time>,
     /// Whether this module opened the link, and so may close it.
     is_dialled: bool,
-    revision: Revision,
+    /// Whether it runs rs2p 0.1.2 or earlier. It counts as a node of another ring.
+    is_outdated: bool,
     /// Whether it has announced that it cannot store records.
     is_failing: bool,
     /// Whether it has complained that this node does not answer, or its line is clogged. Only a pong shows that messages reach it.
@@ -121,7 +123,7 @@ pub(crate) enum Reach {
 }
 
 impl Peer {
-    fn new(now: Time, revision: Revision) -> Self {
+    fn new(now: Time) -> Self {
         Self {
             address: None,
             zone: None,
@@ -139,7 +141,7 @@ impl Peer {
             flow: Flow::default(),
             needed: None,
             is_dialled: false,
-            revision,
+            is_outdated: false,
             is_failing: false,
             is_deaf: false,
         }
@@ -353,10 +355,15 @@ impl Peers {
             zone: handshake.address.as_ref().map(Zone::of_host),
             needed: is_dialled.then_some(cx.now),
             is_dialled,
-            ..Peer::new(cx.now, Revision::of(handshake))
+            is_outdated: is_outdated(cx, id),
+            ..Peer::new(cx.now)
         };
+        let is_first_refusal = peer.is_outdated && self.earlier_release().is_none();
         self.zone = Zone::own(cx);
         self.peers.insert(id, peer);
+        if is_first_refusal {
+            tracing::warn!("{}", self.refusal(id));
+        }
         self.unreachable.remove(&id);
         if let Some(instance) = handshake.instance {
             self.runs.on_connected(cx.now, id, instance);
@@ -409,7 +416,7 @@ impl Peers {
             peer.owes = None;
         }
         if is_revived {
-            self.find_end_of_backlog(cx, id, now);
+            Self::find_end_of_backlog(cx, id, now);
         }
         true
     }
@@ -532,10 +539,7 @@ impl Peers {
             peer.is_stranger = true;
             cx.counts.suspected += 1;
         }
-        if peer.revision >= Revision::Horizons
-            && !peer.is_deaf
-            && (ticks == GRACE || ticks.is_multiple_of(SUSPECT))
-        {
+        if !peer.is_deaf && (ticks == GRACE || ticks.is_multiple_of(SUSPECT)) {
             cx.send(id, RING, &RingMessage::Silent { id });
         }
         if [GRACE, SUSPECT].contains(&ticks) && peer.is_member() {

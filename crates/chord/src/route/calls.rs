@@ -17,7 +17,7 @@ use super::message::{Answer, Op, Reply, Request, Route};
 use super::seen::Seen;
 use crate::context::{Cx, LARGE, Timer};
 use crate::error::{Refusal, Unavailable};
-use crate::ring::{Peers, Reach, Revision};
+use crate::ring::{Peers, Reach};
 use crate::space::{Signed, Version, Wire as _, WriteId};
 
 /// Requests in progress.
@@ -235,7 +235,7 @@ impl Calls {
         let number = reply.route.number;
         let Some(call) = self.calls.get_mut(&number) else { return };
         // Every release knows this operation, so a faulty node has damaged the request.
-        if matches!(reply.answer, Answer::Unsupported) && call.op.revision() == Revision::First {
+        if matches!(reply.answer, Answer::Unsupported) && call.op.is_basic() {
             reply.answer = Answer::NotReady;
         }
         match (&reply.answer, &mut call.op) {

@@ -11,7 +11,6 @@ use rs2p_wire::{Element, Limits, RawValue, Value, text_bytes, write_values};
 use super::message::Change;
 use crate::context::Cx;
 use crate::error::WriteError;
-use crate::ring::Revision;
 use crate::space::Expiry;
 
 impl Change {
@@ -100,20 +99,20 @@ impl Change {
         }
     }
 
-    /// The first revision of the protocol that has it. No node sends it to a peer of an earlier one.
-    pub(super) fn revision(&self) -> Revision {
+    /// See [`Op::is_basic`](super::Op::is_basic).
+    pub(super) fn is_basic(&self) -> bool {
         match self {
             Self::Set { .. }
             | Self::SetExpiring { .. }
             | Self::Delete
             | Self::Merge { .. }
             | Self::Swap { .. }
-            | Self::Replace { .. } => Revision::First,
-            Self::Add { .. } | Self::Expire { .. } => Revision::Branches,
+            | Self::Replace { .. } => true,
+            Self::Add { .. } | Self::Expire { .. } => false,
         }
     }
 
-    /// A change of the first revision that has the same effect on the record.
+    /// A basic change that has the same effect on the record.
     pub(crate) fn substitute(&self) -> Option<Self> {
         match *self {
             Self::Expire { ref expected, millis, is_relative } => {

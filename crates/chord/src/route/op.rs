@@ -5,8 +5,7 @@
 
 use rs2p_base::NodeId;
 
-use super::message::{Change, Op};
-use crate::ring::Revision;
+use super::message::Op;
 use crate::space::{LOCK_PREFIX, Slot};
 
 /// The values that an operation reveals, which must not have expired.
@@ -37,25 +36,9 @@ impl Op {
         }
     }
 
-    /// The first revision of the protocol that has it. No node sends it to a peer of an earlier one.
-    pub(crate) fn revision(&self) -> Revision {
-        match self {
-            Self::Write { change: Change::Add { .. }, earlier: Some(_), .. } => Revision::Placement,
-            Self::Write { change, .. } => change.revision(),
-            Self::Find { .. }
-            | Self::Get { .. }
-            | Self::List { .. }
-            | Self::Offer { .. }
-            | Self::Fetch { .. }
-            | Self::Adopt { .. }
-            | Self::Flush { .. }
-            | Self::Supersede { .. }
-            | Self::Inquire { .. }
-            | Self::Check { .. }
-            | Self::Scan { .. }
-            | Self::Lock { .. }
-            | Self::Watch { .. } => Revision::First,
-        }
+    /// Whether no node ever answers that it is unsupported.
+    pub(crate) fn is_basic(&self) -> bool {
+        if let Self::Write { change, .. } = self { change.is_basic() } else { true }
     }
 
     /// Whether it or its answer can be large.

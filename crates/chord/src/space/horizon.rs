@@ -203,4 +203,14 @@ mod tests {
             prop_assert_eq!(Horizons::default().lack(&part), all.has_purged(range(from, to)));
         }
     }
+
+    #[test]
+    fn too_many_ranges_drop_the_oldest_horizons() {
+        let (mut horizons, count) = (Horizons::default(), 2 * MAX_SEGMENTS as u64);
+        for number in 1..=count {
+            horizons.close(Range { from: point(number), to: point(number + 1) }, (1, number + 1));
+        }
+        assert!(horizons.0.len() <= MAX_SEGMENTS);
+        assert_eq!([1, count].map(|number| horizons.have_closed(point(number), 1)), [false, true]);
+    }
 }

@@ -169,4 +169,16 @@ mod tests {
             assert_eq!([19, 20].map(|keys| store(keys).fits(Range::WHOLE, room)), [true, false]);
         });
     }
+
+    #[test]
+    fn a_node_with_very_many_records_of_a_range_reports_no_room() {
+        with_cx(|cx| {
+            let mut store = Store::default();
+            let mut add = |number: usize| {
+                store.insert(Slot::of(Table::HOME, &number.to_be_bytes()), None, Record::default());
+                (number >= MAX_COUNTED - 1).then(|| store.room(&cx, Range::WHOLE).is_some())
+            };
+            assert_eq!(Vec::from_iter((0..=MAX_COUNTED).filter_map(&mut add)), [true, false]);
+        });
+    }
 }

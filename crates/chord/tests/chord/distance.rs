@@ -311,8 +311,7 @@ mod long {
 
     #[test]
     #[ignore = "slow: cargo xtask ci long runs it"]
-    fn a_takeover_of_400_mb_takes_at_most_twice_as_long_as_that_of_an_empty_ring() {
-        let mut worst = 0.0_f64;
+    fn a_takeover_of_400_mb_takes_few_more_round_trips_than_that_of_an_empty_ring() {
         for (layout, crash) in
             LAYOUTS.into_iter().flat_map(|it| [(it, Crash::Process), (it, Crash::Host)])
         {
@@ -322,8 +321,9 @@ mod long {
                 "{layout:?}, {crash:?}: {empty:?} and {full:?}, {:.2}",
                 full.div_duration_f64(empty)
             );
-            worst = worst.max(full.div_duration_f64(empty));
+            // Each predecessor in the owner's zone makes way in turn, which takes up to three round trips.
+            let steps = if let Layout::Crowded(count) = layout { count as u32 } else { 0 };
+            assert!(full <= (2 * empty).max(empty * 3 / 2 + steps * 3 * SECOND / 5));
         }
-        assert!(worst <= 2.0);
     }
 }

@@ -1,6 +1,6 @@
 //! Atomic increments, and operations that a member does not know.
 
-use rs2p_base::{Capability, RequestId, Retry, Retryable as _};
+use rs2p_base::{RequestId, Retry, Retryable as _};
 use rs2p_chord::{
     ChordConfig, MemoryStorage, Refusal, Signed, Storage as _, Unavailable, WatchEvent, WriteError,
     WriteOptions,
@@ -142,20 +142,10 @@ fn an_unknown_operation_is_answered_as_unsupported() {
 }
 
 #[test]
-fn neither_a_client_nor_a_relay_sends_an_increment_to_an_earlier_release() {
-    let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
-    assert_eq!(add(&mut bench, 1, WriteOptions::new()), Err(WriteError::Unsupported));
-    let client = bench.client(50);
-    assert_eq!(bench.ask(client, request(1, 1)), list![38]);
-    assert_eq!(bench.requests(owner, 2), []);
-}
-
-#[test]
 fn a_refusal_is_definite_only_if_no_other_attempt_has_left_the_node() {
     for is_repeated in [false, true] {
         let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
         let increment = begin(&mut bench, 1, WriteOptions::new());
-        [5, 6].into_iter().for_each(|it| bench.support(Capability::new(it)));
         let member = bench.join_as(id(101), Kind::Rs2p);
         bench.stores(member, true);
         bench.run_for(SECOND / 10);

@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on says where")]
 
-mod bench;
+pub(crate) mod bench;
 mod branches;
 mod cost;
 mod creation;

@@ -282,13 +282,12 @@ fn a_new_number_of_replicas_reaches_absent_and_new_members_and_outlasts_a_power_
 }
 
 #[test]
-fn the_number_of_replicas_changes_only_through_a_member_without_peers_of_earlier_releases() {
+fn the_number_of_replicas_changes_only_within_its_limits_and_through_a_member() {
     let client = Bench::new(ChordConfig { joins: false, ..consistency() });
     for (mut bench, replicas, error) in [
         (Bench::new(consistency()), 0, ReplicasError::OutOfRange),
         (Bench::new(consistency()), 9, ReplicasError::OutOfRange),
         (client, 5, ReplicasError::NotServing),
-        (Bench::with_client(consistency()).0, 5, ReplicasError::EarlierRelease),
     ] {
         assert_eq!(bench.call(|chord, cx| chord.set_replicas(cx, replicas)), Err(error));
         assert_eq!(bench.chord().ring_settings().replicas, 3);

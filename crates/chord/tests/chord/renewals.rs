@@ -129,7 +129,7 @@ fn a_late_copy_of_a_renewal_changes_no_later_value() {
 }
 
 #[test]
-fn an_owner_of_an_earlier_release_renews_a_known_value_by_replacing_it() {
+fn a_node_without_expire_renews_a_known_value_by_replacing_it() {
     let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
     let owner = bench.join_as(id(101), Kind::Rs2p);
     bench.stores(owner, true);
@@ -138,9 +138,10 @@ fn an_owner_of_an_earlier_release_renews_a_known_value_by_replacing_it() {
     let read = bench.requests(owner, 1).remove(0);
     bench.reply(owner, &read, list![1, encoded(1)]);
 
-    assert_eq!(error_of(&mut bench, None, briefly()), Some(WriteError::Unsupported));
     for (is_applied, result) in [(true, Ok(None)), (false, Err(WriteError::Conflict))] {
         let request = expire(&mut bench, Some(1), briefly());
+        let refused = bench.requests(owner, 2).remove(0);
+        bench.reply(owner, &refused, list![38]);
         let [attempt] = &bench.requests(owner, 2)[..] else { panic!("one write") };
         assert_eq!(attempt[2][4], list![5, encoded(1), encoded(1), 10_000, true]);
         bench.reply(owner, attempt, list![5, is_applied, list![1, 2], 1, NIL]);

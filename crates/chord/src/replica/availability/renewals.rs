@@ -23,11 +23,9 @@ pub(crate) struct Renewals(VecMap<NodeId, u32>);
 impl Renewals {
     /// A voter renews no earlier lease after its promise, so the wait for that lease runs beside the wait for other voters.
     /// Its report in the pre-vote only predicts that wait.
-    pub(crate) fn note(&mut self, cx: &Cx<'_>, peers: &Peers, proposer: &Proposer) {
+    pub(crate) fn note(&mut self, proposer: &Proposer) {
         for (id, report) in proposer.reports().0 {
-            // Releases up to 0.1.1 overlook their last run, and owners before the range.
-            let is_exact = id == cx.id || peers.knows_branches(id);
-            if is_exact && proposer.is_done(id) && !self.0.contains_key(&id) {
+            if proposer.is_done(id) && !self.0.contains_key(&id) {
                 self.0.insert(id, ticks_left(report.quiet));
             }
         }

@@ -5,6 +5,7 @@ use crate::context::with_cx;
 use crate::replica::message::Batch;
 use crate::replica::numbers::RoundNumber;
 use crate::replica::{Epoch, Group, ReplicaMessage};
+use crate::ring::Peers;
 use crate::space::{Contact, Execution, Horizons, Record, Table, WriteId, ZERO};
 
 fn purged() -> Horizons {

@@ -194,8 +194,8 @@ impl<'a, 'b> World<'a, 'b> {
     }
 
     fn purge(&mut self, index: usize) {
-        let (cx, Node { replica, peers, .. }) = self.at(index);
-        let Some(last) = replica.purgeable(cx, peers) else { return };
+        let replica = &mut self.nodes[index].replica;
+        let Some(last) = replica.purgeable() else { return };
         let old = replica.store.tombstones_after(0).filter(|(change, ..)| *change <= last);
         let old = old.map(|(_, slot, held)| (slot, held.version())).collect();
         replica.purge(old, false);

@@ -4,7 +4,6 @@ use super::window::{MAX_LISTED, MAX_REQUESTS, PAGE_BYTES, PAGE_RECORDS};
 use crate::context::Cx;
 use crate::replica::message::{Listed, ReplicaMessage, Spares};
 use crate::replica::survey::Query;
-use crate::ring::Revision;
 use crate::space::{Range, Slot};
 use crate::storage::Store;
 
@@ -15,17 +14,16 @@ pub(in crate::replica) fn list_limit(cx: &Cx<'_>, wanted: Option<u64>) -> usize 
     wanted.unwrap_or(0).min(fitting).clamp(PAGE_RECORDS as u64, MAX_LISTED as u64) as usize
 }
 
-/// Answers `ListChanges`, for a receiver of this revision.
+/// Answers `ListChanges`.
 pub(in crate::replica) fn list_changes(
     store: &Store,
     number: u64,
     range: Range,
     (since, survey): (u64, Option<&Query>),
     spares: Spares,
-    revision: Revision,
     limit: usize,
 ) -> ReplicaMessage {
-    let horizons = (revision >= Revision::Horizons).then(|| store.horizons().list(range));
+    let horizons = Some(store.horizons().list(range));
     let horizons = horizons.filter(|list| list.iter().any(|(_, it)| *it != Default::default()));
     let survey = survey.filter(|_| since == 0);
     // The parts of a survey return as the spans of the next query, which cannot be a long list.
@@ -41,8 +39,7 @@ pub(in crate::replica) fn list_changes(
             break;
         }
         if range.contains(held.slot().point()) && spares.includes(held) {
-            let stamp = held.stamp().filter(|_| revision >= Revision::Branches);
-            changes.push(Listed { stamp, ..Listed::of(held) });
+            changes.push(Listed::of(held));
         }
     }
     ReplicaMessage::Changes { number, changes, until, is_last, horizons }

@@ -15,7 +15,6 @@ use super::*;
 use crate::context::with_cx;
 use crate::model::{Model, explore};
 use crate::replica::message::Spares;
-use crate::ring::Revision;
 use crate::space::{Record, Table, Version, ZERO};
 
 /// One is overwritten, one is deleted, and one was deleted and purged before.
@@ -159,7 +158,6 @@ impl<'a, 'b> World<'a, 'b> {
                             *range,
                             (*since, survey.as_ref().filter(|_| self.setup.surveys)),
                             Spares::Listed,
-                            Revision::Branches,
                             1,
                         )
                     }
@@ -454,5 +452,22 @@ mod long {
     #[ignore = "slow: cargo xtask ci long runs it"]
     fn a_transfer_is_safe_beside_a_restart() {
         super::check(&[Overwrite, Delete, Purge, HandOff { key: 0 }, Restart]);
+    }
+}
+
+#[test]
+fn a_range_is_large_from_four_pages_on() {
+    for (key_bytes, records) in [(8, 2_048), (1_024, 896)] {
+        with_cx(|mut cx| {
+            let mut store = Store::default();
+            for number in 0..=records {
+                assert!(number < records || !is_large(&store, Range::WHOLE));
+                let key = format!("{number:key_bytes$}");
+                let slot = Slot::of(Table::HOME, key.as_bytes());
+                let record = Record { key: Some(key.into()), ..Record::default() };
+                store.merge(&mut cx, slot, record).unwrap();
+            }
+            assert!(is_large(&store, Range::WHOLE));
+        });
     }
 }

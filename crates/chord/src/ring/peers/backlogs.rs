@@ -8,20 +8,18 @@ use rs2p_base::{NodeId, Time};
 use super::Peers;
 use crate::context::Cx;
 use crate::ring::message::{RING, RingMessage};
-use crate::timeouts::RECENT;
 
 impl Peers {
     /// Whether the present message of a peer may be such a one. If so, the peer is asked to mark the last of them.
     pub(crate) fn is_belated(&self, cx: &mut Cx<'_>, id: NodeId) -> bool {
         let Some(revived) = self.peers.get(&id).and_then(|peer| peer.revived) else { return false };
-        self.find_end_of_backlog(cx, id, revived);
-        // Earlier releases cannot mark it.
-        self.knows_branches(id) || cx.now.since(revived) < RECENT
+        Self::find_end_of_backlog(cx, id, revived);
+        true
     }
 
     /// The answer follows all that the peer has sent so far.
-    pub(super) fn find_end_of_backlog(&self, cx: &mut Cx<'_>, id: NodeId, revived: Time) {
-        if self.knows_branches(id) && cx.has_room(id) {
+    pub(super) fn find_end_of_backlog(cx: &mut Cx<'_>, id: NodeId, revived: Time) {
+        if cx.has_room(id) {
             let trial = RingMessage::Trial { number: revived.as_millis(), ballast: Bytes::new() };
             cx.send(id, RING, &trial);
         }

@@ -104,7 +104,6 @@ impl Peers {
     /// An operation waits for large messages to or from a peer.
     pub(crate) fn watch_line(&mut self, cx: &mut Cx<'_>, id: NodeId) {
         if self.is_sound(id)
-            && self.knows_branches(id)
             && let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.clogged.is_none())
         {
             peer.clogged = Some(0);
@@ -116,7 +115,7 @@ impl Peers {
     /// Keeps trying this node's own line. Returns whether that works, or no peer could tell.
     pub(crate) fn try_own_line(&mut self, cx: &mut Cx<'_>, ballast: Ballast) -> bool {
         let passed = self.trials.last.filter(|it| it.passed == Some(ballast)).map(|it| it.with);
-        let is_fit = |id: &NodeId| self.is_sound(*id) && self.knows_branches(*id);
+        let is_fit = |id: &NodeId| self.is_sound(*id);
         let any = || self.members().filter(is_fit).choose(cx.rng);
         let Some(with) = passed.filter(is_fit).or_else(any) else { return true };
         let is_late =
@@ -156,7 +155,7 @@ impl Peers {
     pub(in crate::ring) fn on_slow(&mut self, cx: &mut Cx<'_>, id: NodeId) -> bool {
         let is_sick = |peer: &Peer| peer.is_failing || peer.is_member() && peer.is_suspect();
         let others_are_sick = self.peers.iter().any(|(other, peer)| *other != id && is_sick(peer));
-        if others_are_sick || cx.config.replicas() < 3 || !self.knows_branches(id) {
+        if others_are_sick || cx.config.replicas() < 3 {
             return false;
         }
         let Some(peer) = self.peers.get_mut(&id).filter(|it| it.is_member()) else { return false };
@@ -212,8 +211,7 @@ impl Peers {
         let clogged = self.peers.iter().filter_map(|(id, peer)| Some((peer.clogged?, *id)));
         let Some((ticks, id)) = clogged.max() else { return };
         cx.wake(Timer::Peers, TICK);
-        let (waited, mut others) = (TICK * ticks, self.neighbours_of(cx, id));
-        others.retain(|other| self.knows_branches(*other));
+        let (waited, others) = (TICK * ticks, self.neighbours_of(cx, id));
         let is_fresh = |it: &Tried| {
             it.passed == Some(Ballast::Large) && it.with != id && cx.now.since(it.ended) <= waited
         };

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 
 use rs2p_base::{Endpoint, LinkId, NodeId};
 
-use super::{Peers, Reach, Revision, Zone};
+use super::{Peers, Reach, Zone};
 use crate::context::Cx;
 use crate::ring::message::{RING, RingMessage};
 
@@ -36,7 +36,7 @@ impl Peers {
     pub(super) fn seek(&mut self, cx: &mut Cx<'_>, id: NodeId) {
         self.sought.retain(|id| self.unreachable.contains_key(id));
         self.sought.insert(id);
-        for witness in self.witnesses(cx.id).filter(|it| !self.lacks(*it, Revision::Placement)) {
+        for witness in self.witnesses(cx.id) {
             cx.send(witness, RING, &RingMessage::Where { id });
         }
     }

@@ -4,7 +4,7 @@ use std::mem;
 
 use rs2p_base::NodeId;
 
-use super::{Greeting, Peer, Peers, Reach, Revision};
+use super::{Greeting, Peer, Peers, Reach};
 use crate::ring::message::{Hello, Role};
 use crate::space::RingSettings;
 
@@ -15,7 +15,7 @@ impl Peers {
         let (mut peers, mut hello) = (Self::default(), Hello::default());
         hello.ring.id = Some(crate::space::RingId(1));
         for id in ids {
-            let new = Peer::new(rs2p_base::Time::default(), Revision::Placement);
+            let new = Peer::new(rs2p_base::Time::default());
             peers.peers.insert(id, Peer { greeting: Greeting::Member, hello: Some(hello), ..new });
         }
         peers.clear_strangers();
@@ -77,11 +77,12 @@ impl Peers {
     pub(crate) fn admit(&mut self, own: &Hello, shuns_rings: bool) {
         let ours = &own.ring;
         for peer in self.peers.values_mut() {
-            let follows = peer.revision >= Revision::Placement;
-            let fits = |theirs| ours.admits(&theirs) && (follows || ours.is_like(&theirs));
             let is_foreign = peer.hello.is_some_and(|hello| {
                 let is_shunned = shuns_rings && hello.ring.id.is_some();
-                !fits(hello.ring) || is_shunned || own.is_apart_from(&hello)
+                peer.is_outdated
+                    || !ours.admits(&hello.ring)
+                    || is_shunned
+                    || own.is_apart_from(&hello)
             });
             self.has_changed |= mem::replace(&mut peer.is_foreign, is_foreign) != is_foreign;
         }

@@ -13,39 +13,13 @@ use std::mem;
 
 use rs2p_base::{NodeId, Time};
 
-use super::{Peer, Peers, Reach, Revision, is_quiet, last_heard};
+use super::{Peer, Peers, Reach, is_quiet, last_heard};
 use crate::config::ChordConfig;
 use crate::context::Cx;
 use crate::ring::message::{RING, RingMessage};
 use crate::timeouts::{GRACE, LATE, RECENT, STALLED};
 
 impl Peers {
-    /// Whether a peer has announced only an earlier revision.
-    pub(crate) fn lacks(&self, id: NodeId, revision: Revision) -> bool {
-        self.peers.get(&id).is_some_and(|peer| peer.revision < revision)
-    }
-
-    /// What a peer has announced. Other nodes count as the first release.
-    pub(crate) fn revision(&self, id: NodeId) -> Revision {
-        self.peers.get(&id).map_or(Revision::First, |peer| peer.revision)
-    }
-
-    /// The latest revision that all members among the peers know.
-    pub(crate) fn common_revision(&self) -> Revision {
-        let members = self.peers.values().filter(|peer| peer.is_member() && peer.is_admitted());
-        members.map(|peer| peer.revision).min().unwrap_or(Revision::Placement)
-    }
-
-    /// Whether a peer knows the messages and rules that rs2p 0.1.0 lacks.
-    pub(crate) fn knows_horizons(&self, id: NodeId) -> bool {
-        self.revision(id) >= Revision::Horizons
-    }
-
-    /// The same for rs2p 0.1.1.
-    pub(crate) fn knows_branches(&self, id: NodeId) -> bool {
-        self.revision(id) >= Revision::Branches
-    }
-
     /// Whether a peer is a member that answers, and can store records.
     pub(crate) fn is_sound(&self, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.is_live_member() && !peer.is_failing)
@@ -87,15 +61,9 @@ impl Peers {
             || self.is_dialling(id) && self.dials.get(&id).is_some_and(|it| it.ticks >= GRACE)
     }
 
-    /// Some revised members, beginning with those that replicate this node's range.
+    /// Some members, beginning with those that replicate this node's range.
     pub(crate) fn witnesses(&self, me: NodeId) -> impl Iterator<Item = NodeId> {
-        self.members_before(me).filter(|id| self.knows_horizons(*id)).take(WITNESSES)
-    }
-
-    pub(crate) fn announce_failing(&self, cx: &mut Cx<'_>, to: NodeId, is_failing: bool) {
-        if self.knows_horizons(to) {
-            cx.send(to, RING, &RingMessage::Failing { is_failing });
-        }
+        self.members_before(me).take(WITNESSES)
     }
 
     pub(in crate::ring) fn on_failing(&mut self, id: NodeId, is_failing: bool) {
@@ -116,7 +84,7 @@ impl Peers {
 
     /// An idle node that is cut off from a peer would otherwise notice that only after the others have.
     pub(in crate::ring) fn pass_on_complaint(&self, cx: &mut Cx<'_>, by: NodeId, to: NodeId) {
-        if self.knows_horizons(to) && self.is_live_member(to) {
+        if self.is_live_member(to) {
             cx.send(to, RING, &RingMessage::Unheard { by });
         }
     }
@@ -124,7 +92,7 @@ impl Peers {
     /// A peer has reported that this node is silent. If only its own messages are lost, it would take a ping for a
     /// sign of life, and count again from the beginning.
     pub(in crate::ring) fn on_unheard(&mut self, cx: &mut Cx<'_>, by: NodeId) {
-        if self.knows_horizons(by) && is_quiet(cx, by) {
+        if self.contains(by) && is_quiet(cx, by) {
             cx.send(by, RING, &RingMessage::Silent { id: by });
         }
         self.on_silent(cx, by);

@@ -279,6 +279,9 @@ fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
             "start those nodes, and check that this one has their key. It then joins their ring; a new ring \
              also needs `rs2p init`"
         }
+        NotServing::EarlierRelease { .. } => {
+            "`rs2p members` on that node shows the versions; after the upgrade, this node joins by itself"
+        }
         NotServing::LostData => AFTER_DAMAGE,
         NotServing::Electing { .. } => "if that node has stopped, start it, or restart this one",
         NotServing::NoMajority { .. } => {
