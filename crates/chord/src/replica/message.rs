@@ -15,7 +15,7 @@ use crate::storage::{Held, Room};
 /// The sub-flag of a [`ReplicaMessage`].
 pub(crate) const REPLICA: u64 = 0x2f;
 
-/// The number of a request whose reply advances no claim or transfer.
+/// The number of a request whose reply advances no transfer.
 pub(super) const UNAWAITED: u64 = 0;
 
 /// Messages that are about to be sent. A node is a replica of its own range, and so also a receiver.
@@ -26,7 +26,7 @@ pub(super) type Outbox = std::collections::VecDeque<(NodeId, ReplicaMessage)>;
 pub(crate) struct Listed {
     pub(super) slot: Slot,
     pub(super) rank: Rank,
-    /// Left out if the record has none, and for releases up to 0.1.1.
+    /// Left out if the record has none.
     pub(super) stamp: Option<Stamp>,
 }
 
@@ -94,12 +94,12 @@ pub(crate) enum ReplicaMessage {
         end: NodeId,
         epoch: Epoch,
     },
-    /// The proposal of this epoch has never served, and never will. Only for peers that know branches.
+    /// The proposal of this epoch has never served, and never will.
     Retract {
         end: NodeId,
         epoch: Epoch,
     },
-    /// The sender has given up its lease of this epoch. Only for peers that know branches.
+    /// The sender has given up its lease of this epoch.
     Resign {
         epoch: Epoch,
     },
@@ -143,7 +143,7 @@ pub(crate) enum ReplicaMessage {
         listed: Vec<Listed>,
         horizons: Option<HorizonList>,
     },
-    /// The changes up to `until`. With `is_last`, there are no later ones. Only revised peers get `horizons`.
+    /// The changes up to `until`. With `is_last`, there are no later ones.
     Changes {
         number: u64,
         changes: Vec<Listed>,
@@ -173,12 +173,12 @@ pub(crate) enum ReplicaMessage {
         forced: u64,
         emptied: Option<u64>,
     },
-    /// Records are moving for the sender's claim, in which the receiver votes. Only for revised peers.
+    /// Records are moving for the sender's claim, in which the receiver votes.
     Working,
 }
 
 /// What a node knows about a range.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Report {
     pub(super) incarnation: Incarnation,
     /// The number of the last change in its store; 0 if it has no records in the range.
@@ -194,6 +194,10 @@ pub(crate) struct Report {
     pub(super) has_left: bool,
     /// See [`Leases::quiet`](super::availability::leases::Leases::quiet).
     pub(super) quiet: u64,
+    /// Whether a copy of its records in the range would take several pages. Only after a pre-vote.
+    pub(super) is_large: bool,
+    /// The leases within the range of which it lacks no round but the last ones. Only after a pre-vote, and not from 0.1.3.
+    pub(super) current: Option<Vec<Checkpoint>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -244,7 +248,7 @@ wire_enum!(ReplicaMessage {
     25 => Resign { epoch },
     26 => Surveyed { number, head, parts, listed; horizons },
 });
-wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet });
+wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet, is_large, current });
 wire_struct!(Batch { records, purged; after });
 wire_enum!(Ack {
     0 => Stored { end, is_saved, is_full },

@@ -57,7 +57,6 @@ impl Monitored for ChordNode {
                 whole_ring: false,
                 durable_replicas: None,
                 zones: None,
-                slow_takeovers: None,
             });
             if is_hidden(self.socket.mesh()) {
                 health.warn(HIDDEN);
@@ -205,7 +204,7 @@ impl ChordNode {
 
 fn state(problem: &NotServing) -> State {
     match problem {
-        NotServing::OtherRing(_) => State::Refused,
+        NotServing::OtherRing(_) | NotServing::EarlierRelease { .. } => State::Refused,
         NotServing::NoMajority { .. } | NotServing::Stalled => State::NoMajority,
         NotServing::Syncing => State::CatchingUp,
         NotServing::Unsaved => State::DiskFailing,
