@@ -45,7 +45,8 @@ impl FaultKind {
 /// A service under faults that are drawn from the seed. [`Sim::chaos`](super::Sim::chaos) creates it.
 ///
 /// The service gets 10 s without faults, then the [duration](Self::duration) with them, and then the time for its
-/// [recovery](Self::recovery). Each fault affects one host, or about 40 % of them at most. Faults can overlap.
+/// [recovery](Self::recovery). A fault affects one host, or about 40 % of them at most. One crash or pause in eight
+/// takes all hosts. Faults can overlap.
 #[must_use = "nothing runs until `check` is awaited"]
 pub struct Chaos {
     hosts: Vec<Host>,
@@ -81,8 +82,9 @@ impl Chaos {
         self
     }
 
-    /// Sets the time within which all faults begin and end: 60 s by default. A fault lasts between a twentieth and half
-    /// of it, so choose at least four times the longest lease or timeout that should expire.
+    /// Sets the time within which all faults begin and end: 60 s by default. Most faults last between a twentieth and
+    /// half of it, so choose at least four times the longest lease or timeout that should expire. A third of them is
+    /// shortened, down to a millisecond.
     pub fn duration(mut self, duration: Duration) -> Self {
         self.duration = duration;
         self
