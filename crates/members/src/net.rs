@@ -44,7 +44,8 @@ pub async fn answer(mesh: &MeshSocket, describe: impl Fn() -> MemberInfo) -> Res
         NodeEvent::Protocol(event) => (*event.of::<Survey>()? == SurveyEvent::Asked).then_some(()),
         NodeEvent::Mesh(_) => None,
     };
-    let mut asked = mesh.node().subscribe(StreamConfig::default(), is_question, |_| 0)?;
+    let latest = StreamConfig { events: 1, ..StreamConfig::default() };
+    let mut asked = mesh.node().subscribe(latest, is_question, |_| 0)?;
     loop {
         let own = describe();
         with_survey(mesh, |survey, cx| survey.answer(cx, &own))?;

@@ -267,7 +267,8 @@ async fn a_handler_may_use_its_own_node() {
 
 #[tokio::test]
 async fn an_inbox_that_nobody_reads_holds_up_nobody() {
-    let [one, two] = [start().await, start().await];
+    let inbox = StreamConfig { events: 1_024, ..StreamConfig::default() };
+    let [one, two] = [MeshSocket::builder().inbox(inbox).start().await.unwrap(), start().await];
     one.add_seed(two.address().unwrap()).unwrap();
     timeout(SOON, one.joined(1)).await.unwrap().unwrap();
     let mut events = one.events().unwrap();

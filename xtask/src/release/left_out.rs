@@ -63,6 +63,8 @@ const MODULES: &[(&str, &[&str], &str)] = &[
 const CORRECTED: &[(&str, &str, &str)] = &[
     ("rs2p-base/base", "a_foreign_page_is_refused", "the library names a flag of the program"),
     ("rs2p-sync/sync", "is_waited_for_for_five_seconds", "a timeout means \"caught up\""),
+    ("rs2p-mesh/mesh", "an_inbox_that_nobody_reads_holds_up_nobody", BY_BYTES),
+    ("rs2p-mesh/mesh", "an_unread_subscription_is_bounded", BY_BYTES),
     ("rs2p-cli/cli", "a_key_that_others_can_access_is_used", SHORT_ID),
     ("rs2p-cli/cli", "an_id_that_no_local_node_knows", SHORT_ID),
     ("rs2p-cli/cli", "manual::ring_on_three_machines", SELF_CREATED),
@@ -72,6 +74,7 @@ const CORRECTED: &[(&str, &str, &str)] = &[
     ("rs2p-sync/sync", "a_write_in_a_backup_does_not_beat_its_deletion", TERM_AHEAD),
 ];
 
+const BY_BYTES: &str = "a queue drops messages beyond 1,024 although they fit its bytes";
 const TERM_AHEAD: &str =
     "with leases, a redated write stays up to an hour ahead, and beats later writes for as long";
 const SHORT_ID: &str = "`network revoke` lists the beginning of an id, which excludes no node";

@@ -8,12 +8,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
-use std::time::Duration;
 
 use futures_core::Stream;
 use thiserror::Error;
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
 use super::machine_memory::fit_memory;
 use super::stop::Stopped;
@@ -21,7 +19,9 @@ use super::stop::Stopped;
 /// The capacity of an event stream, and its behaviour when full.
 #[derive(Clone, Copy, Debug)]
 pub struct StreamConfig {
-    /// Maximum number of queued events. Default 1,024.
+    /// Maximum number of queued events. The default, 1,048,576, is more than fit: only the bytes limit the stream, and
+    /// each event also counts the memory of its place. Keep it if the reader calls its node, because a node that waits
+    /// for a full stream receives no answers.
     pub events: usize,
     /// Maximum total size of the queued events, in bytes as the subscriber counts them. A single
     /// event is queued regardless of its size. Default 64 MiB, and at most a 16th of the machine's memory.
@@ -35,7 +35,7 @@ pub struct StreamConfig {
 
 impl Default for StreamConfig {
     fn default() -> Self {
-        Self { events: 1_024, bytes: fit_memory(64 << 20, 16), backpressure: false }
+        Self { events: UNLIMITED, bytes: fit_memory(64 << 20, 16), backpressure: false }
     }
 }
 
@@ -65,25 +65,13 @@ struct Queue<T> {
     missed: u64,
     /// The node has waited long enough; until the reader takes something, it does not again.
     given_up: bool,
-    stretch: Stretch,
     closed: bool,
     /// The panic of a closure of the subscriber, which has ended the stream.
     panic: Option<Box<dyn Any + Send>>,
 }
 
-/// Whether a stream [exceeds its number of events](EventStream::stretching).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stretch {
-    Never,
-    /// The stream has not made the node wait since it was last empty.
-    Idle,
-    WaitingSince(Instant),
-    /// Only its bytes limit the stream, until it is empty.
-    Stretched,
-}
-
-/// How long the node waits for a reader before its stream stretches. A ring suspects a member after 1.5 s.
-const STRETCH_AFTER: Duration = Duration::from_millis(250);
+/// From this number of events on, only its bytes limit a stream.
+const UNLIMITED: usize = 1 << 20;
 /// The bytes of an event's allocations that its subscriber does not count.
 const UNCOUNTED: usize = 128;
 
@@ -102,23 +90,11 @@ impl<T> Queue<T> {
     /// The events and bytes that count towards the limits.
     fn load(&self) -> (usize, usize) {
         let events = self.events.len();
-        match self.stretch {
-            // The queue's capacity is up to twice its length.
-            Stretch::Stretched => {
-                (0, self.bytes + events * (2 * size_of::<(T, usize)>() + UNCOUNTED))
-            }
-            _ => (events, self.bytes),
+        if self.config.events < UNLIMITED {
+            return (events, self.bytes);
         }
-    }
-
-    /// The reader has taken an event.
-    fn adjust_stretch(&mut self) {
-        self.stretch = match self.stretch {
-            Stretch::Never => Stretch::Never,
-            _ if self.events.is_empty() => Stretch::Idle,
-            Stretch::WaitingSince(since) if since.elapsed() >= STRETCH_AFTER => Stretch::Stretched,
-            same => same,
-        };
+        // The queue's capacity is up to twice its length.
+        (events, self.bytes + events * (2 * size_of::<(T, usize)>() + UNCOUNTED))
     }
 }
 
@@ -157,15 +133,6 @@ impl<T> EventStream<T> {
         let mut queue = self.shared.lock();
         self.wake_node(&queue);
         queue.config = config;
-    }
-
-    /// Lets a stream with back-pressure take as many events as fit its bytes, while its reader reads but stays behind.
-    /// All protocols of a node stand still while it waits, so a burst of small events could otherwise cost it its locks.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn stretching(self) -> Self {
-        self.shared.lock().stretch = Stretch::Idle;
-        self
     }
 
     /// Wakes the node if it may be waiting for this stream. Any other call would restart its timeout
@@ -216,7 +183,6 @@ impl<T> EventStream<T> {
         let (event, weight) = queue.events.pop_front()?;
         queue.bytes -= weight;
         queue.given_up = false;
-        queue.adjust_stretch();
         if queue.events.is_empty() && queue.events.capacity() > 4 {
             // An idle stream holds little memory.
             queue.events = VecDeque::new();
@@ -318,7 +284,6 @@ where
         bytes: 0,
         missed: 0,
         given_up: false,
-        stretch: Stretch::Never,
         closed: false,
         panic: None,
     };
@@ -387,9 +352,6 @@ impl<T, F> Mapped<T, F> {
             queue.events.push_back((event, weight));
         }
         let congested = waits && queue.is_full();
-        if congested && queue.stretch == Stretch::Idle {
-            queue.stretch = Stretch::WaitingSince(super::System::current().now());
-        }
         drop(queue);
         if let Some(waker) = waker {
             waker.wake();
@@ -462,19 +424,13 @@ mod tests {
         assert_eq!(reader.await.unwrap(), [Err(RecvError::Lagged(1)), Ok(1), Ok(2)]);
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn a_stream_stretches_up_to_its_bytes_until_its_reader_has_caught_up() {
-        let (node, stream) = numbers(StreamConfig { events: 4, bytes: 17_000, backpressure: true });
-        let mut stream = stream.stretching();
-        let fill = || (1..1_000).find(|it| node.offer(it) == Offered::Taken { congested: true });
-        assert_eq!(fill(), Some(4));
-        stream.recv().await.unwrap();
-        assert_eq!(fill(), Some(1), "a short wait changes nothing");
-        tokio::time::sleep(STRETCH_AFTER).await;
-        stream.recv().await.unwrap();
-        assert!(fill().is_some_and(|count| (90..120).contains(&count)));
-        stream.recv_many(1_000).await.unwrap();
-        assert_eq!(fill(), Some(4));
+    #[test]
+    fn by_default_only_bytes_limit_a_stream_and_they_include_its_places() {
+        let (node, _stream) =
+            numbers(StreamConfig { bytes: 1 << 20, backpressure: true, ..StreamConfig::default() });
+        let is_congested = |number: &u32| node.offer(number) == Offered::Taken { congested: true };
+        let count = (1..100_000).find(is_congested).unwrap();
+        assert!((5_000..8_000).contains(&count), "{count}");
     }
 
     #[test]

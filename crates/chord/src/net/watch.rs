@@ -87,7 +87,8 @@ impl ChordSocket {
             matches!(event.of::<Chord>()?, ChordEvent::Watched { watch } if *watch == id)
                 .then_some(())
         };
-        let wakeups = self.mesh().node().subscribe(StreamConfig::default(), select, |()| 0)?;
+        let latest = StreamConfig { events: 1, ..StreamConfig::default() };
+        let wakeups = self.mesh().node().subscribe(latest, select, |()| 0)?;
         // The wake-up for these came before the stream.
         let events = self.chord.with(|chord, cx| chord.take_watched(cx, id))?.into_iter();
         Ok(Watch { chord: self.chord.clone(), id, wakeups, events, has_ended: false, missed: None })

@@ -242,7 +242,7 @@ impl MeshBuilder {
         self
     }
 
-    /// Sets the capacity of the queue for [`MeshSocket::recv`]. Default: 1,024 messages, 64 MiB,
+    /// Sets the capacity of the queue for [`MeshSocket::recv`]. Default: 64 MiB,
     /// and at most a 16th of the machine's memory. With the default number, only the bytes limit
     /// the queue of an application that keeps reading but stays behind.
     #[must_use]

@@ -125,7 +125,7 @@ macro_rules! mesh_options {
         }
 
         /// Sets the capacity of the queue for [`MeshSocket::recv`](rs2p_mesh::MeshSocket::recv).
-        /// Default: 1,024 messages, 64 MiB.
+        /// Default: 64 MiB.
         #[must_use]
         pub fn inbox(mut $this, inbox: $crate::StreamConfig) -> Self {
             $this.$mesh = $this.$mesh.inbox(inbox);

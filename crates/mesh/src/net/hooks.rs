@@ -81,8 +81,7 @@ impl MeshSocket {
             _ => None,
         };
         let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
-        let mut messages =
-            self.node().subscribe(config, taken, |turn| weight(turn.message()))?.stretching();
+        let mut messages = self.node().subscribe(config, taken, |turn| weight(turn.message()))?;
         let takes = move |it: &Received| contain(|| takes(it)) == Some(true);
         #[cfg(feature = "serde")]
         let takes = {

@@ -57,11 +57,7 @@ impl Inbox {
     pub(crate) fn new(node: &Node<Hosting>, config: StreamConfig) -> Result<Self, Stopped> {
         let config = StreamConfig { backpressure: true, ..config };
         let unread = StreamConfig { backpressure: false, ..config };
-        let mut messages = node.subscribe_owned(unread, message, weight)?;
-        // Any other number is the application's choice, and strict.
-        if config.events == StreamConfig::default().events {
-            messages = messages.stretching();
-        }
+        let messages = node.subscribe_owned(unread, message, weight)?;
         let reader = Mutex::new(Reader { messages, config: Some(config) });
         let arrived = Arc::new(Notify::new());
         let waker = Arc::new(WakeAll(arrived.clone())).into();

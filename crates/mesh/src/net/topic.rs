@@ -200,7 +200,7 @@ fn open(topics: &Handle<Topics>, name: &Arc<str>) -> Result<EventStream<Arrival>
         NodeEvent::Mesh(_) => None,
     };
     let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
-    let arrivals = topics.mesh().node().subscribe_sized(config, select)?.stretching();
+    let arrivals = topics.mesh().node().subscribe_sized(config, select)?;
     topics.with(|topics, _| topics.open_stream(name))?;
     Ok(arrivals)
 }

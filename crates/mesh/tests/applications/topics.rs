@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rs2p_mesh::{MeshError, MeshSocket, SendError, Stopped, TopicError, Topics, sim};
+use rs2p_mesh::{MeshError, MeshSocket, SendError, Stopped, StreamConfig, TopicError, Topics, sim};
 use tokio::time::sleep;
 
 use super::{SECOND, eventually, mesh, pair};
@@ -45,19 +45,40 @@ async fn a_long_burst_loses_nothing_on_several_threads() {
 }
 
 #[test]
-fn an_unread_subscription_is_bounded_and_counts_its_losses() {
+fn an_unread_subscription_keeps_what_fits_its_bytes_and_counts_the_rest() {
     sim::run(1, async |sim| {
-        let topics = mesh::<2>(&sim).await.map(|node| node.topic::<u64>("a"));
-        let unread = topics.each_ref().map(|topic| topic.subscribe().unwrap());
-        for number in 0..3_000 {
-            topics[0].publish(&number).await.unwrap();
+        let [node, _peer] = mesh(&sim).await;
+        let (topic, value) = (node.topic::<String>("a"), "x".repeat(1_000_000));
+        let fitting = StreamConfig::default().bytes.div_ceil(value.len());
+        let mut values = topic.subscribe().unwrap();
+        for _ in 0..fitting + 3 {
+            topic.publish(&value).await.unwrap();
         }
-        sleep(10 * SECOND).await;
-        for mut values in unread {
-            assert_eq!(values.recv().await, Err(TopicError::Lagged(3_000 - 1_024)));
-            for _ in 0..1_024 {
-                eventually(values.recv()).await.unwrap();
+        assert_eq!(values.recv().await, Err(TopicError::Lagged(3)));
+        for _ in 0..fitting {
+            eventually(values.recv()).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_subscriber_that_asks_or_publishes_about_each_value_loses_none_of_a_burst() {
+    const BURST: u64 = 1_500;
+    sim::run(1, async |sim| {
+        let [author, reader] = mesh(&sim).await;
+        author.service("stock").serve(async |_, number: u64| number).unwrap();
+        let (stock, topic) = (reader.service::<u64, u64>("stock"), reader.topic::<u64>("a"));
+        let mut values = topic.subscribe().unwrap();
+        for number in 0..BURST {
+            author.topic("a").publish(&number).await.unwrap();
+        }
+        for _ in 0..2 * BURST {
+            let ((from, number), began) = (values.recv().await.unwrap(), sim.elapsed());
+            if from == author.id() {
+                assert_eq!(stock.ask(from, &number).await.unwrap(), number);
+                topic.publish(&number).await.unwrap();
             }
+            assert!(sim.elapsed() - began < SECOND / 2, "a call has waited for the queue");
         }
     });
 }

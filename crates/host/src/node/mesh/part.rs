@@ -105,7 +105,7 @@ impl MeshPart {
             NodeEvent::Mesh(_) => None,
         };
         let events = socket.node().subscribe(config, wanted, weigh).map_err(Error::failed)?;
-        let events = events.stretching().into();
+        let events = events.into();
         let memory = Memory { early: socket.peers().map_err(Error::failed)?, ..Memory::default() };
         // They stay in mind, should the node lose everybody.
         for seed in &options.connect {
