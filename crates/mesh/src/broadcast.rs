@@ -24,7 +24,9 @@ use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, SubFlag, Value};
 
 use self::admission::is_expected;
 use self::backpressure::{check_room, receivers};
-pub(crate) use self::backpressure::{on_stalled_due, on_whisper, watch_full_queues};
+pub(crate) use self::backpressure::{
+    has_room_to_relay, on_stalled_due, on_whisper, watch_full_queues,
+};
 use self::gossip::Gossip;
 use self::number::Number;
 use self::seen::Seen;

@@ -17,6 +17,8 @@
 
 mod hooks;
 mod peers;
+#[cfg(all(feature = "plain", feature = "serde"))]
+mod requests;
 mod sending;
 
 use std::sync::Arc;
@@ -39,7 +41,7 @@ use crate::gate::{Gate, Verdict};
 use crate::membership::Membership;
 use crate::messages::{DUPLICATE, NOTICE, check, is_about_the_mesh};
 use crate::status::MeshStatus;
-use crate::unicast::Unicast;
+use crate::unicast::{Relay, Unicast};
 
 /// A mesh node without I/O. It maintains links to peers, relays broadcasts, and delivers messages.
 ///
@@ -51,6 +53,7 @@ pub struct Mesh {
     membership: Membership,
     broadcast: Broadcast,
     unicast: Unicast,
+    relay: Relay,
     hooks: Hooks,
     started: Option<Time>,
 }
@@ -104,6 +107,7 @@ impl Mesh {
             membership: Membership::new(config.max_addresses, config.seeds, gate),
             broadcast,
             unicast: Unicast::new(secret),
+            relay: Relay::default(),
             hooks: Hooks::default(),
             started: None,
         }
@@ -240,7 +244,10 @@ impl Mesh {
         if received.kind() == MainFlag::Broadcast {
             self.relay(now, &received);
         }
-        let Self { cx, membership, broadcast, unicast, .. } = self;
+        let Self { cx, membership, broadcast, unicast, relay, .. } = self;
+        if relay.on_message(cx, (membership, broadcast), now, &received) {
+            return;
+        }
         let (message, link) = (received.message(), received.link());
         match message.sub_flag() {
             Some(SubFlag::Peers) => membership.on_peers(cx, now, link, message),
@@ -268,7 +275,10 @@ impl Mesh {
             return;
         }
         match Notice::read(received.message(), &received.limits) {
-            Some(Notice::Welcome(seeds)) => {
+            Some(Notice::Welcome(seeds, sent)) => {
+                if let Some(sent) = sent {
+                    membership.on_clock(now, peer, sent);
+                }
                 broadcast.on_welcome(cx, now, link);
                 membership.on_welcome(cx, peer, seeds);
             }
@@ -276,7 +286,9 @@ impl Mesh {
                 membership.on_ticket(cx, now, link, key, (ticket, drawn))
             }
             Some(Notice::Unmergeable(id)) => unicast.stop_merging(cx, membership.peers(), now, id),
-            Some(Notice::Drain) => Notice::Drained.send(cx, now, [link]),
+            Some(Notice::Drain) => membership.on_drain(cx, now, peer, link),
+            Some(Notice::Keep) => membership.on_keep(cx, now, link),
+            Some(Notice::Kept) => membership.on_kept(peer, link),
             Some(Notice::Drained) => membership.on_drained(now, link),
             Some(Notice::Found(address, id)) => {
                 unicast.on_announced(cx, membership, now, link, (address, id))

@@ -1,7 +1,8 @@
 //! Membership: which nodes are peers. See `docs/protocol/mesh.md`.
 //!
 //! This file has the state. `dialling` opens links, `links` turns them into peers, `exchange` finds
-//! further addresses, and `mixing` and `successors` replace peers. `access` and `exclusion` refuse
+//! further addresses, and `mixing` and `successors` replace peers, except those that `keeping` needs.
+//! `access` and `exclusion` refuse
 //! nodes, and `second_link`, `settle` and `duplicates` handle two links with one id. `isolation` and
 //! `refusals` notice that the node has no peers, and why. `acceptance` waits for a new peer to accept
 //! this node, and `seeds` reconnects the parts of a network.
@@ -14,6 +15,7 @@ mod duplicates;
 mod exchange;
 mod exclusion;
 mod isolation;
+mod keeping;
 mod links;
 mod lost_peers;
 mod mixing;
@@ -37,6 +39,7 @@ use rs2p_wire::Value;
 use self::acceptance::Admission;
 use self::address_book::AddressBook;
 use self::isolation::Isolation;
+use self::keeping::PeerClock;
 use self::lost_peers::LostPeers;
 pub(crate) use self::peers::{Peer, Peers};
 use self::refusals::Refusals;
@@ -71,6 +74,7 @@ pub(crate) struct Membership {
     seeds: Vec<Seed>,
     /// The peers that have welcomed this node, with their seeds.
     accepted_by: VecMap<NodeId, Box<[SeedKey]>>,
+    clocks: VecMap<NodeId, PeerClock>,
     /// The links whose peer can still refuse this node.
     admissions: VecMap<LinkId, Admission>,
     successors: Successors,
@@ -101,6 +105,7 @@ impl Membership {
             lost_peers: LostPeers::default(),
             seeds: Vec::new(),
             accepted_by: VecMap::new(),
+            clocks: VecMap::new(),
             admissions: VecMap::new(),
             successors: Successors::default(),
             rewire: Rewire::default(),

@@ -11,6 +11,17 @@ pub(crate) const PROTOCOL: SubFlag = SubFlag::Other(0x24);
 /// The name of the [protocol](crate::Revocations) that spreads lists of revoked nodes.
 pub(crate) const REVOCATIONS: &str = "revocations";
 
+/// What the relays of answers share with the protocol of requests.
+pub(crate) mod requests {
+    use std::time::Duration;
+
+    pub(crate) const NAME: &str = "rs2p.requests";
+    /// Kinds of messages.
+    pub(crate) const REQUEST: u64 = 0;
+    pub(crate) const RELAYED: u64 = 4;
+    pub(crate) const MAX_TIMEOUT: Duration = Duration::from_secs(3_600);
+}
+
 /// Whispered to an rs2p node when another node with its id was met: `[flag, address, refused]`. The
 /// address is `[nil, nil]` if the other node has none; `refused` is 1 for the node whose link is
 /// closed, else 0. With a number in the place of the address, `[flag, number, returns]`, it

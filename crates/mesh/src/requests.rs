@@ -1,14 +1,16 @@
 //! Requests and their answers, without I/O: see `docs/protocol/requests.md`.
 //!
-//! The asker keeps a [`Pending`] entry until the deadline. The receiver queues the request in the [`Jobs`] of its
-//! service, and emits it when the handler has room. Both send through the [`Outbox`].
+//! A request belongs to its connection: the asker keeps that open, the answer returns on it, and its end fails the
+//! request. [`Asking`] has the requests of this node, and [`Serving`] those of others. Both send through the [`Outbox`].
 
+mod asking;
 pub(crate) mod error;
 pub(crate) mod jobs;
 pub(crate) mod message;
 mod outbox;
+mod relayed;
+mod serving;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,19 +18,23 @@ use rand::Rng as _;
 use rs2p_base::{NodeId, ProtocolVersion, RequestId};
 use rs2p_wire::{MainFlag, MessageId, Value, memory_size};
 
+use self::asking::Asking;
+pub(crate) use self::asking::MAX_ANSWERS;
 use self::error::RequestError;
-use self::jobs::{Jobs, Ticket};
-use self::message::{Message, Refusal};
+use self::jobs::{Ticket, Way};
+use self::message::{Answer, Message, Refusal, Request};
 use self::outbox::Outbox;
+use self::serving::Serving;
 use crate::error::{DeliverError, SendError};
 use crate::event::Received;
+use crate::messages::requests::{NAME, RELAYED};
 use crate::protocol::{Context, Protocol};
 
 /// The requests that a node has sent and received.
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
-    pending: BTreeMap<u64, Pending>,
-    services: BTreeMap<Arc<str>, Jobs>,
+    asking: Asking,
+    serving: Serving,
     outbox: Outbox,
 }
 
@@ -43,22 +49,19 @@ pub(crate) struct Call {
 pub(crate) enum RequestEvent {
     /// The handler of a service has to run, and then to [finish](Requests::finish) the ticket.
     Job(Arc<str>, Ticket, Value),
+    /// A service that was [stopped](Requests::stop) has no running handler left.
+    Stopped(Arc<str>),
     Answer(RequestId, Result<(NodeId, Value), RequestError>),
     /// The time limit of a request has passed.
     Expired(RequestId),
 }
 
-/// A request of this node that accepts answers.
-#[derive(Debug)]
-struct Pending {
-    request: RequestId,
-    asked: Asked,
-}
-
-#[derive(Debug)]
-enum Asked {
-    One(NodeId),
-    All { answered: BTreeSet<NodeId> },
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Timer {
+    /// The request with this number expires.
+    Expiry(u64),
+    /// The links of the open requests have to be kept for longer.
+    Keep,
 }
 
 type Cx<'a> = Context<'a, Requests>;
@@ -72,45 +75,52 @@ impl Call {
 
 impl Requests {
     /// Accepts requests for a service from now on.
-    pub(crate) fn serve(
-        &mut self,
-        service: Arc<str>,
-        concurrency: usize,
-    ) -> Result<(), RequestError> {
-        if self.services.contains_key(&service) {
-            return Err(RequestError::AlreadyServed);
+    pub(crate) fn serve(&mut self, service: Arc<str>, limit: usize) -> Result<(), RequestError> {
+        self.serving.serve(service, limit)
+    }
+
+    /// Refuses all further and all waiting requests of a service, or of each.
+    pub(crate) fn stop(&mut self, cx: &mut Cx<'_>, service: Option<&str>) {
+        for ticket in self.serving.stop(service) {
+            self.answer(cx, ticket, Err(Refusal::NoHandler));
         }
-        self.services.insert(service, Jobs::new(concurrency));
-        Ok(())
+    }
+
+    /// Whether handlers of a stopped service still run.
+    pub(crate) fn is_stopping(&self, service: &str) -> bool {
+        self.serving.is_stopping(service)
+    }
+
+    /// Whether a handler runs, or its answer waits for room.
+    pub(crate) fn owes_answers(&self) -> bool {
+        self.serving.is_running() || self.outbox.is_sending_answers()
     }
 
     /// Sends a request to one node, or to all. This node can be among them.
     pub(crate) fn ask(
         &mut self,
         cx: &mut Cx<'_>,
-        Call { request, number }: Call,
+        call: Call,
         to: Option<NodeId>,
         service: &str,
         timeout: Duration,
         value: Value,
     ) -> Result<RequestId, SendError> {
-        let message = Message::Request { number, service: service.to_owned(), timeout, value };
-        if to.is_none() {
-            cx.broadcast(message.clone().into_packets())?;
-        }
-        let asked = to.map_or(Asked::All { answered: BTreeSet::new() }, Asked::One);
-        self.pending.insert(number, Pending { request, asked });
-        cx.set_timer(number, timeout);
+        let request = Request::new(call.number, service.to_owned(), timeout, value);
         match to {
-            Some(to) if to != cx.id() => self.outbox.push(to, cx.now() + timeout, message),
-            _ => self.receive(cx, cx.id(), to.is_none(), message),
+            None => self.asking.ask_all(cx, call, request.clone())?,
+            Some(to) => self.asking.ask(cx, call, to, request.clone()),
         }
-        Ok(request)
+        match to {
+            Some(to) if to != cx.id() => self.outbox.push_request(to, cx.now() + timeout, request),
+            _ => self.on_request(cx, cx.id(), to.is_none(), request),
+        }
+        Ok(call.request)
     }
 
     /// Ignores all further answers to a request.
     pub(crate) fn cancel(&mut self, cx: &mut Cx<'_>, call: Call) {
-        self.abandon(cx, call.number);
+        self.asking.abandon(cx, &mut self.outbox, call.number);
     }
 
     /// Ends a job, without a result if its deadline has passed.
@@ -121,103 +131,91 @@ impl Requests {
         ticket: Ticket,
         result: Option<Result<Value, Refusal>>,
     ) {
-        if let Some(jobs) = self.services.get_mut(service) {
-            jobs.finish(ticket);
-        }
+        self.serving.finish(service, ticket);
         if let Some(result) = result {
             self.answer(cx, ticket, result);
         }
     }
 
-    fn receive(&mut self, cx: &mut Cx<'_>, from: NodeId, is_broadcast: bool, message: Message) {
-        match message {
-            Message::Request { number, service, timeout, value } => {
-                let ticket = Ticket::new(from, number, cx.now() + timeout, &value);
-                if let Some(jobs) = self.services.get_mut(service.as_str()) {
-                    if !jobs.admit(ticket, value) {
-                        self.answer(cx, ticket, Err(Refusal::Busy));
-                    }
-                } else if !is_broadcast {
-                    self.answer(cx, ticket, Err(Refusal::NoHandler));
-                }
-            }
-            Message::Answer { .. } if is_broadcast => {}
-            Message::Answer { number, result } => self.on_answer(cx, from, number, result),
+    fn on_request(&mut self, cx: &mut Cx<'_>, from: NodeId, is_broadcast: bool, request: Request) {
+        if request.only.is_some_and(|node| node != cx.id()) {
+            return;
+        }
+        let ticket = Ticket::new(cx.now(), cx.network_time(), from, is_broadcast, &request);
+        if let Err(refusal) = self.serving.admit(cx.now(), &request.service, ticket, request.value)
+        {
+            self.answer(cx, ticket, Err(refusal));
         }
     }
 
     fn answer(&mut self, cx: &mut Cx<'_>, ticket: Ticket, result: Result<Value, Refusal>) {
-        let Ticket { asker, deadline, number, .. } = ticket;
-        if asker == cx.id() {
-            self.on_answer(cx, asker, number, result);
-        } else {
-            self.outbox.push(asker, deadline, Message::Answer { number, result });
+        let Ticket { asker, deadline, number, way, .. } = ticket;
+        let is_wanted = !(ticket.is_for_all && result == Err(Refusal::NoHandler));
+        if !is_wanted || deadline <= cx.now() {
+            return;
         }
-    }
-
-    fn on_answer(
-        &mut self,
-        cx: &mut Cx<'_>,
-        from: NodeId,
-        number: u64,
-        result: Result<Value, Refusal>,
-    ) {
-        let Some(pending) = self.pending.get_mut(&number) else { return };
-        let request = pending.request;
-        let mut result = result.map_err(|refusal| RequestError::refused(from, refusal));
-        match &mut pending.asked {
-            Asked::One(asked) if *asked != from => return,
-            Asked::One(_) => _ = self.remove(cx, number),
-            Asked::All { answered } if answered.contains(&from) => return,
-            Asked::All { answered } if answered.len() < MAX_ANSWERS => _ = answered.insert(from),
-            Asked::All { .. } => result = Err(RequestError::Lagged(1)),
-        }
-        cx.emit(RequestEvent::Answer(request, result.map(|value| (from, value))));
-    }
-
-    /// Ends a request that can still be in the outbox.
-    fn abandon(&mut self, cx: &mut Cx<'_>, number: u64) -> Option<RequestId> {
-        let Pending { request, asked } = self.remove(cx, number)?;
-        if let Asked::One(to) = asked {
-            self.outbox.withdraw(to, number);
-        }
-        Some(request)
-    }
-
-    fn remove(&mut self, cx: &mut Cx<'_>, number: u64) -> Option<Pending> {
-        cx.cancel_timer(number);
-        self.pending.remove(&number)
-    }
-
-    fn report_unsent(&mut self, cx: &mut Cx<'_>) {
-        while let Some((number, error)) = self.outbox.poll_failed() {
-            if let Some(Pending { request, .. }) = self.remove(cx, number) {
-                cx.emit(RequestEvent::Answer(request, Err(RequestError::NotSent(error))));
+        let answer = Answer { number, result, sent: Some(cx.now()) };
+        match way {
+            _ if asker == cx.id() => self.asking.on_answer(cx, &mut self.outbox, asker, answer),
+            Way::RelayedUpTo(limit)
+                if answer.size() <= limit && cx.mesh.route_of(asker, number) != Some(asker) =>
+            {
+                let payload = relayed::write(cx.mesh, asker, answer);
+                cx.mesh.relay_answer(cx.now, (asker, number), payload);
             }
+            _ => self.outbox.push_answer(asker, deadline, way, answer),
+        }
+    }
+
+    fn take_outcomes(&mut self, cx: &mut Cx<'_>) {
+        while let Some(outcome) = self.outbox.poll_outcome() {
+            self.asking.on_outcome(cx, outcome);
         }
     }
 }
 
 impl Protocol for Requests {
-    const NAME: &'static str = "rs2p.requests";
+    const NAME: &'static str = NAME;
     type Event = RequestEvent;
-    /// The number of the request that expires.
-    type Timer = u64;
+    type Timer = Timer;
 
     fn on_message(&mut self, cx: &mut Cx<'_>, received: &Received) {
+        let packets = received.packets();
+        if packets.first().and_then(Value::as_u64) == Some(RELAYED) {
+            if let Some((author, answer)) = relayed::read(cx.mesh, packets) {
+                self.asking.on_answer(cx, &mut self.outbox, author, answer);
+            }
+            return;
+        }
         let is_broadcast = received.kind() == MainFlag::Broadcast;
         // A network key authenticates the peer of a connection, even if members do not sign.
         let from = if is_broadcast { received.sender_id() } else { Some(received.neighbour()) };
-        if let Some(from) = from.filter(|from| *from != cx.id())
-            && let Some(message) = Message::read(received.packets())
-        {
-            self.receive(cx, from, is_broadcast, message);
+        let Some(from) = from.filter(|from| *from != cx.id()) else { return };
+        match Message::read(packets) {
+            Some(Message::Request(request)) => self.on_request(cx, from, is_broadcast, request),
+            Some(Message::Answer(answer)) if !is_broadcast => {
+                if let Some(sent) = answer.sent {
+                    cx.mesh.on_clock_of(cx.now, from, sent);
+                }
+                self.asking.on_answer(cx, &mut self.outbox, from, answer);
+            }
+            _ => {}
         }
     }
 
-    fn on_timer(&mut self, cx: &mut Cx<'_>, number: u64) {
-        if let Some(request) = self.abandon(cx, number) {
-            cx.emit(RequestEvent::Expired(request));
+    fn on_disconnected(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
+        self.asking.on_disconnected(cx, peer);
+        self.serving.on_disconnected(peer);
+    }
+
+    fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
+        match timer {
+            Timer::Expiry(number) => {
+                if let Some(request) = self.asking.abandon(cx, &mut self.outbox, number) {
+                    cx.emit(RequestEvent::Expired(request));
+                }
+            }
+            Timer::Keep => self.asking.keep_links(cx),
         }
     }
 
@@ -228,25 +226,24 @@ impl Protocol for Requests {
         result: &Result<MessageId, DeliverError>,
     ) {
         self.outbox.on_delivered(request, result.as_ref().err());
-        self.report_unsent(cx);
+        // A search can fail just when its request expires, and its error says more.
+        self.take_outcomes(cx);
     }
 
     fn flush(&mut self, cx: &mut Cx<'_>) {
         self.outbox.flush(cx);
-        self.report_unsent(cx);
-        for (service, jobs) in &mut self.services {
-            while let Some((ticket, value)) =
-                jobs.start(cx.now(), |it| self.outbox.has_room_for(it))
-            {
-                cx.emit(RequestEvent::Job(service.clone(), ticket, value));
-            }
+        let late = self.serving.start_jobs(cx, &self.outbox);
+        if !late.is_empty() {
+            late.into_iter().for_each(|ticket| self.answer(cx, ticket, Err(Refusal::Late)));
+            self.outbox.flush(cx);
         }
+        self.take_outcomes(cx);
     }
 
     fn completes(event: &RequestEvent) -> Option<RequestId> {
         match event {
             RequestEvent::Answer(request, _) | RequestEvent::Expired(request) => Some(*request),
-            RequestEvent::Job(..) => None,
+            RequestEvent::Job(..) | RequestEvent::Stopped(_) => None,
         }
     }
 
@@ -255,7 +252,7 @@ impl Protocol for Requests {
             RequestEvent::Job(.., value) | RequestEvent::Answer(_, Ok((_, value))) => {
                 Some(memory_size(value))
             }
-            RequestEvent::Answer(..) | RequestEvent::Expired(_) => Some(0),
+            _ => Some(0),
         }
     }
 
@@ -264,6 +261,3 @@ impl Protocol for Requests {
         Vec::new()
     }
 }
-
-/// The nodes whose answers to one request are accepted.
-pub(crate) const MAX_ANSWERS: usize = 65_536;

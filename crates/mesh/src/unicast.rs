@@ -1,6 +1,7 @@
 //! Unicast: messages to one node, and the search for its address. See "Replies and routes" in
 //! `docs/protocol/mesh.md`.
 
+mod relay;
 mod routes;
 mod wanted;
 
@@ -10,6 +11,7 @@ use std::time::Duration;
 use rs2p_base::{Endpoint, Fanout, Link, LinkId, NodeId, RequestId, Time};
 use rs2p_wire::{IdEncoding, MainFlag, Message, SubFlag, Value, text_bytes};
 
+pub(crate) use self::relay::Relay;
 use self::routes::Routes;
 use self::wanted::{MERGEABLE, Wanted};
 use crate::broadcast::{Broadcast, SeenCache};

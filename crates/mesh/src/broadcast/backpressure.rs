@@ -95,7 +95,7 @@ pub(crate) fn on_whisper(cx: &mut Cx, now: Time, link: LinkId, bytes: usize) {
 }
 
 /// Whether a link takes the payload of another node's broadcast.
-pub(super) fn has_room_to_relay(cx: &Cx, link: LinkId, message: &Message) -> bool {
+pub(crate) fn has_room_to_relay(cx: &Cx, link: LinkId, message: &Message) -> bool {
     has_room(cx, link, message.body().len(), RELAYED_UP_TO)
 }
 

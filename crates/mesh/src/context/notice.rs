@@ -8,14 +8,18 @@ use crate::messages::{NOTICE, payload, read_listed};
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Notice {
-    /// The sender has accepted the receiver as a peer, and has these seeds.
-    Welcome(Vec<SeedKey>),
+    /// The sender has accepted the receiver as a peer, and has these seeds. From 0.1.4 on, the time of its clock follows.
+    Welcome(Vec<SeedKey>, Option<Time>),
     /// A node is a peer of this seed, or offers to dial it. That node's time identifies copies.
     Seed(SeedKey, Ticket, Time),
     /// The sender closes the link once all that is queued on it has arrived.
     Drain,
     /// The answer to [`Drain`](Self::Drain).
     Drained,
+    /// The sender needs the link for a request, so it must not be replaced.
+    Keep,
+    /// The answer to [`Keep`](Self::Keep).
+    Kept,
     /// The address of a node that several others have requested.
     Found(Endpoint, NodeId),
     /// Requests for this node cross a peer that does not pass on [`Found`](Self::Found).
@@ -54,7 +58,8 @@ impl Notice {
         Some(match packets.nth(1)?.as_u64()? {
             0 => {
                 let (keys, _) = packets.next()?.text_bytes()?.as_chunks();
-                Self::Welcome(keys.iter().take(Self::MAX_SEEDS).copied().collect())
+                let sent = packets.next().and_then(|time| time.as_u64()).map(Time::from_millis);
+                Self::Welcome(keys.iter().take(Self::MAX_SEEDS).copied().collect(), sent)
             }
             1 => {
                 let key = packets.next()?.text_bytes()?.try_into().ok()?;
@@ -65,6 +70,8 @@ impl Notice {
             4 => Self::Drained,
             5 => read_listed(&packets.next()?).map(|(address, id)| Self::Found(address, id))?,
             6 => Self::Unmergeable(NodeId::from_text(packets.next()?.text_bytes()?).ok()?),
+            14 => Self::Keep,
+            15 => Self::Kept,
             _ => return None,
         })
     }
@@ -85,7 +92,12 @@ impl Notice {
 
     fn packets(&self) -> Vec<Value> {
         match self {
-            Self::Welcome(keys) => vec![0.into(), Value::Binary(keys.concat())],
+            Self::Welcome(keys, sent) => {
+                let sent = sent.map(|time| time.as_millis().into());
+                [0.into(), Value::Binary(keys.concat())].into_iter().chain(sent).collect()
+            }
+            Self::Keep => vec![14.into()],
+            Self::Kept => vec![15.into()],
             Self::Seed(key, ticket, drawn) => {
                 vec![1.into(), Value::Binary(key.into()), ticket.0.into(), drawn.as_millis().into()]
             }
@@ -112,8 +124,11 @@ mod tests {
     #[test]
     fn notices_have_these_bytes() {
         let found = Notice::Found("1.2.3.4:5".parse().unwrap(), "2sei".parse().unwrap());
-        let golden: [(Notice, &[u8]); 6] = [
-            (Notice::Welcome(vec![*b"seed key"]), b"#\x00\xc4\x08seed key"),
+        let golden: [(Notice, &[u8]); 9] = [
+            (Notice::Welcome(vec![*b"seed key"], None), b"#\x00\xc4\x08seed key"),
+            (Notice::Welcome(Vec::new(), Some(Time::from_millis(7))), b"#\x00\xc4\x00\x07"),
+            (Notice::Keep, b"#\x0e"),
+            (Notice::Kept, b"#\x0f"),
             (
                 Notice::Seed(*b"seed key", Ticket(9), Time::from_millis(7)),
                 b"#\x01\xc4\x08seed key\x09\x07",
@@ -133,7 +148,7 @@ mod tests {
     #[test]
     fn lists_are_read_up_to_their_limits() {
         let read = |notice| Notice::read(&message(&notice), &Limits::default());
-        let welcome = |count| Notice::Welcome(vec![[1; 8]; count]);
+        let welcome = |count| Notice::Welcome(vec![[1; 8]; count], None);
         assert_eq!(read(welcome(1_000)), Some(welcome(Notice::MAX_SEEDS)));
     }
 }

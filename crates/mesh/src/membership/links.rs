@@ -42,7 +42,7 @@ impl Membership {
         let (handshake, origin, kind) = (via.peer().cloned()?, via.origin(), PeerKind::of(via));
         if self.is_second_link(cx, now, id, link) {
             // Its messages are delivered while it waits.
-            self.welcome().send(cx, now, [link]);
+            self.welcome(now).send(cx, now, [link]);
             return None;
         }
         self.forget_incompatible(Some(id), handshake.address.as_ref());
@@ -82,7 +82,7 @@ impl Membership {
             tracing::info!(peer = %id, address = %info.address, outgoing = info.outgoing, "connected");
             cx.emit(MeshEvent::Connected(info));
         }
-        self.welcome().send(cx, now, [link]);
+        self.welcome(now).send(cx, now, [link]);
         self.greet(cx, now, link);
         self.send_peers(cx, now, link);
         if kind == PeerKind::Js2p && !origin.is_outgoing() {
@@ -228,6 +228,7 @@ impl Membership {
         self.admit_second_links(cx, now, peer);
         if !self.peers.contains_key(&peer) {
             self.accepted_by.remove(&peer);
+            self.clocks.remove(&peer);
         }
     }
 

@@ -9,7 +9,7 @@
 //! A partition would never heal if both sides had enough links. A node therefore keeps redialling
 //! peers whose link failed, at growing intervals.
 //!
-//! Links to legacy peers, links that the user opened and links that carry a file are never
+//! Links to legacy peers, links that the user opened and links that carry a file or a request are never
 //! replaced. Links that deliver new broadcasts first are preferably kept, which hinders eclipse
 //! attacks.
 
@@ -178,8 +178,12 @@ impl Membership {
 
     /// A protocol transfers data on a link. Replacing it would lose what is under way.
     pub(crate) fn keep_while_busy(&mut self, cx: &mut Cx, now: Time, link: LinkId) {
+        self.keep_until(cx, link, now + BUSY_FOR);
+    }
+
+    pub(super) fn keep_until(&mut self, cx: &mut Cx, link: LinkId, until: Time) {
         let Some(dialled) = self.dialled.get_mut(&link) else { return };
-        dialled.busy_until = now + BUSY_FOR;
+        dialled.busy_until = dialled.busy_until.max(until);
         if std::mem::take(&mut dialled.is_retiring) {
             cx.timers.set(Timer::Retire(link), None);
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use rs2p_base::{Link, LinkId, Links, NodeId, Time, VecMap};
 use rs2p_wire::IdEncoding;
 
+use super::keeping::Consent;
 use crate::event::{PeerInfo, is_js};
 use crate::gate::Penalty;
 
@@ -118,6 +119,9 @@ pub(crate) struct Peer {
     pub(super) has_delivered: bool,
     /// The address at which it sees this node.
     pub(super) sees: Option<IpAddr>,
+    /// Until when a request needs its link.
+    pub(super) needed_until: Time,
+    pub(super) consent: Consent,
 }
 
 impl Peer {
@@ -136,6 +140,8 @@ impl Peer {
             news: 0,
             has_delivered: false,
             sees,
+            needed_until: Time::default(),
+            consent: Consent::None,
         }
     }
 

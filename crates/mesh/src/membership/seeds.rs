@@ -98,12 +98,12 @@ impl Membership {
         self.seeds.sort_unstable_by_key(|seed| seed.key);
         self.seeds.truncate(Notice::MAX_SEEDS);
         self.seeds.shrink_to_fit();
-        self.welcome().send(cx, now, self.peers.values().map(|peer| peer.link));
+        self.welcome(now).send(cx, now, self.peers.values().map(|peer| peer.link));
         self.plan_seeds(cx);
     }
 
-    pub(super) fn welcome(&self) -> Notice {
-        Notice::Welcome(self.seeds.iter().map(|seed| seed.key).collect())
+    pub(super) fn welcome(&self, now: Time) -> Notice {
+        Notice::Welcome(self.seeds.iter().map(|seed| seed.key).collect(), Some(now))
     }
 
     pub(crate) fn on_seeds_due(&mut self, cx: &mut Cx, now: Time) {

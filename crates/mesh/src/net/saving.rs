@@ -4,6 +4,8 @@
 use std::path::PathBuf;
 #[cfg(feature = "store")]
 use std::sync::Arc;
+#[cfg(feature = "serde")]
+use std::time::Duration;
 
 use rs2p_base::net::Stopped;
 #[cfg(feature = "store")]
@@ -19,6 +21,8 @@ use crate::net::file::{File, ProtocolFile};
 use crate::net::handle::Handle;
 use crate::net::socket::MeshSocket;
 use crate::protocol::Protocol;
+#[cfg(feature = "serde")]
+use crate::requests::Requests;
 
 impl MeshSocket {
     /// Waits until the current changes of all [durable](crate::Durable) protocols are on the disk. Cancel safe.
@@ -41,6 +45,47 @@ impl MeshSocket {
     /// Some changes are not in the file; or the node [had stopped](Self::stopped) before, for another cause than a
     /// close. It has stopped in any case.
     pub async fn try_close(&self) -> Result<(), SaveError> {
+        #[cfg(feature = "serde")]
+        if self.stop_services() {
+            let (node, (sender, closed)) = (self.clone(), tokio::sync::oneshot::channel());
+            // The node also stops if this future is dropped.
+            let close = async move {
+                node.wait_for_handlers().await;
+                let _ = sender.send(node.close_now().await);
+            };
+            rs2p_base::net::System::current().spawn_on(close, self.node().runtime());
+            return closed.await.map_err(|_| Stopped)?;
+        }
+        self.close_now().await
+    }
+
+    /// Returns whether handlers still have to answer.
+    #[cfg(feature = "serde")]
+    fn stop_services(&self) -> bool {
+        let requests = Handle::<Requests>::without_share(self.clone());
+        let stopped = requests.with(|requests, cx| {
+            requests.stop(cx, None);
+            requests.owes_answers()
+        });
+        stopped == Ok(true)
+    }
+
+    #[cfg(feature = "serde")]
+    async fn wait_for_handlers(&self) {
+        /// A handler that closes its own node waits for itself, so the wait needs an end.
+        const LONGEST: Duration = Duration::from_secs(5);
+        /// An answer that leaves its queue emits no event.
+        const LOOK_EVERY: Duration = Duration::from_millis(10);
+        let requests = Handle::<Requests>::without_share(self.clone());
+        let answered = async {
+            while requests.read(Requests::owes_answers) == Ok(true) {
+                tokio::time::sleep(LOOK_EVERY).await;
+            }
+        };
+        self.node().within(LONGEST, answered).await;
+    }
+
+    async fn close_now(&self) -> Result<(), SaveError> {
         // A node that has stopped reports that below.
         let _ = self.call(|mesh, now| mesh.send_last_words(now));
         #[cfg(feature = "store")]

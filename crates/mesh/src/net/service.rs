@@ -16,6 +16,7 @@ use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::messages::requests::MAX_TIMEOUT;
 use crate::net::handle::Handle;
 use crate::net::hooks::contained;
 use crate::net::socket::MeshSocket;
@@ -23,7 +24,7 @@ use crate::node::NodeEvent;
 use crate::protocol::Protocol as _;
 use crate::protocols::AnyEvent;
 use crate::requests::error::RequestError;
-use crate::requests::message::{MAX_TIMEOUT, Refusal};
+use crate::requests::message::Refusal;
 use crate::requests::{Call, MAX_ANSWERS, RequestEvent, Requests};
 use crate::typed::{from_unsorted_packet, to_packet};
 
@@ -57,7 +58,7 @@ impl MeshSocket {
 /// # }
 /// ```
 ///
-/// A request is never repeated, so a handler runs at most once for it. `docs/protocol/requests.md` lists the limits.
+/// A handler runs at most once for a request. `docs/protocol/requests.md` lists the limits.
 pub struct Service<Q, A> {
     untyped: Untyped,
     types: PhantomData<fn(Q) -> A>,
@@ -79,7 +80,7 @@ impl<Q, A> Service<Q, A> {
         self
     }
 
-    /// Answers requests until the node stops. Each runs in a task of its own, with a clone of `handler`, which receives
+    /// Answers requests until the service or the node [stops](Self::stop). Each runs in a task of its own, with a clone of `handler`, which receives
     /// the asker's id and the request. Askers take turns if more requests wait than may run.
     ///
     /// The handler's future is dropped at the asker's time limit, so spawn work that has to finish. If it panics, the
@@ -106,6 +107,20 @@ impl<Q, A> Service<Q, A> {
             })
         }))
     }
+
+    /// Ends [`serve`](Self::serve), and waits until its running handlers have answered. Waiting and further requests
+    /// get [`RequestError::NoHandler`], so their askers can safely try another node. Afterwards, `serve` can be called
+    /// again. If the future is dropped after its first poll, the service still stops.
+    ///
+    /// A handler that awaits this call waits for itself, until its asker's time limit.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn stop(&self) -> Result<(), Stopped> {
+        let Untyped { requests, name, .. } = &self.untyped;
+        requests.with(|requests, cx| requests.stop(cx, Some(name)))?;
+        requests.wait_for(|requests| (!requests.is_stopping(name)).then_some(())).await
+    }
 }
 
 impl<Q: Serialize, A: DeserializeOwned> Service<Q, A> {
@@ -119,8 +134,8 @@ impl<Q: Serialize, A: DeserializeOwned> Service<Q, A> {
         Ok(decode(self.untyped.ask(node, value).await?)?.1)
     }
 
-    /// Asks all nodes that serve the name, including this one. Each connects to this node for its answer, so a node
-    /// that cannot be dialled gets only the answers of its peers. Waits and cancels like [`MeshSocket::send`].
+    /// Asks all nodes that serve the name, including this one. Each connects to this node for its answer, or
+    /// sends it through relays if this node cannot be dialled. Waits and cancels like [`MeshSocket::send`].
     ///
     /// # Errors
     /// As [`MeshSocket::send_as`]; or the send queues stay full until the time limit. No handler runs then.
@@ -206,22 +221,28 @@ impl Untyped {
         // The protocol emits no more jobs than may run.
         let all = StreamConfig { events: usize::MAX, bytes: usize::MAX, backpressure: false };
         let name = self.name.clone();
-        let mut jobs =
-            self.events(all, move |it| matches!(it, RequestEvent::Job(of, ..) if *of == name))?;
+        let mut jobs = self.events(all, move |event| {
+            matches!(event, RequestEvent::Job(of, ..) | RequestEvent::Stopped(of) if *of == name)
+        })?;
         let system = self.requests.with(|requests, _| {
             requests.serve(self.name.clone(), self.concurrency).map(|()| System::current())
         })??;
         let node = self.requests.mesh().node();
-        let (weak, spawner) = (node.downgrade(), system.clone());
+        let (weak, spawner) = (Arc::new(node.downgrade()), system.clone());
         let dispatch = async move {
             while let Ok(RequestEvent::Job(name, ticket, value)) = jobs.recv().await {
-                let Some(node) = weak.upgrade() else { return };
-                let (left, weak) = (ticket.deadline.since(node.now()), node.downgrade());
-                let handling = contained(handler(ticket.asker, value));
+                let (handling, weak) = (contained(handler(ticket.asker, value)), weak.clone());
                 spawner.spawn(async move {
-                    let panicked = || Err(Refusal::Failed("it has panicked".into()));
-                    let result = tokio::time::timeout(left, handling).await.ok();
-                    let result = result.map(|ended| ended.unwrap_or_else(panicked));
+                    let Some(now) = weak.upgrade().map(|node| node.now()) else { return };
+                    let result = if now < ticket.start_by {
+                        let panicked = || Err(Refusal::Failed("it has panicked".into()));
+                        let ended =
+                            tokio::time::timeout(ticket.deadline.since(now), handling).await;
+                        ended.ok().map(|ended| ended.unwrap_or_else(panicked))
+                    } else {
+                        // The process was paused, or its runtime was busy.
+                        Some(Err(Refusal::Late))
+                    };
                     let Some(node) = weak.upgrade() else { return };
                     // A node that has stopped sends no answer.
                     let _ = node.call(|node, now| {

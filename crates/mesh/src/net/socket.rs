@@ -553,6 +553,8 @@ impl MeshSocket {
     /// messages, within [`NetConfig::flush_timeout`]. If the future is dropped, the shutdown continues in the
     /// background. [`try_close`](Self::try_close) also reports failures.
     ///
+    /// Services stop first, and their running handlers get 5 s to answer. `Service::stop` waits for longer ones.
+    ///
     /// [`NetConfig::flush_timeout`]: rs2p_base::net::NetConfig::flush_timeout
     pub async fn close(&self) {
         // The store has logged what it lacks, and the driver why it has stopped.

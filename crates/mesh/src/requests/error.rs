@@ -17,7 +17,7 @@ pub enum RequestError {
     /// The request was not sent, so no handler has run.
     #[error(transparent)]
     NotSent(MeshError),
-    /// No answer has arrived in time. The handler may have run, or can still run.
+    /// No answer has arrived in time. The handler may have run. It does not start later, except on a node of 0.1.3.
     #[error("no answer within {0:?}: the node is slow or offline, or its program has no services")]
     Timeout(Duration),
     /// The node does not serve this name.
@@ -44,6 +44,11 @@ pub enum RequestError {
     /// This node has stopped. The handler may have run.
     #[error(transparent)]
     Stopped(#[from] Stopped),
+    /// The connection that carried the request has ended. The handler may have run, or can still be running.
+    #[error(
+        "the connection to {0} has ended before its answer: the node has stopped, or is cut off"
+    )]
+    Disconnected(NodeId),
 }
 
 impl RequestError {
@@ -54,12 +59,14 @@ impl RequestError {
         }
     }
 
-    pub(super) fn refused(node: NodeId, refusal: Refusal) -> Self {
+    /// `None` if the asker repeats the request instead.
+    pub(super) fn refused(node: NodeId, refusal: Refusal) -> Option<Self> {
         match refusal {
-            Refusal::NoHandler => Self::NoHandler(node),
-            Refusal::Busy => Self::Busy(node),
-            Refusal::Invalid(reason) => Self::InvalidRequest(node, reason),
-            Refusal::Failed(reason) => Self::Failed(node, reason),
+            Refusal::NoHandler => Some(Self::NoHandler(node)),
+            Refusal::Busy => Some(Self::Busy(node)),
+            Refusal::Invalid(reason) => Some(Self::InvalidRequest(node, reason)),
+            Refusal::Failed(reason) => Some(Self::Failed(node, reason)),
+            Refusal::Late => None,
         }
     }
 }
@@ -70,7 +77,9 @@ impl Retryable for RequestError {
             Self::NotSent(cause) if cause.retry() == Retry::Never => Retry::Never,
             // A node that has just started can lack its handler.
             Self::NotSent(_) | Self::Busy(_) | Self::NoHandler(_) => Retry::Safe,
-            Self::Timeout(_) | Self::Failed(..) | Self::Lagged(_) => Retry::IfIdempotent,
+            Self::Disconnected(_) | Self::Timeout(_) | Self::Failed(..) | Self::Lagged(_) => {
+                Retry::IfIdempotent
+            }
             Self::InvalidRequest(..)
             | Self::InvalidAnswer(..)
             | Self::AlreadyServed

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use rs2p_base::{NodeId, Time};
 use rs2p_wire::{Value, memory_size};
 
+use super::message::Request;
+
 /// Requests that wait for the handler, and the count of those that it runs.
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
@@ -27,14 +29,58 @@ struct Asker {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ticket {
     pub(crate) asker: NodeId,
+    /// The handler does not start from this time on. It is no later than the asker's limit.
+    pub(crate) start_by: Time,
+    /// The handler is dropped at this time. It is no earlier than the asker's limit.
     pub(crate) deadline: Time,
     pub(super) number: u64,
+    pub(super) way: Way,
+    pub(super) is_for_all: bool,
     cost: usize,
 }
 
+/// How an answer reaches its asker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Way {
+    /// On the connection of its request, or not at all.
+    Connection,
+    /// On any connection, which this node dials if necessary.
+    Dialled,
+    /// Along the route of its request if it has at most so many bytes, else as `Dialled`.
+    RelayedUpTo(usize),
+}
+
 impl Ticket {
-    pub(super) fn new(asker: NodeId, number: u64, deadline: Time, value: &Value) -> Self {
-        Self { asker, deadline, number, cost: memory_size(value).max(MIN_COST) }
+    pub(super) fn new(
+        now: Time,
+        network_time: Time,
+        asker: NodeId,
+        is_broadcast: bool,
+        request: &Request,
+    ) -> Self {
+        let deadline = now + request.timeout;
+        let start_by = match (request.start_by, request.written) {
+            (Some(time), _) => time.min(deadline),
+            (None, Some(written)) => {
+                now + request.timeout.saturating_sub(network_time.since(written))
+            }
+            (None, None) => deadline,
+        };
+        let way = match (is_broadcast, request.start_by, request.relayed_up_to) {
+            (false, Some(_), _) => Way::Connection,
+            (true, _, limit @ 1..) => Way::RelayedUpTo(limit),
+            _ => Way::Dialled,
+        };
+        let cost = memory_size(&request.value).max(MIN_COST);
+        Self {
+            asker,
+            start_by,
+            deadline,
+            number: request.number,
+            way,
+            is_for_all: is_broadcast,
+            cost,
+        }
     }
 }
 
@@ -58,31 +104,45 @@ impl Jobs {
         true
     }
 
-    /// Takes the next request to run, of an asker that `is_ready`. Expired requests are dropped.
-    pub(super) fn start(
-        &mut self,
-        now: Time,
-        is_ready: impl Fn(NodeId) -> bool,
-    ) -> Option<(Ticket, Value)> {
-        while self.free > 0 {
-            let turn = self.turns.iter().position(|id| is_ready(*id))?;
-            let id = self.turns.remove(turn)?;
-            let waiting = &mut self.askers.get_mut(&id)?.waiting;
-            let (ticket, value) = waiting.pop_front()?;
-            if !waiting.is_empty() {
-                self.turns.push_back(id);
-            }
-            self.free -= 1;
-            if ticket.deadline > now {
-                return Some((ticket, value));
-            }
-            self.finish(ticket);
+    /// Whether no request waits or runs.
+    pub(super) fn is_empty(&self) -> bool {
+        self.askers.is_empty()
+    }
+
+    /// Takes the next request to run, of an asker that `is_ready`.
+    pub(super) fn start(&mut self, is_ready: impl Fn(NodeId) -> bool) -> Option<(Ticket, Value)> {
+        if self.free == 0 {
+            return None;
         }
-        None
+        let turn = self.turns.iter().position(|id| is_ready(*id))?;
+        let id = self.turns.remove(turn)?;
+        let waiting = &mut self.askers.get_mut(&id)?.waiting;
+        let job = waiting.pop_front()?;
+        if !waiting.is_empty() {
+            self.turns.push_back(id);
+        }
+        self.free -= 1;
+        Some(job)
     }
 
     pub(super) fn finish(&mut self, ticket: Ticket) {
         self.free += 1;
+        self.release(ticket);
+    }
+
+    /// Removes and returns some of the requests that have not started.
+    pub(super) fn remove_waiting(&mut self, is_removed: impl Fn(&Ticket) -> bool) -> Vec<Ticket> {
+        let mut removed = Vec::new();
+        for asker in self.askers.values_mut() {
+            removed.extend(asker.waiting.iter().map(|(ticket, _)| *ticket).filter(&is_removed));
+            asker.waiting.retain(|(ticket, _)| !is_removed(ticket));
+        }
+        self.turns.retain(|id| self.askers.get(id).is_some_and(|asker| !asker.waiting.is_empty()));
+        removed.iter().for_each(|ticket| self.release(*ticket));
+        removed
+    }
+
+    fn release(&mut self, ticket: Ticket) {
         self.cost -= ticket.cost;
         match self.askers.get_mut(&ticket.asker) {
             Some(asker) if asker.cost > ticket.cost => asker.cost -= ticket.cost,
@@ -101,15 +161,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn askers_leave_room_for_others_and_expired_requests_leave_nothing() {
-        let (mut jobs, deadline) = (Jobs::new(1), Time::from_secs(1));
+    fn askers_leave_room_for_others_and_removed_requests_leave_nothing() {
+        let (mut jobs, now) = (Jobs::new(1), Time::default());
+        let request = Request::new(0, String::new(), std::time::Duration::ZERO, Value::Nil);
         let admitted = Vec::from_iter((0..20).map(|asker| {
-            let ticket = Ticket::new(NodeId::from_words([asker; 6]), 0, deadline, &Value::Nil);
+            let ticket = Ticket::new(now, now, NodeId::from_words([asker; 6]), false, &request);
             (0..9_000).take_while(|_| jobs.admit(ticket, Value::Nil)).count()
         }));
         assert_eq!(admitted[..3], [4_096, 2_048, 1_024]);
         assert_eq!(admitted.iter().sum::<usize>(), 8_192);
-        assert!(jobs.start(deadline, |_| true).is_none());
+        assert_eq!(jobs.remove_waiting(|_| true).len(), 8_192);
         assert_eq!((jobs.free, jobs.cost, jobs.askers.len(), jobs.turns.len()), (1, 0, 0, 0));
     }
 }

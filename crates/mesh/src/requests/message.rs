@@ -2,13 +2,41 @@
 
 use std::time::Duration;
 
+use rs2p_base::{NodeId, Time};
 use rs2p_wire::{Value, memory_size};
+
+use crate::messages::requests::{MAX_TIMEOUT, REQUEST};
 
 /// The packets of a message, after the name of the protocol.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Message {
-    Request { number: u64, service: String, timeout: Duration, value: Value },
-    Answer { number: u64, result: Result<Value, Refusal> },
+    Request(Request),
+    Answer(Answer),
+}
+
+/// A node of 0.1.3 sends and reads only the fields up to the value.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Request {
+    pub(super) number: u64,
+    pub(super) service: String,
+    pub(super) timeout: Duration,
+    pub(super) value: Value,
+    /// The asker's limit by the receiver's clock.
+    pub(super) start_by: Option<Time>,
+    /// The network time of a broadcast, whose receivers have clocks that the asker does not know.
+    pub(super) written: Option<Time>,
+    /// Answers of up to so many bytes return through relays.
+    pub(super) relayed_up_to: usize,
+    /// The only node for which a broadcast is repeated.
+    pub(super) only: Option<NodeId>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Answer {
+    pub(super) number: u64,
+    pub(super) result: Result<Value, Refusal>,
+    /// The time of its author's clock. A node of 0.1.3 sends none.
+    pub(super) sent: Option<Time>,
 }
 
 /// Why a node sends no value in its answer.
@@ -18,6 +46,8 @@ pub(crate) enum Refusal {
     Busy,
     Invalid(String),
     Failed(String),
+    /// The asker's limit seems to have passed. The handler has not run.
+    Late,
 }
 
 impl Message {
@@ -25,50 +55,96 @@ impl Message {
     pub(super) fn read(packets: Vec<Value>) -> Option<Self> {
         let mut packets = packets.into_iter();
         let (kind, number) = (packets.next()?.as_u64()?, packets.next()?.as_u64()?);
-        match kind {
-            REQUEST => Some(Self::Request {
-                number,
-                service: packets.next()?.as_str()?.to_owned(),
-                timeout: Duration::from_millis(packets.next()?.as_u64()?).min(MAX_TIMEOUT),
-                value: packets.next()?,
-            }),
-            ANSWER => Some(Self::Answer { number, result: Ok(packets.next()?) }),
+        let result = match kind {
+            REQUEST | REPEAT => return Request::read(number, packets).map(Self::Request),
+            ANSWER => Ok(packets.next()?),
             REFUSAL => {
                 let (code, reason) =
                     (packets.next()?.as_u64()?, printable(packets.next()?.as_str()?));
-                let refusal = match code {
+                Err(match code {
                     NO_HANDLER => Refusal::NoHandler,
                     BUSY => Refusal::Busy,
                     INVALID => Refusal::Invalid(reason),
+                    LATE => Refusal::Late,
                     _ => Refusal::Failed(reason),
-                };
-                Some(Self::Answer { number, result: Err(refusal) })
+                })
             }
-            _ => None,
-        }
+            _ => return None,
+        };
+        Some(Self::Answer(Answer { number, result, sent: read_time(packets.next()) }))
     }
 
     pub(super) fn into_packets(self) -> Vec<Value> {
         match self {
-            Self::Request { number, service, timeout, value } => {
-                let millis = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
-                vec![REQUEST.into(), number.into(), service.into(), millis.into(), value]
-            }
-            Self::Answer { number, result: Ok(value) } => vec![ANSWER.into(), number.into(), value],
-            Self::Answer { number, result: Err(refusal) } => {
-                let (code, reason) = refusal.parts();
-                vec![REFUSAL.into(), number.into(), code.into(), printable(reason).into()]
-            }
+            Self::Request(request) => request.into_packets(),
+            Self::Answer(answer) => answer.into_packets(),
         }
     }
 
     /// What the message counts towards the memory for answers. The application limits its own requests.
     pub(super) fn answer_size(&self) -> usize {
         match self {
-            Self::Request { .. } => 0,
-            Self::Answer { result: Ok(value), .. } => OVERHEAD + memory_size(value),
-            Self::Answer { result: Err(refusal), .. } => OVERHEAD + refusal.parts().1.len(),
+            Self::Request(_) => 0,
+            Self::Answer(answer) => answer.size(),
         }
+    }
+}
+
+impl Request {
+    pub(super) fn new(number: u64, service: String, timeout: Duration, value: Value) -> Self {
+        let (start_by, written, only) = (None, None, None);
+        Self { number, service, timeout, value, start_by, written, relayed_up_to: 0, only }
+    }
+
+    fn read(number: u64, mut packets: impl Iterator<Item = Value>) -> Option<Self> {
+        let read_size = |size: Value| Some(usize::try_from(size.as_u64()?).unwrap_or(usize::MAX));
+        let read_id = |id: Value| Some(NodeId::from_bytes(id.as_slice()?.try_into().ok()?));
+        Some(Self {
+            number,
+            service: packets.next()?.as_str()?.to_owned(),
+            timeout: Duration::from_millis(packets.next()?.as_u64()?).min(MAX_TIMEOUT),
+            value: packets.next()?,
+            start_by: read_time(packets.next()),
+            written: read_time(packets.next()),
+            relayed_up_to: packets.next().and_then(read_size).unwrap_or(0),
+            only: packets.next().and_then(read_id),
+        })
+    }
+
+    fn into_packets(self) -> Vec<Value> {
+        let Self { number, service, timeout, value, start_by, written, relayed_up_to, only } = self;
+        let kind = if only.is_some() { REPEAT } else { REQUEST };
+        let millis = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+        let mut packets = vec![kind.into(), number.into(), service.into(), millis.into(), value];
+        if start_by.is_some() || written.is_some() {
+            packets.push(start_by.map_or(Value::Nil, |time| time.as_millis().into()));
+        }
+        if let Some(written) = written {
+            packets.extend([written.as_millis().into(), relayed_up_to.into()]);
+            packets.extend(only.map(|id| Value::Binary(id.to_bytes().into())));
+        }
+        packets
+    }
+}
+
+impl Answer {
+    pub(super) fn size(&self) -> usize {
+        match &self.result {
+            Ok(value) => OVERHEAD + memory_size(value),
+            Err(refusal) => OVERHEAD + refusal.parts().1.len(),
+        }
+    }
+
+    fn into_packets(self) -> Vec<Value> {
+        let mut packets = match self.result {
+            Ok(value) => vec![ANSWER.into(), self.number.into(), value],
+            Err(refusal) => {
+                let (code, reason) = refusal.parts();
+                vec![REFUSAL.into(), self.number.into(), code.into(), printable(reason).into()]
+            }
+        };
+        packets.extend(self.sent.map(|time| time.as_millis().into()));
+        packets
     }
 }
 
@@ -79,26 +155,32 @@ impl Refusal {
             Self::Busy => (BUSY, ""),
             Self::Invalid(reason) => (INVALID, reason),
             Self::Failed(reason) => (FAILED, reason),
+            Self::Late => (LATE, ""),
         }
     }
+}
+
+fn read_time(packet: Option<Value>) -> Option<Time> {
+    packet?.as_u64().map(Time::from_millis)
 }
 
 fn printable(reason: &str) -> String {
     reason.chars().take(MAX_REASON).filter(|it| !it.is_control()).collect()
 }
 
-const REQUEST: u64 = 0;
 const ANSWER: u64 = 1;
 const REFUSAL: u64 = 2;
 /// Makes the mesh open a connection. The receiver ignores it.
 pub(super) const CONNECT: u64 = 3;
+/// A request for one node that travels as a broadcast. Nodes of 0.1.3 would all run a plain one.
+const REPEAT: u64 = 5;
 
 const NO_HANDLER: u64 = 0;
 const BUSY: u64 = 1;
 const INVALID: u64 = 2;
 const FAILED: u64 = 3;
+const LATE: u64 = 4;
 
-pub(crate) const MAX_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// In characters.
 const MAX_REASON: usize = 256;
 /// The bytes of a queued answer besides its value, rounded up.
@@ -108,15 +190,37 @@ const OVERHEAD: usize = 512;
 mod tests {
     use super::*;
 
+    fn request() -> Request {
+        Request::new(7, "a".to_owned(), Duration::from_secs(1), 9.into())
+    }
+
+    #[test]
+    fn times_and_routes_follow_the_packets_that_every_release_reads() {
+        let (start_by, written) = (Some(Time::from_millis(2)), Some(Time::from_millis(3)));
+        let to_all = Request { written, relayed_up_to: 4, ..request() };
+        let only = Some(NodeId::from_bytes([0x11; 48]));
+        let repeat = format!("990507a161cd03e809020304c430{}", "11".repeat(48));
+        for (message, bytes) in [
+            (Message::Request(Request { start_by, ..request() }), "960007a161cd03e80902"),
+            (Message::Request(to_all.clone()), "980007a161cd03e809c00304"),
+            (Message::Request(Request { start_by, only, ..to_all }), &repeat),
+            (
+                Message::Answer(Answer { number: 7, result: Err(Refusal::Late), sent: written }),
+                "95020704a003",
+            ),
+        ] {
+            let (packets, mut written) = (message.clone().into_packets(), Vec::new());
+            rmpv::encode::write_value(&mut written, &Value::Array(packets.clone())).unwrap();
+            assert_eq!(hex::encode(written), bytes);
+            assert_eq!(Message::read(packets), Some(message));
+        }
+    }
+
     #[test]
     fn messages_keep_their_bytes_and_truncated_ones_are_ignored() {
-        let answer = |result| Message::Answer { number: 7, result };
-        let (service, timeout) = ("a".to_owned(), Duration::from_secs(1));
+        let answer = |result| Message::Answer(Answer { number: 7, result, sent: None });
         for (message, bytes) in [
-            (
-                Message::Request { number: 7, service, timeout, value: 9.into() },
-                "950007a161cd03e809",
-            ),
+            (Message::Request(request()), "950007a161cd03e809"),
             (answer(Ok(Value::Nil)), "930107c0"),
             (answer(Err(Refusal::NoHandler)), "94020700a0"),
             (answer(Err(Refusal::Busy)), "94020701a0"),
@@ -134,9 +238,9 @@ mod tests {
     #[test]
     fn times_and_reasons_of_a_peer_are_limited() {
         let read = Message::read(vec![0.into(), 7.into(), "a".into(), u64::MAX.into(), 9.into()]);
-        assert!(matches!(read, Some(Message::Request { timeout: MAX_TIMEOUT, .. })));
+        assert!(matches!(read, Some(Message::Request(Request { timeout: MAX_TIMEOUT, .. }))));
         let read = Message::read(vec![2.into(), 7.into(), 99.into(), "a\n".repeat(999).into()]);
         let result = Err(Refusal::Failed("a".repeat(128)));
-        assert_eq!(read, Some(Message::Answer { number: 7, result }));
+        assert_eq!(read, Some(Message::Answer(Answer { number: 7, result, sent: None })));
     }
 }

@@ -2,10 +2,12 @@
 //! own, so that an unreachable one delays no other.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use rs2p_base::{NodeId, RequestId, Time};
 
-use super::message::{CONNECT, Message, Refusal};
+use super::jobs::Way;
+use super::message::{Answer, CONNECT, Message, Refusal, Request};
 use crate::error::{DeliverError, MeshError};
 use crate::protocol::{Context, Protocol};
 
@@ -17,38 +19,57 @@ pub(super) struct Outbox {
     sending: BTreeSet<NodeId>,
     /// The size of all answers.
     bytes: usize,
-    /// The numbers of requests that could not be sent.
-    failed: VecDeque<(u64, MeshError)>,
+    outcomes: VecDeque<Outcome>,
+}
+
+/// A request has left the outbox: on a connection, or with an error.
+#[derive(Debug)]
+pub(super) struct Outcome {
+    pub(super) to: NodeId,
+    pub(super) number: u64,
+    pub(super) result: Result<(), MeshError>,
 }
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// Each with its deadline.
-    messages: VecDeque<(Time, Message)>,
+    messages: VecDeque<Queued>,
     bytes: usize,
 }
 
+#[derive(Debug)]
+struct Queued {
+    message: Message,
+    deadline: Time,
+    /// Whether the node looks for the receiver if it is not a peer.
+    is_worth_a_dial: bool,
+}
+
 impl Outbox {
-    pub(super) fn push(&mut self, to: NodeId, deadline: Time, message: Message) {
-        self.make_room();
-        if !self.queues.contains_key(&to) {
-            self.sending.insert(to);
-        }
-        let (queue, size) = (self.queues.entry(to).or_default(), message.answer_size());
-        queue.messages.push_back((deadline, message));
-        queue.bytes += size;
-        self.bytes += size;
+    pub(super) fn push_request(&mut self, to: NodeId, deadline: Time, request: Request) {
+        self.push(
+            to,
+            Queued { message: Message::Request(request), deadline, is_worth_a_dial: true },
+        );
+    }
+
+    pub(super) fn push_answer(&mut self, to: NodeId, deadline: Time, way: Way, answer: Answer) {
+        let is_worth_a_dial = way != Way::Connection;
+        self.push(to, Queued { message: Message::Answer(answer), deadline, is_worth_a_dial });
     }
 
     /// Removes a request, if it has not been sent yet.
-    pub(super) fn withdraw(&mut self, to: NodeId, request: u64) {
-        let is_it =
-            |it: &Message| matches!(it, Message::Request { number, .. } if *number == request);
+    pub(super) fn withdraw(&mut self, to: NodeId, number: u64) {
+        let is_wanted = |queued: &Queued| matches!(&queued.message, Message::Request(request) if request.number == number);
         if let Some(queue) = self.queues.get_mut(&to)
-            && let Some(index) = queue.messages.iter().position(|(_, message)| is_it(message))
+            && let Some(index) = queue.messages.iter().position(is_wanted)
         {
             queue.messages.remove(index);
         }
+    }
+
+    /// Whether an answer waits for a connection that exists.
+    pub(super) fn is_sending_answers(&self) -> bool {
+        self.sending.iter().filter_map(|to| self.queues.get(to)).any(|queue| queue.bytes > 0)
     }
 
     /// Whether handlers should produce more answers for this node.
@@ -56,8 +77,8 @@ impl Outbox {
         self.queues.get(&to).is_none_or(|queue| queue.bytes < PAUSE_FROM)
     }
 
-    pub(super) fn poll_failed(&mut self) -> Option<(u64, MeshError)> {
-        self.failed.pop_front()
+    pub(super) fn poll_outcome(&mut self) -> Option<Outcome> {
+        self.outcomes.pop_front()
     }
 
     pub(super) fn flush<P: Protocol>(&mut self, cx: &mut Context<'_, P>) {
@@ -74,22 +95,37 @@ impl Outbox {
         }
     }
 
+    fn push(&mut self, to: NodeId, queued: Queued) {
+        self.make_room();
+        if !self.queues.contains_key(&to) {
+            self.sending.insert(to);
+        }
+        let (queue, size) = (self.queues.entry(to).or_default(), queued.message.answer_size());
+        queue.messages.push_back(queued);
+        queue.bytes += size;
+        self.bytes += size;
+    }
+
     fn flush_to<P: Protocol>(&mut self, cx: &mut Context<'_, P>, to: NodeId) {
         let Some(queue) = self.queues.get_mut(&to) else { return };
-        while cx.mesh().link_to(to).is_some()
-            && cx.mesh().has_room_for(to)
-            && let Some((deadline, message)) = queue.messages.pop_front()
-        {
-            let size = message.answer_size();
-            queue.bytes -= size;
-            self.bytes -= size;
-            if deadline > cx.now() {
-                self.failed.extend(send(cx, to, deadline, message));
+        let (now, before) = (cx.now(), queue.bytes);
+        if cx.mesh.link_to(to).is_none() {
+            queue.messages.retain(|queued| queued.is_worth_a_dial && queued.deadline > now);
+            queue.bytes = queue.messages.iter().map(|queued| queued.message.answer_size()).sum();
+        } else if !queue.messages.is_empty() && cx.mesh.keep_link_to(now, to, now + KEPT_FOR) {
+            while cx.mesh.has_room_for(to)
+                && let Some(Queued { message, deadline, .. }) = queue.messages.pop_front()
+            {
+                queue.bytes -= message.answer_size();
+                if deadline > now {
+                    self.outcomes.extend(send(cx, to, deadline, message));
+                }
             }
         }
+        self.bytes -= before - queue.bytes;
         if queue.messages.is_empty() {
             self.queues.remove(&to);
-        } else if cx.mesh().link_to(to).is_some() {
+        } else if cx.mesh.link_to(to).is_some() {
             self.sending.insert(to);
         } else {
             // The messages stay here until the connection is open, so that they can expire.
@@ -104,51 +140,58 @@ impl Outbox {
         let Some(queue) = self.queues.remove(&to) else { return };
         tracing::debug!(%to, %error, "requests or answers were not sent");
         self.bytes -= queue.bytes;
-        for (_, message) in queue.messages {
-            if let Message::Request { number, .. } = message {
-                self.failed.push_back((number, error.clone()));
+        for queued in queue.messages {
+            if let Message::Request(Request { number, .. }) = queued.message {
+                self.outcomes.push_back(Outcome { to, number, result: Err(error.clone()) });
             }
         }
     }
 
     /// Drops the oldest answers of the largest queue. Their requests time out.
     fn make_room(&mut self) {
-        let is_answer = |(_, it): &(Time, Message)| matches!(it, Message::Answer { .. });
+        let is_answer = |queued: &Queued| matches!(queued.message, Message::Answer(_));
         while self.bytes >= MAX_BYTES
             && let Some((to, queue)) = self.queues.iter_mut().max_by_key(|(_, queue)| queue.bytes)
             && let Some(index) = queue.messages.iter().position(is_answer)
-            && let Some((_, answer)) = queue.messages.remove(index)
+            && let Some(answer) = queue.messages.remove(index)
         {
             tracing::debug!(%to, "dropped an answer, because too many wait");
-            let size = answer.answer_size();
+            let size = answer.message.answer_size();
             queue.bytes -= size;
             self.bytes -= size;
         }
     }
 }
 
-/// Sends a message to a peer with room. Returns the number of a request that has failed, and why.
+/// Sends a message to a peer with room.
 fn send<P: Protocol>(
     cx: &mut Context<'_, P>,
     to: NodeId,
     deadline: Time,
-    mut message: Message,
-) -> Option<(u64, MeshError)> {
+    message: Message,
+) -> Option<Outcome> {
     match message {
-        Message::Request { number, ref mut timeout, .. } => {
-            *timeout = deadline.since(cx.now());
-            Some((number, cx.send_to(to, message.into_packets()).err()?.into()))
+        Message::Request(mut request) => {
+            request.timeout = deadline.since(cx.now());
+            request.start_by = request.start_by.or(cx.mesh.time_of_peer(to, deadline));
+            let number = request.number;
+            let sent = cx.send_to(to, Message::Request(request).into_packets());
+            Some(Outcome { to, number, result: sent.map(drop).map_err(MeshError::from) })
         }
-        Message::Answer { number, .. } => {
-            let error = cx.send_to(to, message.into_packets()).err()?;
-            let result = Err(Refusal::Failed(format!("its answer cannot be sent: {error}")));
+        Message::Answer(Answer { number, result, .. }) => {
+            let sent = Some(cx.now());
+            let packets = |result| Message::Answer(Answer { number, result, sent }).into_packets();
+            let error = cx.send_to(to, packets(result)).err()?;
+            let refusal = Refusal::Failed(format!("its answer cannot be sent: {error}"));
             // If the refusal fails as well, the request times out.
-            let _ = cx.send_to(to, Message::Answer { number, result }.into_packets());
+            let _ = cx.send_to(to, packets(Err(refusal)));
             None
         }
     }
 }
 
+/// How long mixing leaves a link alone after a message.
+pub(super) const KEPT_FOR: Duration = Duration::from_secs(10);
 /// The bytes of answers for one node from which its further requests wait.
 const PAUSE_FROM: usize = 1 << 20;
 const MAX_BYTES: usize = 64 << 20;
@@ -161,10 +204,10 @@ mod tests {
     fn the_largest_queue_loses_answers_at_the_limit() {
         let mut outbox = Outbox::default();
         let [modest, greedy] = [1, 2].map(|word| NodeId::from_words([word; 6]));
-        let answer = |size| Message::Answer { number: 0, result: Ok(vec![0_u8; size].into()) };
-        outbox.push(modest, Time::default(), answer(9));
+        let answer = |size| Answer { number: 0, result: Ok(vec![0_u8; size].into()), sent: None };
+        outbox.push_answer(modest, Time::default(), Way::Dialled, answer(9));
         for _ in 0..100 {
-            outbox.push(greedy, Time::default(), answer(1 << 20));
+            outbox.push_answer(greedy, Time::default(), Way::Dialled, answer(1 << 20));
         }
         assert_eq!([modest, greedy].map(|it| outbox.queues[&it].messages.len()), [1, 64]);
         assert_eq!([modest, greedy].map(|it| outbox.has_room_for(it)), [true, false]);

@@ -1,12 +1,15 @@
 //! Requests get their own answers, or an error that names the cause.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::time::Duration;
 
 use rs2p_mesh::{DeliverError, MeshError, MeshSocket, NodeId, RequestError, Service, sim};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::{SECOND, eventually, mesh, pair};
+use super::{SECOND, eventually, mesh, pair, start};
 
 /// The service of [`nap`].
 fn naps(node: &MeshSocket) -> Service<u32, u32> {
@@ -25,6 +28,165 @@ fn ask_often(
 ) -> JoinSet<Result<u32, RequestError>> {
     let ask = |service: Service<_, _>| async move { service.ask(to, &1).await };
     (0..times).map(|_| service.clone()).map(ask).collect()
+}
+
+/// Serves [`naps`] without a delay, and counts the calls.
+fn count_calls(node: &MeshSocket) -> impl Fn() -> u32 + use<> {
+    let calls = Arc::new(AtomicU32::new(0));
+    let counted = calls.clone();
+    naps(node).serve(async move |_, _| counted.fetch_add(1, Relaxed)).unwrap();
+    move || calls.load(Relaxed)
+}
+
+/// The nodes that answer, each once and without an error.
+async fn answering(service: Service<u32, u32>) -> BTreeSet<NodeId> {
+    let (mut answers, mut nodes) = (service.ask_all(&0).await.unwrap(), BTreeSet::new());
+    while let Some(answer) = answers.next().await {
+        assert!(nodes.insert(answer.unwrap().0));
+    }
+    nodes
+}
+
+#[test]
+fn a_network_that_still_mixes_its_links_answers_every_request() {
+    sim::run(1, async |sim| {
+        sim.set_latency(SECOND / 20..=SECOND * 3 / 20);
+        let mut nodes = vec![MeshSocket::builder().start().await.unwrap()];
+        for _ in 0..11 {
+            let builder = MeshSocket::builder().seeds([nodes[0].address().unwrap()]);
+            nodes.push(builder.start().await.unwrap());
+        }
+        sleep(2 * SECOND).await;
+        naps(&nodes[1]).concurrency(1_000).serve(nap).unwrap();
+        let mut calls = JoinSet::new();
+        for round in 0..20 {
+            // Links have time to become idle, and some handlers outlast that time.
+            let (node, server) = (&nodes[2 + round % 10], nodes[1].id());
+            for seconds in [0, 25] {
+                let service = naps(node).timeout(30 * SECOND);
+                calls.spawn(async move { service.ask(server, &seconds).await.unwrap() });
+            }
+            sleep(2 * SECOND).await;
+        }
+        assert_eq!(calls.join_all().await.len(), 40);
+    });
+}
+
+#[test]
+fn a_request_ends_with_its_connection_and_close_lets_short_handlers_finish() {
+    sim::run(1, async |sim| {
+        let [server, client] = mesh(&sim).await;
+        naps(&server).concurrency(2).serve(nap).unwrap();
+        let (service, to, began) =
+            (naps(&client).timeout(600 * SECOND), server.id(), sim.elapsed());
+        let close = async {
+            sleep(SECOND).await;
+            server.close().await;
+        };
+        let (short, long, waiting, ()) =
+            tokio::join!(service.ask(to, &2), service.ask(to, &300), service.ask(to, &0), close);
+        assert_eq!(short.unwrap(), 2);
+        assert!(matches!(long, Err(RequestError::Disconnected(node)) if node == to), "{long:?}");
+        assert!(matches!(waiting, Err(RequestError::NoHandler(_))), "{waiting:?}");
+        assert_eq!((sim.elapsed() - began).as_secs(), 6);
+    });
+}
+
+#[test]
+fn a_service_stops_after_its_running_handlers_and_can_start_again() {
+    sim::run(1, async |sim| {
+        let [server, client] = mesh(&sim).await;
+        naps(&server).serve(nap).unwrap();
+        let (service, to, began) =
+            (naps(&client).timeout(600 * SECOND), server.id(), sim.elapsed());
+        let stop = async {
+            sleep(SECOND).await;
+            naps(&server).stop().await.unwrap();
+            (sim.elapsed() - began).as_secs()
+        };
+        let later = async {
+            sleep(2 * SECOND).await;
+            service.ask(to, &0).await
+        };
+        let (running, stopped_after, later) = tokio::join!(service.ask(to, &40), stop, later);
+        assert_eq!((running.unwrap(), stopped_after), (40, 40));
+        assert!(matches!(later, Err(RequestError::NoHandler(_))), "{later:?}");
+        let calls = count_calls(&server);
+        service.ask(to, &9).await.unwrap();
+        assert_eq!(calls(), 1);
+    });
+}
+
+#[test]
+fn no_handler_starts_after_the_limit_of_its_asker() {
+    for (cut_for, clock_ahead) in [(2_100, 0), (2_100, 30), (45_000, 0)] {
+        sim::run(1, async |sim| {
+            sim.host("h1").set_clock_ahead(clock_ahead * SECOND);
+            let [client, server] = mesh(&sim).await;
+            let (calls, service) = (count_calls(&server), naps(&client).timeout(2 * SECOND));
+            sim.partition([&sim.host("h1")]);
+            let (one, all) = tokio::join!(service.ask(server.id(), &0), answering(service.clone()));
+            assert!(matches!(one, Err(RequestError::Timeout(_))) && all.is_empty());
+            sleep(Duration::from_millis(cut_for - 2_000)).await;
+            sim.heal();
+            sleep(60 * SECOND).await;
+            assert_eq!(calls(), 0, "{cut_for} ms");
+            service.ask(server.id(), &0).await.unwrap();
+            assert_eq!((answering(service).await.len(), calls()), (1, 2));
+        });
+    }
+}
+
+#[test]
+fn a_step_of_the_servers_clock_costs_no_request() {
+    sim::run(1, async |sim| {
+        let [client, server] = mesh(&sim).await;
+        let calls = count_calls(&server);
+        sim.host("h1").set_clock_ahead(15 * SECOND);
+        sleep(5 * SECOND).await;
+        naps(&client).ask(server.id(), &0).await.unwrap();
+        assert_eq!(calls(), 1);
+    });
+}
+
+#[test]
+fn a_node_that_cannot_be_dialled_gets_all_answers() {
+    sim::run(1, async |sim| {
+        let mut servers = Vec::from(mesh::<10>(&sim).await);
+        let builder = || MeshSocket::builder().seeds(["h0:4444"]);
+        servers.push(builder().listen(None).start().await.unwrap());
+        let client = builder().listen(None).start().await.unwrap();
+        let behind_a_router = builder().advertise("192.0.2.1:4444").start().await.unwrap();
+        sleep(10 * SECOND).await;
+        servers.iter().for_each(|server| naps(server).serve(nap).unwrap());
+        for asker in [client, behind_a_router] {
+            assert!(asker.peers().unwrap().len() < 8);
+            assert_eq!(answering(naps(&asker)).await, servers.iter().map(MeshSocket::id).collect());
+        }
+    });
+}
+
+#[test]
+fn a_relayed_answer_outlives_its_relay_and_one_that_is_too_large_is_an_error() {
+    sim::run(1, async |sim| {
+        let relay = start(&sim, "h0").await;
+        let client = || MeshSocket::builder().listen(None).seeds(["h0:4444", "h1:4444"]).start();
+        let (asker, server) = (client().await.unwrap(), client().await.unwrap());
+        let answer = async |_, length: usize| {
+            sleep(60 * SECOND).await;
+            "x".repeat(length)
+        };
+        server.service("text").serve(answer).unwrap();
+        sleep(SECOND).await;
+        let service = asker.service::<usize, String>("text").timeout(90 * SECOND);
+        let mut small = service.ask_all(&3).await.unwrap();
+        let mut large = service.ask_all(&(2 << 20)).await.unwrap();
+        sleep(SECOND).await;
+        let _successor = start(&sim, "h1").await;
+        relay.close().await;
+        assert_eq!(small.next().await.unwrap().unwrap(), (server.id(), "xxx".to_owned()));
+        assert!(matches!(large.next().await, Some(Err(RequestError::Failed(..)))));
+    });
 }
 
 #[test]
