@@ -238,17 +238,20 @@ impl Broadcast {
             return false;
         }
         let number = self.number_of(cx, message);
-        // Where the ids no longer tell a copy, the numbers do.
-        let can_be_copy = match number {
-            Some(number) if seen == Seen::Maybe => !self.gossip.lacks(number),
-            Some(number) => self.seen.may_have_dropped(written) && self.gossip.has_had(number),
-            None => seen == Seen::Maybe,
+        let number = match number.and_then(|number| self.gossip.is_copy(cx, now, number)) {
+            Some(false) => number,
+            Some(true) => {
+                // Other peers can offer it, too.
+                self.seen.insert(now, clock, written, &id);
+                cx.counts.duplicates += 1;
+                return false;
+            }
+            None if seen == Seen::Maybe => {
+                cx.counts.expired += 1;
+                return false;
+            }
+            None => None,
         };
-        if can_be_copy {
-            cx.counts.expired += 1;
-            self.on_dropped(cx, now, message);
-            return false;
-        }
         // A node with a single peer relays nothing.
         if peers.len() > 1 && !peers.charge(now, from, cx.bounds.broadcast_interval) {
             cx.counts.over_rate += 1;
@@ -272,7 +275,12 @@ impl Broadcast {
         link: LinkId,
         message: &Message,
     ) -> bool {
-        let is_expected = is_expected(cx, now, link, message);
+        // A peer that follows no numbers would pass on a replay of a series that this node has never met.
+        let number_decides = |cx: &Cx| {
+            let number = self.gossip.tree().branch(link).and(self.number_of(cx, message));
+            number.is_some_and(|number| self.gossip.is_copy(cx, now, number).is_some())
+        };
+        let is_expected = is_expected(cx, now, link, message, number_decides);
         if !is_expected {
             self.on_dropped(cx, now, message);
         }

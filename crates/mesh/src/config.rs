@@ -22,11 +22,11 @@ use crate::gate::PeerMatch;
 /// | size of a broadcast | see `max_broadcast` | every node sends it to several others | own ones fail; those of others are dropped | `oversized` |
 /// | decompressed size of a broadcast | 64 for each received byte, if it exceeds 64 KiB | as for connections; relays send it uncompressed as well | it is dropped | `oversized` |
 /// | new broadcasts of a peer (`broadcast_rate`) | 400,000 per second, twice as many at once | one link of the tree can carry the broadcasts of all nodes | they are dropped, and can arrive from other peers | `over_rate` |
-/// | remembered broadcasts | see `max_seen` | 2 MiB | the older half is forgotten; for 30 s, broadcasts with the same dates are dropped, unless they are at most 2 s old | `expired` |
+/// | remembered broadcasts | see `max_seen` | 2 MiB | the older half is forgotten; for 30 s, broadcasts without a number that have the same dates are dropped, unless they are at most 2 s old | `expired` |
 /// | messages that wait for a slow peer | 16 times `soft_send_limit`: 4 MiB; 15 MiB for relayed ones | a peer that is a little slower misses nothing | it gets their ids, and fetches them or reports `MeshEvent::Missed` | `skipped` |
-/// | broadcasts that are kept for peers to fetch | 32 MiB, for 60 s, fixed | twice a send queue; no node accepts older ones | the oldest is dropped | |
+/// | broadcasts that are kept for peers to fetch | 32 MiB, for 60 s, fixed | twice a send queue; nodes of 0.1.3 accept no older ones | the oldest is dropped | |
 /// | offered broadcasts that a node waits for | 262,144, in equal shares; 12 MiB of one peer | the peer keeps little more | it asks for them at once | |
-/// | authors whose numbers a node follows; each restart counts as another | 16,384, fixed | under 2 MiB | the quarter that has been silent longest is forgotten, and losses of that age go unreported | |
+/// | authors whose numbers a node follows; each restart counts as another | 16,384, fixed | under 2 MiB | the quarter that has been silent longest is forgotten, losses of that age go unreported, and such an author's next broadcast causes a false report | |
 /// | gaps in those numbers | 65,536, fixed | | further ones are reported at once | |
 /// | time for which a peer reads nothing while others do | 1 s; legacy peers 10 s | most interruptions are shorter | it is disconnected | `reason="slow_reader"` |
 /// | addresses of other nodes (`max_addresses`) | 64, without seeds | some for each peer | those of the source that named most are dropped | |
@@ -68,7 +68,7 @@ pub struct MeshConfig {
     pub max_addresses: usize,
     /// Maximum number of broadcast ids that the node keeps for duplicate suppression. If more
     /// arrive within two minutes, it evicts the older half early. For 30 s, it can then drop
-    /// messages whose author's clock is wrong by more than two seconds. Each id takes at most 16
+    /// messages without a number whose author's clock is wrong by more than two seconds. Each id takes at most 16
     /// bytes, allocated only under load. Default 131,072.
     pub max_seen: usize,
     /// Maximum size of a sent or received broadcast in bytes, plus 1 KiB for ids and times. Every

@@ -65,6 +65,13 @@ const CORRECTED: &[(&str, &str, &str)] = &[
     ("rs2p-sync/sync", "is_waited_for_for_five_seconds", "a timeout means \"caught up\""),
     ("rs2p-mesh/mesh", "an_inbox_that_nobody_reads_holds_up_nobody", BY_BYTES),
     ("rs2p-mesh/mesh", "an_unread_subscription_is_bounded", BY_BYTES),
+    ("rs2p-mesh/mesh", "broadcasts_that_expire_in_a_queue_are_missed", BY_DATE),
+    ("rs2p-mesh/mesh", "a_loss_that_is_too_old_to_fetch_reaches", BY_DATE),
+    ("rs2p-mesh/mesh", "a_broadcast_in_the_other_direction_hides_no_loss", BY_DATE),
+    ("rs2p-mesh/mesh", "the_broadcasts_of_a_peer_whose_clock_is_behind", BY_DATE),
+    ("rs2p-mesh/mesh", "a_slow_queue_is_not_mistaken_for_a_clock", BY_DATE),
+    ("rs2p-mesh/mesh", "a_newcomer_expects_nothing_earlier_but_shows", BY_DATE),
+    ("rs2p-bytestag/bytestag", "a_flood_of_authors_hides_no_author", "a list refuses the newest"),
     ("rs2p-cli/cli", "a_key_that_others_can_access_is_used", SHORT_ID),
     ("rs2p-cli/cli", "an_id_that_no_local_node_knows", SHORT_ID),
     ("rs2p-cli/cli", "manual::ring_on_three_machines", SELF_CREATED),
@@ -75,6 +82,7 @@ const CORRECTED: &[(&str, &str, &str)] = &[
 ];
 
 const BY_BYTES: &str = "a queue drops messages beyond 1,024 although they fit its bytes";
+const BY_DATE: &str = "a broadcast is lost for its date although a peer has it";
 const TERM_AHEAD: &str =
     "with leases, a redated write stays up to an hour ahead, and beats later writes for as long";
 const SHORT_ID: &str = "`network revoke` lists the beginning of an id, which excludes no node";

@@ -1,7 +1,4 @@
-//! Drops broadcasts that are too old or too large: see `docs/protocol/mesh.md`.
-//!
-//! Each broadcast costs every node of the network. Age and size are therefore limited here,
-//! and not only by the limits of a link.
+//! Drops broadcasts that are too large, or too old for their id to tell a copy: see `docs/protocol/mesh.md`.
 
 use rs2p_base::{LinkId, Time};
 use rs2p_wire::{Message, SubFlag};
@@ -12,14 +9,20 @@ use crate::messages::{DUPLICATE, NOTICE};
 use crate::status::BROADCAST_SIZE;
 
 /// Whether a broadcast is worth a look at its payload.
-pub(super) fn is_expected(cx: &mut Cx, now: Time, link: LinkId, message: &Message) -> bool {
+pub(super) fn is_expected(
+    cx: &mut Cx,
+    now: Time,
+    link: LinkId,
+    message: &Message,
+    number_decides: impl FnOnce(&Cx) -> bool,
+) -> bool {
     let is_oversized = message.body().len() > cx.bounds.max_broadcast || expands_too_far(message);
     let reason = if is_oversized {
         cx.report_limit(now, &BROADCAST_SIZE, Some(link));
         &mut cx.counts.oversized
     } else if is_for_neighbours(message) {
         &mut cx.counts.malformed
-    } else if is_expired(cx, now, message) {
+    } else if is_expired(cx, now, message) && !number_decides(cx) {
         &mut cx.counts.expired
     } else {
         return true;

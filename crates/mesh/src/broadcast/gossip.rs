@@ -6,7 +6,7 @@ use rs2p_base::{Capability, Link, LinkId, Time, VecMap};
 use rs2p_wire::Message;
 
 use super::fetching::Fetching;
-use super::ledger::{Ledger, Times};
+use super::ledger::{Ledger, NOTHING, Times};
 use super::number::Number;
 use super::offering::Offering;
 use super::recent::Recent;
@@ -24,6 +24,23 @@ const ROUND: usize = 8;
 /// After this weight of broadcasts, all links get their ids at once, in time to fetch them.
 const OFFER_AFTER: usize = Recent::MAX_WEIGHT / 8;
 
+/// How long a node waits for the heads of its first peer. Without them, it expects every number.
+const START_WITHIN: Duration = Duration::from_secs(5);
+
+/// A node expects all numbers above the heads of its first peer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Start {
+    /// No peer has had heads, so each series is expected from its first arrival on.
+    #[default]
+    Unknown,
+    /// The node has no position in the tree meanwhile, so the peer sends each later broadcast before its heads.
+    Asking {
+        link: Option<LinkId>,
+        until: Time,
+    },
+    Known,
+}
+
 /// All that a node does so that its peers, and itself, learn of each broadcast.
 #[derive(Debug, Default)]
 pub(super) struct Gossip {
@@ -32,8 +49,7 @@ pub(super) struct Gossip {
     offerings: VecMap<LinkId, Offering>,
     fetching: Fetching,
     ledger: Ledger,
-    /// When the node had its first peer.
-    joined: Option<Time>,
+    start: Start,
     /// The links that were asked for the broadcasts before them.
     recalled: Vec<LinkId>,
     /// The last link whose turn it was to get ids.
@@ -73,13 +89,12 @@ impl Gossip {
     /// Follows a change of the peers. A new one learns what this node has known before their link.
     pub(super) fn follow(&mut self, cx: &mut Cx, members: &Membership, now: Time) {
         for link in members.peers().values().map(Peer::link) {
-            self.joined.get_or_insert(now);
             if !self.ledger.is_empty() && self.tree.branch(link).is_some_and(|it| !it.is_of_peer())
             {
-                with_offering(&mut self.offerings, link, |offering| {
-                    offering.begin(&self.recent, &self.ledger);
-                    offering.summarize(cx, now, link, &self.ledger);
-                });
+                with_offering(&mut self.offerings, link, |it| it.begin(&self.recent, &self.ledger));
+                if self.start == Start::Known {
+                    self.compare(cx, now, link);
+                }
             }
         }
         let spare = members.spare_links(cx);
@@ -89,10 +104,72 @@ impl Gossip {
             true => Purpose::Dialled,
         };
         self.tree.set_purposes(members.peers().values().map(|it| (it.link(), purpose(it))));
+        self.ask_for_start(cx, now);
         self.review_tree(cx, now);
     }
 
+    /// Asks the first peer for all its heads, or the next one if that has left.
+    fn ask_for_start(&mut self, cx: &mut Cx, now: Time) {
+        let until = match self.start {
+            Start::Unknown => now + START_WITHIN,
+            Start::Asking { link, until } if link.and_then(|it| self.tree.branch(it)).is_none() => {
+                until
+            }
+            _ => return,
+        };
+        if self.tree.links().next().is_none() {
+            return;
+        }
+        // A peer that has dialled this node can be as new, so a dial of this node is worth waiting for.
+        let is_opening = |link: &Link| link.origin().is_outgoing() && link.peer().is_none();
+        let is_dialling = cx.links.dialling() > 0 || cx.links.iter().any(is_opening);
+        let is_informed = |link: &LinkId| {
+            self.peer_has_heads(*link) == Some(true)
+                || cx.links.get(*link).is_some_and(|link| link.origin().is_outgoing())
+        };
+        let link = match self.tree.links().find(is_informed) {
+            None if !is_dialling => self.tree.links().next(),
+            informed => informed,
+        };
+        self.start = Start::Asking { link, until };
+        self.tree.stay_detached(until);
+        let Some(link) = link else { return };
+        with_offering(&mut self.offerings, link, |it| it.summarize(cx, now, link, NOTHING.into()));
+        self.answer_first_peer(cx, now, link);
+    }
+
+    fn answer_first_peer(&mut self, cx: &mut Cx, now: Time, link: LinkId) {
+        match self.peer_has_heads(link) {
+            Some(false) => self.end_start(cx, now),
+            _ => self.compare(cx, now, link),
+        }
+    }
+
+    fn peer_has_heads(&self, link: LinkId) -> Option<bool> {
+        self.offerings.get(&link)?.peer_has_heads()
+    }
+
+    /// Turns to the other peers. One that has just started as well thus gets complete heads.
+    fn end_start(&mut self, cx: &mut Cx, now: Time) {
+        self.start = Start::Known;
+        self.tree.stay_detached(now);
+        Vec::from_iter(self.tree.links()).into_iter().for_each(|link| self.compare(cx, now, link));
+        self.review_tree(cx, now);
+    }
+
+    fn compare(&mut self, cx: &mut Cx, now: Time, link: LinkId) {
+        if !self.ledger.is_empty() || self.offerings.contains_key(&link) {
+            with_offering(&mut self.offerings, link, |offering| {
+                offering.compare(cx, now, link, &self.ledger);
+                offering.summarize(cx, now, link, self.ledger.summary());
+            });
+        }
+    }
+
     pub(super) fn review_tree(&mut self, cx: &mut Cx, now: Time) {
+        if matches!(self.start, Start::Asking { until, .. } if until <= now) {
+            return self.end_start(cx, now);
+        }
         for (link, stance) in self.tree.review(now) {
             Word::Stance(stance).send(cx, now, link);
         }
@@ -111,24 +188,28 @@ impl Gossip {
         }
     }
 
-    pub(super) fn lacks(&self, number: Number) -> bool {
-        self.ledger.lacks(number)
-    }
-
-    pub(super) fn has_had(&self, number: Number) -> bool {
-        self.ledger.has_had(number)
+    pub(super) fn is_copy(&self, cx: &Cx, now: Time, number: Number) -> Option<bool> {
+        self.ledger.is_copy(times(cx, now), number)
     }
 
     pub(super) fn on_arrived(&mut self, cx: &mut Cx, now: Time, number: Number) {
-        self.ledger.on_arrived(self.times(cx, now), number);
+        let is_first = self.start == Start::Unknown && !self.ledger.knows(number.series);
+        self.ledger.on_arrived(times(cx, now), number);
+        if is_first {
+            self.ledger.expect_above(number.series, number.mark.number);
+        }
         if self.ledger.has_gaps() {
             self.tick_soon(cx, now);
         }
     }
 
+    /// A broadcast exists, but this node has not taken it.
     pub(super) fn on_dropped(&mut self, cx: &mut Cx, now: Time, number: Number) {
-        self.ledger.on_dropped(self.times(cx, now), number);
-        self.plan(cx, now);
+        let is_expected = self.start != Start::Unknown || self.ledger.knows(number.series);
+        if is_expected && self.is_copy(cx, now, number) == Some(false) {
+            self.ledger.learn(times(cx, now), number.series, number.mark);
+            self.plan(cx, now);
+        }
     }
 
     /// A link gets the id of the broadcast that is [kept](Self::keep) next.
@@ -162,11 +243,6 @@ impl Gossip {
             true
         });
     }
-
-    fn times(&self, cx: &Cx, now: Time) -> Times {
-        let joined = cx.network_time(self.joined.unwrap_or(now));
-        Times { now, network: cx.network_time(now), joined }
-    }
 }
 
 /// Notices and ticks.
@@ -179,7 +255,8 @@ impl Gossip {
         link: LinkId,
         word: Word,
     ) {
-        let times = self.times(cx, now);
+        let is_first =
+            matches!(self.start, Start::Asking { link: first, .. } if first == Some(link));
         let Self { tree, recent, offerings, fetching, ledger, .. } = self;
         match word {
             Word::Stance(stance) => {
@@ -200,11 +277,22 @@ impl Gossip {
                 cx.timers.set(Timer::Tree, tree.poll_timeout());
             }
             Word::Summary(summary) => {
-                with_offering(offerings, link, |it| it.on_summary(cx, now, link, ledger, &summary));
+                with_offering(offerings, link, |it| it.on_summary(summary));
+                match self.start {
+                    Start::Known => self.compare(cx, now, link),
+                    _ if is_first => self.answer_first_peer(cx, now, link),
+                    _ => self.ask_for_start(cx, now),
+                }
             }
             Word::Heads(heads) => {
-                if heads.into_iter().filter(|head| ledger.on_head(times, *head)).count() > 0 {
-                    self.owe_heads(Some(link));
+                for head in &heads {
+                    ledger.on_head(times(cx, now), *head);
+                    if is_first {
+                        ledger.expect_above(head.series, head.last.number);
+                    }
+                }
+                if is_first && heads.len() < Word::MAX_ITEMS {
+                    self.end_start(cx, now);
                 }
             }
             Word::Recall(since) => with_offering(offerings, link, |offering| {
@@ -223,8 +311,10 @@ impl Gossip {
             true
         });
         self.fetching.on_tick(cx, seen, now, TICK / 2 + self.tree.detour());
-        if self.ledger.has_gaps() {
-            self.recall(cx, now);
+        if self.ledger.has_gaps() && !matches!(self.start, Start::Asking { .. }) {
+            if self.ledger.has_lasting_gap(now) {
+                self.recall(cx, now);
+            }
             self.report(cx, now);
         }
         self.offer_in_turn(cx, now);
@@ -238,7 +328,7 @@ impl Gossip {
         for link in self.tree.links() {
             if let Err(place) = self.recalled.binary_search(&link) {
                 self.recalled.insert(place, link);
-                Word::Recall(self.times(cx, now).joined).send(cx, now, link);
+                Word::Recall(Time::default()).send(cx, now, link);
             }
         }
     }
@@ -251,13 +341,9 @@ impl Gossip {
                 "missed broadcasts: this node or a relay was cut off or too slow, and no peer has them any more"
             );
             cx.emit(MeshEvent::Missed { count });
-            self.owe_heads(None);
-        }
-    }
-
-    fn owe_heads(&mut self, except: Option<LinkId>) {
-        for link in self.tree.links().filter(|link| Some(*link) != except) {
-            with_offering(&mut self.offerings, link, Offering::owe_heads);
+            for link in self.tree.links() {
+                with_offering(&mut self.offerings, link, Offering::owe_heads);
+            }
         }
     }
 
@@ -304,6 +390,10 @@ impl Gossip {
             cx.timers.set(Timer::Gossip, Some(now + TICK));
         }
     }
+}
+
+fn times(cx: &Cx, now: Time) -> Times {
+    Times { now, network: cx.network_time(now) }
 }
 
 /// A link has an offering from its first use on, so that a network without broadcasts has none.

@@ -1,8 +1,7 @@
-//! The one rule for loss: a number that exists, and whose broadcast does not arrive, is missed.
+//! Numbers decide: a broadcast whose number has arrived is a copy, and a number that exists and does not arrive is
+//! missed. A node learns that a number exists from a later broadcast of its series, or from a peer's [`Head`].
 //!
-//! A node learns that a number exists from a later broadcast of its series, or from a peer's [`Head`]. It
-//! expects all that were written since it has joined. Ids, not numbers, tell copies from new broadcasts for as
-//! long as the node remembers them, so a lie about a number only causes a false report.
+//! Heads are unverified, so a date can refute one. Dates also order the series when some have to be forgotten.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,16 +13,20 @@ use super::number::{Mark, Number, Series, mix};
 
 /// A gap is missed when nothing has arrived of it for so long.
 const PATIENCE: Duration = Duration::from_secs(4);
+/// A gap that is younger is more often a broadcast that was overtaken.
+const OVERTAKEN: Duration = Duration::from_millis(500);
 /// The patience while peers offer broadcasts that this node lacks.
 const PATIENCE_WHILE_FETCHING: Duration = Duration::from_secs(10);
-/// A peer's word about a later time does not count, so that a lie soon yields to the truth.
-const AHEAD: Duration = Duration::from_secs(60);
+/// A broadcast is current if its date differs from the network time by no more.
+const CURRENT: Duration = Duration::from_secs(60);
 /// Beyond so many series, the quarter with the oldest last broadcasts is forgotten.
 pub(super) const MAX_SERIES: usize = 16_384;
 /// Beyond so many gaps, a new one is missed at once.
 const MAX_GAPS: usize = 65_536;
 /// A summary has one hash for so many series.
 pub(super) const SERIES_PER_HASH: usize = 16;
+/// The summary of an empty ledger.
+pub(super) const NOTHING: [u64; 1] = [0];
 
 /// What a node knows of all series.
 #[derive(Debug, Default)]
@@ -49,98 +52,103 @@ pub(super) struct Head {
     pub(super) last: Mark,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Known {
+    /// Only nodes of 0.1.3 read it.
     first: Mark,
     last: Mark,
+    /// The latest arrival. Numbers up to it are copies unless they are in a gap.
+    taken: Mark,
+    /// From the first arrival on: see [`Number::author`].
+    author: Option<u64>,
+    has_met_a_lie: bool,
     /// That of the ledger when `last` changed.
     version: u64,
 }
 
-/// The times by which a node judges a number.
+impl Known {
+    /// Whether a broadcast is newer than the last one although its number is not higher.
+    fn is_refuted_by(&self, mark: Mark, network: Time) -> bool {
+        let is_current = mark.written + CURRENT >= network && mark.written <= network + CURRENT;
+        let is_newer =
+            mark.written > self.last.written || is_current && self.last.written > network + CURRENT;
+        is_newer && mark.number <= self.last.number && mark.written > self.taken.written
+    }
+}
+
+/// The time of the node's clock, and the network time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Times {
-    /// By the node's clock.
     pub(super) now: Time,
-    /// The network time.
     pub(super) network: Time,
-    /// The network time at which the node had its first peer.
-    pub(super) joined: Time,
 }
 
 impl Ledger {
-    /// A broadcast has arrived for the first time, or was sent by this node.
-    pub(super) fn on_arrived(&mut self, times: Times, number: Number) {
-        let Number { series, mark, .. } = number;
-        if let Some(known) = self.series.get_mut(&series)
-            && known.last.number + 1 == mark.number
-        {
-            self.version += 1;
-            (known.last, known.version) = (mark, self.version);
-            return;
+    /// Whether a broadcast has arrived, was given up, or is not expected. `None` if its number cannot tell.
+    pub(super) fn is_copy(&self, times: Times, number: Number) -> Option<bool> {
+        let Number { series, mark, author, .. } = number;
+        let Some(known) = self.series.get(&series) else {
+            return (mark.written >= self.forgotten).then_some(false);
+        };
+        let is_new = mark.number > known.taken.number
+            || self.last_gap(series, &(mark.number..mark.number + 1)).is_some()
+            || known.is_refuted_by(mark, times.network);
+        known.author.is_none_or(|known| known == author).then_some(!is_new)
+    }
+
+    /// A broadcast that is not a copy has arrived, or was sent by this node.
+    pub(super) fn on_arrived(&mut self, times: Times, Number { series, mark, author, .. }: Number) {
+        match self.series.get_mut(&series) {
+            Some(known) if known.last.number + 1 == mark.number => {
+                self.version += 1;
+                (known.last, known.version) = (mark, self.version);
+            }
+            Some(known) if known.is_refuted_by(mark, times.network) => {
+                known.taken.number = known.taken.number.min(mark.number.saturating_sub(1));
+                (known.last, known.has_met_a_lie) = (known.taken, true);
+                self.give_up(series, ALL);
+                self.learn(times, series, mark);
+            }
+            _ => self.learn(times, series, mark),
         }
-        self.on_dropped(times, number);
         if self.close(series, mark.number..mark.number + 1) > 0
             && let Some((below, since)) = self.awaited.get_mut(&series)
             && mark.number < *below
         {
             *since = times.now;
         }
-    }
-
-    /// A broadcast exists, but this node has not taken it.
-    pub(super) fn on_dropped(&mut self, times: Times, number: Number) {
-        let Number { series, mark, .. } = number;
-        let is_future = |mark: Mark| mark.written > times.network + AHEAD;
-        let is_refuted = |last: Mark| {
-            mark.number <= last.number
-                && (mark.written > last.written || is_future(last) && !is_future(mark))
-        };
-        if self.series.get(&series).is_some_and(|known| is_refuted(known.last)) {
-            self.forget(series);
-        }
-        for mark in number.previous().into_iter().chain([mark]) {
-            self.learn(times, series, mark);
+        if let Some(known) = self.series.get_mut(&series) {
+            known.author = Some(author);
+            if mark.number > known.taken.number {
+                known.taken = mark;
+            }
         }
     }
 
-    /// Takes a peer's word. Returns whether it is news that no broadcast or report of this node will pass on.
-    pub(super) fn on_head(&mut self, times: Times, Head { series, first, last }: Head) -> bool {
-        let order = |mark: Mark| (mark.written, mark.number);
-        let is_news = match self.series.get(&series).map(|known| known.last) {
-            _ if last.written > times.network + AHEAD || first.number > last.number => {
-                return false;
-            }
-            None if last.written < self.forgotten => return false,
-            None => true,
-            Some(known) if order(last) <= order(known) => false,
-            Some(known) if last.number > known.number => true,
-            // A later broadcast with no higher number: what this node has believed was a lie.
-            Some(_) => {
-                self.forget(series);
-                true
-            }
+    /// Takes a peer's word.
+    pub(super) fn on_head(&mut self, times: Times, Head { series, first, last }: Head) {
+        // A lie would return from each peer that still believes it.
+        let is_credible = match self.series.get(&series) {
+            Some(known) if known.has_met_a_lie && last.written > times.network + CURRENT => false,
+            Some(known) => last.written >= known.last.written,
+            None => last.written >= self.forgotten,
         };
-        if is_news {
+        if is_credible && first.number <= last.number {
             self.learn(times, series, last);
-        }
-        if self.series.get(&series).is_some_and(|known| first.number < known.first.number) {
             self.learn(times, series, first);
         }
-        is_news && last.written < times.joined
     }
 
-    /// Whether a broadcast has certainly not arrived.
-    pub(super) fn lacks(&self, Number { series, mark, .. }: Number) -> bool {
-        self.series.get(&series).is_some_and(|known| mark.number > known.last.number)
-            || self.last_gap(series, &(mark.number..mark.number + 1)).is_some()
+    /// The numbers of a series up to this one precede the node's start.
+    pub(super) fn expect_above(&mut self, series: Series, number: u64) {
+        self.close(series, 0..number + 1);
+        if let Some(known) = self.series.get_mut(&series) {
+            known.taken.number = known.taken.number.max(number.min(known.last.number));
+        }
     }
 
-    /// Whether a broadcast has arrived, or was given up.
-    pub(super) fn has_had(&self, number: Number) -> bool {
-        let Mark { number: place, written } = number.mark;
-        let covers = |it: &Known| it.first.number <= place && written <= it.last.written;
-        self.series.get(&number.series).is_some_and(covers) && !self.lacks(number)
+    pub(super) fn knows(&self, series: Series) -> bool {
+        self.series.contains_key(&series)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -150,6 +158,10 @@ impl Ledger {
     /// Whether anything is awaited, or has to be reported.
     pub(super) fn has_gaps(&self) -> bool {
         !self.gaps.is_empty() || self.missed > 0
+    }
+
+    pub(super) fn has_lasting_gap(&self, now: Time) -> bool {
+        self.awaited.values().any(|(_, since)| now.since(*since) >= OVERTAKEN)
     }
 
     /// Gives up the gaps that have been awaited in vain, and returns how many broadcasts are missed.
@@ -199,33 +211,18 @@ impl Ledger {
     }
 
     /// Extends a series to a broadcast that exists, and expects what that adds.
-    fn learn(&mut self, times: Times, series: Series, mark: Mark) {
-        let since = times.joined.max(self.forgotten);
-        let is_expected = mark.written >= since;
-        self.version += 1;
-        let added = match self.series.get_mut(&series) {
-            Some(known) if mark.number > known.last.number => {
-                known.version = self.version;
-                std::mem::replace(&mut known.last, mark).number + 1..mark.number + 1
-            }
-            // Between an unexpected broadcast and an expected one, it is open which ones to expect.
-            Some(known)
-                if mark.number < known.first.number
-                    && (is_expected || known.first.written < since) =>
-            {
-                mark.number..std::mem::replace(&mut known.first, mark).number
-            }
-            Some(_) => 0..0,
-            None => {
-                self.make_room(times);
-                let known = Known { first: mark, last: mark, version: self.version };
-                self.series.insert(series, known);
-                mark.number..mark.number + 1
-            }
-        };
-        if !is_expected {
-            self.close(series, 0..mark.number + 1);
-        } else if !added.is_empty() {
+    pub(super) fn learn(&mut self, times: Times, series: Series, mark: Mark) {
+        if !self.knows(series) {
+            self.make_room(times);
+        }
+        let known = self.series.entry(series).or_insert(Known { first: mark, ..Known::default() });
+        if mark.number < known.first.number {
+            known.first = mark;
+        }
+        if mark.number > known.last.number {
+            let added = known.last.number + 1..mark.number + 1;
+            self.version += 1;
+            (known.last, known.version) = (mark, self.version);
             self.awaited.entry(series).or_insert((added.end, times.now));
             self.open(series, added);
         }
@@ -265,22 +262,18 @@ impl Ledger {
         self.missed = self.missed.saturating_add(count);
     }
 
-    fn forget(&mut self, series: Series) {
-        self.give_up(series, ALL);
-        self.series.remove(&series);
-    }
-
     fn make_room(&mut self, times: Times) {
         if self.series.len() < MAX_SERIES {
             return;
         }
         // Series from the future go first, and say nothing about the past.
-        let end = |it: &Known| Some(it.last.written).filter(|at| *at <= times.network + AHEAD);
+        let end = |it: &Known| Some(it.last.written).filter(|at| *at <= times.network + CURRENT);
         let mut ends = Vec::from_iter(self.series.iter().map(|(series, it)| (end(it), *series)));
         ends.sort_unstable();
         for (end, series) in ends.into_iter().take(MAX_SERIES / 4) {
             self.forgotten = self.forgotten.max(end.unwrap_or_default() + Duration::from_millis(1));
-            self.forget(series);
+            self.give_up(series, ALL);
+            self.series.remove(&series);
         }
     }
 }

@@ -28,8 +28,10 @@ pub(super) struct Mark {
 pub(super) struct Number {
     pub(super) series: Series,
     pub(super) mark: Mark,
+    /// The end of the author's id. Another author could choose a life with the same series, but not this as well.
+    pub(super) author: u64,
     life: u32,
-    /// Milliseconds since the previous broadcast of the series.
+    /// Milliseconds since the previous broadcast of the series, for nodes of 0.1.3.
     pause: u32,
 }
 
@@ -39,25 +41,20 @@ impl Number {
 
     /// What precedes the first broadcast of an author.
     pub(super) fn zero(sender: &[u8], life: u32) -> Self {
-        Self { series: Series::of(sender, life), mark: Mark::default(), life, pause: 0 }
+        let author = sender.last_chunk().map_or(0, |end| u64::from_be_bytes(*end));
+        Self { series: Series::of(sender, life), mark: Mark::default(), author, life, pause: 0 }
     }
 
     /// The number of the author's next broadcast. A time that has gone back begins a new series.
     pub(super) fn next(self, sender: &[u8], written: Time) -> Self {
-        let last = match written < self.mark.written {
-            true => Self::zero(sender, self.life.wrapping_add(1)),
+        // The time separates the lives of a node that restarts with the same seed.
+        let last = match self.mark.number == 0 || written < self.mark.written {
+            true => Self::zero(sender, self.life.wrapping_add(written.as_millis() as u32 | 1)),
             false => self,
         };
         let pause = written.as_millis() - last.mark.written.as_millis();
         let mark = Mark { number: last.mark.number + 1, written };
         Self { mark, pause: u32::try_from(pause).unwrap_or(u32::MAX), ..last }
-    }
-
-    /// The broadcast before this one. Its time shows a node that has just joined whether to expect it.
-    pub(super) fn previous(self) -> Option<Mark> {
-        let Mark { number, written } = self.mark;
-        let written = Time::from_millis(written.as_millis().saturating_sub(self.pause.into()));
-        (number > 1).then(|| Mark { number: number - 1, written })
     }
 
     pub(super) fn read(message: &Message, limits: &Limits) -> Option<Self> {
@@ -67,8 +64,11 @@ impl Number {
         let (millis, pause) = ((bits >> 32) as u16, bits as u32);
         let written = message.time().checked_mul(1_000)?.checked_add(millis.into())?;
         let mark = Mark { number, written: Time::from_millis(written) };
-        let series = Series::of(message.sender(), life);
-        (kind as u8 == Self::TYPE).then_some(Self { series, mark, life, pause })
+        (kind as u8 == Self::TYPE).then(|| Self {
+            mark,
+            pause,
+            ..Self::zero(message.sender(), life)
+        })
     }
 
     /// The trailer of a message that is dated in the second of this number.
@@ -87,8 +87,7 @@ impl Number {
 /// Numbers have 48 bits: nine years of a million broadcasts a second.
 pub(super) const MAX_NUMBER: u64 = (1 << 48) - 1;
 
-/// Adds a word to a hash that all nodes compute alike. It withstands no attack, and need not: a
-/// collision does no more harm than a lie about a number.
+/// Adds a word to a hash that all nodes compute alike. It withstands no attack: see [`Number::author`].
 pub(super) fn mix(hash: u64, word: u64) -> u64 {
     let product = u128::from(hash ^ word) * 0x9e37_79b9_7f4a_7c15;
     (product >> 64) as u64 ^ product as u64
@@ -104,7 +103,7 @@ mod tests {
 
     fn number_after(times: &[u64]) -> Number {
         let next = |last: Number, at: &u64| last.next(AUTHOR.as_bytes(), Time::from_millis(*at));
-        times.iter().fold(Number::zero(AUTHOR.as_bytes(), 9), next)
+        times.iter().fold(Number::zero(AUTHOR.as_bytes(), 9_u32.wrapping_sub(7_001)), next)
     }
 
     #[test]
@@ -115,7 +114,6 @@ mod tests {
         let message =
             Message::encode_with_trailer(kind, encoding, AUTHOR, 7, &[0.into()], &trailer, &limits);
         assert_eq!(Number::read(&message.unwrap(), &limits), Some(number));
-        assert_eq!(number.previous(), Some(number_after(&[7_001]).mark));
         assert_eq!(number.series, Series(0x3cf1_9607_989b_593f));
     }
 
@@ -123,6 +121,6 @@ mod tests {
     fn a_time_that_goes_back_begins_a_new_series() {
         let (before, after) = (number_after(&[5, 9]), number_after(&[5, 9, 8]));
         assert_ne!(before.series, after.series);
-        assert_eq!(after.previous(), None);
+        assert_eq!(after.mark.number, 1);
     }
 }

@@ -9,7 +9,7 @@ use std::ops::Range;
 use rs2p_base::{Fanout, LinkId, Time};
 
 use super::backpressure::{has_room_for_ids, has_room_to_relay};
-use super::ledger::{Head, Ledger};
+use super::ledger::{Head, Ledger, NOTHING};
 use super::recent::{Kept, Recent};
 use super::seen::{Prefix, prefix};
 use super::word::{Offered, Word};
@@ -37,6 +37,8 @@ pub(super) struct Offering {
     owes_heads: bool,
     has_summarized: bool,
     has_compared: bool,
+    /// The peer's summary, until this node answers it.
+    summary: Option<Vec<u64>>,
 }
 
 impl Offering {
@@ -50,23 +52,29 @@ impl Offering {
         }
     }
 
-    pub(super) fn summarize(&mut self, cx: &mut Cx, now: Time, link: LinkId, ledger: &Ledger) {
+    pub(super) fn summarize(&mut self, cx: &mut Cx, now: Time, link: LinkId, summary: Vec<u64>) {
         if !std::mem::replace(&mut self.has_summarized, true) {
-            Word::Summary(ledger.summary()).send(cx, now, link);
+            Word::Summary(summary).send(cx, now, link);
         }
     }
 
-    pub(super) fn on_summary(
-        &mut self,
-        cx: &mut Cx,
-        now: Time,
-        link: LinkId,
-        ledger: &Ledger,
-        summary: &[u64],
-    ) {
-        if !std::mem::replace(&mut self.has_compared, true) {
-            send_heads(cx, now, link, &ledger.heads_unlike(summary));
-            self.summarize(cx, now, link, ledger);
+    pub(super) fn on_summary(&mut self, summary: Vec<u64>) {
+        if !self.has_compared {
+            self.summary = Some(summary);
+        }
+    }
+
+    /// `None` unless a summary of the peer waits.
+    pub(super) fn peer_has_heads(&self) -> Option<bool> {
+        self.summary.as_ref().map(|summary| *summary != NOTHING)
+    }
+
+    /// Answers the peer's summary, if one waits.
+    pub(super) fn compare(&mut self, cx: &mut Cx, now: Time, link: LinkId, ledger: &Ledger) {
+        if let Some(summary) = self.summary.take() {
+            self.has_compared = true;
+            send_heads(cx, now, link, &ledger.heads_unlike(&summary));
+            self.summarize(cx, now, link, ledger.summary());
         }
     }
 

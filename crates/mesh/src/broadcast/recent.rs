@@ -75,7 +75,7 @@ impl Recent {
         words
     }
 
-    /// Drops what no node would accept any more.
+    /// Drops what a node of 0.1.3 would no longer accept.
     pub(super) fn expire(&mut self, now: Time) {
         while self.kept.front().is_some_and(|it| it.arrived + SeenCache::WINDOW <= now) {
             self.drop_oldest();

@@ -26,7 +26,7 @@ pub(crate) fn prefix(id: &MessageId) -> Prefix {
 /// Copies of a dropped id can still be on their way. If they counted as new, they would be relayed, drop
 /// other ids early, and circulate for ever. So for [half a minute](SeenCache::SUBSIDE), broadcasts whose
 /// date is among those of dropped ones are dropped as well, unless they were written in the last
-/// [two seconds](SeenCache::FRESH). A storm thus ends within seconds, and new messages still pass.
+/// [two seconds](SeenCache::FRESH). Broadcasts with a number need no such rule.
 #[derive(Debug)]
 pub(crate) struct SeenCache {
     /// Hashes of the ids in the older and in the newer half. The search for a new id reads only the
@@ -122,11 +122,6 @@ impl SeenCache {
         let mut id = [0; 32];
         id[..16].copy_from_slice(&prefix);
         self.contains(&id.into())
-    }
-
-    /// Whether the id of a broadcast with this timestamp may have been dropped early, however long ago.
-    pub(crate) fn may_have_dropped(&self, written: u64) -> bool {
-        self.dropped.is_some_and(|(dates, _)| written <= dates.latest)
     }
 
     #[inline]

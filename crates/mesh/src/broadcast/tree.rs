@@ -169,6 +169,11 @@ impl Tree {
         }
     }
 
+    /// Takes no position before this time, so that all links carry payloads.
+    pub(super) fn stay_detached(&mut self, until: Time) {
+        self.detached_until = Some(until);
+    }
+
     /// Whether the node could become the root of a new tree.
     pub(super) fn is_missing(&self) -> bool {
         self.position.is_none() && self.detached_until.is_none() && !self.branches.is_empty()

@@ -119,7 +119,7 @@ fn a_service_stops_after_its_running_handlers_and_can_start_again() {
 
 #[test]
 fn no_handler_starts_after_the_limit_of_its_asker() {
-    for (cut_for, clock_ahead) in [(2_100, 0), (2_100, 30), (45_000, 0)] {
+    for (cut_for, clock_ahead) in [(2_100, 0), (2_100, 300), (45_000, 0)] {
         sim::run(1, async |sim| {
             sim.host("h1").set_clock_ahead(clock_ahead * SECOND);
             let [client, server] = mesh(&sim).await;

@@ -160,3 +160,26 @@ fn presence_alarms_no_subscription_and_its_close_ends_them() {
         assert!(matches!(eventually(values.recv()).await, Err(TopicError::Stopped(_))));
     });
 }
+
+#[test]
+fn an_author_that_closes_repeats_nothing_to_a_peer_that_has_started_later() {
+    sim::run(1, async |sim| {
+        let nodes = mesh::<5>(&sim).await;
+        nodes[0].topic("a").publish(&0).await.unwrap();
+        sleep(10 * SECOND).await;
+        nodes[4].topic("a").publish(&1).await.unwrap();
+        sleep(SECOND / 10).await;
+        let newcomer = super::start(&sim, "h5").await;
+        let mut values = newcomer.topic::<u8>("a").subscribe().unwrap();
+        newcomer.connect("h4:4444").await.unwrap();
+        sleep(2 * SECOND).await;
+        for node in [&nodes[1], &nodes[4]] {
+            node.topic("a").publish(&2).await.unwrap();
+        }
+        nodes[4].close().await;
+        nodes[0].topic("a").publish(&3).await.unwrap();
+        for expected in [2, 2, 3] {
+            assert_eq!(values.recv().await.unwrap().1, expected);
+        }
+    });
+}

@@ -2,10 +2,11 @@
 
 use std::num::NonZeroU32;
 
-use rs2p_base::{LinkConfig, LinkId};
+use rs2p_base::{Capability, LinkConfig, LinkId};
 use rs2p_mesh::{MeshConfig, MeshEvent};
+use rs2p_wire::IdEncoding;
 
-use crate::mesh::harness::{MeshNet as _, Net, Who, id};
+use crate::mesh::harness::{MeshNet as _, Net, Who, address, id};
 use crate::mesh::{passive, seeded};
 
 /// Nodes 1 to 4 in a line, and the link on which node 3 does not read. A queue takes about 200 messages.
@@ -94,13 +95,13 @@ fn a_broadcast_into_a_dead_link_arrives_when_its_sender_returns() {
 }
 
 #[test]
-fn broadcasts_that_expire_in_a_queue_are_missed() {
+fn broadcasts_that_wait_in_a_queue_for_minutes_still_arrive() {
     let (mut net, link) = line();
     burst(&mut net, 2);
     net.run_for(70_000);
     net.release(link);
     net.run_for(20_000);
-    assert_eq!(outcome(&mut net, 3), (0, 2));
+    assert_eq!(outcome(&mut net, 3), (2, 0));
 }
 
 #[test]
@@ -141,7 +142,6 @@ fn a_link_that_gives_way_delivers_its_queue_first() {
 
 #[test]
 fn a_loss_that_is_too_old_to_fetch_reaches_the_nodes_behind_the_reader_once() {
-    // The larger burst ends the link.
     for (count, pause) in [(2, 98_000), (2, 110_000), (20, 110_000)] {
         let (mut net, link) = line();
         (5..=6).for_each(|number| net.add(number, passive()));
@@ -149,12 +149,9 @@ fn a_loss_that_is_too_old_to_fetch_reaches_the_nodes_behind_the_reader_once() {
             net.connect(from, to);
         }
         burst(&mut net, count);
+        net.cut(link);
         net.run_for(pause);
-        if count == 2 {
-            net.release(link);
-        } else {
-            net.connect(2, 3);
-        }
+        net.call(2, |mesh, now| mesh.connect(now, address(3)));
         net.run_for(60_000);
         assert_eq!([1, 2].map(|number| outcome(&mut net, number).1), [0; 2]);
         assert_eq!(
@@ -166,7 +163,7 @@ fn a_loss_that_is_too_old_to_fetch_reaches_the_nodes_behind_the_reader_once() {
 }
 
 #[test]
-fn a_broadcast_in_the_other_direction_hides_no_loss() {
+fn a_broadcast_in_the_other_direction_outdates_no_late_one() {
     let (mut net, link) = line();
     net.add(5, passive());
     net.connect(4, 5);
@@ -178,7 +175,7 @@ fn a_broadcast_in_the_other_direction_hides_no_loss() {
     net.call(5, |mesh, now| mesh.broadcast(now, ["back".into()])).unwrap();
     net.release(link);
     net.run_for(60_000);
-    assert_eq!([4, 5].map(|number| outcome(&mut net, number)), [(2, 2), (1, 2)]);
+    assert_eq!([4, 5].map(|number| outcome(&mut net, number)), [(4, 0), (3, 0)]);
 }
 
 #[test]
@@ -194,18 +191,80 @@ fn a_reader_that_returns_after_an_hour_with_other_links_has_missed_nothing() {
 }
 
 #[test]
-fn the_broadcasts_of_a_peer_whose_clock_is_behind_are_missed() {
-    for seconds in [62, 99, 150] {
+fn the_broadcasts_of_a_peer_whose_clock_is_wrong_arrive_from_the_start() {
+    for seconds in [-86_400, -300, -62, 62, 300] {
         let mut net = Net::new();
-        net.set_ahead(1, -seconds);
+        net.set_ahead(1, seconds);
         (1..=3).for_each(|number| net.add(number, passive()));
         (1..3).for_each(|number| net.connect(number, number + 1));
-        net.run_for(200_000);
         burst(&mut net, 2);
+        net.call(3, |mesh, now| mesh.broadcast(now, ["back".into()])).unwrap();
         net.run_for(20_000);
-        assert_eq!(net.mesh(2).status(net.now).counts.expired, 2);
-        assert_eq!([2, 3].map(|number| outcome(&mut net, number)), [(0, 2); 2]);
+        assert_eq!([1, 2, 3].map(|number| outcome(&mut net, number)), [(1, 0), (3, 0), (2, 0)]);
     }
+}
+
+#[test]
+fn a_loss_is_reported_whatever_the_clocks_show() {
+    for seconds in [-86_400, -300, 300, 86_400] {
+        let mut net = Net::new();
+        net.set_ahead(1, seconds);
+        (1..=2).for_each(|number| net.add(number, passive()));
+        net.connect(1, 2);
+        let link = net.link(Who::Node(1), Who::Node(2));
+        net.cut_silently(link);
+        burst(&mut net, 3);
+        net.run_for(100_000);
+        net.call(1, |mesh, now| mesh.connect(now, address(2)));
+        net.run_for(20_000);
+        assert_eq!(outcome(&mut net, 2), (0, 3), "{seconds}");
+    }
+}
+
+#[test]
+fn a_replay_reaches_neither_an_earlier_receiver_nor_a_newcomer() {
+    for (wait, knows_trees) in [(1_000, false), (1_000, true), (600_000, false), (600_000, true)] {
+        let mut net = Net::new();
+        (1..=2).for_each(|number| net.add(number, passive()));
+        net.connect(1, 2);
+        burst(&mut net, 1);
+        let Some(MeshEvent::Message(original)) = net.events(2).pop() else { panic!() };
+        net.run_for(wait);
+        net.add(3, passive());
+        net.connect(3, 2);
+        for (replayer, node) in [(8, 2), (9, 3)] {
+            net.add_old(replayer, IdEncoding::Bin);
+            if knows_trees {
+                net.old_mut(replayer).handshake.capabilities =
+                    [Capability::RS2P, Capability::NOTICES, Capability::TREE].into();
+            }
+            net.dial_by_old(replayer, node);
+            net.run_for(1_000);
+            net.say(replayer, original.message());
+        }
+        net.run_for(20_000);
+        assert_eq!([2, 3].map(|number| outcome(&mut net, number)), [(0, 0); 2]);
+    }
+}
+
+#[test]
+fn nodes_that_start_together_expect_nothing_earlier_also_of_hundreds_of_authors() {
+    let mut net = Net::new();
+    net.add(2, passive());
+    for _ in 0..300 {
+        net.add(1, passive());
+        net.connect(1, 2);
+        burst(&mut net, 1);
+        net.stop(1);
+        net.run_for(100);
+    }
+    for number in 3..=5 {
+        net.add(number, passive());
+        net.call(number, |mesh, now| mesh.connect(now, address(number - 1)));
+        net.run_for(1);
+    }
+    net.run_for(20_000);
+    assert_eq!([3, 4, 5].map(|number| outcome(&mut net, number)), [(0, 0); 3]);
 }
 
 #[test]
@@ -216,7 +275,7 @@ fn a_slow_queue_is_not_mistaken_for_a_clock_that_is_behind() {
     net.run_for(70_000);
     net.release(link);
     net.run_for(20_000);
-    assert_eq!(outcome(&mut net, 3), (1, 2));
+    assert_eq!(outcome(&mut net, 3), (3, 0));
 }
 
 #[test]
@@ -236,7 +295,7 @@ fn a_partition_of_any_length_ends_in_delivery_or_a_report_although_the_author_ha
 }
 
 #[test]
-fn a_newcomer_expects_nothing_earlier_but_shows_the_parts_that_it_joins_their_loss() {
+fn a_newcomer_expects_what_its_first_peer_lacks_and_so_repairs_the_parts_that_it_joins() {
     let (mut net, link) = line();
     net.cut(link);
     burst(&mut net, 5);
@@ -244,7 +303,7 @@ fn a_newcomer_expects_nothing_earlier_but_shows_the_parts_that_it_joins_their_lo
     net.connect(5, 4);
     net.connect(5, 1);
     net.run_for(20_000);
-    assert_eq!([3, 4, 5].map(|number| outcome(&mut net, number)), [(0, 5), (0, 5), (0, 0)]);
+    assert_eq!([3, 4, 5].map(|number| outcome(&mut net, number)), [(5, 0); 3]);
     burst(&mut net, 1);
     net.run_for(20_000);
     assert_eq!([3, 4, 5].map(|number| outcome(&mut net, number)), [(1, 0); 3]);

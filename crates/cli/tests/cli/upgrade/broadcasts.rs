@@ -1,7 +1,5 @@
 //! Nodes of both versions form one mesh.
 
-use std::iter;
-
 use super::Version::{Current, Released};
 use super::machine::Machine;
 
@@ -18,16 +16,8 @@ fn each_node_gets_each_broadcast_once_in_each_stage_of_an_upgrade() {
             let (author, text) = (turn % COUNT, format!("stage-{stage}-turn-{turn}"));
             machines[author].ask(&["send", &text]);
             for reader in (0..COUNT).filter(|reader| *reader != author) {
-                // An author that closes repeats its latest broadcasts, also those from before the reader's restart.
-                let first_stage = if reader <= stage { reader } else { 0 };
-                let precedes_start = |found: &String| {
-                    (0..first_stage).any(|earlier| found.starts_with(&format!("stage-{earlier}-")))
-                };
-                let mut received = iter::repeat_with(|| {
-                    machines[reader].event("message")["packets"][0].as_str().unwrap().to_owned()
-                });
                 // A second copy of an earlier one would come first.
-                assert_eq!(received.find(|found| !precedes_start(found)).unwrap(), text);
+                assert_eq!(machines[reader].event("message")["packets"][0], text);
             }
         }
     }
