@@ -56,7 +56,7 @@ use crate::protocol::{Context, Protocol};
 /// partition, each side lists itself. Lists agree eventually, so do not elect a leader with them.
 /// A node lists up to 10,000 others. Metadata is authentic only in networks whose members sign.
 ///
-/// The [event](Protocol::Event) of the protocol is the id of a member that has joined, changed or left.
+/// The [event](Protocol::Event) of the protocol is the id of a member that has joined, changed, restarted or left.
 pub struct Presence<T> {
     /// `None` until the protocol has a node.
     id: Option<NodeId>,
@@ -80,6 +80,15 @@ pub struct Presence<T> {
     roster: Roster,
     partners: Partners,
     metadata_type: PhantomData<fn(T) -> T>,
+}
+
+/// A listed member.
+#[cfg(feature = "plain")]
+#[derive(PartialEq, Eq)]
+pub(crate) struct Entry {
+    /// Differs after a restart.
+    pub(crate) run: u64,
+    pub(crate) metadata: Metadata,
 }
 
 impl<T: Serialize + DeserializeOwned + 'static> Presence<T> {
@@ -154,13 +163,23 @@ impl<T: 'static> Presence<T> {
     }
 
     #[cfg(feature = "plain")]
-    pub(crate) fn entry(&self, id: NodeId) -> Option<&Metadata> {
-        if self.id == Some(id) { self.own.as_ref() } else { self.roster.metadata(id) }
+    pub(crate) fn entry(&self, id: NodeId) -> Option<Entry> {
+        let (run, metadata) = match self.id == Some(id) {
+            true => (self.stamp.run, self.own.as_ref()?),
+            false => (self.roster.run(id)?, self.roster.metadata(id)?),
+        };
+        Some(Entry { run, metadata: metadata.clone() })
     }
 
-    fn on_announcement(&mut self, cx: &mut Context<'_, Self>, author: NodeId, new: Announcement) {
+    fn on_announcement(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        author: NodeId,
+        written: Time,
+        new: Announcement,
+    ) {
         let (now, is_roll_call) = (cx.now(), new.is_roll_call);
-        let update = self.roster.update(now, author, new);
+        let update = self.roster.update(now, author, new, written + LATE <= cx.network_time());
         match update {
             Update::Joined | Update::Changed => cx.emit(author),
             Update::Full => cx.mesh().report_limit(now, &MEMBERS, None),
@@ -308,7 +327,12 @@ impl<T: 'static> Protocol for Presence<T> {
         match Message::read(received.kind(), &received.packets()) {
             Some(Message::Announce(announcement)) => {
                 if let Some(author) = received.sender_id().filter(|id| *id != cx.id()) {
-                    self.on_announcement(cx, author, announcement);
+                    self.on_announcement(
+                        cx,
+                        author,
+                        Time::from_secs(received.time()),
+                        announcement,
+                    );
                 }
             }
             Some(Message::Call(members)) => self.on_call(cx.now(), &members),
@@ -365,6 +389,8 @@ static MEMBERS: PeerLimit = PeerLimit::new(
 
 /// The interval of heartbeats, and of the search for overdue members.
 const TICK: Duration = Duration::from_secs(1);
+/// An announcement looks late from this age on. Its date counts whole seconds.
+const LATE: Duration = Duration::from_secs(3);
 /// The shortest time between two answers or changes of a member.
 const SPACING: Duration = Duration::from_millis(250);
 /// The length of a round, per member: a network answers with 50 broadcasts per second.

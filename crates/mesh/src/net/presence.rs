@@ -17,8 +17,8 @@ use crate::error::MeshError;
 use crate::net::Hosting;
 use crate::net::handle::Handle;
 use crate::net::socket::MeshSocket;
-use crate::presence::Presence;
-use crate::presence::metadata::{Metadata, PresenceError};
+use crate::presence::metadata::PresenceError;
+use crate::presence::{Entry, Presence};
 use crate::typed::ConvertError;
 
 impl<T: Serialize + DeserializeOwned + 'static> Handle<Presence<T>> {
@@ -88,7 +88,8 @@ pub enum PresenceEvent<T> {
     Joined(NodeId, T),
     /// A member has this new metadata.
     Changed(NodeId, T),
-    /// A member with this last metadata has left, has crashed, or is cut off.
+    /// A member with this last metadata has left, has crashed, or is cut off. After a restart, however quick,
+    /// [`Joined`](Self::Joined) follows this event.
     Left(NodeId, T),
     /// A node is online, but is not listed, because its metadata is not a `T`. If it was listed,
     /// [`Left`](Self::Left) precedes this event.
@@ -101,7 +102,7 @@ pub struct PresenceWatch<T> {
     changes: EventStream<NodeId>,
     /// Members whose state can differ from the reported one.
     pending: BTreeSet<NodeId>,
-    reported: BTreeMap<NodeId, Metadata>,
+    reported: BTreeMap<NodeId, Entry>,
     metadata_type: PhantomData<fn() -> T>,
 }
 
@@ -121,17 +122,19 @@ impl<T: DeserializeOwned + 'static> PresenceWatch<T> {
         Some(())
     }
 
-    fn report(&mut self, id: NodeId, current: Option<Metadata>) -> Option<PresenceEvent<T>> {
+    fn report(&mut self, id: NodeId, current: Option<Entry>) -> Option<PresenceEvent<T>> {
         if self.reported.get(&id) == current.as_ref() {
             return None;
         }
-        let old = self.reported.remove(&id).and_then(|old| old.parse().ok());
+        let old = self.reported.remove(&id);
+        let old_run = old.as_ref().map(|old| old.run);
+        let old = old.and_then(|old| old.metadata.parse().ok());
         let Some(current) = current else { return Some(PresenceEvent::Left(id, old?)) };
-        let event = match (old, current.parse()) {
+        let event = match (old, current.metadata.parse()) {
             (None, Ok(new)) => PresenceEvent::Joined(id, new),
-            (Some(_), Ok(new)) => PresenceEvent::Changed(id, new),
+            (Some(_), Ok(new)) if old_run == Some(current.run) => PresenceEvent::Changed(id, new),
             (None, Err(error)) => PresenceEvent::Unreadable(id, error),
-            (Some(old), Err(_)) => {
+            (Some(old), _) => {
                 self.pending.insert(id);
                 return Some(PresenceEvent::Left(id, old));
             }
@@ -147,7 +150,7 @@ impl<T: DeserializeOwned + 'static> Stream for PresenceWatch<T> {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
             while let Some(id) = self.pending.pop_first() {
-                let Some(current) = self.read(|presence| presence.entry(id).cloned()) else {
+                let Some(current) = self.read(|presence| presence.entry(id)) else {
                     return Poll::Ready(None);
                 };
                 if let Some(event) = self.report(id, current) {

@@ -27,6 +27,16 @@ struct Entry {
     updated: Time,
     /// The time of the member's next announcement.
     due: Time,
+    doubt: Doubt,
+}
+
+/// An announcement that looks late can have waited out a partition, and its author can have crashed since. If its
+/// clock is only behind, it answers a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Doubt {
+    None,
+    ToCall,
+    Called,
 }
 
 /// The effect of an announcement on the list.
@@ -34,7 +44,7 @@ struct Entry {
 pub(super) enum Update {
     Unchanged,
     Joined,
-    /// The member has other metadata, or has left.
+    /// The member has other metadata, has restarted, or has left.
     Changed,
     Full,
 }
@@ -54,8 +64,18 @@ impl Roster {
         self.entries.get(&id)?.metadata.as_ref()
     }
 
-    pub(super) fn update(&mut self, now: Time, id: NodeId, new: Announcement) -> Update {
-        let Announcement { stamp, next_within, metadata, .. } = new;
+    pub(super) fn run(&self, id: NodeId) -> Option<u64> {
+        Some(self.entries.get(&id)?.stamp.run)
+    }
+
+    pub(super) fn update(
+        &mut self,
+        now: Time,
+        id: NodeId,
+        new: Announcement,
+        is_late: bool,
+    ) -> Update {
+        let Announcement { stamp, next_within, mut metadata, .. } = new;
         let due = match self.entries.get(&id) {
             None if self.entries.len() >= Self::MAX => return Update::Full,
             // Either run can be the earlier one. Only the current one answers the call that follows.
@@ -69,6 +89,11 @@ impl Roster {
             Some(known) if known.stamp.number >= stamp.number => return Update::Unchanged,
             _ => now + next_within,
         };
+        let is_answer = self.entries.get(&id).is_some_and(|known| known.doubt == Doubt::Called);
+        let mut doubt = Doubt::None;
+        if is_late && !is_answer && self.metadata(id).is_none() && metadata.is_some() {
+            (doubt, metadata) = (Doubt::ToCall, None);
+        }
         let update = match (self.metadata(id), metadata.as_ref()) {
             (None, Some(_)) => {
                 self.listed += 1;
@@ -78,24 +103,30 @@ impl Roster {
                 self.listed -= 1;
                 Update::Changed
             }
+            (Some(_), Some(_)) if self.run(id) != Some(stamp.run) => Update::Changed,
             (old, new) if old == new => Update::Unchanged,
             _ => Update::Changed,
         };
         self.called.set(id, None);
-        self.entries.insert(id, Entry { stamp, metadata, updated: now, due });
+        self.entries.insert(id, Entry { stamp, metadata, updated: now, due, doubt });
         update
     }
 
-    /// The number of a member's last announcement, if the member is listed and not yet called.
+    /// The number of a member's last announcement, if the member is listed or in doubt, and not yet called.
     pub(super) fn number_to_call(&self, id: NodeId) -> Option<u64> {
         let entry = self.entries.get(&id)?;
-        (entry.metadata.is_some() && self.called.get(&id).is_none()).then_some(entry.stamp.number)
+        let is_due = entry.metadata.is_some() || entry.doubt == Doubt::ToCall;
+        (is_due && self.called.get(&id).is_none()).then_some(entry.stamp.number)
     }
 
     /// Ignores a call with another number, because its answer can have arrived first.
     pub(super) fn on_call(&mut self, id: NodeId, number: u64, deadline: Time) {
-        if self.number_to_call(id) == Some(number) {
-            self.called.set(id, Some(deadline));
+        if self.number_to_call(id) != Some(number) {
+            return;
+        }
+        match self.entries.get_mut(&id) {
+            Some(entry) if entry.doubt == Doubt::ToCall => entry.doubt = Doubt::Called,
+            _ => self.called.set(id, Some(deadline)),
         }
     }
 
@@ -103,7 +134,7 @@ impl Roster {
         self.roll_calls.get_or_insert((now, now)).1 = now;
     }
 
-    /// Forgets members that are long gone, and returns those whose announcement is `grace` late.
+    /// Forgets members that are long gone, and returns those that are in doubt, or whose announcement is `grace` late.
     pub(super) fn sweep(&mut self, now: Time, round: Duration, grace: Duration) -> Vec<NodeId> {
         let ended = self.roll_calls.take_if(|(first, _)| *first + round + grace <= now);
         if let Some((first, last)) = ended
@@ -114,6 +145,13 @@ impl Roster {
         let mut overdue = Vec::new();
         self.entries.retain(|id, entry| {
             if entry.metadata.is_none() {
+                match entry.doubt {
+                    Doubt::ToCall => overdue.push(*id),
+                    Doubt::Called if entry.updated + ANSWERED_WITHIN <= now => {
+                        entry.doubt = Doubt::None
+                    }
+                    _ => {}
+                }
                 return now < entry.updated + REMEMBERED;
             }
             let owes_answer = ended.is_some_and(|(first, _)| entry.updated + OVERTAKING < first);
@@ -141,6 +179,8 @@ impl Roster {
 
 /// Twice the age at which broadcasts expire.
 const REMEMBERED: Duration = Duration::from_secs(120);
+/// A later announcement of a member in doubt is not the answer to its call.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(20);
 /// An answer can arrive this long before its roll call.
 const OVERTAKING: Duration = Duration::from_secs(1);
 
@@ -163,7 +203,7 @@ mod tests {
             is_roll_call: false,
             metadata: value.map(|it| Metadata::encode(&it).unwrap()),
         };
-        roster.update(Time::from_secs(1), id, announcement)
+        roster.update(Time::from_secs(1), id, announcement, false)
     }
 
     #[test]

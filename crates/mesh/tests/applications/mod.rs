@@ -4,6 +4,7 @@
 
 mod handlers;
 mod ordinary_code;
+mod presence;
 mod requests;
 mod topics;
 
