@@ -6,6 +6,7 @@ mod handlers;
 mod ordinary_code;
 mod presence;
 mod requests;
+mod swarm;
 mod topics;
 
 use std::time::Duration;
