@@ -32,7 +32,7 @@ use crate::codec::address::IpVersions;
 /// | date of a value | 5 minutes ahead, after the correction of rs2p nodes | clocks differ | the store is rejected | `limit="clock"` |
 /// | records of sharers | 65,536; 8,192 from one network; for one key 8, and 2 from one network, or 3 if two are senior | one node announces up to 8,192 keys | the oldest one is dropped, but for one key none of the 4 senior ones; in total, that of the network with most | |
 /// | signed records of others | one for each 4 KiB of `capacity`, from 256 to 65,536, and at most `max_values`; 1,024 of one author; from one network a quarter, at most 4,096 | 100 MB of memory | new ones are rejected; updates are accepted | `limit="signed_records"` |
-/// | authors in the list of one key | 64; 8 from one network | a reader fetches the whole list | an expired record makes room, or one of the network with most; else it is rejected | `limit="signed_records"` |
+/// | authors in the list of one key | 64 | a reader fetches the whole list | an expired record makes room, or the oldest of the network with most; one that is older still is rejected | `limit="signed_records"` |
 /// | entries that are read for one request of digests | 32,768; each 256 count as a datagram | four batches | the peer asks for smaller ranges | |
 /// | keys that a node announces | 4,096 shared paths and files; 4,096 refused values, of which 1,024 from files | holders keep them in memory | further files are found through the link of their folder | |
 /// | reads of values | 4 at a time from the store, and 4 from shared files; each waits up to 30 s | a disk that spins up | the value counts as absent, and `Failing` is emitted | |

@@ -108,13 +108,27 @@ fn the_later_write_of_two_nodes_with_one_identity_stays_although_its_clock_is_be
 fn a_flood_of_authors_hides_no_author_that_a_reader_names() {
     let net = &mut network(3);
     set(net, (0, 1), "before", DAY).unwrap();
-    let listed = (10..80).filter(|it| set(net, (1, *it), "flood", DAY).unwrap().listed > 0).count();
-    assert_eq!(listed, 8);
-    let late = set(net, (1, 2), "after", DAY).unwrap();
-    assert_eq!((late.copies, late.listed, late.too_few_nodes), (2, 0, true));
+    set(net, (1, 2), "among them", DAY).unwrap();
+    (10..80).for_each(|author| assert_eq!(set(net, (1, author), "flood", DAY).unwrap().listed, 2));
     [0, 1].into_iter().for_each(|node| net.sim.crash(NodeIndex(node), Crash::Host));
     assert_eq!(read(net, 2, Some(1)).unwrap(), ["before"]);
-    assert_eq!(read(net, 2, Some(2)).unwrap(), ["after"]);
+    assert_eq!(read(net, 2, Some(2)).unwrap(), ["among them"]);
+    let list = read(net, 2, None).unwrap();
+    assert_eq!((list.len(), &*list[0], &*list[1]), (64, "before", "flood"));
+}
+
+#[test]
+fn a_list_has_the_latest_of_many_runs_also_after_all_its_holders_are_replaced() {
+    let net = &mut network(2);
+    let runs = Vec::from_iter((10..40).map(|run| format!("run {run}")));
+    for (author, run) in (10..).zip(&runs) {
+        set(net, (0, author), run, DAY).unwrap();
+    }
+    net.sim.crash(NodeIndex(0), Crash::Host);
+    (0..2).for_each(|_| _ = net.add(&DhtConfig::default()));
+    net.run_for(61 * MINUTE);
+    net.sim.crash(NodeIndex(1), Crash::Host);
+    assert_eq!(read(net, 2, None).unwrap(), runs);
 }
 
 #[test]

@@ -83,7 +83,7 @@ impl Signed {
         match (self.held.get(&slot), held.source) {
             // A peer that forwards an update does not take over the record's room, and an own record stays one.
             (Some(old), Some(_)) => held.source = old.source,
-            (None, Some(source)) => displaced = self.room(clock, config, slot, source.into())?,
+            (None, Some(source)) => displaced = self.room(clock, config, &held, source.into())?,
             (_, None) => {}
         }
         contents.write_signed(&name_of(slot), Some(&held.encode()))?;
@@ -109,9 +109,10 @@ impl Signed {
         &self,
         clock: Time,
         config: &DhtConfig,
-        (location, author): Slot,
+        new: &Held,
         network: Publisher,
     ) -> Result<Option<Slot>, ContentsError> {
+        let (location, author) = new.slot();
         let total = ((config.capacity / 4_096).clamp(256, TOTAL) as usize).min(config.max_values);
         if self.held.len() >= total
             || self.by_author.get(&author).is_some_and(|count| *count >= PER_AUTHOR)
@@ -126,18 +127,27 @@ impl Signed {
         for (source, held) in self.at(location).filter_map(|it| Some((it.source?, it))) {
             lists.entry(source.into()).or_default().push(held);
         }
-        let has_expired = |held: &&&Held| !held.record.is_live(clock);
-        let own = lists.get(&network).map_or(&[][..], Vec::as_slice);
-        let displaced = if own.len() >= PER_KEY_AND_NETWORK {
-            own.iter().find(has_expired)
-        } else if lists.values().map(Vec::len).sum::<usize>() >= Self::PER_KEY {
-            let longest = lists.values().max_by_key(|list| list.len());
-            let unfair = longest.filter(|list| list.len() > own.len() + 1);
-            lists.values().flatten().find(has_expired).or_else(|| unfair?.last())
-        } else {
+        if lists.values().map(Vec::len).sum::<usize>() < Self::PER_KEY {
             return Ok(None);
-        };
-        displaced.map(|held| Some(held.slot())).ok_or(ContentsError::Full)
+        }
+        let signed = |held: &&&Held| held.record.signed();
+        let expired = lists.values().flatten().filter(|held| !held.record.is_live(clock));
+        if let Some(held) = expired.min_by_key(signed) {
+            return Ok(Some(held.slot()));
+        }
+        // An author that runs renews its record, so the oldest is the most likely to be dead. It comes from a network
+        // with the most records, which can be that of the new one.
+        let count = |of: &Publisher, list: &Vec<&Held>| list.len() + usize::from(*of == network);
+        let most = lists.iter().map(|(of, list)| count(of, list)).max();
+        let crowded = lists.iter().filter(|(of, list)| Some(count(of, list)) == most);
+        let oldest = crowded.flat_map(|(_, list)| list).min_by_key(signed);
+        let is_unfair = most > Some(lists.get(&network).map_or(0, Vec::len) + 1);
+        match oldest {
+            // Otherwise holders would keep passing each other the records that they have dropped.
+            Some(held) if held.record.signed() < new.record.signed() => Ok(Some(held.slot())),
+            Some(held) if is_unfair && new.record.is_live(clock) => Ok(Some(held.slot())),
+            _ => Err(ContentsError::Full),
+        }
     }
 
     fn note(&mut self, held: Held) {
@@ -209,7 +219,6 @@ fn decrement<K: Ord>(counts: &mut BTreeMap<K, usize>, key: K) {
 }
 
 const FORMAT: u8 = 1;
-const PER_KEY_AND_NETWORK: usize = 8;
 const PER_AUTHOR: usize = 1_024;
 const PER_NETWORK: usize = 4_096;
 const TOTAL: u64 = 65_536;
@@ -221,12 +230,23 @@ mod tests {
 
     /// A record of one minute, as format 1 stores it. The store checks no signatures.
     fn held(place: Place, key: usize, author: u8, network: u8) -> Held {
+        signed_at(0, place, key, author, network)
+    }
+
+    fn signed_at(millis: u8, place: Place, key: usize, author: u8, network: u8) -> Held {
         let source = format!("192.0.{network}.1:7");
         let key = SignedRecord::key_of(key.to_be_bytes());
         let head = [1, place as u8, source.len() as u8];
-        let entry =
-            [&head[..], source.as_bytes(), &[author; 96], key.as_bytes(), &[0; 19], b"\x3cvalue"]
-                .concat();
+        let entry = [
+            &head[..],
+            source.as_bytes(),
+            &[author; 96],
+            key.as_bytes(),
+            &[0; 15],
+            &[millis, 0, 0, 0],
+            b"\x3cvalue",
+        ]
+        .concat();
         let held = Held::decode(&entry).unwrap();
         assert_eq!((held.record.value(), held.encode()), (&b"value"[..], entry));
         held
@@ -238,14 +258,25 @@ mod tests {
     }
 
     #[test]
-    fn networks_share_the_list_of_a_key_and_expired_records_make_room() {
+    fn a_full_list_drops_an_expired_record_or_the_oldest_of_the_network_with_most() {
         let all = &mut Signed::default();
-        let mut list =
-            |secs, author, network| keeps(all, (secs, 0), held(Place::Listed, 0, author, network));
-        assert_eq!((0..80).filter(|author| list(0, *author, author / 10)).count(), 64);
-        assert!(!list(0, 100, 0) && list(60, 100, 0));
-        assert!(list(0, 101, 50), "a network without records displaces one");
-        assert_eq!(all.len(), Signed::PER_KEY);
+        // Authors sign in the order of their numbers.
+        let mut list = |secs, author, network| {
+            keeps(all, (secs, 1 << 30), signed_at(author, Place::Listed, 0, author, network))
+        };
+        assert!(list(0, 1, 1));
+        assert!((10..110).all(|author| list(0, author, 2)), "one network can fill the list");
+        assert!(!list(0, 10, 2), "a dropped record does not return");
+        assert!(list(0, 2, 3), "a network without records displaces a newer one");
+        let authors = |all: &Signed| {
+            let mut millis =
+                Vec::from_iter(all.held.values().map(|it| it.record.signed().as_millis()));
+            millis.sort_unstable();
+            millis
+        };
+        assert_eq!(authors(all), Vec::from_iter([1, 2].into_iter().chain(48..110)));
+        assert!(keeps(all, (61, 1 << 30), signed_at(200, Place::Listed, 0, 200, 2)));
+        assert_eq!((authors(all)[0], all.len()), (2, Signed::PER_KEY));
     }
 
     #[test]
