@@ -112,7 +112,7 @@ pub use net::builder::{DhtNodeBuilder, DhtStartError};
 #[cfg(feature = "net")]
 pub use net::disk::DiskContents;
 #[cfg(feature = "plain")]
-pub use net::fetch::{FetchError, FetchProgress, Fetched};
+pub use net::fetch::{FetchError, FetchProgress, Fetched, UpdatePlan};
 #[cfg(feature = "plain")]
 pub use net::node::{DhtError, DhtNode};
 #[cfg(feature = "plain")]

@@ -24,6 +24,8 @@ mod tree;
 mod update;
 
 pub use destination::{destination, overwriting, updating};
+#[doc(hidden)]
+pub use resemblance::resembles;
 #[cfg(feature = "net")]
 pub(crate) use scan::{Details, scan_all};
 pub use scan::{Scanned, scan};

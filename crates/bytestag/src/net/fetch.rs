@@ -7,8 +7,11 @@ mod folder;
 mod meaning;
 mod partial;
 mod parts;
+mod update;
 
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rs2p_files::fs::{candidates, create_parent, first_free};
 use rs2p_kad::Key;
@@ -19,6 +22,8 @@ use self::files::{FileFetch, Progress, Tally};
 use self::folder::{Folder, OpenedFolder};
 use self::meaning::Meaning;
 use self::partial::write_whole;
+use self::update::Approve;
+pub use self::update::UpdatePlan;
 use crate::codec::info::FileInfo;
 use crate::files::{Magnet, Topic, safe_path};
 use crate::net::node::{Boxed, DhtNode, blocking};
@@ -41,6 +46,8 @@ struct Link<'a> {
     key: Key,
     magnet: &'a Magnet,
     to: &'a Path,
+    /// Present if `to` is an earlier copy.
+    update: Option<Approve>,
 }
 
 impl DhtNode {
@@ -66,13 +73,45 @@ impl DhtNode {
         to: impl AsRef<Path>,
         mut progress: impl FnMut(FetchProgress<'_>) + Send,
     ) -> Result<Fetched, FetchError> {
+        self.fetch_to(magnet, to.as_ref(), None, &mut progress).await
+    }
+
+    /// Brings the earlier copy at `to` up to date, such as that of a stable link. It **replaces** the files that differ
+    /// once all have arrived, and keeps what only the copy has. Without anything at `to`, it is a [`fetch`](Self::fetch).
+    ///
+    /// `approve` sees what would be replaced before anything is written, and can block.
+    ///
+    /// # Errors
+    /// As [`fetch`](Self::fetch). An error of `approve` is a [`FetchError::Io`]. A directory or a symbolic link in the
+    /// place of a file, or the reverse, is [`FetchError::Occupied`].
+    pub async fn update(
+        &self,
+        magnet: &Magnet,
+        to: impl AsRef<Path>,
+        approve: impl Fn(&UpdatePlan) -> io::Result<()> + Send + Sync + 'static,
+        mut progress: impl FnMut(FetchProgress<'_>) + Send,
+    ) -> Result<Fetched, FetchError> {
+        let update: Option<Approve> = match to.as_ref().exists() {
+            true => Some(Arc::new(approve)),
+            false => None,
+        };
+        self.fetch_to(magnet, to.as_ref(), update, &mut progress).await
+    }
+
+    async fn fetch_to(
+        &self,
+        magnet: &Magnet,
+        to: &Path,
+        update: Option<Approve>,
+        progress: &mut Progress<'_>,
+    ) -> Result<Fetched, FetchError> {
         let magnet = &self.resolve(magnet).await?;
         let key = match magnet.topic()? {
             Topic::Bytestag(key) => key,
             Topic::BitTorrent(key) => return Err(FetchError::Torrent(key)),
         };
         let node = Self { sources: Sources::of_link(key).into(), ..self.clone() };
-        self.on_runtime(node.fetch_link(Link { key, magnet, to: to.as_ref() }, &mut progress)).await
+        self.on_runtime(node.fetch_link(Link { key, magnet, to, update }, progress)).await
     }
 
     /// Returns the link to which a stable link leads now, and any other link as it is.
@@ -140,6 +179,17 @@ impl DhtNode {
                 let to = link.to.to_owned();
                 blocking(move || candidates(&to, &name))
             };
+            if let Some(approve) = link.update.clone() {
+                let given = match &meaning {
+                    Meaning::Bytes(_) => None,
+                    Meaning::File(info) => {
+                        info.filename().and_then(<[_]>::last).map(String::as_str)
+                    }
+                    Meaning::Collection(collection) => collection.name(),
+                };
+                let copy = (link.to, name(given));
+                return self.update_copy(copy, meaning, (approve, is_patient), progress).await;
+            }
             match meaning {
                 Meaning::Bytes(bytes) => {
                     let places = places(name(None)).await;

@@ -1,9 +1,11 @@
 //! Stable links and records across restarts, and shared folders that go missing.
 
-use std::fs;
 use std::ops::ControlFlow::Continue;
+use std::{fs, io};
 
-use rs2p_bytestag::{DhtConfig, DhtNode, FetchError, GetError, SignedRecord};
+use rs2p_bytestag::{
+    DhtConfig, DhtNode, FetchError, FetchProgress, GetError, Magnet, SignedRecord, UpdatePlan,
+};
 
 use super::{nodes, nodes_with, within};
 
@@ -122,4 +124,55 @@ async fn the_copies_of_a_deleted_file_are_not_renewed() {
     sharer.call(|dht, now| dht.renew(now, &[part])).unwrap();
     let reason = within(sharer.wait_for(|dht, _| dht.why_unpublished(&part))).await;
     assert_eq!(reason.unwrap(), rs2p_bytestag::Unpublished::Unreadable);
+}
+
+#[tokio::test]
+async fn an_update_replaces_what_differs_once_it_is_approved_and_deletes_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let place = |name: &str| dunce::canonicalize(directory.path()).unwrap().join(name);
+    let write = |name: &str, text: &str| {
+        fs::create_dir_all(place(name).parent().unwrap()).unwrap();
+        fs::write(place(name), text).unwrap();
+    };
+    let (nodes, long) = (nodes(2).await, "x".repeat(300_000));
+    let link = async |name| nodes[0].share(place(name), |_| Continue(())).await.unwrap().magnet;
+    for (name, text) in [("same", "1"), ("sub/changed", &format!("{long}new")), ("new/file", "3")] {
+        write(&format!("notes/{name}"), text);
+    }
+    for (name, text) in [("same", "1"), ("sub/changed", &format!("{long}old")), ("own", "4")] {
+        write(&format!("copy/{name}"), text);
+    }
+    let (folder, copy) = (link("notes").await, place("copy"));
+    let refuse = |plan: &UpdatePlan| {
+        Err(io::Error::other(format!("{} {}", plan.unchanged, plan.replaced.len())))
+    };
+    let refused = within(nodes[1].update(&folder, &copy, refuse, |_| {})).await.unwrap_err();
+    assert!(refused.to_string().ends_with("1 1"), "{refused}");
+    assert_eq!(fs::read_dir(&copy).unwrap().count(), 3);
+
+    let mut present = Vec::new();
+    let note = |at: FetchProgress<'_>| present.push(at.bytes_done);
+    let fetched = within(nodes[1].update(&folder, &copy, |_| Ok(()), note)).await.unwrap();
+    assert_eq!((fetched.files.len(), fetched.size), (3, 300_005));
+    assert!(present.iter().any(|bytes| (262_144..300_000).contains(bytes)));
+    let read = |name: &str| fs::read_to_string(copy.join(name)).unwrap();
+    assert_eq!(["sub/changed", "new/file", "own"].map(read), [&format!("{long}new"), "3", "4"]);
+    assert_eq!(fs::read_dir(&copy).unwrap().count(), 4);
+
+    write("single", "5");
+    let (single, value) =
+        (link("single").await, Magnet::new(nodes[0].put("6").await.unwrap().0.key));
+    for (link, text) in [(&single, "5"), (&value, "6")] {
+        within(nodes[1].update(link, copy.join("own"), |_| Ok(()), |_| {})).await.unwrap();
+        assert_eq!(read("own"), text);
+    }
+    let occupied = within(nodes[1].update(&single, copy.join("sub"), |_| Ok(()), |_| {})).await;
+    assert!(matches!(occupied, Err(FetchError::Occupied { .. })), "{occupied:?}");
+    #[cfg(unix)]
+    {
+        fs::rename(copy.join("new"), place("outside")).unwrap();
+        std::os::unix::fs::symlink(place("outside"), copy.join("new")).unwrap();
+        let linked = within(nodes[1].update(&folder, &copy, |_| Ok(()), |_| {})).await;
+        assert!(matches!(linked, Err(FetchError::Occupied { .. })), "{linked:?}");
+    }
 }

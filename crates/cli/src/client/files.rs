@@ -15,7 +15,7 @@ use rs2p_control::output::Answer;
 use rs2p_control::places::Places;
 use rs2p_control::replies::files::OUTDATED;
 use rs2p_files::{Link, LinkError};
-use rs2p_host::node::files::{NO_PUBLIC_UPDATE, STAGED, arguments, fetch_directly, refuse_nested};
+use rs2p_host::node::files::{STAGED, arguments, fetch_directly, refuse_nested};
 use rs2p_host::streams::signals::Signals;
 
 use super::ask;
@@ -213,9 +213,6 @@ async fn receive(
             "this link works only within its network. Start a node with the key of that network, or ask \
              for a link of `rs2p share --temporary`",
         ),
-        None if mode.is_update() => {
-            return Err(Error::usage(NO_PUBLIC_UPDATE));
-        }
         None => (
             word.to_owned(),
             "this is no link of a temporary share, which begins with rs2p:. For a magnet link, \

@@ -31,27 +31,37 @@ impl Resemblance {
 
     /// Fails if an update could replace files of a folder that is no copy of the share.
     pub(super) fn check(self, folder: &Path, manifest: &Manifest) -> Result<(), FetchError> {
-        let common = self.common.count;
-        if common == 0 || 2 * self.unchanged > common {
-            return Ok(());
-        }
-        let shared =
-            manifest.entries().filter(|it| it.kind() != EntryKind::Directory).count() as u64;
-        let own = count_files(folder, 2 * shared);
-        let is_home =
-            std::env::home_dir().and_then(|it| real_path(&it).ok()).is_some_and(|it| it == folder);
-        // With another sign of a copy, one of the two sides may have grown.
-        let resembles = if self.unchanged > 0 || folder.ends_with(manifest.name()) {
-            2 * common >= shared.min(own)
-        } else {
-            2 * common > shared.max(own)
-        };
-        // All home directories have the same names.
-        if resembles && !is_home {
+        let shared = manifest.entries().filter(|it| it.kind() != EntryKind::Directory).count();
+        if resembles(
+            folder,
+            manifest.name().as_ref(),
+            [shared as u64, self.common.count, self.unchanged],
+        ) {
             return Ok(());
         }
         Err(FetchError::Unrelated { path: folder.to_owned(), files: self.common })
     }
+}
+
+/// Whether a folder looks like a copy of the share with this name: by the numbers of the shared files, of those that
+/// the folder has too, and of those that are unchanged there. `rs2p kad` uses it as well.
+#[doc(hidden)]
+#[must_use]
+pub fn resembles(folder: &Path, name: &Path, [shared, common, unchanged]: [u64; 3]) -> bool {
+    if common == 0 || 2 * unchanged > common {
+        return true;
+    }
+    let own = count_files(folder, 2 * shared);
+    let is_home =
+        std::env::home_dir().and_then(|it| real_path(&it).ok()).is_some_and(|it| it == folder);
+    // With another sign of a copy, one of the two sides may have grown.
+    let resembles = if unchanged > 0 || folder.ends_with(name) {
+        2 * common >= shared.min(own)
+    } else {
+        2 * common > shared.max(own)
+    };
+    // All home directories have the same names.
+    resembles && !is_home
 }
 
 /// Counts what is no directory, up to `limit`. It follows no link.

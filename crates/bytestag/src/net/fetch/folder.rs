@@ -92,7 +92,7 @@ impl Folder {
     }
 }
 
-fn names_of(files: &[FileInfo], directory: &Path) -> Vec<PathBuf> {
+pub(super) fn names_of(files: &[FileInfo], directory: &Path) -> Vec<PathBuf> {
     let names = files.iter().map(|info| (info.filename().unwrap_or_default(), info.hash()));
     safe_paths(names, folds_case(directory))
 }

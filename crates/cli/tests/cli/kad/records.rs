@@ -38,6 +38,34 @@ fn a_record_is_replaced_listed_and_removed() {
 }
 
 #[test]
+fn an_update_follows_a_stable_link_and_replaces_no_unrelated_folder() {
+    let (mut nodes, directory) = (network(2), TempDir::new().unwrap());
+    let [shared, copy, other] = ["photos", "copy", "other"].map(|name| directory.path().join(name));
+    let write = |folder: &std::path::Path, files: &[(&str, &str)]| {
+        fs::create_dir_all(folder).unwrap();
+        files.iter().for_each(|(name, text)| fs::write(folder.join(name), text).unwrap());
+    };
+    let share = format!("share --stable {}", shared.display());
+    write(&shared, &[("a", "first"), ("b", "same")]);
+    let link = nodes[1].ask(&share)["magnet"].as_str().unwrap().to_owned();
+    nodes[0].ask(&format!("fetch --update {link} {}", copy.display()));
+    write(&shared, &[("a", "second")]);
+    nodes[1].ask(&share);
+    assert_eq!(nodes[0].ask(&format!("fetch --update {link} {}", copy.display()))["files"], 2);
+    assert_eq!(fs::read_to_string(copy.join("a")).unwrap(), "second");
+
+    write(&other, &[("a", "mine"), ("x", "1"), ("y", "2")]);
+    let done = rs2p_testkit::feed(
+        &mut nodes[0].command(&["fetch", "--update", &link, other.to_str().unwrap()]),
+        "",
+    );
+    assert!(format!("{done:?}").contains("--force updates this folder"), "{done:?}");
+    assert_eq!(fs::read_to_string(other.join("a")).unwrap(), "mine");
+    nodes[0].ask(&format!("fetch --update --force {link} {}", other.display()));
+    assert_eq!(fs::read_to_string(other.join("a")).unwrap(), "second");
+}
+
+#[test]
 fn a_stable_link_stays_and_its_sharer_reports_lost_copies_and_missing_files() {
     let (mut nodes, directory) = (network(2), TempDir::new().unwrap());
     let [file, copy] = ["notes", "copy"].map(|name| directory.path().join(name));

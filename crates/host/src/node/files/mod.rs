@@ -22,11 +22,9 @@ use crate::streams::progress::Progress;
 use arguments::place;
 use progress_bar::{Hashing, StageProgress, Step};
 use transfer::{answer, destination};
-use update::Warnings;
+pub(crate) use update::{Update, Warnings};
 
-pub use transfer::{
-    IS_FOLDER, NO_PUBLIC_UPDATE, PIPE_IT, STAGED, identity, refuse_nested, selection, share_failure,
-};
+pub use transfer::{IS_FOLDER, PIPE_IT, STAGED, identity, refuse_nested, selection, share_failure};
 
 /// The files of a node over a mesh.
 pub(crate) struct FilesPart {

@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use rs2p_control::error::Error;
 use rs2p_control::operation::FetchMode;
-use rs2p_control::output::{Answer, Output, Style};
-use rs2p_control::replies::files::Mistakes;
+use rs2p_control::output::{Answer, Output};
 use rs2p_files::disk::{self, Selection};
 use rs2p_files::fs::Status;
 use rs2p_files::{Destination, EntryKind, FetchError, Fetched, Manifest, Opened, ShareError};
@@ -70,10 +69,7 @@ pub(super) fn answer(
     let with =
         |error: FetchError, remedy| Err(classify(error).map_text(|it| format!("{it}. {remedy}")));
     let warned = |reply: Output| match warnings.get() {
-        Some(all) if !all.is_empty() && reply.get("replaced").is_some() => {
-            let lines = all.iter().map(|it| [(Style::Faint, format!("warning: {it}"))]);
-            lines.fold(reply.with(Mistakes { warnings: all.clone() }), Output::line)
-        }
+        Some(all) if reply.get("replaced").is_some() => replies::with_warnings(reply, all),
         _ => reply,
     };
     match result {
@@ -125,7 +121,5 @@ impl Destination for OnlyFile {
 }
 
 pub const IS_FOLDER: &str = "this link is a folder: give a directory in place of -";
-pub const NO_PUBLIC_UPDATE: &str =
-    "--update needs a private link: fetch a magnet link into a directory";
 pub const PIPE_IT: &str = "To send what can be read from it, pipe that into `rs2p share -`";
 pub const STAGED: &str = "What has arrived stays in a directory *.rs2p-incomplete";

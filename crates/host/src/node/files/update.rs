@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use rs2p_bytestag::UpdatePlan;
 use rs2p_control::operation::FetchMode;
 use rs2p_files::fs::real_path;
 use rs2p_files::{Destination, EntryKind, FetchError, Manifest, Opened, disk};
@@ -11,16 +12,39 @@ use rs2p_files::{Destination, EntryKind, FetchError, Manifest, Opened, disk};
 use crate::config::secret::{Secret, is_in_use};
 
 /// What the reply warns of, if the update replaces anything.
-pub(super) type Warnings = Arc<OnceLock<Vec<String>>>;
+pub(crate) type Warnings = Arc<OnceLock<Vec<String>>>;
 
 #[derive(Debug)]
-pub(super) struct Update {
-    pub(super) to: PathBuf,
-    pub(super) mode: FetchMode,
-    pub(super) warnings: Warnings,
+pub(crate) struct Update {
+    pub(crate) to: PathBuf,
+    pub(crate) mode: FetchMode,
+    pub(crate) warnings: Warnings,
 }
 
 impl Update {
+    /// Judges the update of a magnet link's copy as that of a private link's.
+    pub(crate) fn approve(&self, plan: &UpdatePlan) -> io::Result<()> {
+        let UpdatePlan { path, name, files, unchanged, replaced, .. } = plan;
+        let is_folder = path.is_dir();
+        let counts = [*files, unchanged + replaced.len(), *unchanged].map(|count| count as u64);
+        if is_folder && self.mode != FetchMode::Overwrite && !disk::resembles(path, name, counts) {
+            return Err(io::Error::other(format!(
+                "it does not resemble the share, and the update would replace {} of its files. --force updates this folder anyway",
+                replaced.len()
+            )));
+        }
+        let name = name.to_string_lossy();
+        let other_name = (!is_folder && !self.to.ends_with(&*name)).then_some(&*name);
+        let mut warnings = Vec::new();
+        for file in replaced {
+            let named = |text| io::Error::other(format!("{file:?}: {text}"));
+            warnings.extend(self.check(file, other_name).map_err(named)?);
+            warnings.truncate(MAX_WARNINGS);
+        }
+        self.warnings.get_or_init(|| warnings);
+        Ok(())
+    }
+
     /// Judges a file that differs from its entry. `other_name` is that of the entry, if the file has another.
     fn check(&self, path: &Path, other_name: Option<&str>) -> Result<Option<String>, String> {
         let secret = Secret::at(path).filter(|it| *it != Secret::Digits);

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rs2p_bytestag::{
-    Availability, FetchError, Key, Magnet, ScanNote, ScanProgress, ScanRoot, Shared,
+    Availability, FetchError, FetchProgress, Key, Magnet, ScanNote, ScanProgress, ScanRoot, Shared,
 };
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::operation::{FetchMode, Sharing};
@@ -20,6 +20,7 @@ use crate::classify::classify;
 use crate::node::files::arguments::{self, place};
 use crate::node::files::progress_bar::{Hashing, StageProgress, Step};
 use crate::node::files::replies::{self, Skipped, files};
+use crate::node::files::{Update, Warnings};
 use crate::node::render::bytes;
 use crate::streams::progress::Progress;
 
@@ -225,25 +226,30 @@ impl KadNode {
                         that has its key";
             return Err(Error::new(ErrorKind::Unsupported, text));
         }
-        if mode.is_update() {
-            return Err(Error::usage(crate::node::files::NO_PUBLIC_UPDATE));
-        }
         let magnet = link(word)?;
         let mut progress_bar = StageProgress::new(progress, "fetch", "fetching");
         let node = rate.map_or_else(|| self.node.clone(), |rate| self.node.with_fetch_rate(rate));
-        let fetched = node.fetch(&magnet, to, |at| {
+        let progress = |at: FetchProgress<'_>| {
             progress_bar.at(&Step {
                 path: at.path,
                 magnet: Some(&magnet),
                 files: Some((at.files_done as u64, at.files as u64)),
                 bytes: (at.bytes_done, at.bytes),
             });
-        });
-        let fetched = fetched.await.map_err(|error| match error {
+        };
+        let warnings = Warnings::default();
+        let fetched = if mode.is_update() {
+            let update = Update { to: to.clone(), mode, warnings: warnings.clone() };
+            node.update(&magnet, to, move |plan| update.approve(plan), progress).await
+        } else {
+            node.fetch(&magnet, to, progress).await
+        };
+        let fetched = fetched.map_err(|error| match error {
             FetchError::Node(error) => explained(error),
             error => classify(error),
         })?;
-        Ok(replies::fetched(&fetched.path, fetched.size, fetched.files.len() as u64))
+        let reply = replies::fetched(&fetched.path, fetched.size, fetched.files.len() as u64);
+        Ok(replies::with_warnings(reply, warnings.get().map_or(&[], Vec::as_slice)))
     }
 
     pub(super) fn shared_paths(&self) -> Vec<String> {
