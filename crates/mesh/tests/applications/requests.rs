@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-use rs2p_mesh::{DeliverError, MeshError, MeshSocket, NodeId, RequestError, Service, sim};
+use rs2p_mesh::{
+    DeliverError, MeshConfig, MeshError, MeshSocket, NodeId, RequestError, Service, sim,
+};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -297,4 +299,41 @@ async fn a_handler_continues_after_a_panic_and_does_not_keep_its_node() {
     let mut events = server.events().unwrap();
     drop(server);
     eventually(async { while events.recv().await.is_ok() {} }).await;
+}
+
+#[test]
+fn a_node_that_nobody_has_dialled_yet_is_dialled_for_a_large_answer_only() {
+    for (length, peers) in [(15_000, 1), (17_000, 2)] {
+        sim::run(1, async |_| {
+            let passive = || {
+                let config = MeshConfig { max_outgoing: 0, ..MeshConfig::default() };
+                MeshSocket::builder().mesh_config(config).start()
+            };
+            let (relay, asker, server) = tokio::try_join!(passive(), passive(), passive()).unwrap();
+            for node in [&asker, &server] {
+                node.connect(relay.address().unwrap()).await.unwrap();
+            }
+            sleep(SECOND).await;
+            server.service("text").serve(async |_, length: usize| "x".repeat(length)).unwrap();
+            let mut answers =
+                asker.service::<usize, String>("text").ask_all(&length).await.unwrap();
+            assert_eq!(answers.next().await.unwrap().unwrap().1.len(), length);
+            assert_eq!(asker.peers().unwrap().len(), peers);
+        });
+    }
+}
+
+#[test]
+fn two_clients_with_different_clocks_answer_each_other_through_their_relay() {
+    sim::run(1, async |sim| {
+        let _relay = start(&sim, "h0").await;
+        sim.host("server").set_clock_ahead(15 * SECOND);
+        let client = |host| {
+            sim.host(host).run(MeshSocket::builder().listen(None).seeds(["h0:4444"]).start())
+        };
+        let (asker, server) = tokio::try_join!(client("asker"), client("server")).unwrap();
+        let calls = count_calls(&server);
+        sleep(SECOND).await;
+        assert_eq!((answering(naps(&asker)).await, calls()), ([server.id()].into(), 1));
+    });
 }

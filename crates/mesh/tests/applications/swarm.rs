@@ -121,9 +121,12 @@ impl Plan {
     }
 
     async fn start(&self, sim: &Sim) -> Vec<MeshSocket> {
-        let mut nodes = Vec::new();
+        let mut nodes: Vec<MeshSocket> = Vec::new();
+        let has_one_clock = self.nodes.iter().all(|node| node.clock_ahead_secs == 0);
         for (number, node) in self.nodes.iter().enumerate() {
-            let host = sim.host(&format!("h{number}"));
+            // The timers of the test's own host cost the least CPU time.
+            let name = if has_one_clock { "test".to_owned() } else { format!("h{number}") };
+            let host = sim.host(&name);
             let error = Duration::from_secs(node.clock_ahead_secs.unsigned_abs());
             if node.clock_ahead_secs < 0 {
                 host.set_clock_behind(error);
@@ -132,9 +135,11 @@ impl Plan {
             }
             let link = LinkConfig { soft_send_limit: self.send_queue, ..LinkConfig::default() };
             let config = MeshConfig { link, ..MeshConfig::default() };
-            let builder = MeshSocket::builder().mesh_config(config).seeds(["h0:4444"]);
+            let builder = MeshSocket::builder().mesh_config(config);
+            let builder = builder
+                .seeds(Vec::from_iter(nodes.first().and_then(|it| it.advertised().unwrap())));
             let builder = match node.listens {
-                true => builder.listen("0.0.0.0:4444"),
+                true => builder.listen("0.0.0.0:0"),
                 false => builder.listen(None),
             };
             nodes.push(host.run(builder.start()).await.unwrap());

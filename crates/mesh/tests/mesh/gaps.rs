@@ -321,3 +321,21 @@ fn an_author_that_restarts_under_its_id_causes_no_report() {
     net.run_for(20_000);
     assert_eq!([1, 2, 4].map(|number| outcome(&mut net, number)), [(0, 0), (5, 0), (5, 0)]);
 }
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_node_keeps_32_mebibytes_for_a_peer_that_returns_and_the_rest_is_reported() {
+    let mut net = Net::new();
+    (1..=3).for_each(|number| net.add(number, passive()));
+    (2..=3).for_each(|number| net.connect(1, number));
+    net.cut_silently(net.link(Who::Node(1), Who::Node(3)));
+    net.call(3, |mesh, now| mesh.release(now, id(1)));
+    net.call(1, |mesh, now| mesh.release(now, id(3)));
+    for _ in 0..40 {
+        net.call(1, |mesh, now| mesh.broadcast(now, [vec![7_u8; 1 << 20].into()])).unwrap();
+        net.run_for(500);
+    }
+    net.connect(3, 1);
+    net.run_for(40_000);
+    assert_eq!(outcome(&mut net, 3), (32, 8));
+}

@@ -107,3 +107,26 @@ fn a_peer_that_names_ever_older_roots_is_not_followed_for_long() {
     net.run_for(5_000);
     assert!((1..70).contains(&received(&net, 3, STANCE).len()));
 }
+
+#[test]
+fn a_node_expects_every_number_once_its_first_peer_has_withheld_its_heads_for_five_seconds() {
+    // `among` takes 3 s.
+    for (wait, reported) in [(1_000, 0), (3_000, 9)] {
+        let mut net = among(2);
+        net.run_for(wait);
+        send(&mut net, 2, HEADS, words([7, 1, 1_000, 9, 2_000]));
+        net.run_for(10_000);
+        let count = |event| if let MeshEvent::Missed { count, .. } = event { count } else { 0 };
+        assert_eq!(net.events(1).into_iter().map(count).sum::<u64>(), reported);
+    }
+}
+
+#[test]
+fn a_peer_that_is_more_than_twelve_mebibytes_ahead_is_asked_without_a_wait() {
+    for (weight, asks) in [(12_u64 << 20, 0), ((12 << 20) + 1, 1)] {
+        let mut net = among(2);
+        send(&mut net, 2, HAVE, vec![0.into(), weight.into(), vec![7_u8; 18].into()]);
+        net.run_for(100);
+        assert_eq!(received(&net, 2, ASK).len(), asks);
+    }
+}
