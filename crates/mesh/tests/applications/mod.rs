@@ -4,7 +4,9 @@
 
 mod handlers;
 mod ordinary_code;
+mod presence;
 mod requests;
+mod swarm;
 mod topics;
 
 use std::time::Duration;
