@@ -57,6 +57,7 @@ impl Lease {
             Some(Ok(left)) => self.term.on_renewed(now.plus(left)),
             Some(Err(ErrorKind::Conflict)) => self.term.on_lost(),
             Some(Err(ErrorKind::LockLost)) | None => {}
+            Some(Err(ErrorKind::Usage)) => self.term.on_refused(),
             Some(Err(_)) => self.term.on_disconnected(),
         }
         self.term.loss()

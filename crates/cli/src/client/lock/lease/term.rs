@@ -17,6 +17,8 @@ pub(crate) enum Loss {
     /// The node has reported it before the deadline.
     Reported,
     Disconnected,
+    /// The node no longer accepts the client, for example because its token was revoked.
+    Refused,
     /// Only the time that the command needs to end is left of the lease.
     NotRenewed,
 }
@@ -51,6 +53,10 @@ impl Term {
         self.loss.get_or_insert(Loss::Disconnected);
     }
 
+    pub(super) fn on_refused(&mut self) {
+        self.loss.get_or_insert(Loss::Refused);
+    }
+
     pub(super) fn on_lost(&mut self) {
         let is_early = !self.end.left().is_zero();
         self.loss.get_or_insert(if is_early { Loss::Reported } else { Loss::NotRenewed });
@@ -63,6 +69,7 @@ impl fmt::Display for Loss {
         f.write_str(match self {
             Self::Reported => "the key was released, or another node has overwritten or taken it",
             Self::Disconnected => "the node has ended",
+            Self::Refused => "the node now refuses this client: check its token and its network",
             Self::NotRenewed => "the node did not renew its lease in time",
         })
     }
