@@ -103,11 +103,13 @@ class Registration {
       await this.#write(words);
     } catch (thrown) {
       const error = /** @type {Rs2pError} */ (thrown);
-      if (error.kind !== "conflict" || isUnbroken) throw error;
+      // A node that was frozen can get to a renewal when the key has expired.
+      const isInTime = performance.now() - this.#sentAt < this.#period;
+      if (error.kind !== "conflict" || (isUnbroken && isInTime)) throw error;
       const read = await this.#holder.ask({ words: ["get", this.#key] }, this.#period / 6);
       const found = valueIn(read.answer);
       if (found !== undefined && valueWord(found) !== this.#value) throw error;
-      // The last `sync` node has the lease of the absent key, which runs out.
+      // The key has expired, or the last `sync` node has its lease, which runs out.
       throw new Rs2pError("incomplete", error.message);
     }
   }

@@ -245,6 +245,21 @@ def test_a_node_renews_nothing_for_a_frozen_holder(client, member, kind, way):
         assert not client.held(lock)
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("way", ["name", "url"])
+def test_a_registration_returns_after_its_node_was_frozen(client, member, frozen, way):
+    node = member(name="n", memory=True)
+    client.attach(node.url if way == "url" else "n")
+    client.register("service", 1, 3)
+    with frozen(node):
+        # The key expires while a renewal waits for the node.
+        time.sleep(3 + 1.5)
+    # By now the node has answered that renewal, and a key that nothing renews is gone.
+    time.sleep(2)
+    until(lambda: node.get("service"))
+    assert client.registered("service")
+
+
 @pytest.mark.parametrize("way", ["name", "url"])
 def test_locks_need_no_clock_of_their_member(client, member, home, way):
     program = Path(home, "stepping")

@@ -89,21 +89,32 @@ impl Kept {
     async fn renew(&self, link: Arc<Link>, last: &Written) -> Result<Written, Error> {
         // Without an outage, an absent key was deleted on purpose. After one, it may have expired.
         let is_unbroken = Arc::ptr_eq(&link, &last.link) && last.sent.elapsed() < self.period() / 2;
-        if is_unbroken && link.is_old {
-            // That node renews by itself, as long as the client shows signs of life.
-            let sent = Instant::now();
-            let is_own = self.is_own(&link).await? == Some(true);
-            return if is_own { Ok(Written { link, sent }) } else { Err(replaced()) };
-        }
-        match self.write(&link, Some(if is_unbroken { RENEW } else { RESUME })).await {
+        let renewed = if is_unbroken && link.is_old {
+            self.confirm(&link).await
+        } else {
+            self.write(&link, Some(if is_unbroken { RENEW } else { RESUME })).await
+        };
+        match renewed {
             Err(error) if error.kind() == ErrorKind::Conflict => {
-                if is_unbroken || self.is_own(&link).await? == Some(false) {
+                // A node that was frozen can get to a renewal when the key has expired.
+                let is_in_time = last.sent.elapsed() < self.period();
+                if (is_unbroken && is_in_time) || self.is_own(&link).await? == Some(false) {
                     return Err(replaced());
                 }
-                // The last node of a dictionary has the lease of the absent key, which runs out.
+                // The key has expired, or the last node of a dictionary has its lease, which runs out.
                 Err(Error::new(ErrorKind::Incomplete, error))
             }
             result => result.inspect_err(|_| link.doubt()),
+        }
+    }
+
+    /// A node of 0.1.3 renews by itself, as long as the client shows signs of life.
+    async fn confirm(&self, link: &Arc<Link>) -> Result<Written, Error> {
+        let sent = Instant::now();
+        if self.is_own(link).await? == Some(true) {
+            Ok(Written { link: link.clone(), sent })
+        } else {
+            Err(replaced())
         }
     }
 

@@ -428,20 +428,27 @@ class Kept(Holder):
         # Without an outage, an absent key was deleted on purpose. After one, it may have expired.
         now = monotonic()
         is_unbroken = link is self._written[0] and now - self._written[1] < self._expire / 2
-        if is_unbroken and link.is_old:
-            # That node renews by itself, as long as the client shows signs of life.
-            self._attend(link)
-            if (yield from self._read(link)) != self._value:
-                raise Conflict("it was replaced or deleted")
-            self._written = link, now
-            return
         try:
-            yield from self._write(link, "--renew" if is_unbroken else "--resume")
+            if is_unbroken and link.is_old:
+                yield from self._confirm(link)
+            else:
+                yield from self._write(link, "--renew" if is_unbroken else "--resume")
         except Conflict as error:
-            if is_unbroken or (yield from self._read(link)) not in (self._value, _ABSENT):
+            # A node that was frozen can get to a renewal when the key has expired.
+            if is_unbroken and monotonic() - self._written[1] < self._expire:
                 raise
-            # The last node of a dictionary has the lease of the absent key, which runs out.
+            if (yield from self._read(link)) not in (self._value, _ABSENT):
+                raise
+            # The key has expired, or the last node of a dictionary has its lease, which runs out.
             raise Incomplete(str(error)) from None
+
+    def _confirm(self, link: Link) -> Steps[None]:
+        """A node of 0.1.3 renews by itself, as long as the client shows signs of life."""
+        sent = monotonic()
+        self._attend(link)
+        if (yield from self._read(link)) != self._value:
+            raise Conflict("it was replaced or deleted")
+        self._written = link, sent
 
     def _write(self, link: Link, *options: str) -> Steps[None]:
         words = ["keep", self._key, self._word, self._time, *options]
