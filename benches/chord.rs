@@ -14,12 +14,13 @@
 #[path = "mesh/floor.rs"]
 #[expect(dead_code, reason = "the benchmark of the mesh uses all of it")]
 mod floor;
-#[path = "chord/load.rs"]
 mod load;
 #[path = "chord/nodes.rs"]
 mod nodes;
 #[path = "chord/old.rs"]
 mod old;
+#[path = "chord/users.rs"]
+mod users;
 
 use load::Load;
 use tokio::runtime::{Builder, Runtime};
@@ -41,10 +42,11 @@ fn main() {
         // `cargo test` only wants to know whether it runs.
         runtime().block_on(async {
             let nodes = nodes::start(3, true).await;
-            for load in [load::puts(&nodes, 30, 4, VALUE).await, load::gets(&nodes, 30, 4).await] {
+            for load in [users::puts(&nodes, 30, 4, VALUE).await, users::gets(&nodes, 30, 4).await]
+            {
                 assert_eq!(load.failed, 0);
             }
-            load::floor(30, 4, VALUE).await;
+            users::floor(30, 4, VALUE).await;
         });
         return;
     }
@@ -60,10 +62,10 @@ fn main() {
             let nodes = nodes::start(NODES, true).await;
             show(
                 &format!("put, {at_once} at once"),
-                &load::puts(&nodes, count, at_once, VALUE).await,
+                &users::puts(&nodes, count, at_once, VALUE).await,
             );
-            show(&format!("get, {at_once} at once"), &load::gets(&nodes, count, at_once).await);
-            show(&format!("floor, {at_once} at once"), &load::floor(count, at_once, VALUE).await);
+            show(&format!("get, {at_once} at once"), &users::gets(&nodes, count, at_once).await);
+            show(&format!("floor, {at_once} at once"), &users::floor(count, at_once, VALUE).await);
         }
     });
 }
@@ -77,12 +79,12 @@ async fn mixed() {
     }
     show_head();
     for at_once in [1, 16] {
-        show(&format!("put, {at_once} at once"), &load::puts(&nodes, MIXED, at_once, VALUE).await);
-        show("get straight after", &load::gets(&nodes, MIXED, at_once).await);
+        show(&format!("put, {at_once} at once"), &users::puts(&nodes, MIXED, at_once, VALUE).await);
+        show("get straight after", &users::gets(&nodes, MIXED, at_once).await);
     }
     for at_once in [1, 16] {
         let count = if at_once == 1 { MIXED } else { MIXED * TIMES };
-        let gets = load::gets_of(&nodes, MIXED, count, at_once).await;
+        let gets = users::gets_of(&nodes, MIXED, count, at_once).await;
         show(&format!("get, {at_once} at once"), &gets);
     }
 }

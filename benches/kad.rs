@@ -11,7 +11,6 @@
 
 #[path = "kad/floor.rs"]
 mod floor;
-#[path = "kad/load.rs"]
 mod load;
 
 use std::ops::ControlFlow;

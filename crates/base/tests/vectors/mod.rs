@@ -12,25 +12,9 @@ mod for_a_peer;
 mod for_a_reference;
 mod golden;
 mod ids;
+#[path = "../../../../tests/vectors/reader.rs"]
+mod reader;
 mod rules;
 mod transcript;
 
-use serde_json::Value as Json;
-
-/// The vector file `name` of the workspace.
-fn load(name: &str) -> Json {
-    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors/");
-    let text = std::fs::read_to_string(format!("{directory}{name}.json")).unwrap();
-    serde_json::from_str(&text).unwrap()
-}
-
-/// The list under `key`, which must hold `count` cases.
-fn cases<'a>(file: &'a Json, key: &str, count: usize) -> &'a [Json] {
-    let cases = file[key].as_array().unwrap();
-    assert_eq!(cases.len(), count, "cases under {key}");
-    cases
-}
-
-fn text<'a>(case: &'a Json, key: &str) -> &'a str {
-    case[key].as_str().unwrap_or_else(|| panic!("{key} is no text in {case}"))
-}
+use reader::{cases, load, text};

@@ -11,28 +11,13 @@
 mod compressed;
 mod ids;
 mod messages;
+#[path = "../../../../tests/vectors/reader.rs"]
+mod reader;
 mod tagged;
 mod unusual;
 
+use reader::{cases, load, text};
 use serde_json::Value as Json;
-
-/// The vector file `name` of the workspace.
-fn load(name: &str) -> Json {
-    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors/");
-    let text = std::fs::read_to_string(format!("{directory}{name}.json")).unwrap();
-    serde_json::from_str(&text).unwrap()
-}
-
-/// The list under `key`, which must hold `count` cases.
-fn cases<'a>(file: &'a Json, key: &str, count: usize) -> &'a [Json] {
-    let cases = file[key].as_array().unwrap();
-    assert_eq!(cases.len(), count, "cases under {key}");
-    cases
-}
-
-fn text<'a>(case: &'a Json, key: &str) -> &'a str {
-    case[key].as_str().unwrap_or_else(|| panic!("{key} is no text in {case}"))
-}
 
 fn bytes(case: &Json, key: &str) -> Vec<u8> {
     hex::decode(text(case, key)).unwrap()

@@ -1,11 +1,8 @@
-//! Users that write and read, some at a time.
+//! Runs operations concurrently, and measures them. The benchmarks of the ring and of Kademlia share it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
-
-use rs2p::chord::ChordSocket;
-use rs2p::wire::Value;
 
 /// How operations went.
 #[derive(Debug)]
@@ -27,64 +24,15 @@ impl Load {
     }
 }
 
-/// Writes each key once, by one node after the other.
-pub(crate) async fn puts(
-    nodes: &[ChordSocket],
+/// Runs `act` `count` times, on each node in turn, with `at_once` calls in flight.
+pub(crate) async fn run<N, F>(
+    nodes: &[N],
     count: usize,
     at_once: usize,
-    bytes: usize,
-) -> Load {
-    let value = Value::Binary(vec![7; bytes]);
-    run(count, at_once, nodes, move |node, number| {
-        let value = value.clone();
-        async move { node.set(key(number), value).await.is_ok() }
-    })
-    .await
-}
-
-/// Reads each key once, by another node than that which wrote it.
-pub(crate) async fn gets(nodes: &[ChordSocket], count: usize, at_once: usize) -> Load {
-    gets_of(nodes, count, count, at_once).await
-}
-
-/// Reads so many times, each of `keys` keys in turn.
-pub(crate) async fn gets_of(
-    nodes: &[ChordSocket],
-    keys: usize,
-    count: usize,
-    at_once: usize,
-) -> Load {
-    run(count, at_once, nodes, move |node, number| async move {
-        let number = (number + 5) % keys;
-        matches!(node.get(key(number)).await, Ok(Some(_)))
-    })
-    .await
-}
-
-/// What sockets cost that do nothing but send a value to and fro.
-pub(crate) async fn floor(count: usize, at_once: usize, bytes: usize) -> Load {
-    let begin = Instant::now();
-    let each = (count / at_once) as u32;
-    let pairs = (0..at_once).map(|_| tokio::spawn(crate::floor::round_trips(bytes, each)));
-    let mut times = Vec::with_capacity(count);
-    for pair in pairs.collect::<Vec<_>>() {
-        times.extend(pair.await.unwrap());
-    }
-    times.sort_unstable();
-    Load { times, failed: 0, took: begin.elapsed() }
-}
-
-fn key(number: usize) -> String {
-    format!("key {number}")
-}
-
-async fn run<F>(
-    count: usize,
-    at_once: usize,
-    nodes: &[ChordSocket],
-    act: impl Fn(ChordSocket, usize) -> F + Send + Sync + 'static,
+    act: impl Fn(N, usize) -> F + Send + Sync + 'static,
 ) -> Load
 where
+    N: Clone + Send + Sync + 'static,
     F: Future<Output = bool> + Send,
 {
     let next = Arc::new(AtomicUsize::new(0));
