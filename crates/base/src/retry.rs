@@ -6,10 +6,10 @@ use std::error::Error;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Retry {
-    /// The cause can pass, and a repetition does nothing twice: it does what the call has left undone. Repeat it after
+    /// The cause may be temporary, and a repetition only does what the call has left undone. Repeat it after
     /// a pause.
     Safe,
-    /// The call has or may have taken effect, perhaps in part. Repeat it only if a second effect does no harm, as
+    /// The call may have taken effect, perhaps in part. Repeat it only if a second effect does no harm, as
     /// with `set`. Otherwise read the result first.
     IfIdempotent,
     /// The call fails again until the program or an operator removes the cause.

@@ -63,7 +63,7 @@ impl Error {
         self.kind
     }
 
-    /// Whether a write has or may have taken effect nevertheless. To repeat it could apply it twice.
+    /// Whether a write may have taken effect nevertheless. To repeat it could apply it twice.
     #[must_use]
     pub fn is_outcome_unknown(&self) -> bool {
         self.outcome == Outcome::Unknown

@@ -21,7 +21,7 @@ pub enum Outcome {
     Refused,
     /// Nothing. It can succeed later, or on another node.
     NotNow,
-    /// It has or may have taken effect, perhaps in part.
+    /// It may have taken effect, perhaps in part.
     Unknown,
 }
 

@@ -9,7 +9,7 @@ from typing import Any
 class Error(Exception):
     """A failure. `answer` is the node's JSON object, and empty if the node has sent none.
 
-    If `outcome_unknown` is true, the call was a write that has or may have taken effect.
+    If `outcome_unknown` is true, the call was a write that may have taken effect.
     """
 
     kind = "failed"
