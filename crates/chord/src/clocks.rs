@@ -91,7 +91,9 @@ impl Clocks {
     /// `asked` is the number of the request.
     pub(crate) fn on_time(&mut self, cx: &Cx<'_>, from: NodeId, asked: u64, millis: u64) {
         let (took, earliest) = (cx.now.since(Time::from_millis(asked)), Time::from_millis(millis));
-        if let Some(witness) = self.witnesses.get_mut(&from).filter(|_| took <= LONGEST_ANSWER) {
+        if let Some(witness) = self.witnesses.get_mut(&from)
+            && took <= LONGEST_ANSWER
+        {
             witness.vote = Some(Vote { at: cx.now, earliest, latest: earliest + took });
             self.count_votes(cx, FRESH);
         }
@@ -104,11 +106,13 @@ impl Clocks {
 
     fn count_votes(&mut self, cx: &Cx<'_>, max_age: Duration) -> Option<Agreed> {
         let (now, own, count) = (cx.now, cx.mesh.network_time(cx.now), self.witnesses.len());
-        let votes = self.witnesses.values().filter_map(|it| it.vote);
-        let votes = votes.map(|it| (it, now.since(it.at))).filter(|(_, age)| *age <= max_age);
-        let mut times =
-            Vec::from_iter(votes.map(|(it, age)| own.clamp(it.earliest + age, it.latest + age)));
-        let agreeing = times.iter().filter(|it| it.since(own).max(own.since(**it)) <= TOLERANCE);
+        let votes = self.witnesses.values().filter_map(|witness| witness.vote);
+        let votes = votes.map(|vote| (vote, now.since(vote.at))).filter(|(_, age)| *age <= max_age);
+        let mut times = Vec::from_iter(
+            votes.map(|(vote, age)| own.clamp(vote.earliest + age, vote.latest + age)),
+        );
+        let agreeing =
+            times.iter().filter(|time| time.since(own).max(own.since(**time)) <= TOLERANCE);
         let agreed = if 2 * agreeing.count() >= count {
             Agreed { earliest: own, latest: own }
         } else if times.len() == count {
@@ -118,7 +122,8 @@ impl Clocks {
         } else {
             return None;
         };
-        (self.agreed, self.memory) = (Some((agreed.earliest, now)), MEMORY);
+        self.agreed = Some((agreed.earliest, now));
+        self.memory = MEMORY;
         Some(agreed)
     }
 
@@ -136,7 +141,7 @@ impl Clocks {
         let passed =
             |time: Duration| if time > 3 * longest { Duration::ZERO } else { time.min(longest) };
         let advanced = |(time, at)| (time + passed(cx.now.since(at)), cx.now);
-        self.agreed = self.agreed.filter(|_| self.memory > 0).map(advanced);
+        self.agreed = if self.memory > 0 { self.agreed.map(advanced) } else { None };
     }
 }
 

@@ -50,7 +50,8 @@ impl Expiries {
                 .clocks
                 .agreed(cx, peers, replica, 3 * cx.config.stabilise())
                 .ok_or(UnknownTime)?;
-            (*millis, *is_relative) = (millis.saturating_add(now.latest.as_millis()), false);
+            *millis = millis.saturating_add(now.latest.as_millis());
+            *is_relative = false;
         }
         let store = replica.store();
         let next = |from| store.expiring(from).next().map(|((expiry, _), _)| expiry);
@@ -62,7 +63,7 @@ impl Expiries {
         };
         // The estimate follows a jump of this node's clock only when the witnesses have answered.
         let latest = self.clocks.estimate(cx).max(cx.mesh.network_time(cx.now));
-        if !expiry.is_some_and(|it| it.has_passed(latest)) {
+        if !expiry.is_some_and(|expiry| expiry.has_passed(latest)) {
             return Ok(Vec::new());
         }
         let now = self.clocks.agreed(cx, peers, replica, FRESH).ok_or(UnknownTime)?;
@@ -85,7 +86,8 @@ impl Expiries {
             return Vec::new();
         };
         let due = replica.store().expiring(self.cursor.unwrap_or_else(start));
-        let due = Vec::from_iter(due.take_while(|((it, _), _)| it.has_passed(now)).take(BATCH));
+        let due =
+            Vec::from_iter(due.take_while(|((expiry, _), _)| expiry.has_passed(now)).take(BATCH));
         self.is_behind = due.len() == BATCH;
         let mut keys = Vec::new();
         for ((expiry, change), slot) in due {
@@ -102,7 +104,9 @@ impl Expiries {
 
     /// Finds the records that have arrived behind the cursor, because their time had passed already.
     pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, replica: &Replica) {
-        self.cursor = self.cursor.filter(|_| self.is_behind);
+        if !self.is_behind {
+            self.cursor = None;
+        }
         self.clocks.on_heartbeat(cx);
         // This node's clock may be behind.
         let first = replica.store().expiring(start()).next();
@@ -114,7 +118,9 @@ impl Expiries {
     pub(crate) fn flush(&mut self, cx: &mut Cx<'_>, replica: &Replica) {
         let Some(lease) = replica.lease() else { return };
         if self.epoch != lease.epoch {
-            (self.epoch, self.cursor, self.is_behind) = (lease.epoch, None, false);
+            self.epoch = lease.epoch;
+            self.cursor = None;
+            self.is_behind = false;
         }
         let next = replica.store().expiring(self.cursor.unwrap_or_else(start)).next();
         if let Some(time) = next.and_then(|((expiry, _), _)| expiry.time()) {

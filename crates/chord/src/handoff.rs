@@ -68,7 +68,8 @@ impl Handoff {
     /// Begins a pass over all records, unless one is in progress.
     fn begin(&mut self) {
         if self.offers.is_empty() && self.pass.is_none() {
-            (self.pass, self.window) = (Some((Range::WHOLE, None)), Window::default());
+            self.pass = Some((Range::WHOLE, None));
+            self.window = Window::default();
         }
     }
 
@@ -161,14 +162,16 @@ impl Handoff {
             took >= LATE && matches!(call.result, Ok(_) | Err(Unavailable::NoReply));
         // A claim may have made this node a replica since.
         let is_misplaced = replica.granted_epoch(slot.point()) == epoch
-            && !replica.kept().iter().any(|it| it.contains(slot.point()));
-        if !is_misplaced || replica.store().get(slot).is_none_or(|it| it.rank() != rank) {
+            && !replica.kept().iter().any(|range| range.contains(slot.point()));
+        if !is_misplaced || replica.store().get(slot).is_none_or(|held| held.rank() != rank) {
             return;
         }
         let answer = call.result.as_ref().map(|reply| &reply.answer);
         if matches!(call.op, Op::Fetch { .. }) {
             return match answer {
-                Ok(Answer::Record { record: Some(it) }) => _ = replica.absorb(cx, slot, it.clone()),
+                Ok(Answer::Record { record: Some(record) }) => {
+                    _ = replica.absorb(cx, slot, record.clone())
+                }
                 // The owner has accepted it as outdated: its tombstone is purged.
                 Ok(Answer::Record { record: None }) => replica.store_mut().retire(cx, slot),
                 _ => {}

@@ -93,7 +93,8 @@ impl Mirrors {
         replica: &Replica,
         op: &Op,
     ) -> bool {
-        let is_owned = |slot: &Slot| owned(replica).is_some_and(|it| it.contains(slot.point()));
+        let is_owned =
+            |slot: &Slot| owned(replica).is_some_and(|range| range.contains(slot.point()));
         let accessed = match op {
             Op::Get { slot, key } | Op::Check { slot, key } | Op::Write { slot, key, .. } => {
                 key.as_ref().map(|key| (slot, Cow::Borrowed(key)))
@@ -111,7 +112,7 @@ impl Mirrors {
             return true;
         }
         let filling = self.filling.as_mut();
-        filling.is_some_and(|it| it.delays(cx.now, replica.store(), &mut self.offers, op))
+        filling.is_some_and(|filling| filling.delays(cx.now, replica.store(), &mut self.offers, op))
     }
 
     /// Whether operations wait for mirrors that do not answer.
@@ -178,9 +179,13 @@ impl Mirrors {
         let lost = self.lost.take_news().map(|losses| LossMessage::Lost { losses });
         let vacated = self.vacated.take_news().map(|losses| LossMessage::Vacated { losses });
         for message in lost.into_iter().chain(vacated) {
-            peers.gossip_targets(cx).into_iter().for_each(|id| cx.send(id, REPLICA, &message));
+            for id in peers.gossip_targets(cx) {
+                cx.send(id, REPLICA, &message);
+            }
         }
-        if let Some(range) = owned(replica).filter(|_| self.offers.has_room()) {
+        if let Some(range) = owned(replica)
+            && self.offers.has_room()
+        {
             let mode = self.mode(cx);
             self.scan.advance(mode, replica.store(), range, self.lost.cover(), &mut self.offers);
             self.sweep.advance(mode, replica, range, &mut self.offers);
@@ -201,7 +206,9 @@ impl Mirrors {
         }
         let is_sending = self.scan.is_due() || !self.offers.is_idle();
         self.filling.take_if(|filling| filling.has_ended(cx.now, is_sending));
-        if let Some(lease) = replica.lease().filter(|_| !self.has_legacy_peers) {
+        if let Some(lease) = replica.lease()
+            && !self.has_legacy_peers
+        {
             self.sweep.extend(lease, replica);
             sweep::drop_expired(cx, replica);
         }
@@ -221,10 +228,14 @@ impl Mirrors {
         while let Some(notice) = replica.poll_notice() {
             self.on_notice(cx, replica, notice);
         }
-        owned(replica).into_iter().for_each(|range| self.scan.include(range));
+        if let Some(range) = owned(replica) {
+            self.scan.include(range);
+        }
         for (mirror, source) in self.offers.flush(cx, calls, replica.store()) {
             // The home's new owner does not know that this mirror is missing.
-            if source.is_home() && owned(replica).is_none_or(|it| !it.contains(source.point())) {
+            if source.is_home()
+                && owned(replica).is_none_or(|range| !range.contains(source.point()))
+            {
                 let losses = vec![Loss::at(cx, mirror.point())];
                 self.on_message(cx, LossMessage::Vacated { losses });
             }
@@ -240,11 +251,14 @@ impl Mirrors {
             // Mirrors that a legacy peer has written stay in every mode, until they are replaced.
             Notice::Written { home, key, replaces_legacy } => {
                 if replaces_legacy || self.mode(cx).has_mirrors(&key) {
-                    home.siblings(&key).for_each(|mirror| self.offers.push(mirror, home));
+                    for mirror in home.siblings(&key) {
+                        self.offers.push(mirror, home);
+                    }
                 }
             }
             Notice::Leased { mut inherited, lost } => {
-                if let Some(range) = owned(replica).filter(|_| self.were_off == cx.options.mirrors)
+                if let Some(range) = owned(replica)
+                    && self.were_off == cx.options.mirrors
                 {
                     self.were_off = !cx.options.mirrors;
                     replica.store_mut().set_state(MIRRORS, &self.were_off);
@@ -260,11 +274,15 @@ impl Mirrors {
                     let losses = Loss::of(cx, range);
                     self.on_message(cx, LossMessage::Lost { losses });
                 }
-                if let Some(range) = span(&inherited).filter(|_| self.mode(cx) != Mode::Off) {
+                if let Some(range) = span(&inherited)
+                    && self.mode(cx) != Mode::Off
+                {
                     self.vacate(cx, range);
                 }
                 // Their owner may have failed before it had updated all mirrors.
-                inherited.into_iter().for_each(|range| self.scan.add_homes(range));
+                for range in inherited {
+                    self.scan.add_homes(range);
+                }
             }
         }
     }
@@ -283,7 +301,9 @@ impl Mirrors {
             cx.wake(Timer::Mirrors, Duration::ZERO);
         }
         // Other members may have known of legacy peers all the time, and then fill nothing.
-        if let Some(range) = owned(replica).filter(|_| has_dropped) {
+        if let Some(range) = owned(replica)
+            && has_dropped
+        {
             self.vacate(cx, range);
         }
     }
@@ -311,7 +331,7 @@ fn owned(replica: &Replica) -> Option<Range> {
 
 fn would_deny(replica: &Replica, home: Slot) -> bool {
     replica.store().get(home).is_none()
-        && !replica.history().is_some_and(|it| it.at(home.point()).is_unknown)
+        && !replica.history().is_some_and(|history| history.at(home.point()).is_unknown)
 }
 
 /// From the first of some clockwise ranges to the last.

@@ -29,7 +29,8 @@ pub(crate) fn explore<M: Model>(first: M, depth: usize, mut visit: impl FnMut(&M
             break;
         }
         for (state, index) in std::mem::take(&mut frontier) {
-            for (action, next) in state.next().into_iter().filter(|it| seen.insert(hash(&it.1))) {
+            for (action, next) in state.next().into_iter().filter(|step| seen.insert(hash(&step.1)))
+            {
                 steps.push((action, index));
                 if let Some(what) = next.broken() {
                     let path = std::iter::successors(steps.last(), |step| Some(&steps[step.1?]));

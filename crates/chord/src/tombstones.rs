@@ -38,7 +38,7 @@ impl Tombstones {
         if self.clock.is_none() {
             self.restored = store.head();
         }
-        self.clock = Some(self.clock.map_or(now, |it| now.min(it + interval)));
+        self.clock = Some(self.clock.map_or(now, |clock| now.min(clock + interval)));
         self.heartbeats += 1;
         let index = (self.heartbeats % LEAST_AGE as u64) as usize;
         let settled = std::mem::replace(&mut self.latest[index], store.head());
@@ -87,8 +87,12 @@ impl Tombstones {
             let is_needed = slot.is_home()
                 && (is_open
                     || is_ahead
-                    || held.replaced().is_some_and(|it| !is_closed(it.0) || !is_closed(it.1))
-                    || replica.history().is_some_and(|it| it.at(slot.point()).awaits_stores()));
+                    || held
+                        .replaced()
+                        .is_some_and(|epochs| !is_closed(epochs.0) || !is_closed(epochs.1))
+                    || replica
+                        .history()
+                        .is_some_and(|history| history.at(slot.point()).awaits_stores()));
             let is_old = has_aged && (!is_needed || replica.store().tombstones() > MANY);
             if is_old && lease.range.contains(slot.point()) {
                 if change > first_change {

@@ -33,7 +33,7 @@ impl Withheld {
     pub(crate) fn offer(&mut self, slots: impl IntoIterator<Item = Slot>) {
         self.failure = None;
         self.queue
-            .extend(slots.into_iter().filter(|it| !self.running.values().any(|slot| slot == it)));
+            .extend(slots.into_iter().filter(|new| !self.running.values().any(|slot| slot == new)));
     }
 
     pub(crate) fn on_heartbeat(&mut self, replica: &Replica) {
@@ -50,12 +50,14 @@ impl Withheld {
         replica: &mut Replica,
         ring: Option<RingId>,
     ) {
-        if mem::replace(&mut self.ring, ring).is_some_and(|it| Some(it) != ring)
+        if mem::replace(&mut self.ring, ring).is_some_and(|before| Some(before) != ring)
             && replica.has_history()
         {
-            replica.store_mut().change_horizons(|it| it.clear(Range::WHOLE));
-            let earlier =
-                self.merging.take().map_or_else(|| replica.store().withheld().clone(), |it| it.1);
+            replica.store_mut().change_horizons(|horizons| horizons.clear(Range::WHOLE));
+            let earlier = self
+                .merging
+                .take()
+                .map_or_else(|| replica.store().withheld().clone(), |merging| merging.1);
             self.merging = Some((MERGING, earlier));
         }
         while self.running.len() < MAX_RUNNING

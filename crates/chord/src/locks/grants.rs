@@ -174,14 +174,17 @@ impl Grants {
         let mut changed = self.queues.prune(self.stopwatch);
         while let Some(slot) = self.leases.pop_due(self.stopwatch) {
             // During a claim, this node has no lease.
-            let is_own =
-                replica.lease().map_or(replica.is_assigned(), |it| it.range.contains(slot.point()));
+            let is_own = replica
+                .lease()
+                .map_or(replica.is_assigned(), |lease| lease.range.contains(slot.point()));
             match Owned::of(cx, replica, slot) {
                 Some(mut owned) if owned.expiry() == Some(Expiry::LOCK) => {
                     if let Some(holder) = owned.record().as_ref().and_then(Holder::of) {
                         self.nodes.remove(&holder.ticket);
                     }
-                    changed.extend(owned.delete(cx).is_ok().then_some(slot));
+                    if owned.delete(cx).is_ok() {
+                        changed.push(slot);
+                    }
                 }
                 None if is_own => self.leases.set(slot, Some(self.stopwatch + TICK)),
                 // If the lock returns to this node with this version, its lease is over.
@@ -209,7 +212,9 @@ impl Grants {
 
     /// In a new epoch, counts a lease anew if another owner may have renewed it.
     fn follow_lease(&mut self, cx: &Cx<'_>, replica: &Replica) {
-        let Some(lease) = replica.lease().filter(|it| self.epoch != Some(it.epoch)) else { return };
+        let Some(lease) = replica.lease().filter(|lease| self.epoch != Some(lease.epoch)) else {
+            return;
+        };
         self.epoch = Some(lease.epoch);
         self.began = self.stopwatch;
         self.tokens.on_lease(cx);
@@ -353,8 +358,12 @@ impl Grants {
 
 impl Holder {
     fn of(record: &Record) -> Option<Self> {
-        let value = record.value.as_ref().filter(|_| record.expiry == Some(Expiry::LOCK))?;
-        let [client, number, token, lease] = value.element().as_array_of()?.map(|it| it.as_u64());
+        if record.expiry != Some(Expiry::LOCK) {
+            return None;
+        }
+        let value = record.value.as_ref()?;
+        let [client, number, token, lease] =
+            value.element().as_array_of()?.map(|field| field.as_u64());
         let lease = Duration::from_millis(lease?).min(LONGEST_LEASE);
         let (ticket, passed) =
             (Ticket { client: client?, number: number? }, Duration::from_secs(record.amendments()));

@@ -33,7 +33,10 @@ impl Queues {
 
     /// Whether no waiter has an earlier turn. Two owners can have given out the same.
     pub(super) fn is_first(&self, slot: Slot, turn: u64) -> bool {
-        self.queues.get(&slot).and_then(|queue| queue.first()).is_none_or(|it| turn <= it.turn)
+        self.queues
+            .get(&slot)
+            .and_then(|queue| queue.first())
+            .is_none_or(|first| turn <= first.turn)
     }
 
     /// Returns `false` if there is no room.
@@ -45,7 +48,7 @@ impl Queues {
         if queue.len() >= MAX_PER_LOCK {
             return false;
         }
-        queue.insert(queue.partition_point(|it| it.turn <= waiter.turn), waiter);
+        queue.insert(queue.partition_point(|other| other.turn <= waiter.turn), waiter);
         self.count += 1;
         true
     }
@@ -53,7 +56,7 @@ impl Queues {
     /// Returns the turn that the waiter had.
     pub(super) fn remove(&mut self, slot: Slot, ticket: Ticket) -> Option<u64> {
         let queue = self.queues.get_mut(&slot)?;
-        let waiter = queue.remove(queue.iter().position(|it| it.ticket == ticket)?);
+        let waiter = queue.remove(queue.iter().position(|waiter| waiter.ticket == ticket)?);
         if queue.is_empty() {
             self.queues.remove(&slot);
         }
@@ -68,7 +71,9 @@ impl Queues {
             let before = queue.len();
             queue.retain(|waiter| now < waiter.until);
             self.count -= before - queue.len();
-            changed.extend((1..before).contains(&queue.len()).then_some(*slot));
+            if !queue.is_empty() && queue.len() < before {
+                changed.push(*slot);
+            }
             !queue.is_empty()
         });
         changed

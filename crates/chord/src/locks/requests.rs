@@ -109,7 +109,8 @@ impl Requests {
 
     /// The owner reports that it is the turn of a request.
     pub(crate) fn on_next(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, ticket: Ticket) {
-        let Some(request) = self.find(ticket).filter(|it| it.state == LockState::Waiting) else {
+        let Some(request) = self.find(ticket).filter(|request| request.state == LockState::Waiting)
+        else {
             return;
         };
         request.is_woken = true;
@@ -177,7 +178,9 @@ impl Requests {
     }
 
     fn find(&mut self, ticket: Ticket) -> Option<&mut Request> {
-        self.requests.get_mut(self.tickets.get(&ticket.number)?).filter(|it| it.ticket == ticket)
+        self.requests
+            .get_mut(self.tickets.get(&ticket.number)?)
+            .filter(|request| request.ticket == ticket)
     }
 
     fn remove(&mut self, cx: &mut Cx<'_>, id: RequestId) {
@@ -254,7 +257,8 @@ impl Request {
 
     fn send(&mut self, cx: &Cx<'_>, calls: &mut Calls, step: LockStep, timeout: Duration) {
         if self.sent.is_none() {
-            (self.sent, self.is_woken) = (Some(cx.now), false);
+            self.sent = Some(cx.now);
+            self.is_woken = false;
             let (slot, name) = (Slot::of(Table::HOME, &lock_key(&self.name)), self.name.clone());
             let op = Op::Lock { slot, name, ticket: self.ticket, step, token: None };
             calls.start(cx, Caller::Client, op, timeout);

@@ -52,7 +52,9 @@ impl Filling {
                     && !self.requested.contains_key(&slot)
                     && self.is_recent(now, slot)
                 {
-                    slot.siblings(key).for_each(|mirror| offers.push_front(mirror, slot));
+                    for mirror in slot.siblings(key) {
+                        offers.push_front(mirror, slot);
+                    }
                 }
             }
             _ => {}

@@ -84,7 +84,8 @@ impl<const LIMIT: usize> Losses<LIMIT> {
     pub(super) fn insert(&mut self, cx: &mut Cx<'_>, mut losses: Vec<Loss>) -> Vec<Loss> {
         losses.sort_unstable();
         losses.dedup();
-        let is_new = |loss: &Loss| self.known.binary_search_by_key(loss, |(it, _)| *it).is_err();
+        let is_new =
+            |loss: &Loss| self.known.binary_search_by_key(loss, |(known, _)| *known).is_err();
         losses.retain(is_new);
         let room = LIMIT.saturating_sub(self.known.len());
         if losses.len() > room {
@@ -162,9 +163,9 @@ impl Cover {
 impl Wire for Loss {
     fn write(&self, writer: &mut MessageWriter) {
         writer.array(3, |writer| {
-            [self.first, self.last, self.nonce]
-                .into_iter()
-                .for_each(|it| writer.unsigned(it.into()));
+            for field in [self.first, self.last, self.nonce] {
+                writer.unsigned(field.into());
+            }
         });
     }
 
@@ -172,7 +173,7 @@ impl Wire for Loss {
         let mut fields = element.as_array()?;
         let mut number = || u32::try_from(fields.next()?.as_u64()?).ok();
         Some(Self { first: number()?, last: number()?, nonce: number()? })
-            .filter(|it| it.first <= it.last)
+            .filter(|loss| loss.first <= loss.last)
     }
 }
 

@@ -71,7 +71,7 @@ impl Recoveries {
     pub(super) fn is_stalled(&self) -> bool {
         self.fetches
             .values()
-            .any(|home| self.homes.get(home).is_some_and(|it| it.attempts >= ATTEMPTS))
+            .any(|home| self.homes.get(home).is_some_and(|recovery| recovery.attempts >= ATTEMPTS))
     }
 
     /// No range is lost any more.

@@ -63,7 +63,8 @@ impl Scan {
     }
 
     pub(super) fn reset_backoff(&mut self) {
-        (self.passes, self.pause) = (0, 0);
+        self.passes = 0;
+        self.pause = 0;
     }
 
     /// Does the work of one tick.
@@ -90,12 +91,13 @@ impl Scan {
         let mut last = None;
         for (checked, (slot, record)) in (1..=MAX_CHECKED).zip(store.iter(range, after)) {
             last = (checked == MAX_CHECKED).then_some(slot);
-            let key = record.key().filter(|_| slot.is_home() || !lost.is_empty());
-            let Some(key) = key.filter(|key| !slot.is_home() || mode.has_mirrors(key)) else {
+            let Some(key) = record.key() else { continue };
+            let is_source = if slot.is_home() { mode.has_mirrors(key) } else { !lost.is_empty() };
+            if !is_source {
                 continue;
-            };
+            }
             let needs_all =
-                slot.is_home() && wanted.homes.iter().any(|it| it.contains(slot.point()));
+                slot.is_home() && wanted.homes.iter().any(|homes| homes.contains(slot.point()));
             for other in slot.siblings(key) {
                 let is_vacated = slot.is_home() && wanted.vacated.contains(other.point());
                 if needs_all || is_vacated || lost.contains(other.point()) {

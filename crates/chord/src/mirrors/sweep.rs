@@ -60,19 +60,20 @@ impl Sweep {
         offers: &mut Offers,
     ) {
         let (store, kept) = (replica.store(), replica.kept());
-        let due = store.changes_after(self.cursor).take_while(|it| it.change() <= self.until);
-        let due: Vec<_> = due.take(MAX_CHECKED).map(|it| (it.change(), it.slot())).collect();
+        let due = store.changes_after(self.cursor).take_while(|held| held.change() <= self.until);
+        let due: Vec<_> = due.take(MAX_CHECKED).map(|held| (held.change(), held.slot())).collect();
         self.cursor = due.get(MAX_CHECKED - 1).map_or(self.until, |(change, _)| *change);
         for (_, slot) in due.into_iter().filter(|(_, slot)| !slot.is_home()) {
             let is_affected = match mode {
                 Mode::Off => true,
                 // The replica itself hands off all records outside the ranges that it keeps.
                 Mode::Single => {
-                    !owned.contains(slot.point()) && kept.iter().any(|it| it.contains(slot.point()))
+                    !owned.contains(slot.point())
+                        && kept.iter().any(|range| range.contains(slot.point()))
                 }
                 Mode::Replicated => owned.contains(slot.point()),
             };
-            if !is_affected || !replica.store().get(slot).is_some_and(|it| it.is_spare()) {
+            if !is_affected || !replica.store().get(slot).is_some_and(|held| held.is_spare()) {
                 continue;
             }
             if mode == Mode::Off {
@@ -90,10 +91,12 @@ impl Sweep {
 pub(super) fn drop_expired(cx: &Cx<'_>, replica: &mut Replica) {
     let (store, now) = (replica.store(), cx.mesh.network_time(cx.now));
     let is_spare =
-        |slot: &Slot| !slot.is_withheld() && store.get(*slot).is_some_and(|it| it.is_spare());
+        |slot: &Slot| !slot.is_withheld() && store.get(*slot).is_some_and(|held| held.is_spare());
     let expired = store.expired_copies(Time::from_secs(now.as_secs().saturating_sub(MISSED)));
     let expired: Vec<_> = expired.filter(is_spare).take(MAX_CHECKED).collect();
-    expired.into_iter().for_each(|slot| replica.discard(slot, None));
+    for slot in expired {
+        replica.discard(slot, None);
+    }
 }
 
 /// In seconds. A tombstone usually arrives sooner.

@@ -233,7 +233,7 @@ impl Backlog {
         if let Some((_, next)) = progress.poll.take_if(|(poll, _)| *poll == number)
             && (0..next.since(self.first).unwrap_or(0))
                 .zip(&self.entries)
-                .any(|(_, it)| it.lacking & 1 << index != 0)
+                .any(|(_, entry)| entry.lacking & 1 << index != 0)
         {
             progress.next = self.first;
         }
@@ -250,7 +250,7 @@ impl Backlog {
     ) -> Vec<NodeId> {
         let mut stalled = Vec::new();
         for (index, progress) in self.replicas.iter_mut().enumerate() {
-            let position = self.entries.iter().position(|it| it.lacking & 1 << index != 0);
+            let position = self.entries.iter().position(|entry| entry.lacking & 1 << index != 0);
             let oldest = position.map(|position| self.first + position as u64);
             progress.silent = if oldest.is_some() { progress.silent.saturating_add(1) } else { 0 };
             if oldest != progress.oldest {
@@ -259,7 +259,7 @@ impl Backlog {
             }
             let lagging = progress.lagging.take();
             let Some(oldest) = oldest else { continue };
-            let is_large = position.is_some_and(|it| self.entries[it].bytes >= LARGE);
+            let is_large = position.is_some_and(|position| self.entries[position].bytes >= LARGE);
             if progress.waited > 0 && is_large {
                 peers.watch_line(cx, progress.id);
             }
@@ -321,7 +321,7 @@ impl Backlog {
     fn trim(&mut self) {
         while self.first < self.incomplete
             && let Some(entry) =
-                self.entries.pop_front_if(|it| it.lacking == 0 || self.bytes > MAX_BYTES)
+                self.entries.pop_front_if(|entry| entry.lacking == 0 || self.bytes > MAX_BYTES)
         {
             self.first = self.first.next();
             self.bytes -= entry.bytes;

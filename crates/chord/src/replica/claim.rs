@@ -186,7 +186,7 @@ impl Claim {
             ?cause,
             step = ?self.step(),
             epoch = self.proposer.group().epoch.get(),
-            awaited = short(self.proposer.awaited().map(|it| it.id)),
+            awaited = short(self.proposer.awaited().map(|voter| voter.id)),
             "a claim has failed"
         );
         out.extend(self.proposer.abandon());
@@ -230,9 +230,9 @@ impl Claim {
         if self.wait.age == 1 {
             // The occupant may have left meanwhile.
             let reports = self.proposer.reports().0.into_iter();
-            for id in
-                Vec::from_iter(reports.filter(|(_, it)| it.occupant.is_some()).map(|(id, _)| id))
-            {
+            for id in Vec::from_iter(
+                reports.filter(|(_, report)| report.occupant.is_some()).map(|(id, _)| id),
+            ) {
                 if self.proposer.ask_again(id) {
                     self.wait.asked.remove(&id);
                 }
@@ -404,7 +404,7 @@ impl Claim {
         }
         let (reports, range) = (self.proposer.reports(), self.range());
         let is_served =
-            reports.parts(range).iter().all(|it| reports.is_served(it, |id| peers.is_gone(id)));
+            reports.parts(range).iter().all(|part| reports.is_served(part, |id| peers.is_gone(id)));
         let has_quorum = reports.obtainable(range, Trust::Runs) == Some(range);
         if is_served && awaited.iter().any(|id| is_healthy(peers, *id)) {
             return true;
@@ -597,9 +597,10 @@ impl Claim {
     /// Also asks the groups that the reports name. Returns whether that adds a voter.
     fn add_replicas(&mut self) -> bool {
         let parts = self.proposer.reports().parts(self.range());
-        let replicas = parts.into_iter().flat_map(|part| part.groups).flat_map(|it| &it.replicas);
+        let replicas =
+            parts.into_iter().flat_map(|part| part.groups).flat_map(|group| &group.replicas);
         let has_added =
-            self.proposer.add_voters(Vec::from_iter(replicas.map(|(it, _)| it.clone())));
+            self.proposer.add_voters(Vec::from_iter(replicas.map(|(contact, _)| contact.clone())));
         if has_added {
             self.wait.ticks = 0;
         }

@@ -34,7 +34,10 @@ impl Replica {
     /// See [`ChordStatus::lacks_records`](crate::ChordStatus::lacks_records).
     pub(crate) fn lacks_records(&self) -> bool {
         self.lacks_records
-            && self.owner.as_ref().is_some_and(|it| it.lease.range.from == it.lease.range.to)
+            && self
+                .owner
+                .as_ref()
+                .is_some_and(|owner| owner.lease.range.from == owner.lease.range.to)
     }
 
     /// That of this node's lease.
@@ -51,7 +54,8 @@ impl Replica {
     /// Whether a range that this node knows of waits for stores that are away.
     pub(crate) fn awaits_stores(&self) -> bool {
         self.acceptor.promises.report(Range::WHOLE).iter().any(|(range, promise)| {
-            let mut branches = promise.committed.iter().flat_map(|it| it.history.within(*range));
+            let mut branches =
+                promise.committed.iter().flat_map(|group| group.history.within(*range));
             branches.any(Branch::awaits_stores)
         })
     }
@@ -109,8 +113,9 @@ impl Replica {
     pub(crate) fn is_merging(&self, peers: &Peers, via: Option<NodeId>) -> bool {
         // Its first new neighbour takes a part of the whole ring away at once.
         let was_cut_off = !self.claimant.planner.footing.has_quorum();
-        let is_alone = |it: &Owner| {
-            it.lease.range.from == it.lease.range.to || was_cut_off && it.group.replicas.len() == 1
+        let is_alone = |owner: &Owner| {
+            owner.lease.range.from == owner.lease.range.to
+                || was_cut_off && owner.group.replicas.len() == 1
         };
         self.owner.as_ref().is_some_and(is_alone)
             && (peers.has_strangers() || via.is_some_and(|id| peers.is_strange_member(id)))
@@ -121,7 +126,7 @@ impl Replica {
         if !self.is_merging(peers, None) || peers.members().next().is_none() {
             return Vec::new();
         }
-        self.claimant.planner.footing.skipped().iter().map(|it| it.id).collect()
+        self.claimant.planner.footing.skipped().iter().map(|contact| contact.id).collect()
     }
 
     /// The groups whose majority the last pre-vote has lacked.
@@ -147,7 +152,8 @@ impl Replica {
     pub(crate) fn lacks_lease(&self) -> bool {
         let lacks_end =
             |range: Range, owned: Range| range.exceeds(owned) && self.detour(owned.to).is_none();
-        self.assigned.is_some_and(|range| self.lease().is_none_or(|it| lacks_end(range, it.range)))
+        self.assigned
+            .is_some_and(|range| self.lease().is_none_or(|lease| lacks_end(range, lease.range)))
     }
 
     /// Whether a pre-vote has found, since the last call, that another member could serve the range much sooner.
@@ -166,7 +172,7 @@ impl Replica {
 
     /// Whether writes are too slow, and the disk of a replica still explains that.
     pub(crate) fn waits_for_disks(&self, peers: &Peers) -> bool {
-        self.owner.as_ref().filter(|it| it.writes_slowly()).is_some_and(|owner| {
+        self.owner.as_ref().filter(|owner| owner.writes_slowly()).is_some_and(|owner| {
             self.disk() >= DiskState::Slow || owner.group.ids().any(|id| peers.is_failing(id))
         })
     }
@@ -190,8 +196,8 @@ impl Replica {
     /// the last call.
     pub(crate) fn is_stuck(&mut self) -> bool {
         let claim = self.claimant.claim.as_mut();
-        let has_claimed = claim.as_ref().is_some_and(|it| it.has_claimed());
-        let mut has_progressed = claim.is_some_and(|it| mem::take(&mut it.has_progressed));
+        let has_claimed = claim.as_ref().is_some_and(|claim| claim.has_claimed());
+        let mut has_progressed = claim.is_some_and(|claim| mem::take(&mut claim.has_progressed));
         if let Some(fills) = &mut self.claimant.planner.fills {
             has_progressed |= mem::take(&mut fills.has_progressed);
         }

@@ -77,10 +77,10 @@ impl Copies {
 
     /// Whether this node has the records with which an epoch began, and all of its rounds before this one.
     pub(super) fn has_reached(&self, range: Range, epoch: Epoch, round: RoundNumber) -> bool {
-        self.0.iter().any(|it| {
-            (it.range.from, it.epoch) == (range.from, epoch)
-                && !range.exceeds(it.range)
-                && it.rounds.as_ref().is_some_and(|rounds| rounds.next >= round)
+        self.0.iter().any(|copy| {
+            (copy.range.from, copy.epoch) == (range.from, epoch)
+                && !range.exceeds(copy.range)
+                && copy.rounds.as_ref().is_some_and(|rounds| rounds.next >= round)
         })
     }
 
@@ -174,7 +174,8 @@ impl Copies {
             Some((copy.range.before(theirs.range.to).unwrap_or(copy.range), *head))
         };
         // An owner also has mirrors that it does not replicate, and the next owner needs them.
-        let checkpoints = checkpoints.iter().filter(|it| it.range.from != me || range.from == me);
+        let checkpoints =
+            checkpoints.iter().filter(|checkpoint| checkpoint.range.from != me || range.from == me);
         let parts: Vec<_> = checkpoints.take(MAX_CHECKPOINTS).filter_map(shared).collect();
         let (mut rest, mut head) = (range, store.head());
         // Parts and the gaps between them.
@@ -227,7 +228,8 @@ impl Rounds {
         let (first, end) = (*stored.start(), stored.end().saturating_add(1));
         if first <= self.next {
             self.next = self.next.max(end);
-            while let Some(span) = self.ahead.first_entry().filter(|it| *it.key() <= self.next) {
+            while let Some(span) = self.ahead.first_entry().filter(|span| *span.key() <= self.next)
+            {
                 self.next = self.next.max(span.remove());
             }
         } else if self.ahead.len() < MAX_AHEAD {

@@ -33,11 +33,16 @@ struct Handover {
 impl Departure {
     pub(super) fn on_promise(&mut self, claimed: Range, epoch: Epoch, copies: &Copies, head: u64) {
         // The claimant uses the first reply.
-        if self.promised.iter().chain(&self.committed).any(|it| it.is_of(claimed.from, epoch)) {
+        if self
+            .promised
+            .iter()
+            .chain(&self.committed)
+            .any(|handover| handover.is_of(claimed.from, epoch))
+        {
             return;
         }
-        self.promised.retain(|it| it.claimed.from != claimed.from);
-        let copies = Vec::from_iter(copies.complete().filter(|it| it.overlaps(claimed)));
+        self.promised.retain(|handover| handover.claimed.from != claimed.from);
+        let copies = Vec::from_iter(copies.complete().filter(|copy| copy.overlaps(claimed)));
         if !copies.is_empty() {
             remember(&mut self.promised, Handover { claimed, epoch, copies, head });
         }
@@ -51,8 +56,8 @@ impl Departure {
         claimant: NodeId,
         epoch: Epoch,
     ) {
-        let group = promises.at(claimant).committed.as_ref().filter(|it| it.epoch == epoch);
-        let index = self.promised.iter().position(|it| it.is_of(claimant, epoch));
+        let group = promises.at(claimant).committed.as_ref().filter(|group| group.epoch == epoch);
+        let index = self.promised.iter().position(|handover| handover.is_of(claimant, epoch));
         let Some((group, index)) = group.zip(index) else { return };
         let handover = self.promised.remove(index);
         // With availability, a replica whose disk fails votes without saving.
@@ -65,10 +70,13 @@ impl Departure {
 
     /// `granted`: the last epoch of the point, if a later claim may have made this node a replica again.
     pub(super) fn has_passed_on(&self, point: NodeId, change: u64, granted: Option<Epoch>) -> bool {
-        let holds = |it: &&Handover| granted.is_none_or(|epoch| epoch == it.epoch);
-        self.committed.iter().filter(holds).filter(|it| change <= it.head).any(|it| {
-            it.claimed.contains(point) && it.copies.iter().any(|copy| copy.contains(point))
-        })
+        let holds = |handover: &&Handover| granted.is_none_or(|epoch| epoch == handover.epoch);
+        self.committed.iter().filter(holds).filter(|handover| change <= handover.head).any(
+            |handover| {
+                handover.claimed.contains(point)
+                    && handover.copies.iter().any(|copy| copy.contains(point))
+            },
+        )
     }
 }
 

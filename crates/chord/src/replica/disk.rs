@@ -105,7 +105,7 @@ impl Disk {
     pub(super) fn update(&mut self, cx: &mut Cx<'_>, store: &mut Store, forgotten: Epoch) {
         let disk = self.saved.map(|_| self.incarnation(cx).disk());
         let label = Label { disk, backup: self.backup, forgotten };
-        if self.label.map_or(self.saved.is_some(), |it| it != label) {
+        if self.label.map_or(self.saved.is_some(), |current| current != label) {
             self.label = Some(label);
             self.request_save(cx, store);
         }
@@ -139,7 +139,7 @@ impl Disk {
 
     /// Whether so many pages of records wait for a peer that its further requests have to be repeated.
     pub(super) fn has_records_for(&self, peer: NodeId) -> bool {
-        let is_page = |it: &&Unsaved| matches!(it.reply, Some((to, ReplicaMessage::Records { .. })) if to == peer);
+        let is_page = |unsaved: &&Unsaved| matches!(unsaved.reply, Some((to, ReplicaMessage::Records { .. })) if to == peer);
         self.unsaved.iter().filter(is_page).count() >= MAX_PAGES
     }
 
@@ -209,14 +209,14 @@ impl Disk {
     /// The changes up to `count` are on the disk. `None`: it fails, and the replies report that.
     pub(super) fn on_saved(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, count: Option<u64>) {
         self.saved = self.saved.map(|saved| saved.max(count.unwrap_or(0)));
-        let is_due = |it: &Unsaved| count.is_none_or(|count| it.change <= count);
+        let is_due = |unsaved: &Unsaved| count.is_none_or(|count| unsaved.change <= count);
         self.last_write = match (self.unsaved.front(), self.last_write) {
             _ if count.is_none() => LastWrite::Failed,
             (Some(first), _) if is_due(first) => LastWrite::Saved(self.ticks - first.since),
             (_, LastWrite::Saved(ticks)) => LastWrite::Saved(ticks),
             _ => LastWrite::Saved(0),
         };
-        while let Some(due) = self.unsaved.pop_front_if(|it| is_due(it)) {
+        while let Some(due) = self.unsaved.pop_front_if(|unsaved| is_due(unsaved)) {
             let Some((to, mut reply)) = due.reply else { continue };
             if let ReplicaMessage::Replicated { ack: Ack::Stored { is_saved, .. }, .. } = &mut reply
             {

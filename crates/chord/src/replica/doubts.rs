@@ -34,9 +34,9 @@ struct Unheard {
 
 impl Doubts {
     pub(super) fn cover(&self, point: NodeId, epoch: Epoch) -> bool {
-        let mut here = self.replicas.iter().filter(|it| it.range.contains(point));
-        here.clone().any(|it| (it.first..=it.last).contains(&epoch))
-            && here.any(|it| !it.is_heard && it.last > epoch)
+        let mut here = self.replicas.iter().filter(|replica| replica.range.contains(point));
+        here.clone().any(|replica| (replica.first..=replica.last).contains(&epoch))
+            && here.any(|replica| !replica.is_heard && replica.last > epoch)
     }
 
     /// Adds a group that may have served a range. Releases without doubts leave its own unknown.
@@ -49,18 +49,20 @@ impl Doubts {
     ) {
         let new = |holder, first| Unheard { range, holder, first, last: epoch, is_heard: false };
         let unknown = earlier.is_none().then(|| new(None, Epoch::FIRST));
-        let earlier = earlier.into_iter().flat_map(|it| &it.replicas);
-        let missing = replicas.filter(|it| !is_heard(*it)).map(|it| new(Some(it), epoch));
-        let all = earlier.filter(|it| it.range.overlaps(range)).cloned().chain(unknown);
+        let earlier = earlier.into_iter().flat_map(|doubts| &doubts.replicas);
+        let missing =
+            replicas.filter(|holder| !is_heard(*holder)).map(|holder| new(Some(holder), epoch));
+        let all = earlier.filter(|replica| replica.range.overlaps(range)).cloned().chain(unknown);
         for mut next in all.chain(missing) {
             next.is_heard |= next.holder.is_some_and(&is_heard);
-            let is_same = |it: &&mut Unheard| {
-                (it.range, it.holder, it.is_heard) == (next.range, next.holder, next.is_heard)
+            let is_same = |known: &&mut Unheard| {
+                (known.range, known.holder, known.is_heard)
+                    == (next.range, next.holder, next.is_heard)
             };
             match self.replicas.iter_mut().find(is_same) {
-                Some(it) => {
-                    it.first = it.first.min(next.first);
-                    it.last = it.last.max(next.last);
+                Some(known) => {
+                    known.first = known.first.min(next.first);
+                    known.last = known.last.max(next.last);
                 }
                 None => self.replicas.push(next),
             }
@@ -70,16 +72,19 @@ impl Doubts {
     /// Follows the last [`inherit`](Self::inherit) of a claim.
     pub(super) fn settle(&mut self, claimed: Range) {
         let all = self.replicas.clone();
-        self.replicas.retain(|it| {
+        self.replicas.retain(|replica| {
             let mut missing = all.iter().filter(|other| !other.is_heard);
-            !it.is_heard
-                || missing.any(|other| other.last > it.first && other.range.overlaps(it.range))
+            !replica.is_heard
+                || missing
+                    .any(|other| other.last > replica.first && other.range.overlaps(replica.range))
         });
         if !self.is_valid() {
-            self.replicas.sort_by_key(|it| std::cmp::Reverse(it.last));
+            self.replicas.sort_by_key(|replica| std::cmp::Reverse(replica.last));
             let oldest = self.replicas.split_off(MAX_UNHEARD / 2);
-            let (first, last) =
-                (oldest.iter().map(|it| it.first).min().unwrap_or(Epoch::FIRST), oldest[0].last);
+            let (first, last) = (
+                oldest.iter().map(|replica| replica.first).min().unwrap_or(Epoch::FIRST),
+                oldest[0].last,
+            );
             self.replicas.push(Unheard {
                 range: claimed,
                 holder: None,

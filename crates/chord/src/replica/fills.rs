@@ -305,7 +305,8 @@ impl Passes {
 
     /// Returns whether that brings the claim nearer. A copy that only follows its sender does not.
     fn on_progress(&mut self) -> bool {
-        (self.unanswered, self.silent) = (0, 0);
+        self.unanswered = 0;
+        self.silent = 0;
         !self.has_caught_up
     }
 
@@ -328,7 +329,8 @@ impl Passes {
         if self.age < REST {
             return false;
         }
-        (self.is_resting, self.age) = (false, 0);
+        self.is_resting = false;
+        self.age = 0;
         true
     }
 }

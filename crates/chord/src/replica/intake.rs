@@ -70,7 +70,8 @@ impl Intake {
             record.replaced = stored.replaced();
         }
         let is_single = record.is_spare(slot) && !self.has_legacy_peers && !replaces_legacy;
-        if let Some(owner) = owner.filter(|it| !is_single && it.lease.range.contains(slot.point()))
+        if let Some(owner) =
+            owner.filter(|owner| !is_single && owner.lease.range.contains(slot.point()))
         {
             if needs_mirrors {
                 // It comes from the other side of a partition, and later writes have to be above it.

@@ -263,7 +263,9 @@ impl Wire for Listed {
         writer.array(2 + self.stamp.iter().len(), |writer| {
             self.slot.write(writer);
             self.rank.write(writer);
-            self.stamp.iter().for_each(|stamp| stamp.write(writer));
+            if let Some(stamp) = &self.stamp {
+                stamp.write(writer);
+            }
         });
     }
 

@@ -54,7 +54,7 @@ impl Permit<'_> {
             .group
             .doubts
             .as_ref()
-            .is_some_and(|it| it.cover(slot.point(), Epoch::new(version.epoch)))
+            .is_some_and(|doubts| doubts.cover(slot.point(), Epoch::new(version.epoch)))
     }
 
     /// The epoch of the last forced claim of an available ring at this point, or 0.
@@ -129,7 +129,7 @@ impl Permit<'_> {
     /// The record that a slot has just accepted follows these values, which only watches learn of.
     pub(crate) fn announce_earlier(&mut self, slot: Slot, values: Vec<RawValue>) {
         let last = self.intake.written.as_mut().and_then(|all| all.last_mut());
-        if let Some(written) = last.filter(|it| it.slot == slot) {
+        if let Some(written) = last.filter(|written| written.slot == slot) {
             written.earlier = values;
         }
     }

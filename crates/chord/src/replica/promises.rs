@@ -153,8 +153,8 @@ impl Promises {
         let segments =
             self.segments.from(range.from).take(self.segments.overlapping(range).count() + 1);
         segments
-            .filter(|(_, it)| it.promise.epoch > Epoch::NONE)
-            .map(|(range, it)| (range, it.promise.clone()))
+            .filter(|(_, segment)| segment.promise.epoch > Epoch::NONE)
+            .map(|(range, segment)| (range, segment.promise.clone()))
             .collect()
     }
 
@@ -178,7 +178,8 @@ impl Promises {
 
     /// Remembers a committed group for the points of which nothing is known.
     pub(super) fn learn(&mut self, range: Range, group: &Group) {
-        if self.segments.overlapping(range).all(|(_, it)| it.promise.epoch > Epoch::NONE) {
+        if self.segments.overlapping(range).all(|(_, segment)| segment.promise.epoch > Epoch::NONE)
+        {
             return;
         }
         self.update(range, |Segment { promise, .. }| {
@@ -191,11 +192,12 @@ impl Promises {
 
     /// Grants an epoch to the node at the beginning of a range, unless that would break a promise.
     pub(super) fn grant(&mut self, range: Range, epoch: Epoch) -> bool {
-        let is_higher = self.segments.overlapping(range).all(|(_, it)| it.promise.epoch < epoch);
+        let is_higher =
+            self.segments.overlapping(range).all(|(_, segment)| segment.promise.epoch < epoch);
         if is_higher {
-            self.update(range, |it| {
-                it.promise.epoch = epoch;
-                it.granted_to = Some(range.from);
+            self.update(range, |segment| {
+                segment.promise.epoch = epoch;
+                segment.granted_to = Some(range.from);
             });
         }
         self.granted(range, epoch) == Some(range)
@@ -208,8 +210,9 @@ impl Promises {
 
     /// The beginning of a range for which a grant still holds.
     pub(super) fn granted(&self, range: Range, epoch: Epoch) -> Option<Range> {
-        let is_other =
-            |it: &Segment| it.promise.epoch != epoch || it.granted_to != Some(range.from);
+        let is_other = |segment: &Segment| {
+            segment.promise.epoch != epoch || segment.granted_to != Some(range.from)
+        };
         match self.segments.overlapping(range).find(|(_, segment)| is_other(segment)) {
             Some((other, _)) if other.contains(range.from) => None,
             Some((other, _)) => range.before(other.from),
@@ -234,7 +237,7 @@ impl Promises {
             && self
                 .segments
                 .overlapping(range)
-                .all(|(_, it)| it.promise.groups().any(|it| it == group))
+                .all(|(_, segment)| segment.promise.groups().any(|known| known == group))
     }
 
     /// Commits a proposal of the node at the beginning of a range. Returns whether that is new.
@@ -258,27 +261,32 @@ impl Promises {
         let is_meant =
             |group: &Group| group.epoch == epoch && group.ids().next() == Some(range.from);
         if self.at(range.from).proposed.iter().any(is_meant) {
-            self.update(range, |it| it.promise.proposed.retain(|group| !is_meant(group)));
+            self.update(range, |segment| segment.promise.proposed.retain(|group| !is_meant(group)));
         }
     }
 
     /// Forgets a committed group, so that this node no longer counts in its quorum.
     pub(super) fn forget(&mut self, range: Range, epoch: Epoch) {
         self.forgotten = self.forgotten.max(epoch);
-        self.update(range, |it| drop(it.promise.committed.take_if(|group| group.epoch == epoch)));
+        self.update(range, |segment| {
+            drop(segment.promise.committed.take_if(|group| group.epoch == epoch))
+        });
     }
 
     /// Forgets segments if there are too many: the farthest, and first those that do not depend on
     /// this node. A replica that has forgotten a group no longer counts in its quorum.
     pub(super) fn trim(&mut self, me: NodeId) {
         while self.segments.len() > Self::MAX_SEGMENTS {
-            let known =
-                self.segments.from(me).skip(1).filter(|(_, it)| it.promise.epoch > Epoch::NONE);
+            let known = self
+                .segments
+                .from(me)
+                .skip(1)
+                .filter(|(_, segment)| segment.promise.epoch > Epoch::NONE);
             let dispensability = |(range, Segment { promise, .. }): &(Range, &Segment)| {
                 let is_of_others = promise
                     .committed
                     .as_ref()
-                    .is_some_and(|it| it.epoch == promise.epoch && !it.contains(me));
+                    .is_some_and(|group| group.epoch == promise.epoch && !group.contains(me));
                 (is_of_others, distance(me, range.from).min(distance(range.to, me)))
             };
             let Some((range, segment)) = known.max_by_key(dispensability) else { return };
@@ -290,7 +298,9 @@ impl Promises {
     fn update(&mut self, range: Range, change: impl FnMut(&mut Segment)) {
         self.has_changed = true;
         self.segments.update(range, change);
-        debug_assert!(self.segments.overlapping(range).all(|(_, it)| it.promise.is_valid()));
+        debug_assert!(
+            self.segments.overlapping(range).all(|(_, segment)| segment.promise.is_valid())
+        );
     }
 }
 

@@ -120,7 +120,8 @@ impl Proposer {
     }
 
     pub(super) fn reports(&self) -> Reports<'_> {
-        let reports = self.voters.iter().filter_map(|(id, it)| Some((*id, it.report.as_ref()?)));
+        let reports =
+            self.voters.iter().filter_map(|(id, voter)| Some((*id, voter.report.as_ref()?)));
         Reports(reports.collect())
     }
 
@@ -208,7 +209,8 @@ impl Proposer {
     pub(super) fn forget_report(&mut self, id: NodeId) {
         debug_assert_eq!(self.step, Step::PreVote, "later steps rely on the reports");
         if let Some(voter) = self.voters.get_mut(&id) {
-            (voter.report, voter.is_done) = (None, false);
+            voter.report = None;
+            voter.is_done = false;
         }
     }
 
@@ -226,7 +228,7 @@ impl Proposer {
         }
         let expected = if is_promise { Step::Prepare } else { Step::PreVote };
         let has_restarted =
-            voter.report.as_ref().is_some_and(|it| it.incarnation != report.incarnation);
+            voter.report.as_ref().is_some_and(|earlier| earlier.incarnation != report.incarnation);
         if self.step != expected || has_restarted {
             return false;
         }
@@ -366,8 +368,8 @@ impl Proposer {
         }
         // At such a voter, the proposal has taken the place of an earlier one, which may have served.
         let has_replaced = |report: &Report| {
-            let mut proposed = report.promises.iter().flat_map(|(_, it)| &it.proposed);
-            proposed.any(|it| it.replicas == self.group.replicas)
+            let mut proposed = report.promises.iter().flat_map(|(_, promise)| &promise.proposed);
+            proposed.any(|group| group.replicas == self.group.replicas)
         };
         let retract = ReplicaMessage::Retract { end: self.range.to, epoch: self.group.epoch };
         let voters = self.reports().0.into_iter().filter(|(_, report)| !has_replaced(report));

@@ -42,8 +42,9 @@ impl<'a> Reports<'a> {
     /// The first member within a range that any node can reach, and that node.
     pub(super) fn occupant(&self, range: Range) -> Option<(&'a Contact, NodeId)> {
         let named = self.0.iter().filter_map(|(id, report)| Some((report.occupant.as_ref()?, *id)));
-        let within = named.filter(|(it, _)| it.id != range.from && range.contains(it.id));
-        within.min_by_key(|(it, _)| distance(range.from, it.id))
+        let within =
+            named.filter(|(contact, _)| contact.id != range.from && range.contains(contact.id));
+        within.min_by_key(|(contact, _)| distance(range.from, contact.id))
     }
 
     pub(super) fn without(&self, is_missing: impl Fn(NodeId) -> bool) -> Self {
@@ -85,7 +86,7 @@ impl<'a> Reports<'a> {
     /// Whether every owner that may have a lease for a part has reported.
     pub(super) fn has_owners(&self, part: &Part<'_>) -> bool {
         part.all(|group| {
-            group.replicas.first().is_some_and(|it| self.of(it, Trust::Runs).is_some())
+            group.replicas.first().is_some_and(|owner| self.of(owner, Trust::Runs).is_some())
         })
     }
 
@@ -101,20 +102,24 @@ impl<'a> Reports<'a> {
             let owner = group.ids().next().and_then(|id| self.get(id));
             let mut promises = owner.into_iter().flat_map(|report| &report.promises);
             let promise = promises.find(|(range, _)| range.contains(part.range.from));
-            group.epoch < epoch && promise.is_some_and(|(_, it)| it.epoch > group.epoch)
+            group.epoch < epoch && promise.is_some_and(|(_, promise)| promise.epoch > group.epoch)
         })
     }
 
     /// Whether a node is a replica of a part other than its owner, and has reported in the run in which it became one.
     pub(super) fn is_intact_replica(&self, part: &Part<'_>, id: NodeId) -> bool {
         let mut replicas = part.groups.iter().flat_map(|group| group.replicas.iter().skip(1));
-        replicas.any(|it| it.0.id == id && self.of(it, Trust::Runs).is_some())
+        replicas.any(|replica| replica.0.id == id && self.of(replica, Trust::Runs).is_some())
     }
 
     /// Whether a replica has reported that should have the records of a part.
     pub(super) fn has_survivors(&self, part: &Part<'_>) -> bool {
         part.all(|group| {
-            group.replicas.iter().filter_map(|it| self.of(it, Trust::Runs)).any(|it| !it.is_partial)
+            group
+                .replicas
+                .iter()
+                .filter_map(|replica| self.of(replica, Trust::Runs))
+                .any(|report| !report.is_partial)
         })
     }
 
@@ -149,7 +154,8 @@ impl<'a> Reports<'a> {
     ) -> Vec<(Range, (Epoch, Epoch))> {
         // Every majority has to include one of them. Of two replicas, one is enough.
         let has_disks = |group: &Group| {
-            let others = group.replicas.iter().filter(|it| self.vote(it, Trust::Disks).is_none());
+            let others =
+                group.replicas.iter().filter(|replica| self.vote(replica, Trust::Disks).is_none());
             others.count() < group.majority() && !self.are_all_partial(group, Trust::Disks)
         };
         let span = |group: &Group| {
@@ -161,7 +167,7 @@ impl<'a> Reports<'a> {
         };
         let parts = self.parts(range).into_iter().filter(|part| part.all(has_disks));
         parts
-            .flat_map(|part| part.groups.into_iter().map(move |it| (part.range, span(it))))
+            .flat_map(|part| part.groups.into_iter().map(move |group| (part.range, span(group))))
             .collect()
     }
 
@@ -178,7 +184,8 @@ impl<'a> Reports<'a> {
         }
         for part in self.parts(range) {
             for group in part.groups {
-                let replicas = group.replicas.iter().map(|(it, joined)| (it.id, joined.disk()));
+                let replicas =
+                    group.replicas.iter().map(|(contact, joined)| (contact.id, joined.disk()));
                 doubts.inherit(
                     part.range,
                     (group.epoch, group.doubts.as_ref()),
@@ -193,13 +200,17 @@ impl<'a> Reports<'a> {
 
     /// The epoch of the latest committed group of a point.
     pub(super) fn committed(&self, point: NodeId) -> Option<Epoch> {
-        self.promises_at(point).filter_map(|(_, it)| Some(it.committed.as_ref()?.epoch)).max()
+        self.promises_at(point)
+            .filter_map(|(_, promise)| Some(promise.committed.as_ref()?.epoch))
+            .max()
     }
 
     /// Whether a report names the group of a point that was committed in this epoch, or a later committed one.
     pub(super) fn know_of(&self, point: NodeId, epoch: Epoch) -> bool {
         self.committed(point) >= Some(epoch)
-            || self.promises_at(point).any(|(_, it)| it.proposed.iter().any(|it| it.epoch == epoch))
+            || self
+                .promises_at(point)
+                .any(|(_, promise)| promise.proposed.iter().any(|group| group.epoch == epoch))
     }
 
     pub(super) fn senders(&self) -> impl Iterator<Item = NodeId> {
@@ -226,10 +237,14 @@ impl<'a> Reports<'a> {
     pub(super) fn has_quorums(&self, part: &Part<'_>, trust: Trust) -> bool {
         let promises = self.promises_at(part.range.from);
         part.all(|group| {
-            let is_committed = promises.clone().any(|(_, it)| it.committed.as_ref() == Some(group));
-            let has_group = |promise: &Promise| promise.groups().any(|it| it.epoch >= group.epoch);
-            let remembers =
-                |id| !is_committed || promises.clone().any(|(of, it)| of == id && has_group(it));
+            let is_committed =
+                promises.clone().any(|(_, promise)| promise.committed.as_ref() == Some(group));
+            let has_group =
+                |promise: &Promise| promise.groups().any(|known| known.epoch >= group.epoch);
+            let remembers = |id| {
+                !is_committed
+                    || promises.clone().any(|(of, promise)| of == id && has_group(promise))
+            };
             // A replica that lacks the group was absent when it was proposed. But if it has forgotten
             // the group, it may have forgotten the later ones as well.
             let (mut count, mut has_records, mut is_orphaned) = (0, false, false);
@@ -291,7 +306,7 @@ impl<'a> Reports<'a> {
         let mut groups: Vec<&Group> = Vec::new();
         let all = promises.flat_map(|promise| promise.groups());
         for group in all.filter(|group| latest.is_some_and(|latest| group.epoch >= latest)) {
-            match groups.iter_mut().find(|it| **it == group) {
+            match groups.iter_mut().find(|known| **known == group) {
                 // A replica of an earlier release may have passed on records that it had not saved.
                 Some(known) if known.doubts.is_some() && group.doubts.is_none() => *known = group,
                 Some(known) if group.history != History::default() => *known = group,

@@ -81,7 +81,7 @@ impl Recovery {
             let members = so_far.members.saturating_add(1);
             let forced = so_far.forced.saturating_add(is_forced.into());
             let emptied =
-                Some(so_far.emptied.saturating_add(is_emptied.into())).filter(|it| *it > 0);
+                Some(so_far.emptied.saturating_add(is_emptied.into())).filter(|count| *count > 0);
             out.push_back((next, ReplicaMessage::Recover { number, members, forced, emptied }));
         }
     }

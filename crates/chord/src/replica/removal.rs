@@ -21,14 +21,19 @@ impl Replica {
 
     /// Whether the last groups at this node's own point have other replicas beside it.
     pub(crate) fn shares_its_range(&self, me: NodeId) -> bool {
-        self.acceptor.promises.at(me).groups().any(|it| it.contains(me) && it.replicas.len() > 1)
+        self.acceptor
+            .promises
+            .at(me)
+            .groups()
+            .any(|group| group.contains(me) && group.replicas.len() > 1)
     }
 
     /// The ranges whose last groups include this node, unless it leaves. After a restart, it is about to replicate them again.
     pub(crate) fn remembered(&self, me: NodeId) -> Vec<Range> {
         let mut promises = self.acceptor.promises.report(Range::WHOLE);
-        promises.retain(|(_, it)| {
-            !self.acceptor.has_left && it.committed.as_ref().is_some_and(|group| group.contains(me))
+        promises.retain(|(_, promise)| {
+            !self.acceptor.has_left
+                && promise.committed.as_ref().is_some_and(|group| group.contains(me))
         });
         promises.into_iter().map(|(range, _)| range).collect()
     }
@@ -50,29 +55,34 @@ impl Replica {
         for slot in slots {
             self.store.remove(slot);
         }
-        self.store.change_horizons(|it| it.clear(Range::WHOLE));
+        self.store.change_horizons(|horizons| horizons.clear(Range::WHOLE));
     }
 
     /// Drops a record that is [spare](crate::space::Record::is_spare), or that its `owner` has accepted.
     pub(crate) fn discard(&mut self, slot: Slot, owner: Option<NodeId>) {
         if slot.is_home() {
             let (kept, point) = (self.kept(), slot.point());
-            debug_assert!(!kept.iter().any(|it| it.contains(point)), "a replica drops a record");
+            debug_assert!(
+                !kept.iter().any(|range| range.contains(point)),
+                "a replica drops a record"
+            );
             // Only its own range loses the horizons. After a restart, this node still votes for others that it does
             // not know to keep. Its promises can predate a split, so an owner vouches only for the way to the point.
             let next = distance(NodeId::from_words([u64::MAX; 6]), point);
             let owned = owner.map(|from| Range { from, to: next });
-            let bounds = kept.iter().chain(&owned).flat_map(|it| [it.from, it.to]);
+            let bounds = kept.iter().chain(&owned).flat_map(|range| [range.from, range.to]);
             let bounds = Vec::from_iter(bounds.chain(self.acceptor.promises.bounds()));
-            let from = bounds.iter().copied().min_by_key(|it| distance(*it, point));
-            let to =
-                bounds.into_iter().filter(|it| *it != point).min_by_key(|it| distance(point, *it));
+            let from = bounds.iter().copied().min_by_key(|bound| distance(*bound, point));
+            let to = bounds
+                .into_iter()
+                .filter(|bound| *bound != point)
+                .min_by_key(|bound| distance(point, *bound));
             let gap = from.zip(to).map_or(Range::WHOLE, |(from, to)| Range { from, to });
-            self.store.change_horizons(|it| it.clear(gap));
+            self.store.change_horizons(|horizons| horizons.clear(gap));
         }
         self.store.remove(slot);
         if self.acceptor.has_left && self.store.len() == 0 && self.kept().is_empty() {
-            self.store.change_horizons(|it| it.clear(Range::WHOLE));
+            self.store.change_horizons(|horizons| horizons.clear(Range::WHOLE));
         }
     }
 
@@ -93,7 +103,7 @@ impl Replica {
     /// The last change from before the lease, if this node may purge tombstones now. A horizon only replaces those up
     /// to there.
     pub(crate) fn purgeable(&self) -> Option<u64> {
-        let owner = self.owner.as_ref().filter(|it| !it.is_busy() && !it.is_outdated)?;
+        let owner = self.owner.as_ref().filter(|owner| !owner.is_busy() && !owner.is_outdated)?;
         // Legacy peers know no horizons, so a replica that has missed a deletion would bring the key back.
         let is_safe = owner.is_complete() || !self.intake.has_legacy_peers;
         is_safe.then_some(owner.first_change)
@@ -104,7 +114,9 @@ impl Replica {
         if let Some(owner) = &mut self.owner {
             // No later round may have a record that the horizon of this one covers.
             if tombstones.iter().any(|(slot, _)| slot.is_home()) {
-                self.store.change_horizons(|it| it.on_purged(owner.lease.range, owner.lease.epoch));
+                self.store.change_horizons(|horizons| {
+                    horizons.on_purged(owner.lease.range, owner.lease.epoch)
+                });
             }
             owner.purge(tombstones);
             // Each new epoch would make a running copy compare the whole range again.

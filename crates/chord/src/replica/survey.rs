@@ -83,7 +83,7 @@ impl Survey {
 
     /// Once it is complete: the change of the sender from which a list has to continue.
     pub(super) fn result(&self) -> Option<u64> {
-        self.head.filter(|_| self.level().is_none())
+        if self.level().is_none() { self.head } else { None }
     }
 
     fn level(&self) -> Option<usize> {
@@ -97,7 +97,10 @@ fn cut(spans: &mut VecDeque<Range>, end: NodeId) -> Option<Range> {
     if end == span.to {
         return spans.pop_front();
     }
-    let part = span.before(end).filter(|_| span.contains(end))?;
+    if !span.contains(end) {
+        return None;
+    }
+    let part = span.before(end)?;
     span.from = end;
     Some(part)
 }
@@ -154,14 +157,18 @@ fn digest_of<'a>(records: impl Iterator<Item = (Slot, Held<'a>)>) -> Vec<u8> {
         let (slot, stamp) = (slot.to_bytes(), held.stamp());
         bytes.push(slot.len() as u8);
         bytes.extend_from_slice(&slot);
-        let stamp = [stamp.map(|it| it.time), stamp.and_then(|it| it.branch)];
+        let stamp = [stamp.map(|stamp| stamp.time), stamp.and_then(|stamp| stamp.branch)];
         for number in held.rank().to_numbers().into_iter().chain(stamp) {
             bytes.push(number.is_some().into());
-            bytes.extend(number.iter().flat_map(|it| it.to_be_bytes()));
+            bytes.extend(number.iter().flat_map(|number| number.to_be_bytes()));
         }
     }
-    let kinds = [Some(replicated), Some(spares).filter(|it| !it.is_empty())];
-    kinds.iter().flatten().flat_map(|it| Sha256::digest(it).into_iter().take(DIGEST)).collect()
+    let kinds = [Some(replicated), Some(spares).filter(|bytes| !bytes.is_empty())];
+    kinds
+        .iter()
+        .flatten()
+        .flat_map(|bytes| Sha256::digest(bytes).into_iter().take(DIGEST))
+        .collect()
 }
 
 wire_struct!(Query { grain, spans });

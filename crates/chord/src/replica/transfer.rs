@@ -173,14 +173,17 @@ impl Transfers {
 
     /// Makes the transfers for a claimant continue up to the latest changes of their senders.
     pub(super) fn renew(&mut self, claimant: NodeId) {
-        for transfer in self.transfers.values_mut().filter(|it| it.range.from == claimant) {
+        for transfer in
+            self.transfers.values_mut().filter(|transfer| transfer.range.from == claimant)
+        {
             transfer.is_last = false;
         }
     }
 
     /// Whether a page has arrived for the range of a claimant since the last call.
     pub(super) fn take_progress(&mut self, claimant: NodeId) -> bool {
-        let transfers = self.transfers.values_mut().filter(|it| it.range.from == claimant);
+        let transfers =
+            self.transfers.values_mut().filter(|transfer| transfer.range.from == claimant);
         transfers.fold(false, |any, transfer| any | std::mem::take(&mut transfer.has_progressed))
     }
 
@@ -202,7 +205,7 @@ impl Transfers {
         let theirs = page.horizons.as_ref().map(|list| Horizons::of(transfer.range, list));
         let is_news = |theirs: &Horizons| {
             store.horizons().lack(theirs)
-                && transfer.listing.as_ref().is_none_or(|it| it.0.lack(theirs))
+                && transfer.listing.as_ref().is_none_or(|listing| listing.0.lack(theirs))
         };
         if let Some(theirs) = theirs.filter(is_news) {
             transfer.cursor = 0;
@@ -221,7 +224,7 @@ impl Transfers {
                 transfer.note_listed(slot, held.rank());
             }
         }
-        let listed = page.listed.into_iter().filter(|it| range.contains(it.slot.point()));
+        let listed = page.listed.into_iter().filter(|listed| range.contains(listed.slot.point()));
         for Listed { slot, rank, stamp } in listed {
             if store.get(slot).is_some_and(|held| held.surely_beats(rank, stamp)) {
                 transfer.note_listed(slot, rank);
@@ -250,8 +253,9 @@ impl Transfers {
         let (sent, bytes) = (records.len(), records.iter().map(|(_, record)| record.size()).sum());
         // A record that the sender no longer has is not listed, even if another node has sent it meanwhile.
         let mut has_lost = (records.len() as u64) < count;
-        records.retain(|(slot, it)| {
-            transfer.range.contains(slot.point()) && !transfer.is_outdated(store, *slot, it.rank())
+        records.retain(|(slot, record)| {
+            transfer.range.contains(slot.point())
+                && !transfer.is_outdated(store, *slot, record.rank())
         });
         for (slot, record) in records {
             let rank = record.rank();
@@ -293,7 +297,7 @@ impl Transfers {
             {
                 reduced.push(transfer.range);
             }
-            store.change_horizons(|it| it.unite(&horizons));
+            store.change_horizons(|own| own.unite(&horizons));
         }
         reduced
     }
@@ -393,7 +397,8 @@ impl Transfer {
     }
 
     fn on_answered(&mut self, index: usize) -> Request {
-        (self.unanswered, self.silent) = (0, 0);
+        self.unanswered = 0;
+        self.silent = 0;
         self.has_progressed = true;
         self.requests.remove(index)
     }
@@ -436,16 +441,21 @@ impl Transfer {
     /// Returns the parts whose records count as listed, or `None` if the page is no progress.
     fn advance(&mut self, store: &Store, extent: Extent) -> Option<Vec<Range>> {
         match extent {
-            Extent::Changes { until, is_last } => ((until, is_last) > (self.cursor, self.is_last))
-                .then(|| {
-                    (self.cursor, self.is_last, self.survey) = (until, is_last, None);
-                    Vec::new()
-                }),
+            Extent::Changes { until, is_last } => {
+                if (until, is_last) <= (self.cursor, self.is_last) {
+                    return None;
+                }
+                self.cursor = until;
+                self.is_last = is_last;
+                self.survey = None;
+                Some(Vec::new())
+            }
             Extent::Surveyed { head, parts } => {
                 let survey = self.survey.as_mut()?;
                 let equal = survey.on_parts(store, head, &parts)?;
                 if let Some(head) = survey.result() {
-                    (self.cursor, self.survey) = (head, None);
+                    self.cursor = head;
+                    self.survey = None;
                 }
                 Some(equal)
             }

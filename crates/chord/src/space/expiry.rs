@@ -27,7 +27,7 @@ impl Expiry {
 
     /// 0 stands for none.
     pub(crate) fn to_number(expiry: Option<Self>) -> u64 {
-        expiry.map_or(0, |it| it.0.get())
+        expiry.map_or(0, |expiry| expiry.0.get())
     }
 
     pub(crate) fn from_number(number: u64) -> Option<Self> {

@@ -28,11 +28,15 @@ pub(crate) struct Horizons(Segments<Horizon>);
 
 impl Horizon {
     fn close(&mut self, span: (u64, u64)) {
-        self.closed.extend((span.0 < span.1).then_some(span));
+        if span.0 < span.1 {
+            self.closed.push(span);
+        }
         self.closed.sort_unstable();
         self.closed.dedup_by(|later, earlier| {
             let touches = later.0 <= earlier.1;
-            earlier.1 = earlier.1.max(if touches { later.1 } else { 0 });
+            if touches {
+                earlier.1 = earlier.1.max(later.1);
+            }
             touches
         });
         if self.closed.len() > MAX_SPANS {
@@ -42,7 +46,9 @@ impl Horizon {
     }
 
     fn unite(&mut self, other: &Self) {
-        other.closed.iter().take(MAX_SPANS).for_each(|span| self.close(*span));
+        for span in other.closed.iter().take(MAX_SPANS) {
+            self.close(*span);
+        }
         self.purged = self.purged.max(other.purged);
         self.floor = self.floor.max(other.floor);
     }
@@ -62,18 +68,19 @@ impl Horizons {
     /// Takes back a [`list`](Self::list), as far as it lies within a range.
     pub(crate) fn of(range: Range, list: &HorizonList) -> Self {
         let mut horizons = Self::default();
-        for (from, horizon) in list.iter().take(MAX_SEGMENTS + 1).filter(|it| range.contains(it.0))
+        for (from, horizon) in
+            list.iter().take(MAX_SEGMENTS + 1).filter(|entry| range.contains(entry.0))
         {
-            horizons.0.update(Range { from: *from, ..range }, |it| {
-                *it = Horizon::default();
-                it.unite(horizon);
+            horizons.0.update(Range { from: *from, ..range }, |segment| {
+                *segment = Horizon::default();
+                segment.unite(horizon);
             });
         }
         horizons
     }
 
     pub(crate) fn list(&self, range: Range) -> HorizonList {
-        let mut starts: Vec<_> = self.0.bounds().filter(|it| range.contains(*it)).collect();
+        let mut starts: Vec<_> = self.0.bounds().filter(|bound| range.contains(*bound)).collect();
         starts.push(range.from);
         starts.sort_unstable_by_key(|point| (*point < range.from, *point));
         starts.dedup();
@@ -116,7 +123,7 @@ impl Horizons {
     }
 
     pub(crate) fn has_purged(&self, range: Range) -> bool {
-        self.0.overlapping(range).any(|(_, it)| it.purged > 0)
+        self.0.overlapping(range).any(|(_, horizon)| horizon.purged > 0)
     }
 
     /// Whether the others know of purges that these do not.
@@ -129,30 +136,32 @@ impl Horizons {
     }
 
     pub(crate) fn close(&mut self, range: Range, span: (u64, u64)) {
-        self.update(range, |it| it.close(span));
+        self.update(range, |horizon| horizon.close(span));
     }
 
     pub(crate) fn on_purged(&mut self, range: Range, epoch: u64) {
-        self.update(range, |it| it.purged = it.purged.max(epoch));
+        self.update(range, |horizon| horizon.purged = horizon.purged.max(epoch));
     }
 
     pub(crate) fn unite(&mut self, others: &Self) {
         for (range, other) in others.0.from(ZERO) {
-            self.update(range, |it| it.unite(other));
+            self.update(range, |horizon| horizon.unite(other));
         }
     }
 
     /// The node no longer has all records of a range.
     pub(crate) fn clear(&mut self, range: Range) {
-        self.update(range, |it| *it = Horizon::default());
+        self.update(range, |horizon| *horizon = Horizon::default());
     }
 
     fn update(&mut self, range: Range, change: impl FnMut(&mut Horizon)) {
         self.0.update(range, change);
         while self.0.len() > MAX_SEGMENTS {
-            let known = self.0.from(ZERO).filter(|(_, it)| **it != Horizon::default());
-            let Some((oldest, _)) = known.min_by_key(|(_, it)| it.closed.last()) else { return };
-            self.0.update(oldest, |it| *it = Horizon::default());
+            let known = self.0.from(ZERO).filter(|(_, horizon)| **horizon != Horizon::default());
+            let Some((oldest, _)) = known.min_by_key(|(_, horizon)| horizon.closed.last()) else {
+                return;
+            };
+            self.0.update(oldest, |horizon| *horizon = Horizon::default());
         }
     }
 }

@@ -140,7 +140,8 @@ pub fn distance(from: NodeId, to: NodeId) -> NodeId {
     for (word, taken) in to.iter_mut().zip(from).rev() {
         let (rest, first) = word.overflowing_sub(taken);
         let (rest, second) = rest.overflowing_sub(u64::from(borrow));
-        (*word, borrow) = (rest, first || second);
+        *word = rest;
+        borrow = first || second;
     }
     NodeId::from_words(to)
 }

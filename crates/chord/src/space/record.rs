@@ -71,15 +71,16 @@ impl Record {
 
     /// When the value ends by itself. Signed records cannot be deleted.
     pub(crate) fn expiry(&self) -> Option<Expiry> {
-        self.expiry
-            .filter(|_| self.value.is_some() && !self.key.as_deref().is_some_and(Signed::is_key))
+        let expiry = self.expiry?;
+        let is_signed = self.key.as_deref().is_some_and(Signed::is_key);
+        if self.value.is_some() && !is_signed { Some(expiry) } else { None }
     }
 
     /// Whether it follows another record by a write of a legacy peer, which keeps the version.
     pub(crate) fn is_legacy_write(&self, before: Option<Rank>) -> bool {
         self.version == Version::default()
-            || before.is_some_and(|it| {
-                (it.version, it.tie.saturating_add(1)) == (self.version, self.tie)
+            || before.is_some_and(|before| {
+                (before.version, before.tie.saturating_add(1)) == (self.version, self.tie)
             })
     }
 
@@ -96,7 +97,7 @@ impl Record {
     ) {
         let all = epochs.chain(self.replaced.into_iter().flat_map(<[u64; 2]>::from));
         let mut open =
-            Vec::from_iter(all.filter(|it| *it != self.version.epoch && !is_closed(*it)));
+            Vec::from_iter(all.filter(|epoch| *epoch != self.version.epoch && !is_closed(*epoch)));
         open.sort_unstable();
         open.dedup();
         self.replaced = match open[..] {
@@ -135,7 +136,8 @@ impl Record {
 
     /// Deletes the value by an amendment that is above all others.
     pub(crate) fn withdraw(&mut self, now: Time) {
-        (self.value, self.expiry) = (None, Some(Expiry::at(now)));
+        self.value = None;
+        self.expiry = Some(Expiry::at(now));
         self.tie = self.tie.saturating_add(DELETION);
     }
 
@@ -184,8 +186,9 @@ impl Rank {
 
     /// Whether the two differ at most in their epochs, as after a read has made a record final, and in amendments.
     pub(crate) fn is_same_write(self, other: Self) -> bool {
-        let write =
-            |it: Self| (it.sequence, it.version.counter, it.tie % AMENDMENT, it.tie / DELETION);
+        let write = |rank: Self| {
+            (rank.sequence, rank.version.counter, rank.tie % AMENDMENT, rank.tie / DELETION)
+        };
         write(self) == write(other)
     }
 }

@@ -107,7 +107,7 @@ impl OtherRing {
     #[must_use]
     pub fn cause(&self) -> String {
         let Self { peer, address, theirs, ours } = self;
-        let at = address.as_ref().map_or(String::new(), |it| format!(" at {it}"));
+        let at = address.as_ref().map_or(String::new(), |address| format!(" at {address}"));
         format!("node {peer:.8}{at} has {theirs}, but this node has {ours}")
     }
 

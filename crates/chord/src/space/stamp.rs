@@ -37,7 +37,7 @@ impl Stamp {
     /// dated it, or a write that it has replaced.
     pub(crate) fn misdated(one: Option<Self>, other: Option<Self>, now: Time) -> Option<u64> {
         let (one, other) = one.zip(other)?;
-        let is_ahead = |it: Self| it.is_after(now + SKEW);
+        let is_ahead = |stamp: Self| stamp.is_after(now + SKEW);
         (is_ahead(one) && !is_ahead(other) && other.time > 0).then_some(one.time)
     }
 }

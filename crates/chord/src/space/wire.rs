@@ -224,7 +224,11 @@ impl<T: Wire> Wire for Box<T> {
 
 impl<T: Wire> Wire for Vec<T> {
     fn write(&self, writer: &mut MessageWriter) {
-        writer.array(self.len(), |writer| self.iter().for_each(|item| item.write(writer)));
+        writer.array(self.len(), |writer| {
+            for item in self {
+                item.write(writer);
+            }
+        });
     }
 
     fn read(element: Element<'_>) -> Option<Self> {

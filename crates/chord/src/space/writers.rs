@@ -179,8 +179,8 @@ impl Writers {
             known >= write.last_applied()
         };
         // What an owner writes for a lock has no number.
-        others.last.iter().all(|it| it.number > 0 && includes(self, it))
-            && !self.last.iter().all(|it| includes(others, it))
+        others.last.iter().all(|execution| execution.number > 0 && includes(self, execution))
+            && !self.last.iter().all(|execution| includes(others, execution))
     }
 
     pub(crate) fn insert(&mut self, mut last: Execution) {
@@ -225,9 +225,16 @@ impl Writers {
     }
 
     pub(crate) fn to_numbers(&self) -> impl Iterator<Item = [u64; 6]> {
-        self.last.iter().map(|it| {
-            let flags = u64::from(it.is_applied) | u64::from(it.returns_value) << 1;
-            [it.writer, it.number, it.counter, it.epoch, flags, it.applied_before]
+        self.last.iter().map(|execution| {
+            let flags = u64::from(execution.is_applied) | u64::from(execution.returns_value) << 1;
+            [
+                execution.writer,
+                execution.number,
+                execution.counter,
+                execution.epoch,
+                flags,
+                execution.applied_before,
+            ]
         })
     }
 
@@ -305,11 +312,15 @@ impl Execution {
             _ => &[self.applied_before, floor],
         };
         writer.array(6 + optional.len(), |writer| {
-            [self.writer, self.number, self.counter].iter().for_each(|it| it.write(writer));
+            self.writer.write(writer);
+            self.number.write(writer);
+            self.counter.write(writer);
             self.is_applied.write(writer);
             self.epoch.write(writer);
             self.returns_value.write(writer);
-            optional.iter().for_each(|it| it.write(writer));
+            for field in optional {
+                field.write(writer);
+            }
         });
     }
 

@@ -48,7 +48,10 @@ impl Cache {
             return Ok(value.clone());
         }
         if let Some(is_reported) = self.failed.get_mut(&id) {
-            self.missed.extend((!mem::replace(is_reported, true)).then_some(slot));
+            if !*is_reported {
+                *is_reported = true;
+                self.missed.push(slot);
+            }
             return Err(Unloaded::Failed);
         }
         if self.reading.len() < MAX_READS
@@ -109,7 +112,9 @@ impl Cache {
 
     /// Precedes the [end](Self::end_read) of the read.
     pub(super) fn on_failed(&mut self, id: u64) {
-        self.unrequested.extend((!self.reading.contains_key(&id)).then_some(id));
+        if !self.reading.contains_key(&id) {
+            self.unrequested.insert(id);
+        }
         self.failed.insert(id, false);
         self.damaged.insert(id);
     }

@@ -105,9 +105,11 @@ impl Store {
         }
         let follows_disk =
             options.follows_disk && config.max_bytes == ChordConfig::default().max_bytes;
-        // Twice the limit then still fits, with a quarter on top for the file's overhead.
-        let room = self.disk.as_ref().and_then(|disk| disk.room).filter(|_| follows_disk);
-        room.map_or(config.max_bytes, |bytes| (bytes / 5 * 2).try_into().unwrap_or(usize::MAX))
+        match self.disk.as_ref().and_then(|disk| disk.room) {
+            // Twice the limit then still fits, with a quarter on top for the file's overhead.
+            Some(room) if follows_disk => (room / 5 * 2).try_into().unwrap_or(usize::MAX),
+            _ => config.max_bytes,
+        }
     }
 
     pub(super) fn check(&self, cx: &Cx<'_>, slot: Slot, record: &Record) -> Result<(), Refusal> {

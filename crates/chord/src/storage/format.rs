@@ -76,7 +76,7 @@ pub(super) enum Decoded<'a> {
 
 impl<'a> Decoded<'a> {
     pub(super) fn new(name: &[u8], entry: &'a [u8]) -> Option<Self> {
-        if let Some(name) = STATES.iter().find(|it| **it == name) {
+        if let Some(name) = STATES.iter().find(|state| **state == name) {
             return unframe(entry).map(|_| Self::State(name));
         }
         if let Some(id) = number(VALUES, name) {

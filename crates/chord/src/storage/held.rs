@@ -61,14 +61,22 @@ pub(super) fn pack(
     out.0.push(flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag).sum());
     out.bytes(&slot.to_bytes());
     out.numbers([change]);
-    key.iter().for_each(|key| out.bytes(key));
+    if let Some(key) = key {
+        out.bytes(key);
+    }
     out.numbers([row, version.epoch, version.counter, *tie, Expiry::to_number(*expiry)]);
-    replaced.iter().for_each(|(first, last)| out.numbers([*first, *last]));
+    if let Some((first, last)) = *replaced {
+        out.numbers([first, last]);
+    }
     if let Some(Stamp { time, branch }) = *stamp {
         out.numbers([time, branch.map_or(0, |epoch| epoch.saturating_add(1))]);
     }
-    large.iter().for_each(|it| out.numbers([it.id, it.length as u64]));
-    value.iter().for_each(|value| out.bytes(value.as_bytes()));
+    if let Some(large) = large {
+        out.numbers([large.id, large.length as u64]);
+    }
+    if let Some(value) = value {
+        out.bytes(value.as_bytes());
+    }
     out.numbers([writers.floor()]);
     out.numbers(writers.to_numbers().flatten());
     out.0[..].into()
@@ -101,7 +109,7 @@ impl<'a> Held<'a> {
 
     /// The key of a home with a value.
     pub(crate) fn listed(self) -> Option<&'a [u8]> {
-        self.key.filter(|_| self.has(HOME) && self.has(VALUE))
+        if self.has(HOME) && self.has(VALUE) { self.key } else { None }
     }
 
     pub(crate) fn rank(self) -> Rank {
@@ -111,7 +119,8 @@ impl<'a> Held<'a> {
 
     /// As [`Record::expiry`].
     pub(crate) fn expiry(self) -> Option<Expiry> {
-        self.rest().expiry.filter(|_| self.has(VALUE) && !self.is_signed())
+        let expiry = self.rest().expiry?;
+        if self.has(VALUE) && !self.is_signed() { Some(expiry) } else { None }
     }
 
     /// The record, with a [`placeholder`] for a large value.
@@ -130,7 +139,7 @@ impl<'a> Held<'a> {
 
     /// When a tombstone was written, by the network time.
     pub(crate) fn deleted(self) -> Option<Time> {
-        self.rest().expiry.filter(|_| self.is_tombstone())?.time()
+        if self.is_tombstone() { self.rest().expiry?.time() } else { None }
     }
 
     /// See [`Record::replaced`].
@@ -163,7 +172,7 @@ impl<'a> Held<'a> {
 
     /// Its size without a large value.
     pub(super) fn own_bytes(self) -> usize {
-        let value = self.rest().value.filter(|_| !self.has(LARGE));
+        let value = if self.has(LARGE) { None } else { self.rest().value };
         self.key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len)
     }
 
@@ -190,19 +199,21 @@ impl<'a> Held<'a> {
     }
 
     fn rest(self) -> Rest<'a> {
-        let mut it = self.rest;
+        let mut reader = self.rest;
         Rest {
-            row: it.number(),
-            version: Version { epoch: it.number(), counter: it.number() },
-            tie: it.number(),
-            expiry: Expiry::from_number(it.number()),
-            replaced: self.has(REPLACED).then(|| (it.number(), it.number())),
+            row: reader.number(),
+            version: Version { epoch: reader.number(), counter: reader.number() },
+            tie: reader.number(),
+            expiry: Expiry::from_number(reader.number()),
+            replaced: self.has(REPLACED).then(|| (reader.number(), reader.number())),
             stamp: self
                 .has(STAMP)
-                .then(|| Stamp { time: it.number(), branch: it.number().checked_sub(1) }),
-            large: self.has(LARGE).then(|| Large { id: it.number(), length: it.number() as usize }),
-            value: self.has(VALUE).then(|| it.bytes()),
-            writers: it,
+                .then(|| Stamp { time: reader.number(), branch: reader.number().checked_sub(1) }),
+            large: self
+                .has(LARGE)
+                .then(|| Large { id: reader.number(), length: reader.number() as usize }),
+            value: self.has(VALUE).then(|| reader.bytes()),
+            writers: reader,
         }
     }
 }

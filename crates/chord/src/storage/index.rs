@@ -20,14 +20,18 @@ pub(super) struct Place(usize, usize);
 impl Index {
     /// The place after all lower hints, and after the entries with this hint for which `is_before` holds.
     pub(super) fn seek(&self, hint: u32, is_before: impl Fn(u32) -> bool) -> Place {
-        let is_before = |it: &Item| it.hint < hint || it.hint == hint && is_before(it.id);
+        let is_before = |item: &Item| item.hint < hint || item.hint == hint && is_before(item.id);
         let chunk = self.0.partition_point(|(last, _)| is_before(last));
         Place(chunk, self.0.get(chunk).map_or(0, |(_, items)| items.partition_point(is_before)))
     }
 
     /// The entry at a place, if it has this hint.
     pub(super) fn at(&self, Place(chunk, at): Place, hint: u32) -> Option<u32> {
-        self.0.get(chunk).map(|(_, items)| items[at]).filter(|it| it.hint == hint).map(|it| it.id)
+        self.0
+            .get(chunk)
+            .map(|(_, items)| items[at])
+            .filter(|item| item.hint == hint)
+            .map(|item| item.id)
     }
 
     /// The place after all entries.
@@ -36,7 +40,7 @@ impl Index {
     }
 
     pub(super) fn from(&self, Place(chunk, at): Place) -> impl Iterator<Item = u32> + use<'_> {
-        self.0[chunk..].iter().flat_map(|(_, items)| items).skip(at).map(|it| it.id)
+        self.0[chunk..].iter().flat_map(|(_, items)| items).skip(at).map(|item| item.id)
     }
 
     pub(super) fn insert(&mut self, Place(mut index, mut at): Place, hint: u32, id: u32) {

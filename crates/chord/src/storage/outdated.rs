@@ -52,7 +52,8 @@ impl Store {
     pub(crate) fn purge(&mut self, tombstones: impl IntoIterator<Item = (Slot, Version)>) {
         let mut floor = 0;
         for (slot, version) in tombstones {
-            let held = self.get(slot).filter(|it| it.is_tombstone() && it.version() == version);
+            let held =
+                self.get(slot).filter(|held| held.is_tombstone() && held.version() == version);
             let Some(writers) = held.map(|held| held.indexed().writers) else { continue };
             if slot.is_home() {
                 floor = floor.max(writers.final_floor());
@@ -71,7 +72,7 @@ impl Store {
             if writes.len() >= MAX_WRITERS && !writes.contains_key(&writer) {
                 writes.pop_first();
             }
-            writes.entry(writer).and_modify(|it| *it = number.max(*it)).or_insert(number);
+            writes.entry(writer).and_modify(|last| *last = number.max(*last)).or_insert(number);
         }
     }
 
@@ -84,14 +85,16 @@ impl Store {
         listed: &BTreeSet<Slot>,
     ) -> usize {
         let covered =
-            self.iter(range, None).filter(|(slot, it)| is_covered(horizons, *slot, it.rank()));
+            self.iter(range, None).filter(|(slot, held)| is_covered(horizons, *slot, held.rank()));
         let stays = |slot: &Slot| {
             listed.contains(slot)
                 || cx.config.partition == Partition::Consistency
                     && self.horizons().are_later(horizons, slot.point())
         };
-        let slots: Vec<_> = covered.map(|(slot, _)| slot).filter(|it| !stays(it)).collect();
-        slots.iter().for_each(|slot| self.retire(cx, *slot));
+        let slots: Vec<_> = covered.map(|(slot, _)| slot).filter(|slot| !stays(slot)).collect();
+        for slot in &slots {
+            self.retire(cx, *slot);
+        }
         slots.len()
     }
 

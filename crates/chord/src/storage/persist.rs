@@ -15,7 +15,7 @@ use super::held::Held;
 use super::store::Store;
 use crate::context::Cx;
 use crate::event::ChordEvent;
-use crate::space::{Horizons, Range, Record, Slot, Version, Wire};
+use crate::space::{HorizonList, Horizons, Range, Record, Slot, Version, Wire};
 
 /// Entries of a [`Storage`] by their names; `None` for those that are to be removed.
 pub type StorageChanges = Vec<(Bytes, Option<Vec<u8>>)>;
@@ -116,7 +116,7 @@ pub(crate) fn find_state<T: Wire>(
     entries: &[(Bytes, Vec<u8>)],
     name: &[u8],
 ) -> Result<Option<T>, RestoreError> {
-    let Some((name, entry)) = entries.iter().find(|it| it.0 == name) else { return Ok(None) };
+    let Some((name, entry)) = entries.iter().find(|entry| entry.0 == name) else { return Ok(None) };
     format::decode(entry).map(Some).ok_or_else(|| RestoreError { name: name.clone() })
 }
 
@@ -190,7 +190,9 @@ impl Store {
         if self.disk.is_some() {
             self.values.collect(&mut changes, all);
             let entries = slots.into_iter().filter_map(|slot| self.get(slot));
-            changes.extend(entries.map(|it| (format::row_name(it.row()), format::row_entry(it))));
+            changes.extend(
+                entries.map(|held| (format::row_name(held.row()), format::row_entry(held))),
+            );
         } else {
             let entry = |slot| format::encode(&self.load(slot).ok()??);
             changes.extend(slots.into_iter().map(|slot| (format::slot_name(slot), entry(slot))));
@@ -207,21 +209,22 @@ impl Store {
         if find_state::<u64>(entries, format::FORMAT)? > Some(format::CURRENT) {
             return Err(RestoreError { name: Bytes::from_static(format::FORMAT) });
         }
-        let (is_paged, horizons) = (self.disk.is_some(), find_state(entries, format::HORIZONS)?);
+        let is_paged = self.disk.is_some();
+        let horizons: Option<HorizonList> = find_state(entries, format::HORIZONS)?;
         let (mut decoded, mut values) = (Vec::new(), BTreeMap::new());
         for (name, entry) in entries {
             let corrupt = || RestoreError { name: name.clone() };
-            let it = Decoded::new(name, entry).ok_or_else(corrupt)?;
-            if let Decoded::Value { id, digest, bytes } = it {
+            let content = Decoded::new(name, entry).ok_or_else(corrupt)?;
+            if let Decoded::Value { id, digest, bytes } = content {
                 // A value that stays on the disk is verified when it is read.
                 let value =
                     (!is_paged).then(|| format::verify_value(digest, bytes).ok_or_else(corrupt));
                 values.insert(id, value.transpose()?);
             }
-            decoded.push((name, entry, it));
+            decoded.push((name, entry, content));
         }
-        for (name, _, it) in &decoded {
-            if let Decoded::Row { value: Some(id), .. } = it
+        for (name, _, content) in &decoded {
+            if let Decoded::Row { value: Some(id), .. } = content
                 && !(values.contains_key(id) || self.has_restored_value(*id))
             {
                 return Err(RestoreError { name: (*name).clone() });
@@ -232,18 +235,18 @@ impl Store {
         let mut unsaved = self.unsaved.take().unwrap_or_default();
         // New ids and rows have to lie above the restored ones. That includes those which whole records of an earlier
         // part have received.
-        decoded.sort_by_key(|(.., it)| match it {
+        decoded.sort_by_key(|(.., content)| match content {
             Decoded::State(_) | Decoded::Value { .. } => 0,
             Decoded::Row { .. } => 1,
             Decoded::Whole { .. } => 2,
         });
         let has_numbers = decoded
             .iter()
-            .any(|(.., it)| matches!(it, Decoded::Value { .. } | Decoded::Row { .. }));
+            .any(|(.., content)| matches!(content, Decoded::Value { .. } | Decoded::Row { .. }));
         let migrated =
             if is_paged && has_numbers { self.take_out(&unsaved.slots) } else { Vec::new() };
-        for (name, entry, it) in decoded {
-            match it {
+        for (name, entry, content) in decoded {
+            match content {
                 Decoded::State(name) => drop(self.states.insert(name, entry.clone())),
                 Decoded::Value { id, digest, bytes } if is_paged => {
                     self.values.restore(id, *digest, bytes.len());
@@ -272,7 +275,9 @@ impl Store {
             self.insert(slot, None, record);
         }
         self.unsaved = Some(unsaved);
-        horizons.iter().for_each(|list| self.outdated.horizons = Horizons::of(Range::WHOLE, list));
+        if let Some(list) = horizons {
+            self.outdated.horizons = Horizons::of(Range::WHOLE, &list);
+        }
         // Claimants fetch nothing from a store whose head is 0.
         if self.head() == 0 && self.horizons().has_purged(Range::WHOLE) {
             self.touch();
@@ -359,19 +364,24 @@ impl Store {
     }
 
     pub(crate) fn set_room(&mut self, room: u64) {
-        self.disk.iter_mut().for_each(|disk| disk.room = Some(room));
+        if let Some(disk) = &mut self.disk {
+            disk.room = Some(room);
+        }
     }
 
     /// The changes up to `count` are on the disk. `None`: it fails.
     pub(crate) fn on_saved(&mut self, count: Option<u64>) {
         let Some(disk) = &mut self.disk else { return };
-        (disk.is_failing, disk.has_progress) = (count.is_none(), true);
+        disk.is_failing = count.is_none();
+        disk.has_progress = true;
         self.values.on_saved(count.unwrap_or(0));
     }
 
     /// The names of the entries that the driver has to read.
     pub(crate) fn take_reads(&mut self) -> Vec<Bytes> {
-        self.disk.iter_mut().for_each(|disk| disk.signalled.1 = 0);
+        if let Some(disk) = &mut self.disk {
+            disk.signalled.1 = 0;
+        }
         self.values.cache().take_wanted().into_iter().map(format::value_name).collect()
     }
 
@@ -400,15 +410,20 @@ impl Store {
         self.lent = Lent::default();
         self.restored_values.clear();
         // No reply waits for the records of a transfer, and other work waits while they are encoded.
-        let has_many = |it: &Unsaved| it.slots.len() + it.removed.len() >= BATCH;
+        let has_many = |unsaved: &Unsaved| unsaved.slots.len() + unsaved.removed.len() >= BATCH;
         let is_unsaved = self.unsaved_bytes() > 0 || self.unsaved.as_ref().is_some_and(has_many);
         let head = self.head();
         let Some(disk) = &mut self.disk else { return };
         let mut cache = self.values.cache();
         cache.trim(cx.options.cache_bytes);
-        let before = mem::replace(&mut disk.signalled, (head, cache.wanted()));
-        cx.events.extend((is_unsaved && head > before.0).then_some(ChordEvent::Unsaved));
-        cx.events.extend((before.1 == 0 && cache.wanted() > 0).then_some(ChordEvent::Unread));
+        let (head_before, wanted_before) =
+            mem::replace(&mut disk.signalled, (head, cache.wanted()));
+        if is_unsaved && head > head_before {
+            cx.events.push(ChordEvent::Unsaved);
+        }
+        if wanted_before == 0 && cache.wanted() > 0 {
+            cx.events.push(ChordEvent::Unread);
+        }
     }
 
     pub(crate) fn set_reader(&mut self, read: ReadEntry) {

@@ -30,7 +30,7 @@ pub fn salvage<E>(
         let expiry = record.expiry();
         let is_withheld = found.withheld.get(&key).is_some_and(|rank| *rank >= record.rank());
         if record.is_tombstone()
-            || expiry.is_some_and(|it| it == Expiry::LOCK || it.has_passed(now))
+            || expiry.is_some_and(|expiry| expiry == Expiry::LOCK || expiry.has_passed(now))
             || is_withheld && !(is_confirmed && is_home)
             || was_purged(&sources, &key, record.rank())
         {
@@ -116,7 +116,8 @@ impl Found {
         }
         for name in store.keys().filter(|name| format::value_id(name).is_none()) {
             let entries = store.values(name);
-            let decoded: Vec<_> = entries.iter().filter_map(|it| Decoded::new(name, it)).collect();
+            let decoded: Vec<_> =
+                entries.iter().filter_map(|entry| Decoded::new(name, entry)).collect();
             if decoded.is_empty() {
                 self.unreadable += 1;
             }
@@ -149,7 +150,9 @@ impl Found {
             source.homes.insert(key.clone());
         }
         let new = Candidate { source: index, record, large, is_confirmed, is_home: slot.is_home() };
-        let order = |it: &Candidate| (it.record.rank(), it.is_confirmed, it.is_home);
+        let order = |candidate: &Candidate| {
+            (candidate.record.rank(), candidate.is_confirmed, candidate.is_home)
+        };
         let is_earlier = |old: &Candidate| {
             let by_time = Stamp::compare(old.record.stamp, new.record.stamp);
             by_time.then(order(old).cmp(&order(&new))).is_lt()
@@ -163,6 +166,9 @@ impl Found {
 /// `None` unless the store has exactly one value with this id.
 fn large_value(store: &Salvage, id: u64) -> Option<RawValue> {
     let entries = store.values(&format::value_name(id));
-    let (digest, bytes) = format::split_value(entries.first().filter(|_| entries.len() == 1)?)?;
+    if entries.len() != 1 {
+        return None;
+    }
+    let (digest, bytes) = format::split_value(entries.first()?)?;
     format::verify_value(digest, bytes)
 }

@@ -68,14 +68,15 @@ impl Store {
     /// The whole record in a slot. Requests its value from the disk if that is not in memory.
     pub(crate) fn load(&self, slot: Slot) -> Result<Option<Record>, Unloaded> {
         let Some(held) = self.get(slot) else { return Ok(None) };
-        let large = held.large().map(|it| self.values.get(slot, it.id, it.length)).transpose()?;
+        let large =
+            held.large().map(|large| self.values.get(slot, large.id, large.length)).transpose()?;
         let record = held.indexed();
         Ok(Some(Record { value: large.or(record.value), ..record }))
     }
 
     /// The value of a record, if it is in memory.
     pub(crate) fn peek(&self, held: Held<'_>) -> Option<RawValue> {
-        held.large().map_or_else(|| held.value(), |it| self.values.peek(it.id))
+        held.large().map_or_else(|| held.value(), |large| self.values.peek(large.id))
     }
 
     /// As [`load`](Self::load), for a write that replaces any value. It gets a placeholder for a large one, unless it
@@ -97,7 +98,8 @@ impl Store {
     pub(crate) fn take_unreadable(&mut self) -> Vec<Slot> {
         let ids = self.values.cache().take_unrequested();
         if !ids.is_empty() {
-            let is_damaged = |it: &Held<'_>| it.large().is_some_and(|it| ids.contains(&it.id));
+            let is_damaged =
+                |held: &Held<'_>| held.large().is_some_and(|large| ids.contains(&large.id));
             for slot in
                 Vec::from_iter(self.records.since_change(0).filter(is_damaged).map(Held::slot))
             {
@@ -124,7 +126,7 @@ impl Store {
     /// Whether [`load`](Self::load) has to wait for the disk. Requests the value if so.
     pub(crate) fn is_loading(&self, slot: Slot) -> bool {
         let is_pending =
-            |it: Large| self.values.get(slot, it.id, it.length) == Err(Unloaded::Pending);
+            |large: Large| self.values.get(slot, large.id, large.length) == Err(Unloaded::Pending);
         self.has_values_on_disk() && self.get(slot).and_then(Held::large).is_some_and(is_pending)
     }
 
@@ -182,10 +184,11 @@ impl Store {
         let (first, end) = (Slot::first_at(range.from), Slot::first_at(range.to));
         let wraps = after.unwrap_or(first) >= end;
         let from = |slot| self.records.since_slot(slot).map(|held| (held.slot(), held));
-        let rest = from(after.unwrap_or(first)).skip_while(move |it| Some(it.0) == after);
-        let before_zero = rest.take_while(move |it| wraps || it.0 < end);
-        let after_zero = wraps.then(|| from(Slot::first_at(ZERO)).take_while(move |it| it.0 < end));
-        before_zero.chain(after_zero.into_iter().flatten()).filter(|it| !it.0.is_withheld())
+        let rest = from(after.unwrap_or(first)).skip_while(move |entry| Some(entry.0) == after);
+        let before_zero = rest.take_while(move |entry| wraps || entry.0 < end);
+        let after_zero =
+            wraps.then(|| from(Slot::first_at(ZERO)).take_while(move |entry| entry.0 < end));
+        before_zero.chain(after_zero.into_iter().flatten()).filter(|entry| !entry.0.is_withheld())
     }
 
     /// The homes with a value whose keys have a prefix, in the order of these keys: all, or those after one.
@@ -195,9 +198,10 @@ impl Store {
         after: Option<&[u8]>,
     ) -> impl Iterator<Item = (Slot, Held<'a>)> + use<'a> {
         // The next possible key.
-        let start = after.filter(|it| *it >= prefix).map(|it| [it, &[0]].concat());
+        let start = after.filter(|key| *key >= prefix).map(|key| [key, &[0]].concat());
         let keys = self.records.since_key(start.as_deref().unwrap_or(prefix));
-        let listed = keys.take_while(move |it| it.key().is_some_and(|key| key.starts_with(prefix)));
+        let listed =
+            keys.take_while(move |held| held.key().is_some_and(|key| key.starts_with(prefix)));
         listed.map(|held| (held.slot(), held))
     }
 
@@ -221,18 +225,23 @@ impl Store {
         &self,
         from: (Expiry, u64),
     ) -> impl Iterator<Item = ((Expiry, u64), Slot)> {
-        self.expiring.range(from..).filter_map(|it| Some((*it, self.changed_by(it.1)?.slot())))
+        self.expiring
+            .range(from..)
+            .filter_map(|entry| Some((*entry, self.changed_by(entry.1)?.slot())))
     }
 
     /// The slots other than homes whose values had expired at this time.
     pub(crate) fn expired_copies(&self, at: Time) -> impl Iterator<Item = Slot> {
-        let expired = self.expiring_copies.iter().take_while(move |(it, _)| it.has_passed(at));
+        let expired =
+            self.expiring_copies.iter().take_while(move |(expiry, _)| expiry.has_passed(at));
         expired.filter_map(|(_, change)| Some(self.changed_by(*change)?.slot()))
     }
 
     /// The records whose last change came after this one, in that order.
     pub(crate) fn changes_after(&self, change: u64) -> impl Iterator<Item = Held<'_>> {
-        self.records.since_change(change.saturating_add(1)).filter(|it| !it.slot().is_withheld())
+        self.records
+            .since_change(change.saturating_add(1))
+            .filter(|held| !held.slot().is_withheld())
     }
 
     /// The same, with only the tombstones.
@@ -241,7 +250,9 @@ impl Store {
         change: u64,
     ) -> impl Iterator<Item = (u64, Slot, Held<'_>)> {
         let numbers = self.tombstones.range((Bound::Excluded(change), Bound::Unbounded));
-        numbers.filter_map(|it| self.changed_by(*it)).map(|it| (it.change(), it.slot(), it))
+        numbers
+            .filter_map(|change| self.changed_by(*change))
+            .map(|held| (held.change(), held.slot(), held))
     }
 
     /// Stores a record unless the slot has the same or a later one. Returns whether it did.
@@ -277,12 +288,16 @@ impl Store {
                 by_time => by_time,
             };
             if by_stamp.then(by_rank).is_le() {
-                if let Some(time) = misdated.filter(|_| by_rank.is_lt()) {
+                if let Some(time) = misdated
+                    && by_rank.is_lt()
+                {
                     self.date_after(slot, time);
                 }
                 return Ok(false);
             }
-            if let Some(time) = misdated.filter(|_| by_rank.is_gt()) {
+            if let Some(time) = misdated
+                && by_rank.is_gt()
+            {
                 record.date_after(time);
             }
             let epoch = record.version.epoch;
@@ -307,10 +322,14 @@ impl Store {
 
     /// A record that was written in `epoch` is about to replace that of a slot: see [`Record::replaced`].
     pub(crate) fn note_replaced(&self, slot: Slot, epoch: u64, record: &mut Record) {
-        let Some(held) = self.get(slot).filter(|_| slot.is_home()) else { return };
+        if !slot.is_home() {
+            return;
+        }
+        let Some(held) = self.get(slot) else { return };
         let earlier = held.replaced().into_iter().flat_map(<[u64; 2]>::from);
-        let epochs = [epoch, held.version().epoch].into_iter().filter(|it| *it > 0).chain(earlier);
-        record.note_replaced(epochs, |it| self.horizons().have_closed(slot.point(), it));
+        let epochs =
+            [epoch, held.version().epoch].into_iter().filter(|epoch| *epoch > 0).chain(earlier);
+        record.note_replaced(epochs, |epoch| self.horizons().have_closed(slot.point(), epoch));
     }
 
     pub(crate) fn remove(&mut self, slot: Slot) {
@@ -346,7 +365,7 @@ impl Store {
     fn date_after(&mut self, slot: Slot, time: u64) {
         let Some(held) = self.get(slot) else { return };
         let (mut record, row, large) = (held.indexed(), held.row(), held.large());
-        let large = large.map(|it| self.values.restore_user(&record, it.id));
+        let large = large.map(|large| self.values.restore_user(&record, large.id));
         record.date_after(time);
         self.insert_row(slot, row, &record, large);
         self.note_unsaved(slot);
@@ -354,10 +373,11 @@ impl Store {
 
     /// Moves a record to a slot that is empty, without reading its value.
     pub(super) fn rename(&mut self, from: Slot, to: Slot) {
-        let Some((record, large)) = self.get(from).map(|it| (it.indexed(), it.large())) else {
+        let Some((record, large)) = self.get(from).map(|held| (held.indexed(), held.large()))
+        else {
             return;
         };
-        let large = large.map(|it| self.values.restore_user(&record, it.id));
+        let large = large.map(|large| self.values.restore_user(&record, large.id));
         self.remove(from);
         self.insert_row(to, self.last_row + 1, &record, large);
         self.note_unsaved(to);
@@ -386,7 +406,7 @@ impl Store {
             self.dead_bytes += record.size();
         }
         let expiring = if slot.is_home() { &mut self.expiring } else { &mut self.expiring_copies };
-        expiring.extend(record.expiry().map(|it| (it, self.head)));
+        expiring.extend(record.expiry().map(|expiry| (expiry, self.head)));
         let packed = pack(slot, self.head, row, record, large);
         self.own_bytes += Held::of(&packed).own_bytes();
         if let Some(replaced) = self.records.insert(packed) {
@@ -407,7 +427,9 @@ impl Store {
         if self.tombstones.remove(&held.change()) {
             self.dead_bytes -= held.own_bytes();
         }
-        held.large().iter().for_each(|large| self.values.release(large.id));
+        if let Some(large) = held.large() {
+            self.values.release(large.id);
+        }
     }
 }
 

@@ -80,7 +80,8 @@ impl Values {
             && shared.users < Table::ALL.len()
             && in_memory.map_or(write.is_some() && shared.write == write, |known| known == value)
         {
-            (shared.users, shared.write) = (shared.users + 1, write);
+            shared.users += 1;
+            shared.write = write;
             self.repair(id, &value, change);
             let pinned = self.pinned.get(&id).map(|(value, _)| value.clone());
             return (id, pinned.unwrap_or(value));
@@ -123,7 +124,9 @@ impl Values {
         self.all.remove(&id);
         self.pinned_bytes -= self.pinned.remove(&id).map_or(0, |(value, _)| value.len());
         self.cache().remove(id);
-        self.freed.extend((id <= self.collected).then_some(id));
+        if id <= self.collected {
+            self.freed.push(id);
+        }
     }
 
     /// Adds a value that the storage has, without users.
@@ -138,7 +141,8 @@ impl Values {
     pub(super) fn restore_user(&mut self, record: &Record, id: u64) -> Large {
         let Some(shared) = self.all.get_mut(&id) else { return Large { id, length: 0 } };
         if shared.users == 0 {
-            (shared.tag, shared.write) = (tag(record, &shared.digest), record.write_mark());
+            shared.tag = tag(record, &shared.digest);
+            shared.write = record.write_mark();
             self.by_tag.insert(shared.tag, id);
         }
         shared.users += 1;
@@ -160,8 +164,9 @@ impl Values {
     /// Decodes the entry of a value. `None` unless it has the bytes that were written.
     pub(super) fn verify(&self, id: u64, entry: &[u8]) -> Option<RawValue> {
         let (digest, bytes) = format::split_value(entry)?;
-        format::verify_value(digest, bytes)
-            .filter(|_| self.all.get(&id).is_some_and(|shared| shared.digest == *digest))
+        let value = format::verify_value(digest, bytes)?;
+        let shared = self.all.get(&id)?;
+        if shared.digest == *digest { Some(value) } else { None }
     }
 
     /// A read has ended. Returns `false` if a record needs the value, and the read has failed.

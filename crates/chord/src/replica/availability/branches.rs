@@ -11,7 +11,7 @@ impl Reports<'_> {
         self.parts(range).iter().any(|part| {
             part.groups
                 .iter()
-                .flat_map(|it| it.history.within(part.range))
+                .flat_map(|group| group.history.within(part.range))
                 .any(Branch::awaits_stores)
         })
     }
@@ -19,11 +19,12 @@ impl Reports<'_> {
     /// The history that a group of this epoch continues. Unless it `awaits_stores`, what the voters lack counts as lost.
     pub(crate) fn history(&self, range: Range, epoch: Epoch, awaits_stores: bool) -> History {
         let promises = self.0.iter().flat_map(|(_, report)| &report.promises);
-        let earlier =
-            Vec::from_iter(promises.flat_map(|(_, it)| it.groups()).map(|it| &it.history));
+        let earlier = Vec::from_iter(
+            promises.flat_map(|(_, promise)| promise.groups()).map(|group| &group.history),
+        );
         let mut history = History::default();
-        history.token = earlier.iter().map(|it| it.token).max().unwrap_or(0);
-        for part in self.parts_with(range, earlier.iter().flat_map(|it| it.bounds())) {
+        history.token = earlier.iter().map(|history| history.token).max().unwrap_or(0);
+        for part in self.parts_with(range, earlier.iter().flat_map(|history| history.bounds())) {
             let mut branch = self.branch(&part, epoch, awaits_stores);
             branch.skipped.retain(|id| !self.contains(*id));
             history.push(part.range, branch);
@@ -51,9 +52,12 @@ impl Reports<'_> {
         }
         // A store that returns is in an earlier group than the latest.
         let has_store = self.promises_at(point).any(|(voter, promise)| {
-            let is_behind = !branch.is_unknown && self.get(voter).is_some_and(|it| it.is_partial);
-            let mut known = promise.groups().filter(|it| !it.history.at(point).is_unknown);
-            known.any(|it| it.ids().next() == Some(voter) || it.contains(voter) && !is_behind)
+            let is_behind =
+                !branch.is_unknown && self.get(voter).is_some_and(|report| report.is_partial);
+            let mut known = promise.groups().filter(|group| !group.history.at(point).is_unknown);
+            known.any(|group| {
+                group.ids().next() == Some(voter) || group.contains(voter) && !is_behind
+            })
         });
         branch.is_unknown = (branch.is_unknown || is_forced) && !has_store;
         branch

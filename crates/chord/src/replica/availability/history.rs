@@ -100,7 +100,10 @@ impl History {
 
     pub(crate) fn is_valid(&self) -> bool {
         self.branches.len() <= MAX_BRANCHES
-            && self.branches.iter().all(|(_, it)| it.skipped.len() <= ChordConfig::MAX_REPLICAS)
+            && self
+                .branches
+                .iter()
+                .all(|(_, branch)| branch.skipped.len() <= ChordConfig::MAX_REPLICAS)
     }
 }
 

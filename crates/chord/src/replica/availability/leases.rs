@@ -28,7 +28,7 @@ impl Age {
     /// The first tick can come at once, so it counts only if the clock agrees. A clock that jumps thus gains at most
     /// one tick, and a lease is shorter than the wait for it by as much.
     fn whole_ticks(&self, now: Time) -> u32 {
-        let is_exact = self.since.is_some_and(|it| now.since(it) >= TICK * self.ticks);
+        let is_exact = self.since.is_some_and(|since| now.since(since) >= TICK * self.ticks);
         self.ticks.saturating_sub(u32::from(!is_exact))
     }
 }
@@ -46,8 +46,9 @@ impl Leases {
 
     /// The heir may have no link to the owner, and then learns of this from the reports of its voters.
     pub(crate) fn on_resigned(&mut self, owner: NodeId, epoch: Epoch) {
-        self.rounds
-            .retain(|range, age| range.is_none_or(|it| it.from != owner) || age.epoch > epoch);
+        self.rounds.retain(|range, age| {
+            range.is_none_or(|range| range.from != owner) || age.epoch > epoch
+        });
         if self.resigned.len() < MAX_RANGES {
             self.resigned.insert((owner, epoch), 0);
         }
@@ -82,7 +83,7 @@ impl Leases {
 pub(crate) fn ticks_left(quiet: u64) -> u32 {
     u32::try_from(quiet)
         .ok()
-        .filter(|it| *it < LEASE_EXPIRED)
+        .filter(|ticks| *ticks < LEASE_EXPIRED)
         .map_or(0, |quiet| LEASE_EXPIRED - quiet + 1)
 }
 

@@ -96,11 +96,12 @@ impl Reports<'_> {
             if self.of(owner, Trust::Disks).is_some() || has_resigned(group) {
                 return None;
             }
-            let voters = others.iter().filter(|it| self.contains(it.0.id));
-            let mut waits = Vec::from_iter(voters.map(|it| match self.of(it, Trust::Disks) {
-                Some(_) => left(it.0.id),
-                None => ticks_left(0),
-            }));
+            let voters = others.iter().filter(|replica| self.contains(replica.0.id));
+            let mut waits =
+                Vec::from_iter(voters.map(|replica| match self.of(replica, Trust::Disks) {
+                    Some(_) => left(replica.0.id),
+                    None => ticks_left(0),
+                }));
             waits.sort_unstable_by_key(|ticks| Reverse(*ticks));
             let missing = group.replicas.len() - waits.len();
             let deciding = waits.get((group.majority() - 1).saturating_sub(missing));

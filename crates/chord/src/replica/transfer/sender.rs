@@ -24,8 +24,9 @@ pub(in crate::replica) fn list_changes(
     limit: usize,
 ) -> ReplicaMessage {
     let horizons = Some(store.horizons().list(range));
-    let horizons = horizons.filter(|list| list.iter().any(|(_, it)| *it != Default::default()));
-    let survey = survey.filter(|_| since == 0);
+    let horizons =
+        horizons.filter(|list| list.iter().any(|(_, horizon)| *horizon != Default::default()));
+    let survey = if since == 0 { survey } else { None };
     // The parts of a survey return as the spans of the next query, which cannot be a long list.
     let answer = |query: &Query| query.answer(store, spares, limit.min(PAGE_RECORDS));
     if let Some((parts, listed)) = survey.and_then(answer) {
