@@ -5,12 +5,23 @@
 //! | role | responsibility | parts |
 //! | --- | --- | --- |
 //! | `claimant` | obtains a lease | `planner`, `stand_ins`, `fills`, `claim`, `proposer`, `quorum`, `doubts`, `recovery` |
-//! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
+//! | `owner` | replicates writes under that lease | `permit`, `intake`, `round`, `backlog` |
 //! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `disk`, `copies`, `transfer`, `survey`, `pacing`, `departure` |
 //!
 //! `availability` has what a consistent ring does not need. `coverage` reads the groups in backups.
 //!
 //! Other modules write and answer through a [`Permit`], which [`Lease::may_answer`] grants.
+//!
+//! # The path of a write
+//!
+//! 1. `permit` and `intake` store the record on the owner.
+//! 2. `owner` adds the record and its answer to a `round`, and `backlog` sends that to the replicas.
+//! 3. `dispatch::rounds` receives it. `acceptor` stores it if its promise is still to this owner,
+//!    and `disk` holds the acknowledgement back until it is saved.
+//! 4. `owner` counts the acknowledgements. With a majority, the answer leaves.
+//!
+//! The roles leave their messages in an outbox, which [`Replica::flush`] empties. It delivers those
+//! for this node itself, so an owner acknowledges its own rounds like any other replica.
 
 mod acceptor;
 mod availability;
@@ -38,6 +49,8 @@ mod proposer;
 mod quorum;
 mod recovery;
 mod removal;
+mod replica_set;
+mod round;
 mod saving;
 mod stand_ins;
 mod survey;
@@ -51,7 +64,7 @@ use self::acceptor::Acceptor;
 pub(crate) use self::availability::history::History;
 use self::availability::orphans::Orphans;
 use self::availability::volatile::Volatile;
-use self::claim::Failure;
+use self::claim::{Claim, Failure};
 use self::claimant::Claimant;
 #[cfg(feature = "net")]
 pub use self::coverage::{Coverage, coverage};
@@ -74,7 +87,7 @@ use crate::marks::Mark;
 use crate::ring::{Member, Peers};
 use crate::route::{Answer, Calls, Completed, Route};
 use crate::space::{Contact, Lease, Permission, Range, Record, RingId, Slot};
-use crate::storage::{Held, Store};
+use crate::storage::Store;
 use crate::timeouts::TICK;
 
 /// The records of this node, and its roles for them.
@@ -116,7 +129,7 @@ impl Replica {
     /// The replicas that have this node's range, beginning with itself.
     pub(crate) fn replicas(&self) -> Vec<NodeId> {
         let Some(owner) = &self.owner else { return Vec::new() };
-        owner.group.ids().filter(|id| !owner.behind().any(|it| it == *id)).collect()
+        owner.group.ids().filter(|id| !owner.is_behind(*id)).collect()
     }
 
     /// All nodes in the group of this node's lease.
@@ -128,7 +141,8 @@ impl Replica {
     pub(crate) fn known_groups(&self, range: Range) -> Vec<Vec<NodeId>> {
         let promises = self.acceptor.promises.report(range);
         let within = promises.iter().filter(|(part, _)| part.overlaps(range));
-        within.flat_map(|(_, it)| it.groups()).map(|group| group.ids().collect()).collect()
+        let groups = within.flat_map(|(_, promise)| promise.groups());
+        groups.map(|group| group.ids().collect()).collect()
     }
 
     /// Whether this node is a complete replica of an owner's range.
@@ -145,8 +159,13 @@ impl Replica {
     /// The peer that reaches the owner of a point in this node's range, if this node does not. That member may never
     /// claim the point, so this node serves it until its lease ends.
     pub(crate) fn detour(&self, point: NodeId) -> Option<NodeId> {
-        let serves = |it: &Owner| it.lease.range.contains(point) && !it.is_stalled();
-        self.claimant.planner.detour(point).filter(|_| !self.owner.as_ref().is_some_and(serves))
+        if let Some(owner) = &self.owner
+            && owner.lease.range.contains(point)
+            && !owner.is_stalled()
+        {
+            return None;
+        }
+        self.claimant.planner.detour(point)
     }
 
     /// Takes the first lease of a new ring.
@@ -171,13 +190,19 @@ impl Replica {
     }
 
     /// Gives up the lease, although no other node has claimed it. Its heir then need not wait until it has expired.
-    /// It would also wait for one that a claim of this node has just ended.
     pub(crate) fn resign(&mut self, me: NodeId) {
-        let last = self.acceptor.promises.at(me).committed.as_ref();
-        let last = last.filter(|group| group.ids().next() == Some(me));
-        if let Some(group) = self.owner.as_ref().map(|owner| &owner.group).or(last) {
-            let message = ReplicaMessage::Resign { epoch: group.epoch };
-            self.outbox.extend(group.ids().skip(1).map(|id| (id, message.clone())));
+        let last = self.acceptor.promises.at(me);
+        let group = match &self.owner {
+            Some(owner) => Some(&owner.group),
+            // The heir would also wait for a lease that a claim of this node has just ended.
+            None if last.is_owned_by(me) => last.committed.as_ref(),
+            None => None,
+        };
+        if let Some(group) = group {
+            // The first replica is this node.
+            for id in group.ids().skip(1) {
+                self.outbox.push_back((id, ReplicaMessage::Resign { epoch: group.epoch }));
+            }
         }
         self.hand_over(Range::WHOLE);
     }
@@ -186,8 +211,10 @@ impl Replica {
     pub(crate) fn permit(&mut self, cx: &Cx<'_>, point: NodeId) -> Option<Permit<'_>> {
         let Self { owner: Some(owner), store, intake, answers, .. } = self else { return None };
         let permission = owner.may_answer(cx, point);
-        let permit = Permit { point, permission, owner, store, intake, answers };
-        (permission != Permission::Denied).then_some(permit)
+        if permission == Permission::Denied {
+            return None;
+        }
+        Some(Permit { point, permission, owner, store, intake, answers })
     }
 
     /// The answer to an inquiry, if the answer to its request waits in a round.
@@ -207,10 +234,14 @@ impl Replica {
 
     /// As [`reject`](Self::reject), with the answer for the case that no owner is known.
     pub(crate) fn reject_with(&mut self, route: Route, point: NodeId, not_ready: Answer) {
-        let awaits_pre_votes = self.claimant.claim.as_ref().is_some_and(|it| it.awaits_pre_votes());
+        let awaits_pre_votes =
+            self.claimant.claim.as_ref().is_some_and(|claim| claim.awaits_pre_votes());
         let heir = if awaits_pre_votes { self.inherits_from } else { None };
         let owner = self.claimant.planner.owner_of(point).or(heir);
-        self.reply(route, owner.map_or(not_ready, |to| Answer::Moved { to }));
+        match owner {
+            Some(to) => self.reply(route, Answer::Moved { to }),
+            None => self.reply(route, not_ready),
+        }
     }
 
     /// The new records of homes within the lease. They are collected while this is `Some`.
@@ -228,9 +259,10 @@ impl Replica {
 
     /// Stores a record from another slot of its key. Returns whether it was new.
     pub(crate) fn absorb(&mut self, cx: &mut Cx<'_>, slot: Slot, record: Record) -> bool {
-        !self.store.is_outdated(slot, record.rank())
-            && self.intake.absorb(cx, &mut self.store, self.owner.as_mut(), slot, record)
-                == Ok(true)
+        if self.store.is_outdated(slot, record.rank()) {
+            return false;
+        }
+        self.intake.absorb(cx, &mut self.store, self.owner.as_mut(), slot, record) == Ok(true)
     }
 
     /// Forgets an orphaned group in one range, and continues with the next range.
@@ -258,10 +290,14 @@ impl Replica {
 
     pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
         let Self { claimant, owner, acceptor, outbox: out, answers, .. } = self;
-        let stalled = owner.as_mut().map(|owner| owner.on_tick(cx, peers, out, answers));
-        claimant.on_tick(cx, out, peers, acceptor, &stalled.unwrap_or_default());
+        let stalled = match owner {
+            Some(owner) => owner.on_tick(cx, peers, out, answers),
+            None => Vec::new(),
+        };
+        claimant.on_tick(cx, out, peers, acceptor, &stalled);
         acceptor.leases.on_tick();
-        let me = (claimant.claim.is_some() || claimant.planner.fills.is_some()).then_some(cx.id);
+        let is_claiming = claimant.claim.is_some() || claimant.planner.fills.is_some();
+        let me = is_claiming.then_some(cx.id);
         acceptor.transfers.on_tick(out, me, |id| peers.is_transferring(cx.now, id));
         for (to, request) in self.pacing.on_tick() {
             cx.send(to, REPLICA, &request);
@@ -292,68 +328,29 @@ impl Replica {
         member: &Member,
         has_legacy_peers: bool,
     ) {
-        let assigned = member.range();
-        if self.assigned.is_none() {
-            self.inherits_from = member.predecessor().map(|it| it.id);
-        }
-        if mem::replace(&mut self.assigned, assigned) != assigned {
+        self.follow_ring(member);
+        let needs_new_epoch = self.owner.as_ref().is_some_and(|owner| owner.is_outdated);
+        if needs_new_epoch && self.claimant.claim.is_none() {
             self.claimant.is_due = true;
-            if assigned.is_some() {
-                self.acceptor.has_left = false;
-                self.departure = Departure::default();
-            }
         }
-        self.claimant.is_due |=
-            self.claimant.claim.is_none() && self.owner.as_ref().is_some_and(|it| it.is_outdated);
         self.intake.has_legacy_peers = has_legacy_peers;
-        let is_open = self.pacing.is_open(|change| self.acceptor.disk.has(change));
-        if is_open {
-            for (to, request) in self.pacing.requests.drain(..) {
-                cx.send(to, REPLICA, &request);
-            }
-        }
-        loop {
-            if let Some(owner) = &mut self.owner {
-                owner.replicate_owed(&self.store);
-                owner.flush(cx, &mut self.outbox);
-            }
-            match self.outbox.pop_front() {
-                Some((to, message)) if to == cx.id => self.on_message(cx, peers, to, message),
-                Some(request @ (_, ReplicaMessage::FetchRecords { .. })) if !is_open => {
-                    self.pacing.requests.push_back(request);
-                }
-                Some((to, message)) => cx.send(to, REPLICA, &message),
-                None if !mem::take(&mut self.claimant.is_due) => break,
-                None => match assigned {
-                    Some(range) => self.review(cx, peers, range, member.predecessor()),
-                    None => self.withdraw(cx, peers),
-                },
-            }
-        }
+
+        self.run_until_idle(cx, peers, member.predecessor());
+
         if self.has_history() {
             self.acceptor.disk.update(cx, &mut self.store, self.acceptor.promises.forgotten);
         }
-        for slot in self.store.take_unreadable() {
-            let request =
-                ReplicaMessage::FetchRecords { number: UNAWAITED, slots: vec![slot], ahead: None };
-            let (me, group) = (cx.id, self.acceptor.promises.at(slot.point()).committed.iter());
-            for id in group.flat_map(Group::ids).filter(|id| *id != me) {
-                cx.send(id, REPLICA, &request);
-            }
-        }
-        if self.claimant.needs_ticks()
-            || self.acceptor.leases.needs_ticks()
-            || !self.acceptor.transfers.is_empty()
-            || self.owner.as_ref().is_some_and(Owner::has_sent_rounds)
-        {
+        self.request_unreadable_values(cx);
+        if self.needs_ticks() {
             cx.wake(Timer::Replica, TICK);
         }
     }
 
     /// The ranges whose records belong on this node.
     pub(crate) fn kept(&self) -> Vec<Range> {
-        let claimed = self.claimant.claim.as_ref().map(|it| it.range());
-        let own = [self.assigned, self.lease().map(|it| it.range), claimed].into_iter().flatten();
+        let leased = self.lease().map(|lease| lease.range);
+        let claimed = self.claimant.claim.as_ref().map(|claim| claim.range());
+        let own = [self.assigned, leased, claimed].into_iter().flatten();
         own.chain(self.acceptor.copies.ranges()).chain(self.acceptor.transfers.ranges()).collect()
     }
 
@@ -367,8 +364,86 @@ impl Replica {
         mem::take(&mut self.has_regrouped)
     }
 
+    /// Takes note of the range that the ring assigns to this node.
+    fn follow_ring(&mut self, member: &Member) {
+        if self.assigned.is_none() {
+            self.inherits_from = member.predecessor().map(|predecessor| predecessor.id);
+        }
+        let assigned = member.range();
+        if assigned == self.assigned {
+            return;
+        }
+        self.assigned = assigned;
+        self.claimant.is_due = true;
+        if assigned.is_some() {
+            self.acceptor.has_left = false;
+            self.departure = Departure::default();
+        }
+    }
+
+    /// Empties the outbox, and lets the claimant act, until neither causes anything further.
+    fn run_until_idle(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
+        predecessor: Option<&Contact>,
+    ) {
+        // Requests for records wait while the copies outrun the disk, or have used up this tick.
+        let may_fetch = self.pacing.is_open(|change| self.acceptor.disk.has(change));
+        if may_fetch {
+            for (to, request) in self.pacing.requests.drain(..) {
+                cx.send(to, REPLICA, &request);
+            }
+        }
+        loop {
+            // The last step may have begun a lease, or completed a round that the next one waits for.
+            if let Some(owner) = &mut self.owner {
+                owner.replicate_owed(&self.store);
+                owner.flush(cx, &mut self.outbox);
+            }
+            if let Some((to, message)) = self.outbox.pop_front() {
+                if to == cx.id {
+                    self.on_message(cx, peers, to, message);
+                } else if !may_fetch && matches!(message, ReplicaMessage::FetchRecords { .. }) {
+                    self.pacing.requests.push_back((to, message));
+                } else {
+                    cx.send(to, REPLICA, &message);
+                }
+            } else if self.claimant.is_due {
+                self.claimant.is_due = false;
+                match self.assigned {
+                    Some(range) => self.advance_claim(cx, peers, range, predecessor),
+                    None => self.withdraw(cx, peers),
+                }
+            } else {
+                return;
+            }
+        }
+    }
+
+    /// Asks the other replicas for the values that this node cannot read from its disk.
+    fn request_unreadable_values(&mut self, cx: &mut Cx<'_>) {
+        for slot in self.store.take_unreadable() {
+            let request =
+                ReplicaMessage::FetchRecords { number: UNAWAITED, slots: vec![slot], ahead: None };
+            let group = &self.acceptor.promises.at(slot.point()).committed;
+            for id in group.iter().flat_map(Group::ids) {
+                if id != cx.id {
+                    cx.send(id, REPLICA, &request);
+                }
+            }
+        }
+    }
+
+    fn needs_ticks(&self) -> bool {
+        self.claimant.needs_ticks()
+            || self.acceptor.leases.needs_ticks()
+            || !self.acceptor.transfers.is_empty()
+            || self.owner.as_ref().is_some_and(Owner::has_sent_rounds)
+    }
+
     /// Starts a claim if one is needed, and advances it.
-    fn review(
+    fn advance_claim(
         &mut self,
         cx: &mut Cx<'_>,
         peers: &mut Peers,
@@ -377,9 +452,13 @@ impl Replica {
     ) {
         let Self { store, claimant, owner, acceptor, outbox: out, .. } = self;
         claimant.start(cx, out, peers, range, predecessor, owner.as_ref());
-        let Some(claim) = claimant.advance(cx, out, peers, store, acceptor, owner.as_ref()) else {
-            return;
-        };
+        if let Some(claim) = claimant.advance(cx, out, peers, store, acceptor, owner.as_ref()) {
+            self.on_obtained(cx, &claim);
+        }
+    }
+
+    /// A claim has succeeded. Tells other modules what it has found, and begins its lease.
+    fn on_obtained(&mut self, cx: &mut Cx<'_>, claim: &Claim) {
         if claim.proposer.is_thin() {
             cx.counts.marks.hit(Mark::Thin);
         }
@@ -388,15 +467,18 @@ impl Replica {
         }
         let reports = claim.proposer.reports();
         let parts = reports.parts(claim.range());
-        let inherited = parts.iter().filter(|part| !reports.has_owners(part));
-        let lost = parts.iter().filter(|part| !reports.has_survivors(part));
-        let is_replica = parts.iter().all(|part| part.groups.iter().any(|it| it.contains(cx.id)));
+
+        let was_replica =
+            parts.iter().all(|part| part.groups.iter().any(|group| group.contains(cx.id)));
         // With consistency, an operator has decided that this is all there is.
         let is_forced = cx.counts.forced > 0
             && cx.config.partition.forces_claims()
             && !claim.terms.ends_recovery;
-        self.lacks_records =
-            is_forced && reports.0.len() == 1 && (self.lacks_records || !is_replica);
+        let is_only_voter = reports.0.len() == 1;
+        self.lacks_records = is_forced && is_only_voter && (self.lacks_records || !was_replica);
+
+        let inherited = parts.iter().filter(|part| !reports.has_owners(part));
+        let lost = parts.iter().filter(|part| !reports.has_survivors(part));
         self.intake.notices.push_back(Notice::Leased {
             inherited: inherited.map(|part| part.range).collect(),
             lost: lost.map(|part| part.range).collect(),
@@ -434,16 +516,21 @@ impl Replica {
         behind: impl IntoIterator<Item = NodeId>,
         head: u64,
     ) {
-        debug_assert_eq!((range.from, group.ids().next()), (cx.id, Some(cx.id)));
+        debug_assert_eq!(range.from, cx.id, "a lease begins at its owner");
+        debug_assert_eq!(group.ids().next(), Some(cx.id), "the owner is the first replica");
         let lease = Lease { range, epoch: group.epoch.get(), until: Time::default() };
         tracing::debug!(epoch = lease.epoch, replicas = group.replicas.len(), "obtained a lease");
-        let Self { store, intake, .. } = &*self;
-        let later =
-            store.changes_after(head).filter(|it| intake.has_legacy_peers || !it.is_spare());
-        let owed = later.map(Held::slot).filter(|slot| range.contains(slot.point())).collect();
+        // The changes that the store has taken since the proposal reach the replicas in the first rounds.
+        let mut owed = Vec::new();
+        for held in self.store.changes_after(head) {
+            let is_replicated = self.intake.has_legacy_peers || !held.is_spare();
+            if is_replicated && range.contains(held.slot().point()) {
+                owed.push(held.slot());
+            }
+        }
         let volatile = match self.acceptor.disk.saved() {
             Some(saved) if cx.config.partition.has_volatile_writes() => {
-                Volatile::unsaved(store, range, saved)
+                Volatile::unsaved(&self.store, range, saved)
             }
             // With consistency, a majority has saved all records with which a lease begins.
             _ => Volatile::default(),
@@ -464,7 +551,11 @@ impl Replica {
         let Some(owner) = &mut self.owner else { return };
         let owned = owner.lease.range;
         match owned.before(range.from) {
-            Some(rest) if !range.contains(owned.from) => owner.lease.range = rest,
+            Some(rest) if !range.contains(owned.from) => {
+                debug_assert!(!rest.overlaps(range), "a lease keeps no point that it hands over");
+                owner.lease.range = rest;
+            }
+            // A lease begins at its owner, so it ends entirely with its first point.
             _ => {
                 owner.reject_waiting(&mut self.answers);
                 self.owner = None;

@@ -1,4 +1,7 @@
 //! This node as a replica: it grants claims, and stores what the owners of ranges send.
+//!
+//! One rule links the two. [`Acceptor::on_replicate`] stores a round only for the points at which
+//! the last [grant](Acceptor::grant) went to its owner and epoch. So a grant cuts the previous owner off.
 
 use std::cmp::Reverse;
 
@@ -17,7 +20,7 @@ use super::quorum::Reports;
 use super::transfer::{Transfers, fetch_records};
 use crate::context::Cx;
 use crate::ring::Peers;
-use crate::space::{Range, RingId, Slot, ceiling};
+use crate::space::{Contact, Range, Record, RingId, Slot, Version, ceiling};
 use crate::storage::{DISK, GROUPS, RestoreError, Store, find_state};
 use crate::timeouts::PROPOSAL_TIMEOUT;
 
@@ -52,8 +55,8 @@ impl Acceptor {
         store: &Store,
         ring: RingId,
     ) -> Option<(Range, Group)> {
-        let (range, epoch) =
-            (Range { from: cx.id, to: cx.id }, Epoch::new(store.highest_epoch()).next());
+        let range = Range { from: cx.id, to: cx.id };
+        let epoch = Epoch::new(store.highest_epoch()).next();
         let replicas = vec![(cx.contact()?, self.disk.incarnation(cx))];
         let mut group = Group::new(epoch, replicas);
         if cx.config.partition.has_branches() {
@@ -68,7 +71,7 @@ impl Acceptor {
         Some((range, group))
     }
 
-    /// `is_member`: whether this node is in the ring.
+    /// What this node knows about a claimed range. `is_member`: whether this node is in the ring.
     pub(super) fn report(
         &self,
         cx: &mut Cx<'_>,
@@ -77,15 +80,7 @@ impl Acceptor {
         is_member: bool,
         range: Range,
     ) -> Report {
-        let peer = peers.member_after(range.from).filter(|id| range.contains(*id));
-        let free = peer.and_then(|id| range.before(id)).unwrap_or(range);
-        let is_within = is_member && cx.id != range.from && free.contains(cx.id);
-        // The claimant considers it dead or withdrawn, and may be right.
-        if let Some(id) = peer {
-            // An occupant that has failed has to become suspect, or it would block the claim.
-            peers.ping(cx, id);
-        }
-        let occupant = if is_within { cx.contact() } else { peer.and_then(|id| peers.contact(id)) };
+        let occupant = find_occupant(cx, peers, is_member, range);
         Report {
             incarnation: self.disk.incarnation(cx),
             head: store.head_of(range),
@@ -100,7 +95,9 @@ impl Acceptor {
         }
     }
 
+    /// Promises the node at `range.from` to reject lower epochs, unless that breaks an earlier promise.
     pub(super) fn grant(&mut self, cx: &Cx<'_>, range: Range, epoch: Epoch) -> bool {
+        // Without the ceiling, a hostile claimant could use up all epochs.
         let is_granted = epoch.get() <= ceiling(cx.now) && self.promises.grant(range, epoch);
         self.promises.trim(cx.id);
         if is_granted && range.from != cx.id {
@@ -116,11 +113,16 @@ impl Acceptor {
 
     /// Remembers the groups in other nodes' reports, for nodes that join after this one.
     pub(super) fn learn(&mut self, cx: &Cx<'_>, reports: &Reports<'_>) {
-        let promises = reports.0.iter().flat_map(|(_, report)| &report.promises);
-        let mut groups: Vec<_> =
-            promises.filter_map(|(range, it)| Some((*range, it.committed.as_ref()?))).collect();
-        // It would pass for a promise that this node has kept.
-        groups.retain(|(_, group)| !group.contains(cx.id));
+        let mut groups = Vec::new();
+        for (range, promise) in reports.0.iter().flat_map(|(_, report)| &report.promises) {
+            // A group with this node in it would pass for a promise that this node has kept.
+            if let Some(group) = &promise.committed
+                && !group.contains(cx.id)
+            {
+                groups.push((*range, group));
+            }
+        }
+        // Each point keeps the first group that it learns of, so the latest ones come first.
         groups.sort_by_key(|(_, group)| Reverse(group.epoch));
         for (range, group) in groups {
             self.promises.learn(range, group);
@@ -152,18 +154,22 @@ impl Acceptor {
     ) {
         let reply = fetch_records(store, number, slots);
         let mut held = slots.iter().filter_map(|slot| store.get(*slot));
-        if cx.config.partition.has_volatile_writes() || held.all(|it| self.disk.has(it.change())) {
+        if cx.config.partition.has_volatile_writes()
+            || held.all(|held| self.disk.has(held.change()))
+        {
             out.push_back((to, reply));
         } else if !self.disk.has_records_for(to) {
             self.disk.reply_when_saved(cx, out, store, to, reply);
         }
     }
 
+    /// Notes an `Accept`, which [`accept`](Self::accept) then answers.
     pub(super) fn on_accept(&mut self, out: &mut Outbox, request: AcceptRequest) {
-        let (claimant, number) = (request.range.from, request.number);
-        if self.accepting.insert(claimant, request).is_some()
-            && self.transfers.take_progress(claimant)
-        {
+        let claimant = request.range.from;
+        let number = request.number;
+        let was_waiting = self.accepting.insert(claimant, request).is_some();
+        // The claimant has asked again while this node still fetches. It learns that records arrive.
+        if was_waiting && self.transfers.take_progress(claimant) {
             out.push_back((claimant, ReplicaMessage::Accepted { number, is_done: false }));
         }
     }
@@ -179,9 +185,16 @@ impl Acceptor {
         let Some(&AcceptRequest { range, head, .. }) = self.accepting.get(&claimant) else {
             return;
         };
-        if head.is_some_and(|head| head > 0 && !self.pull(cx, out, store, claimant, range, head)) {
+        let is_fetched = match head {
+            // This node only votes, or is left behind, or the claimant has no records in the range.
+            None | Some(0) => true,
+            Some(head) => self.pull(cx, out, store, claimant, range, head),
+        };
+        if !is_fetched {
+            // The next step of the transfer calls this function again.
             return;
         }
+
         let Some(AcceptRequest { number, proposal, .. }) = self.accepting.remove(&claimant) else {
             return;
         };
@@ -190,18 +203,25 @@ impl Acceptor {
             // A disk that fails must stall the claim while the range is still in service.
             return self.disk.reply_when_saved(cx, out, store, claimant, reply);
         };
-        if self.promises.propose(range, &group) {
-            self.promises.trim(cx.id);
-            if group.contains(cx.id) {
-                // The owner's later changes follow in rounds.
-                let head = head.map(|head| if claimant == cx.id { head } else { store.head() });
-                self.copies.begin(range, group.epoch, head);
-            }
-            store.touch();
-            self.disk.reply_when_saved(cx, out, store, claimant, reply);
+        // The grant can have ended while the records were moving.
+        if !self.promises.propose(range, &group) {
+            return;
         }
+        self.promises.trim(cx.id);
+        if group.contains(cx.id) {
+            let head = match head {
+                None => None,
+                // The owner's later changes follow in rounds.
+                Some(head) if claimant == cx.id => Some(head),
+                Some(_) => Some(store.head()),
+            };
+            self.copies.begin(range, group.epoch, head);
+        }
+        store.touch();
+        self.disk.reply_when_saved(cx, out, store, claimant, reply);
     }
 
+    /// The proposal of this epoch replaces all earlier groups of the range.
     pub(super) fn on_commit(
         &mut self,
         cx: &mut Cx<'_>,
@@ -217,9 +237,11 @@ impl Acceptor {
         self.disk.request_save(cx, store);
         self.granted.remove(&range.from);
         let is_replica = self.promises.at(range.from).groups().any(|group| group.contains(cx.id));
-        self.copies.retain(|owner| !range.contains(owner) || is_replica && owner == range.from);
+        // The earlier owners within the range are replaced, and so are this node's copies for them.
+        self.copies.retain(|owner| !range.contains(owner) || (is_replica && owner == range.from));
     }
 
+    /// A claimant has abandoned its proposal, so later claims need no quorum of that group.
     pub(super) fn on_retract(
         &mut self,
         cx: &Cx<'_>,
@@ -233,8 +255,9 @@ impl Acceptor {
         store.touch();
     }
 
-    /// Stores a round. `None` if this node cannot: the owner replaces it then. With it, the store has
-    /// no change of the range from round `end` or a later one.
+    /// Stores a round, and returns the reply. `None` if this node cannot: the owner replaces it then.
+    ///
+    /// Afterwards, the store has no change of the range from round `end` or a later one.
     pub(super) fn on_replicate(
         &mut self,
         cx: &mut Cx<'_>,
@@ -244,47 +267,35 @@ impl Acceptor {
         (round, end): (RoundNumber, RoundNumber),
         batch: Batch,
     ) -> Option<Ack> {
-        let Some(range) = self.promises.granted(range, epoch) else {
-            return Some(if self.promises.at(range.from).epoch > epoch {
-                Ack::Superseded
-            } else {
-                Ack::Unknown
-            });
+        // A later claim can have taken the end of the range. The round still counts for the rest.
+        let Some(granted) = self.promises.granted(range, epoch) else {
+            let is_superseded = self.promises.at(range.from).epoch > epoch;
+            return Some(if is_superseded { Ack::Superseded } else { Ack::Unknown });
         };
-        self.on_commit(cx, store, range, epoch);
-        if cx.config.partition.has_read_leases() && range.from != cx.id {
-            self.leases.on_round(cx.now, range, epoch);
+        debug_assert!(
+            granted.from == range.from && !granted.exceeds(range),
+            "a grant is the beginning of the range"
+        );
+        let is_own_round = range.from == cx.id;
+
+        // Only an owner whose group is chosen sends rounds, so a round also counts as its commit.
+        self.on_commit(cx, store, granted, epoch);
+        if cx.config.partition.has_read_leases() && !is_own_round {
+            self.leases.on_round(cx.now, granted, epoch);
         }
-        // A node without room still needs the deletions that follow a refused record.
-        let mut is_stored = true;
-        for (slot, record) in
-            batch.records.into_iter().filter(|(slot, _)| range.contains(slot.point()))
-        {
-            // An owner passes on the old records that it fetches. A transfer may have retired them since.
-            // The new write of a legacy peer also has an old epoch.
-            let is_retired = cx.config.partition.has_branches()
-                && record.version.epoch != epoch.get()
-                && record.is_native()
-                && store.is_outdated(slot, record.rank());
-            if range.from != cx.id && !is_retired {
-                is_stored &= store.merge(cx, slot, record).is_ok();
-            }
-        }
+
+        // The owner has stored its records before it added them to the round.
+        let is_stored = is_own_round || merge_records(cx, store, granted, epoch, batch.records);
         if !is_stored {
-            self.copies.on_mixed(range);
+            self.copies.on_mixed(granted);
             return None;
         }
-        // A replica that began the epoch without all records may still have some that they had deleted. One that lacks
-        // a round would take its records for deleted, if they were offered from an earlier epoch.
-        let is_complete = range.from == cx.id || self.copies.has_reached(range, epoch, batch.after);
-        let mut purged = batch.purged;
-        purged.retain(|(slot, _)| range.contains(slot.point()) && (is_complete || !slot.is_home()));
-        if purged.iter().any(|(slot, _)| slot.is_home()) {
-            store.change_horizons(|it| it.on_purged(range, epoch.get()));
-        }
-        store.purge(purged);
-        self.copies.on_rounds(range, epoch, batch.after..=round, (end, store.head()));
-        Some(Ack::Stored { end: range.to, is_saved: true, is_full: store.is_full(cx) })
+        let is_complete = is_own_round || self.copies.has_reached(granted, epoch, batch.after);
+        purge_tombstones(store, granted, epoch, batch.purged, is_complete);
+        self.copies.on_rounds(granted, epoch, batch.after..=round, (end, store.head()));
+
+        // The reply waits for the disk, which resets `is_saved` if it fails.
+        Some(Ack::Stored { end: granted.to, is_saved: true, is_full: store.is_full(cx) })
     }
 
     /// This node no longer replicates the range of an owner.
@@ -304,7 +315,8 @@ impl Acceptor {
         store: &mut Store,
         entries: &[(Bytes, Vec<u8>)],
     ) -> Result<(), RestoreError> {
-        let (groups, label) = (find_state(entries, GROUPS)?, find_state(entries, DISK)?);
+        let groups = find_state(entries, GROUPS)?;
+        let label = find_state(entries, DISK)?;
         store.restore(entries)?;
         if let Some(label) = label {
             self.promises.forgotten = self.disk.restore(label);
@@ -327,4 +339,76 @@ impl Acceptor {
             store.set_state(DISK, &label);
         }
     }
+}
+
+/// The first member within a claimed range other than its claimant. It can be this node.
+fn find_occupant(
+    cx: &mut Cx<'_>,
+    peers: &mut Peers,
+    is_member: bool,
+    range: Range,
+) -> Option<Contact> {
+    let peer = peers.member_after(range.from).filter(|id| range.contains(*id));
+    let mut before_peer = range;
+    if let Some(id) = peer {
+        before_peer = range.before(id).unwrap_or(range);
+        // The claimant considers this peer dead or withdrawn, and may be right. An occupant that has
+        // failed has to become suspect, or it would block the claim.
+        peers.ping(cx, id);
+    }
+    let is_first = is_member && cx.id != range.from && before_peer.contains(cx.id);
+    if is_first { cx.contact() } else { peers.contact(peer?) }
+}
+
+/// Merges the records of another node's round into the store. Returns whether it has refused none.
+fn merge_records(
+    cx: &mut Cx<'_>,
+    store: &mut Store,
+    range: Range,
+    epoch: Epoch,
+    records: Vec<(Slot, Record)>,
+) -> bool {
+    let mut has_refused = false;
+    for (slot, record) in records {
+        if !range.contains(slot.point()) {
+            continue;
+        }
+        // An owner passes on the old records that it fetches. A transfer may have retired them since.
+        // The new write of a legacy peer also has an old epoch, so only native records count.
+        let is_retired = cx.config.partition.has_branches()
+            && record.version.epoch != epoch.get()
+            && record.is_native()
+            && store.is_outdated(slot, record.rank());
+        if is_retired {
+            continue;
+        }
+        // The loop goes on, because a node without room still needs the deletions that follow.
+        if store.merge(cx, slot, record).is_err() {
+            has_refused = true;
+        }
+    }
+    !has_refused
+}
+
+/// Removes the tombstones that a round has purged. `is_complete`: whether the store has all records
+/// of the range from before this round.
+fn purge_tombstones(
+    store: &mut Store,
+    range: Range,
+    epoch: Epoch,
+    mut purged: Vec<(Slot, Version)>,
+    is_complete: bool,
+) {
+    purged.retain(|(slot, _)| range.contains(slot.point()));
+    if !is_complete {
+        // The purge of a home moves the horizon, which is safe only on a complete replica. One that
+        // began the epoch without all records may still have some that the others had deleted. One
+        // that lacks a round would take its records for deleted, if they were offered from an
+        // earlier epoch.
+        purged.retain(|(slot, _)| !slot.is_home());
+    }
+    if purged.iter().any(|(slot, _)| slot.is_home()) {
+        store.change_horizons(|horizons| horizons.on_purged(range, epoch.get()));
+    }
+    store.purge(purged);
 }

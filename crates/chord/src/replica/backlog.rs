@@ -16,12 +16,18 @@ use rs2p_base::{LinkId, NodeId, Time};
 
 use super::message::{Batch, Outbox, REPLICA, ReplicaMessage};
 use super::numbers::{Epoch, RoundNumber};
+use super::replica_set::ReplicaSet;
 use crate::context::{Cx, LARGE, Timer};
 use crate::ring::{Peers, Reach};
 use crate::space::Lease;
 use crate::timeouts::{COLLECT_FOR_OTHERS, LATE, LONGEST_PAUSE, STALLED, SUSPECT};
 
-/// Sets of replicas have one bit for each, in the order of the group.
+/// The rounds that have been sent, and the progress of each replica, in the order of the group.
+///
+/// ```text
+/// first                       incomplete        end
+///   │ complete, but still lacked │   in flight   │
+/// ```
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     entries: VecDeque<Entry>,
@@ -35,7 +41,7 @@ pub(super) struct Backlog {
     after: RoundNumber,
     replicas: Vec<Progress>,
     /// The replicas that receive a round at once. The others receive several rounds together.
-    preferred: u8,
+    preferred: ReplicaSet,
     polls: u64,
 }
 
@@ -44,7 +50,8 @@ struct Entry {
     batch: Batch,
     bytes: usize,
     added: Time,
-    lacking: u8,
+    /// The replicas that still need this round.
+    lacking: ReplicaSet,
 }
 
 /// What the owner knows about one replica.
@@ -84,7 +91,7 @@ impl Backlog {
     pub(super) fn new(replicas: impl Iterator<Item = NodeId>) -> Self {
         Self {
             replicas: replicas.map(Progress::new).collect(),
-            preferred: u8::MAX,
+            preferred: ReplicaSet::ALL,
             ..Self::default()
         }
     }
@@ -113,26 +120,27 @@ impl Backlog {
     }
 
     /// The replicas that have not acknowledged a round for so long that they are suspect.
-    pub(super) fn silent(&self) -> u8 {
-        let replicas = self.replicas.iter().enumerate();
-        replicas
-            .fold(0, |all, (index, progress)| all | u8::from(progress.silent >= SUSPECT) << index)
+    pub(super) fn silent(&self) -> ReplicaSet {
+        self.select(|progress| progress.silent >= SUSPECT)
     }
 
     pub(super) fn leave_behind(&mut self, replica: NodeId) {
         for progress in &mut self.replicas {
-            progress.is_behind |= progress.id == replica;
+            if progress.id == replica {
+                progress.is_behind = true;
+            }
         }
     }
 
     /// Whether another round may be added. A replica that keeps answering slows the owner down before
     /// it would lose rounds; a silent one does not.
     pub(super) fn has_room(&self) -> bool {
-        let lacking = self.entries.front().map_or(0, |entry| entry.lacking);
-        let is_catching_up = |(index, progress): (usize, &Progress)| {
-            lacking & 1 << index != 0 && progress.silent < LATE && !progress.is_behind
-        };
-        self.bytes < MAX_BYTES / 2 || !self.replicas.iter().enumerate().any(is_catching_up)
+        if self.bytes < MAX_BYTES / 2 {
+            return true;
+        }
+        let Some(oldest) = self.entries.front() else { return true };
+        let answering = self.select(|progress| progress.silent < LATE && !progress.is_behind);
+        oldest.lacking.intersection(answering).is_empty()
     }
 
     /// Adds the next round, which has so many bytes of keys and values.
@@ -142,7 +150,7 @@ impl Backlog {
             self.after = self.end().next();
         }
         let bytes = bytes + ITEM_BYTES * (1 + batch.records.len() + batch.purged.len());
-        let lacking = (0..self.replicas.len()).fold(0, |all, index| all | 1 << index);
+        let lacking = ReplicaSet::from_iter(0..self.replicas.len());
         self.bytes += bytes;
         self.entries.push_back(Entry { batch, bytes, added: now, lacking });
     }
@@ -152,45 +160,56 @@ impl Backlog {
         if self.entries.is_empty() {
             return;
         }
-        for (index, progress) in self.replicas.iter_mut().enumerate() {
-            let is_local = progress.id == cx.id;
-            if !is_local && !progress.follow_link(cx) {
+        for index in 0..self.replicas.len() {
+            self.send_rounds(cx, out, lease, index);
+        }
+    }
+
+    fn send_rounds(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, lease: &Lease, index: usize) {
+        let progress = &mut self.replicas[index];
+        let is_local = progress.id == cx.id;
+        if !is_local && !progress.follow_link(cx) {
+            return;
+        }
+        progress.next = progress.next.max(self.first);
+        // Any other replica waits until its oldest round is due, and then gets all of them.
+        let mut is_due = is_local || self.preferred.contains(index) || !progress.is_renewed;
+        while let Some(entry) = self.entries.get((progress.next - self.first) as usize) {
+            let would_reject = progress.lacks_epoch && !entry.batch.is_empty();
+            if !entry.lacking.contains(index) || would_reject {
+                progress.next = progress.next.next();
                 continue;
             }
-            progress.next = progress.next.max(self.first);
-            let mut is_due = is_local || self.preferred & 1 << index != 0 || !progress.is_renewed;
-            while let Some(entry) = self.entries.get((progress.next - self.first) as usize) {
-                let is_useless = progress.lacks_epoch && !entry.batch.is_empty();
-                if entry.lacking & 1 << index != 0 && !is_useless {
-                    let age = cx.now.since(entry.added);
-                    if !is_due && age < COLLECT_FOR_OTHERS {
-                        cx.wake(Timer::Rounds, COLLECT_FOR_OTHERS.saturating_sub(age));
-                        break;
-                    }
-                    if cx.queued(progress.id) >= MAX_QUEUED {
-                        break;
-                    }
-                    let (number, end, epoch) =
-                        (progress.next, lease.range.to, Epoch::new(lease.epoch));
-                    let batch = entry.batch.clone();
-                    let message = ReplicaMessage::Replicate { number, end, epoch, batch };
-                    if is_local {
-                        out.push_back((progress.id, message));
-                    } else {
-                        cx.send(progress.id, REPLICA, &message);
-                    }
-                    is_due = true;
-                    progress.is_renewed = true;
-                }
-                progress.next = progress.next.next();
+            let age = cx.now.since(entry.added);
+            if !is_due && age < COLLECT_FOR_OTHERS {
+                cx.wake(Timer::Rounds, COLLECT_FOR_OTHERS.saturating_sub(age));
+                return;
             }
+            if cx.queued(progress.id) >= MAX_QUEUED {
+                return;
+            }
+
+            let message = ReplicaMessage::Replicate {
+                number: progress.next,
+                end: lease.range.to,
+                epoch: Epoch::new(lease.epoch),
+                batch: entry.batch.clone(),
+            };
+            if is_local {
+                out.push_back((progress.id, message));
+            } else {
+                cx.send(progress.id, REPLICA, &message);
+            }
+            is_due = true;
+            progress.is_renewed = true;
+            progress.next = progress.next.next();
         }
     }
 
     /// A replica has acknowledged a round. Unless it `has_stored` it, it needs the round again.
     pub(super) fn on_ack(&mut self, index: usize, number: RoundNumber, has_stored: bool) {
         if has_stored && let Some(entry) = self.entry(number) {
-            entry.lacking &= !(1 << index);
+            entry.lacking.remove(index);
         }
         self.trim();
         let progress = &mut self.replicas[index];
@@ -207,34 +226,36 @@ impl Backlog {
     }
 
     /// The next round is complete, and these replicas have received it.
-    pub(super) fn on_complete(&mut self, received: u8) {
+    pub(super) fn on_complete(&mut self, received: ReplicaSet) {
         let number = self.incomplete;
         debug_assert!(self.contains(number), "a round completes only after it was sent");
-        let replicas = self.replicas.iter().enumerate();
-        let sent = replicas
-            .fold(0, |all, (index, progress)| all | u8::from(progress.next > number) << index);
+        let sent = self.select(|progress| progress.next > number);
         if let Some(entry) = self.entry(number) {
-            // A renewal has served its purpose.
-            entry.lacking &= !received & if entry.batch.is_empty() { sent } else { u8::MAX };
+            entry.lacking = entry.lacking.difference(received);
+            // An empty round only renews the lease, and has done that. It is not sent to further replicas.
+            if entry.batch.is_empty() {
+                entry.lacking = entry.lacking.intersection(sent);
+            }
         }
         self.incomplete = self.incomplete.next();
         self.trim();
     }
 
-    pub(super) fn prefer(&mut self, replicas: u8) {
+    /// From now on, these replicas receive each round at once.
+    pub(super) fn prefer(&mut self, replicas: ReplicaSet) {
         self.preferred = replicas;
     }
 
+    /// A replica has replied to all rounds that it had received before a poll. If it still lacks one
+    /// that was sent by then, the sending begins again.
     pub(super) fn on_polled(&mut self, from: NodeId, number: u64) {
         let Some(index) = self.replicas.iter().position(|progress| progress.id == from) else {
             return;
         };
         let progress = &mut self.replicas[index];
-        if let Some((_, next)) = progress.poll.take_if(|(poll, _)| *poll == number)
-            && (0..next.since(self.first).unwrap_or(0))
-                .zip(&self.entries)
-                .any(|(_, entry)| entry.lacking & 1 << index != 0)
-        {
+        let Some((_, next)) = progress.poll.take_if(|(poll, _)| *poll == number) else { return };
+        let sent_before_poll = next.since(self.first).unwrap_or(0) as usize;
+        if self.entries.iter().take(sent_before_poll).any(|entry| entry.lacking.contains(index)) {
             progress.next = self.first;
         }
     }
@@ -250,42 +271,31 @@ impl Backlog {
     ) -> Vec<NodeId> {
         let mut stalled = Vec::new();
         for (index, progress) in self.replicas.iter_mut().enumerate() {
-            let position = self.entries.iter().position(|entry| entry.lacking & 1 << index != 0);
-            let oldest = position.map(|position| self.first + position as u64);
-            progress.silent = if oldest.is_some() { progress.silent.saturating_add(1) } else { 0 };
-            if oldest != progress.oldest {
-                progress.oldest = oldest;
-                progress.waited = 0;
-            }
-            let lagging = progress.lagging.take();
-            let Some(oldest) = oldest else { continue };
-            let is_large = position.is_some_and(|position| self.entries[position].bytes >= LARGE);
-            if progress.waited > 0 && is_large {
+            let position = self.entries.iter().position(|entry| entry.lacking.contains(index));
+            let Some(position) = position else {
+                progress.on_caught_up();
+                continue;
+            };
+            let oldest = self.first + position as u64;
+            progress.on_lacking(oldest);
+
+            if progress.waited > 0 && self.entries[position].bytes >= LARGE {
                 peers.watch_line(cx, progress.id);
             }
-            if progress.waited < LATE || !peers.is_transferring(cx.now, progress.id) {
+            let is_receiving =
+                progress.waited >= LATE && peers.is_transferring(cx.now, progress.id);
+            if !is_receiving {
                 progress.waited = progress.waited.saturating_add(1);
-                // A repetition takes three messages, of which each can be dropped. But a replica
-                // that rejects a round receives it again after each poll.
-                let is_due = progress.last_ack != Some(Receipt::Rejected)
-                    && progress.waited <= STALLED
-                    || progress.waited.is_power_of_two()
-                    || progress.waited.is_multiple_of(LONGEST_PAUSE);
-                if progress.waited >= LATE && is_due {
+                if progress.is_poll_due() {
                     self.polls += 1;
                     let (number, _) = *progress.poll.get_or_insert((self.polls, progress.next));
                     out.push_back((progress.id, ReplicaMessage::Poll { number, epoch }));
                 }
             }
-            if progress.waited.max(progress.silent) >= LATE {
-                peers.expect_reply(cx, progress.id);
-                if peers.reach(progress.id) == Reach::Live && !progress.is_behind {
-                    let limit = if oldest < self.incomplete { progress.waited } else { 0 };
-                    progress.lagging = Some(lagging.map_or(0, |ticks| ticks + 1).min(limit));
-                    if progress.lagging >= Some(STALLED) {
-                        stalled.push(progress.id);
-                    }
-                }
+
+            progress.count_lag(cx, peers, oldest < self.incomplete);
+            if progress.lagging.is_some_and(|ticks| ticks >= STALLED) {
+                stalled.push(progress.id);
             }
         }
         stalled
@@ -313,6 +323,11 @@ impl Backlog {
         self.first + self.entries.len() as u64
     }
 
+    /// The replicas whose progress meets a condition.
+    fn select(&self, condition: impl Fn(&Progress) -> bool) -> ReplicaSet {
+        (0..self.replicas.len()).filter(|index| condition(&self.replicas[*index])).collect()
+    }
+
     fn entry(&mut self, number: RoundNumber) -> Option<&mut Entry> {
         self.entries.get_mut(usize::try_from(number.since(self.first)?).ok()?)
     }
@@ -320,15 +335,23 @@ impl Backlog {
     /// Drops the complete rounds that all replicas have, or that exceed the limit.
     fn trim(&mut self) {
         while self.first < self.incomplete
-            && let Some(entry) =
-                self.entries.pop_front_if(|entry| entry.lacking == 0 || self.bytes > MAX_BYTES)
+            && let Some(entry) = self
+                .entries
+                .pop_front_if(|entry| entry.lacking.is_empty() || self.bytes > MAX_BYTES)
         {
             self.first = self.first.next();
             self.bytes -= entry.bytes;
             for (index, progress) in self.replicas.iter_mut().enumerate() {
-                progress.is_behind |= entry.lacking & 1 << index != 0;
+                if entry.lacking.contains(index) {
+                    progress.is_behind = true;
+                }
             }
         }
+        debug_assert!(
+            self.first <= self.incomplete && self.incomplete <= self.end(),
+            "the backlog keeps each round until it is complete"
+        );
+        debug_assert_eq!(self.entries.is_empty(), self.bytes == 0, "`bytes` counts the entries");
     }
 }
 
@@ -348,6 +371,54 @@ impl Progress {
             is_behind: false,
             lacks_epoch: false,
         }
+    }
+
+    /// A tick finds that the replica lacks no round.
+    fn on_caught_up(&mut self) {
+        self.silent = 0;
+        self.lagging = None;
+        if self.oldest.take().is_some() {
+            self.waited = 0;
+        }
+    }
+
+    /// A tick finds that this is the first round that the replica lacks.
+    fn on_lacking(&mut self, oldest: RoundNumber) {
+        self.silent = self.silent.saturating_add(1);
+        if self.oldest != Some(oldest) {
+            self.oldest = Some(oldest);
+            self.waited = 0;
+        }
+    }
+
+    fn is_poll_due(&self) -> bool {
+        if self.waited < LATE {
+            return false;
+        }
+        // A repetition takes three messages, of which each can be dropped, so the first polls follow
+        // with each tick. But a replica that rejects a round receives it again after each poll.
+        let is_rejecting = self.last_ack == Some(Receipt::Rejected);
+        if !is_rejecting && self.waited <= STALLED {
+            return true;
+        }
+        self.waited.is_power_of_two() || self.waited.is_multiple_of(LONGEST_PAUSE)
+    }
+
+    /// Pings a replica that is late, and counts the ticks for which it answers but does not catch up.
+    fn count_lag(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, lacks_complete_round: bool) {
+        // Each tick without a lag ends the count.
+        let lagging = self.lagging.take();
+        if self.waited < LATE && self.silent < LATE {
+            return;
+        }
+        peers.expect_reply(cx, self.id);
+        if peers.reach(self.id) != Reach::Live || self.is_behind {
+            return;
+        }
+        self.lagging = match lagging {
+            Some(ticks) if lacks_complete_round => Some((ticks + 1).min(self.waited)),
+            _ => Some(0),
+        };
     }
 
     /// Begins again if the link has changed. Returns whether there is one.

@@ -33,12 +33,8 @@ struct Handover {
 impl Departure {
     pub(super) fn on_promise(&mut self, claimed: Range, epoch: Epoch, copies: &Copies, head: u64) {
         // The claimant uses the first reply.
-        if self
-            .promised
-            .iter()
-            .chain(&self.committed)
-            .any(|handover| handover.is_of(claimed.from, epoch))
-        {
+        let mut known = self.promised.iter().chain(&self.committed);
+        if known.any(|handover| handover.is_of(claimed.from, epoch)) {
             return;
         }
         self.promised.retain(|handover| handover.claimed.from != claimed.from);
@@ -70,13 +66,11 @@ impl Departure {
 
     /// `granted`: the last epoch of the point, if a later claim may have made this node a replica again.
     pub(super) fn has_passed_on(&self, point: NodeId, change: u64, granted: Option<Epoch>) -> bool {
-        let holds = |handover: &&Handover| granted.is_none_or(|epoch| epoch == handover.epoch);
-        self.committed.iter().filter(holds).filter(|handover| change <= handover.head).any(
-            |handover| {
-                handover.claimed.contains(point)
-                    && handover.copies.iter().any(|copy| copy.contains(point))
-            },
-        )
+        self.committed.iter().any(|handover| {
+            let holds = granted.is_none_or(|epoch| epoch == handover.epoch);
+            let was_replicated = handover.copies.iter().any(|copy| copy.contains(point));
+            holds && change <= handover.head && handover.claimed.contains(point) && was_replicated
+        })
     }
 }
 

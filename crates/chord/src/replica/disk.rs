@@ -139,7 +139,10 @@ impl Disk {
 
     /// Whether so many pages of records wait for a peer that its further requests have to be repeated.
     pub(super) fn has_records_for(&self, peer: NodeId) -> bool {
-        let is_page = |unsaved: &&Unsaved| matches!(unsaved.reply, Some((to, ReplicaMessage::Records { .. })) if to == peer);
+        let is_page = |unsaved: &&Unsaved| match &unsaved.reply {
+            Some((to, ReplicaMessage::Records { .. })) => *to == peer,
+            _ => false,
+        };
         self.unsaved.iter().filter(is_page).count() >= MAX_PAGES
     }
 
@@ -182,6 +185,7 @@ impl Disk {
         }
     }
 
+    /// Sends a reply once all changes of the store so far are on the disk. Drops it if too many wait.
     pub(super) fn reply_when_saved(
         &mut self,
         cx: &mut Cx<'_>,
@@ -208,28 +212,54 @@ impl Disk {
 
     /// The changes up to `count` are on the disk. `None`: it fails, and the replies report that.
     pub(super) fn on_saved(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, count: Option<u64>) {
-        self.saved = self.saved.map(|saved| saved.max(count.unwrap_or(0)));
-        let is_due = |unsaved: &Unsaved| count.is_none_or(|count| unsaved.change <= count);
+        match count {
+            Some(count) => self.on_written(out, count),
+            None => self.on_failed(cx, out),
+        }
+        if self.is_awaited() {
+            cx.events.push(ChordEvent::Unsaved);
+        }
+    }
+
+    /// Sends the replies that have waited for the changes up to `count`.
+    fn on_written(&mut self, out: &mut Outbox, count: u64) {
+        self.saved = self.saved.map(|saved| saved.max(count));
         self.last_write = match (self.unsaved.front(), self.last_write) {
-            _ if count.is_none() => LastWrite::Failed,
-            (Some(first), _) if is_due(first) => LastWrite::Saved(self.ticks - first.since),
+            (Some(first), _) if first.change <= count => LastWrite::Saved(self.ticks - first.since),
+            // Nothing has waited for this write, so the last measurement stays.
             (_, LastWrite::Saved(ticks)) => LastWrite::Saved(ticks),
-            _ => LastWrite::Saved(0),
+            (_, LastWrite::None | LastWrite::Failed) => LastWrite::Saved(0),
         };
-        while let Some(due) = self.unsaved.pop_front_if(|unsaved| is_due(unsaved)) {
+        while let Some(due) = self.unsaved.pop_front_if(|unsaved| unsaved.change <= count) {
             let Some((to, mut reply)) = due.reply else { continue };
-            if let ReplicaMessage::Replicated { ack: Ack::Stored { is_saved, .. }, .. } = &mut reply
-            {
-                *is_saved = count.is_some();
-            } else if count.is_none() && !cx.config.partition.has_volatile_writes() {
+            if let Some(is_saved) = saved_flag(&mut reply) {
+                *is_saved = true;
+            }
+            out.push_back((to, reply));
+        }
+    }
+
+    /// Ends the wait of all replies. The acknowledgement of a round says that it is not saved.
+    fn on_failed(&mut self, cx: &Cx<'_>, out: &mut Outbox) {
+        self.last_write = LastWrite::Failed;
+        while let Some(due) = self.unsaved.pop_front() {
+            let Some((to, mut reply)) = due.reply else { continue };
+            if let Some(is_saved) = saved_flag(&mut reply) {
+                *is_saved = false;
+            } else if !cx.config.partition.has_volatile_writes() {
                 // After a restart, this node would not know the group that it has accepted.
                 continue;
             }
             out.push_back((to, reply));
         }
-        if self.is_awaited() {
-            cx.events.push(ChordEvent::Unsaved);
-        }
+    }
+}
+
+/// The field in which the acknowledgement of a round says whether it is on the disk.
+fn saved_flag(reply: &mut ReplicaMessage) -> Option<&mut bool> {
+    match reply {
+        ReplicaMessage::Replicated { ack: Ack::Stored { is_saved, .. }, .. } => Some(is_saved),
+        _ => None,
     }
 }
 

@@ -42,7 +42,7 @@ pub(crate) struct Written {
 }
 
 impl Intake {
-    /// Stores a record if it wins. Within the lease, it is replicated before any answer shows it.
+    /// Stores a record if it wins, and returns whether it has. Within the lease, it is replicated before any answer shows it.
     pub(super) fn absorb(
         &mut self,
         cx: &mut Cx<'_>,
@@ -61,37 +61,40 @@ impl Intake {
             return Ok(false);
         }
         self.results.note(&record);
-        if (record.version <= before || before.epoch > 0 && before.epoch != record.version.epoch)
+
+        // The store may have raised the version of the record, or noted what it replaces.
+        let replaces_other_epoch = before.epoch > 0 && before.epoch != record.version.epoch;
+        if (record.version <= before || replaces_other_epoch)
             && let Some(stored) = store.get(slot)
         {
-            // The store may have raised it, or noted what it replaces.
             record.version = stored.version();
             record.stamp = stored.stamp();
             record.replaced = stored.replaced();
         }
-        let is_single = record.is_spare(slot) && !self.has_legacy_peers && !replaces_legacy;
-        if let Some(owner) =
-            owner.filter(|owner| !is_single && owner.lease.range.contains(slot.point()))
-        {
-            if needs_mirrors {
-                // It comes from the other side of a partition, and later writes have to be above it.
-                owner.is_outdated |= record.version.epoch > owner.lease.epoch;
-                let written = |key| Notice::Written { home: slot, key, replaces_legacy };
-                self.notices.extend(record.key.clone().map(written));
-            }
-            if slot.is_home()
-                && let Some(all) = &mut self.written
-            {
-                all.push(Written {
-                    slot,
-                    record: record.clone(),
-                    before,
-                    had_value,
-                    earlier: Vec::new(),
-                });
-            }
-            owner.replicate(slot, record);
+
+        let Some(owner) = owner else { return Ok(true) };
+        let is_single_copy = record.is_spare(slot) && !self.has_legacy_peers && !replaces_legacy;
+        if is_single_copy || !owner.lease.range.contains(slot.point()) {
+            return Ok(true);
         }
+
+        if needs_mirrors {
+            // Such a record comes from the other side of a partition. Later writes have to be above
+            // it, so the owner needs a new epoch.
+            if record.version.epoch > owner.lease.epoch {
+                owner.is_outdated = true;
+            }
+            if let Some(key) = record.key.clone() {
+                self.notices.push_back(Notice::Written { home: slot, key, replaces_legacy });
+            }
+        }
+        if slot.is_home()
+            && let Some(written) = &mut self.written
+        {
+            let record = record.clone();
+            written.push(Written { slot, record, before, had_value, earlier: Vec::new() });
+        }
+        owner.replicate(slot, record);
         Ok(true)
     }
 }

@@ -1,6 +1,15 @@
 //! This node as the owner of a range: it sends writes to the replicas in numbered rounds, and holds
 //! back each answer until the round on which it depends is complete.
 //!
+//! A write takes these steps:
+//!
+//! 1. [`Owner::replicate`] adds its record to the open round, and [`Owner::answer`] adds its answer.
+//! 2. [`Owner::flush`] gives the round to the [`Backlog`], which sends it to each replica.
+//! 3. [`Owner::on_ack`] counts the replicas that have it. Rounds complete in their order.
+//! 4. A complete round renews the lease, and [confirms](Round::confirm) its answers.
+//!
+//! Two cases need more:
+//!
 //! - **Batches.** While a round is in flight, the next one collects operations until it is full,
 //!   for at most 10 ms. With `consistency`, a round goes at once to the majority that completed the
 //!   last one, and to the other replicas within 25 ms. These never receive an empty round that is
@@ -9,16 +18,18 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
+use std::time::Duration;
 
 use rs2p_base::{NodeId, Time};
 
 use super::availability::volatile::Volatile;
 use super::backlog::Backlog;
-use super::message::{Ack, Batch, Outbox};
+use super::message::{Ack, Outbox};
 use super::numbers::{Epoch, RoundNumber};
 use super::promises::Group;
+use super::replica_set::ReplicaSet;
+use super::round::{Round, Waiting};
 use crate::context::{Cx, Timer};
-use crate::error::Refusal;
 use crate::ring::Peers;
 use crate::route::{Answer, Route};
 use crate::space::{Lease, Permission, Record, Slot, Version};
@@ -45,16 +56,16 @@ pub(super) struct Owner {
     owed: Vec<Slot>,
     pace: Pace,
     /// The ticks that the round of the last write has taken.
-    last_write: u32,
-    /// If no majority has saved the last write: the heartbeats for which that counts.
-    unsaved: u8,
+    last_write_ticks: u32,
+    /// If no majority has saved the last write, the owner is overdue for so many more heartbeats.
+    unsaved_heartbeats: u8,
     /// The requests whose answers wait in a round.
     pending: BTreeSet<(u64, Option<NodeId>)>,
     /// The round with the last write of each slot, until it is complete.
     dirty: BTreeMap<Slot, RoundNumber>,
     pub(super) volatile: Volatile,
-    /// The other replicas that are full, one bit each.
-    full: u8,
+    /// The other replicas that are full.
+    full: ReplicaSet,
 }
 
 /// How the rounds in flight get on.
@@ -64,36 +75,6 @@ enum Pace {
     Moving,
     /// None has completed for so many ticks.
     Waiting(u32),
-}
-
-#[derive(Debug, Default)]
-struct Round {
-    /// The backlog takes it when the round is sent.
-    batch: Batch,
-    bytes: usize,
-    waiting: Vec<Waiting>,
-    /// Where the lease ended when the first of them was determined.
-    lease_end: Option<NodeId>,
-    /// The slots among its records that were volatile.
-    volatile: Vec<Slot>,
-    /// Otherwise it waits for the next write or heartbeat.
-    is_urgent: bool,
-    /// When it was first sent, and the ticks since then.
-    sent: Time,
-    ticks: u32,
-    /// Replicas that have it, and that have it on disk, one bit each.
-    stored: u8,
-    saved: u8,
-}
-
-/// An answer that has been determined, but not sent.
-#[derive(Debug)]
-pub(super) struct Waiting {
-    pub(super) point: NodeId,
-    pub(super) route: Route,
-    pub(super) answer: Answer,
-    /// The slot of a read, which must not show a write that a restart could take back.
-    pub(super) read: Option<Slot>,
 }
 
 impl Owner {
@@ -110,9 +91,10 @@ impl Owner {
         for id in behind {
             backlog.leave_behind(id);
         }
+        let with_records = group.replicas.len() - backlog.behind().count();
         Self {
             lease,
-            is_thin: group.replicas.len() - backlog.behind().count() < group.majority(),
+            is_thin: with_records < group.majority(),
             group,
             is_outdated: false,
             first_change,
@@ -120,12 +102,12 @@ impl Owner {
             backlog,
             owed,
             pace: Pace::Waiting(0),
-            last_write: 0,
-            unsaved: 0,
+            last_write_ticks: 0,
+            unsaved_heartbeats: 0,
             pending: BTreeSet::new(),
             dirty: BTreeMap::new(),
             volatile,
-            full: 0,
+            full: ReplicaSet::default(),
         }
     }
 
@@ -148,9 +130,12 @@ impl Owner {
 
     /// Whether a replica is full, and those that have room and answer are no majority.
     pub(super) fn lacks_room(&self, is_owner_full: bool) -> bool {
-        let full = if is_owner_full { self.full | OWNER } else { self.full };
-        let lacking = (full | self.backlog.silent()).count_ones() as usize;
-        full != 0 && self.group.replicas.len() - lacking < self.group.majority()
+        let mut full = self.full;
+        if is_owner_full {
+            full.insert(OWNER);
+        }
+        let usable = self.group.replicas.len() - full.union(self.backlog.silent()).len();
+        !full.is_empty() && usable < self.group.majority()
     }
 
     /// Whether rounds are in flight, and none has been completed for some ticks.
@@ -160,18 +145,18 @@ impl Owner {
 
     /// Whether the last write was not late.
     pub(super) fn writes_promptly(&self) -> bool {
-        self.last_write < STALLED_ROUND
+        self.last_write_ticks < STALLED_ROUND
     }
 
     /// Whether the last write has taken so long that a few in a row would time out.
     pub(super) fn writes_slowly(&self) -> bool {
-        self.last_write >= SLOW_WRITE
+        self.last_write_ticks >= SLOW_WRITE
     }
 
     /// Whether operations fail, because rounds take too long or are not saved.
     pub(super) fn is_overdue(&self) -> bool {
         let is_old = self.rounds.front().is_some_and(|round| round.ticks >= ROUND_TIMEOUT);
-        is_old && self.is_stalled() || self.unsaved > 0
+        (is_old && self.is_stalled()) || self.unsaved_heartbeats > 0
     }
 
     /// See [`Backlog::is_complete`].
@@ -184,16 +169,22 @@ impl Owner {
         self.backlog.behind()
     }
 
+    pub(super) fn is_behind(&self, replica: NodeId) -> bool {
+        self.behind().any(|id| id == replica)
+    }
+
     pub(super) fn has_sent_rounds(&self) -> bool {
         !self.backlog.is_empty()
     }
 
     /// Adds a record to the next round.
     pub(super) fn replicate(&mut self, slot: Slot, record: Record) {
-        let volatile = self.volatile.0.get(&slot).copied();
+        let is_volatile = self.volatile.0.contains(&slot);
         let round = self.open_round(record.size());
         round.batch.records.push((slot, record));
-        round.volatile.extend(volatile);
+        if is_volatile {
+            round.volatile.push(slot);
+        }
         self.dirty.insert(slot, self.end().previous());
     }
 
@@ -221,6 +212,7 @@ impl Owner {
         }
     }
 
+    /// Sends the next round, even if it is empty. It renews the lease once it is complete.
     pub(super) fn renew(&mut self) {
         self.open_round(0).is_urgent = true;
     }
@@ -235,36 +227,45 @@ impl Owner {
         slot: Option<Slot>,
         waiting: Waiting,
     ) {
-        let is_dirty = slot.map_or(!self.dirty.is_empty(), |slot| self.dirty.contains_key(&slot));
-        if permission == Permission::Now && !is_dirty {
+        debug_assert!(
+            permission != Permission::Denied && self.lease.range.contains(waiting.point),
+            "an owner answers only within its lease"
+        );
+        let shows_incomplete_write = match slot {
+            Some(slot) => self.dirty.contains_key(&slot),
+            // The answer can show any slot.
+            None => !self.dirty.is_empty(),
+        };
+        if permission == Permission::Now && !shows_incomplete_write {
             answers.push_back((waiting.route, waiting.answer));
-            if self.backlog.in_flight() == 0 && self.lease.until.since(now) < Lease::DURATION / 2 {
+            // An early renewal lets the next reads go without a round as well.
+            let expires_soon = self.lease.until.since(now) < Lease::DURATION / 2;
+            if expires_soon && self.backlog.in_flight() == 0 {
                 self.renew();
             }
-        } else {
-            self.pending.insert(request_of(&waiting.route));
-            let lease_end = self.lease.range.to;
-            let round = self.open_round(own_bytes(&waiting.answer));
-            round.lease_end.get_or_insert(lease_end);
-            round.is_urgent = true;
-            round.waiting.push(waiting);
+            return;
         }
+
+        self.pending.insert(request_of(&waiting.route));
+        let lease_end = self.lease.range.to;
+        let round = self.open_round(waiting.bytes());
+        round.lease_end.get_or_insert(lease_end);
+        round.is_urgent = true;
+        round.waiting.push(waiting);
     }
 
     /// Lets the answer to a repeated write wait for the round that has its record. Returns the answer
     /// if there is none.
     pub(super) fn join_round(&mut self, slot: Slot, waiting: Waiting) -> Option<Waiting> {
-        let index =
-            self.dirty.get(&slot).map(|number| (*number - self.backlog.incomplete()) as usize);
-        match index.map(|index| &mut self.rounds[index]) {
-            Some(round) if round.waiting.len() < 2 * MAX_ITEMS => {
-                self.pending.insert(request_of(&waiting.route));
-                round.is_urgent = true;
-                round.waiting.push(waiting);
-                None
-            }
-            _ => Some(waiting),
+        let Some(&number) = self.dirty.get(&slot) else { return Some(waiting) };
+        let round = &mut self.rounds[(number - self.backlog.incomplete()) as usize];
+        if !round.has_room_for_repetition() {
+            return Some(waiting);
         }
+        self.pending.insert(request_of(&waiting.route));
+        round.is_urgent = true;
+        round.waiting.push(waiting);
+        None
     }
 
     /// The answer to an inquiry, if the answer to its request waits in a round.
@@ -278,13 +279,14 @@ impl Owner {
     pub(super) fn flush(&mut self, cx: &mut Cx<'_>, out: &mut Outbox) {
         while self.backlog.in_flight() < self.rounds.len().min(WINDOW) && self.backlog.has_room() {
             let index = self.backlog.in_flight();
-            if index + 1 == self.rounds.len() {
+            // Only the last round can still grow. The ones before it are full.
+            let is_open = index + 1 == self.rounds.len();
+            if is_open {
                 if !self.rounds[index].is_urgent {
                     break;
                 }
-                let waited = index.checked_sub(1).map(|it| cx.now.since(self.rounds[it].sent));
-                if let Some(waited) = waited.filter(|waited| *waited < COLLECT) {
-                    cx.wake(Timer::Rounds, COLLECT.saturating_sub(waited));
+                if let Some(delay) = self.time_left_to_collect(cx.now) {
+                    cx.wake(Timer::Rounds, delay);
                     break;
                 }
             }
@@ -293,9 +295,10 @@ impl Owner {
             self.backlog.push(cx.now, mem::take(&mut round.batch), round.bytes);
         }
         self.backlog.flush(cx, out, &self.lease);
+        self.assert_invariants();
     }
 
-    /// Returns `false` if the lease has ended.
+    /// Counts the reply of a replica to a round. Returns `false` if the lease has ended.
     pub(super) fn on_ack(
         &mut self,
         cx: &Cx<'_>,
@@ -304,28 +307,26 @@ impl Owner {
         number: RoundNumber,
         ack: Ack,
     ) -> bool {
-        let Some(index) = self.group.ids().position(|id| id == from) else { return true };
+        let Some(replica) = self.group.ids().position(|id| id == from) else { return true };
         match ack {
             Ack::Superseded => return false,
-            Ack::Unknown => self.backlog.on_unknown(index),
-            Ack::Stored { end, is_saved, is_full } if self.backlog.contains(number) => {
-                self.lease.range = self.lease.range.before(end).unwrap_or(self.lease.range);
+            Ack::Unknown => self.backlog.on_unknown(replica),
+            // The backlog has dropped this round, or has never had it.
+            Ack::Stored { .. } if !self.backlog.contains(number) => {}
+            Ack::Stored { end, is_saved, is_full } => {
+                // Beyond `end`, the replica has granted a higher epoch. The lease has to shrink
+                // before the acknowledgement counts, because that says nothing about those points.
+                if let Some(rest) = self.lease.range.before(end) {
+                    self.lease.range = rest;
+                }
                 if is_full && from != cx.id {
-                    self.full |= 1 << index;
+                    self.full.insert(replica);
                 } else {
-                    self.full &= !(1 << index);
+                    self.full.remove(replica);
                 }
-                let position = number.since(self.backlog.incomplete());
-                if let Some(round) = position.map(|it| &mut self.rounds[it as usize]) {
-                    round.stored |= 1 << index;
-                    round.saved |= u8::from(is_saved) << index;
-                }
-                let has_stored =
-                    is_saved || position.is_none() || cx.config.partition.has_volatile_writes();
-                self.backlog.on_ack(index, number, has_stored);
+                self.on_stored(cx, replica, number, is_saved);
                 self.complete_rounds(cx, answers);
             }
-            Ack::Stored { .. } => {}
         }
         true
     }
@@ -346,20 +347,17 @@ impl Owner {
         for round in self.rounds.iter_mut().take(in_flight) {
             round.ticks += 1;
         }
-        let is_moving = |id| peers.is_transferring(cx.now, id);
-        let is_moving = self.rounds.front().is_some_and(|round| {
-            let stored = |index: usize| round.stored & 1 << index != 0;
-            let expected =
-                self.group.ids().enumerate().filter(|(it, id)| stored(*it) || is_moving(*id));
-            let count = expected.count();
-            count >= self.group.majority() && count > round.stored.count_ones() as usize
-        });
-        self.pace = match self.pace {
-            _ if is_moving => Pace::Moving,
-            _ if in_flight == 0 => Pace::Waiting(0),
-            Pace::Moving => Pace::Waiting(1),
-            Pace::Waiting(ticks) => Pace::Waiting(ticks.saturating_add(1)),
+        self.pace = if self.awaits_large_messages(cx.now, peers) {
+            Pace::Moving
+        } else if in_flight == 0 {
+            Pace::Waiting(0)
+        } else {
+            match self.pace {
+                Pace::Moving => Pace::Waiting(1),
+                Pace::Waiting(ticks) => Pace::Waiting(ticks.saturating_add(1)),
+            }
         };
+        // A round of an available ring needs fewer replicas once it has waited.
         self.complete_rounds(cx, answers);
         if self.pace >= Pace::Waiting(ROUND_TIMEOUT) {
             self.reject_waiting(answers);
@@ -373,9 +371,10 @@ impl Owner {
             self.renew();
         }
         self.backlog.on_heartbeat();
-        self.unsaved = self.unsaved.saturating_sub(1);
+        self.unsaved_heartbeats = self.unsaved_heartbeats.saturating_sub(1);
     }
 
+    /// Lets the next rounds remove these tombstones from all replicas.
     pub(super) fn purge(&mut self, tombstones: Vec<(Slot, Version)>) {
         for tombstone in tombstones {
             self.volatile.0.remove(&tombstone.0);
@@ -385,10 +384,14 @@ impl Owner {
         }
     }
 
+    /// Asks the clients of all waiting answers to try again. Their records stay in the rounds.
     pub(super) fn reject_waiting(&mut self, answers: &mut Answers) {
         self.pending.clear();
-        let waiting = self.rounds.iter_mut().flat_map(|round| mem::take(&mut round.waiting));
-        answers.extend(waiting.map(|waiting| (waiting.route, Answer::NotReady)));
+        for round in &mut self.rounds {
+            for waiting in mem::take(&mut round.waiting) {
+                answers.push_back((waiting.route, Answer::NotReady));
+            }
+        }
     }
 
     /// Whether too much waits for the replicas to accept more requests.
@@ -396,69 +399,91 @@ impl Owner {
         self.rounds.len() >= MAX_INCOMPLETE
     }
 
-    fn complete_rounds(&mut self, cx: &Cx<'_>, answers: &mut Answers) {
-        let (all, majority) = (self.group.replicas.len() as u32, self.group.majority() as u32);
-        let is_complete = |round: &mut Round| {
-            if cx.config.partition.has_volatile_writes() {
-                // A write survives the failure of all replicas but one, unless they were failing already.
-                round.stored.count_ones() >= if round.ticks < AWAIT_ALL { all } else { majority }
-            } else {
-                // No answer may show a write that a restart could take back.
-                round.saved.count_ones() >= majority
+    /// How much longer the open round collects writes. `None` if it is due, as it always is while
+    /// no round is in flight.
+    fn time_left_to_collect(&self, now: Time) -> Option<Duration> {
+        let last_sent = self.backlog.in_flight().checked_sub(1)?;
+        let waited = now.since(self.rounds[last_sent].sent);
+        if waited < COLLECT { Some(COLLECT - waited) } else { None }
+    }
+
+    /// Whether the oldest round will have a majority once the large messages in transit arrive.
+    fn awaits_large_messages(&self, now: Time, peers: &Peers) -> bool {
+        let Some(round) = self.rounds.front() else { return false };
+        let mut expected = 0;
+        for (replica, id) in self.group.ids().enumerate() {
+            if round.stored.contains(replica) || peers.is_transferring(now, id) {
+                expected += 1;
             }
+        }
+        expected >= self.group.majority() && expected > round.stored.len()
+    }
+
+    /// The replica with this index has a round of the backlog, at least in memory.
+    fn on_stored(&mut self, cx: &Cx<'_>, replica: usize, number: RoundNumber, is_saved: bool) {
+        let Some(position) = number.since(self.backlog.incomplete()) else {
+            // The round is complete without this replica, which only catches up.
+            return self.backlog.on_ack(replica, number, true);
         };
-        while let Some(round) = self.rounds.pop_front_if(is_complete) {
+        let round = &mut self.rounds[position as usize];
+        round.stored.insert(replica);
+        if is_saved {
+            round.saved.insert(replica);
+        }
+        // With consistency, only a saved round counts, so a replica whose disk fails needs it again.
+        let counts = is_saved || cx.config.partition.has_volatile_writes();
+        self.backlog.on_ack(replica, number, counts);
+    }
+
+    /// Completes the oldest rounds, as far as enough replicas have acknowledged them.
+    fn complete_rounds(&mut self, cx: &Cx<'_>, answers: &mut Answers) {
+        let partition = cx.config.partition;
+        while let Some(round) =
+            self.rounds.pop_front_if(|round| round.is_complete(&self.group, partition))
+        {
+            debug_assert!(round.saved.is_subset(round.stored), "a saved round is also stored");
             debug_assert!(
-                round.saved & !round.stored == 0 && round.stored.count_ones() >= majority
+                round.stored.len() >= self.group.majority(),
+                "a round completes only on a majority"
             );
             self.pace = self.pace.min(Pace::Waiting(0));
             self.backlog.on_complete(round.stored);
-            if !cx.config.partition.has_volatile_writes() {
+            if !partition.has_volatile_writes() {
+                // These replicas were the fastest majority. The others get their rounds in batches.
                 self.backlog.prefer(round.saved);
             }
+            // The lease counts from the sending, because no replica can have renewed it earlier.
             self.lease.until = round.sent + Lease::DURATION;
-            let saved = round.saved.count_ones();
-            let failed = round.stored.count_ones() - saved;
-            if saved == 0 {
-                // A slot that has been written again since may have been in this round, too.
-                self.volatile.0.extend(self.dirty.keys());
-            } else {
-                for slot in &round.volatile {
-                    self.volatile.0.remove(slot);
-                }
+            self.update_slots(&round);
+            self.release_answers(round, answers);
+        }
+        self.assert_invariants();
+    }
+
+    /// Notes which slots are still volatile or dirty, now that this round is complete.
+    fn update_slots(&mut self, round: &Round) {
+        if round.saved.is_empty() {
+            // All dirty slots count: one that a later round writes again may have been in this one.
+            self.volatile.0.extend(self.dirty.keys());
+        } else {
+            for slot in &round.volatile {
+                self.volatile.0.remove(slot);
             }
-            self.dirty.retain(|_, number| *number >= self.backlog.incomplete());
-            let has_shrunk = round.lease_end != Some(self.lease.range.to);
-            for Waiting { point, route, mut answer, read } in round.waiting {
-                self.pending.remove(&request_of(&route));
-                if matches!(answer, Answer::Written { .. }) {
-                    self.last_write = round.ticks;
-                    self.unsaved = if saved < majority { UNSAVED_HEARTBEATS } else { 0 };
-                }
-                match &mut answer {
-                    _ if !self.lease.range.contains(point) => answer = Answer::NotReady,
-                    // They show a range, and the round is not valid for all of it.
-                    Answer::Listed { .. }
-                    | Answer::Sorted { .. }
-                    | Answer::Counted { .. }
-                    | Answer::Changes { .. }
-                    | Answer::Incomplete { .. }
-                        if has_shrunk =>
-                    {
-                        answer = Answer::NotReady
-                    }
-                    Answer::Written { .. } | Answer::Accepted { .. } if failed >= majority => {
-                        answer = Answer::Refused { reason: Refusal::Unsaved };
-                    }
-                    // The next attempt can count on a late replica, or on a group without the failing one.
-                    Answer::Written { .. } | Answer::Accepted { .. } if saved < majority => {
-                        answer = Answer::NotReady;
-                    }
-                    Answer::Written { replicas, .. } => *replicas = saved.into(),
-                    _ => answer = self.volatile.qualify(answer, read, saved > 0),
-                }
-                answers.push_back((route, answer));
+        }
+        self.dirty.retain(|_, number| *number >= self.backlog.incomplete());
+    }
+
+    /// Sends the answers that have waited in a complete round.
+    fn release_answers(&mut self, mut round: Round, answers: &mut Answers) {
+        let majority = self.group.majority();
+        for waiting in mem::take(&mut round.waiting) {
+            self.pending.remove(&request_of(&waiting.route));
+            if matches!(waiting.answer, Answer::Written { .. }) {
+                self.last_write_ticks = round.ticks;
+                self.unsaved_heartbeats =
+                    if round.saved.len() < majority { UNSAVED_HEARTBEATS } else { 0 };
             }
+            answers.push_back(round.confirm(waiting, self.lease.range, majority, &self.volatile));
         }
     }
 
@@ -467,54 +492,44 @@ impl Owner {
         self.backlog.incomplete() + self.rounds.len() as u64
     }
 
-    /// An unsent round with room for so many bytes. The answer to a write joins the round of its record.
+    /// Reserves so many bytes in the last round, or in a new one if that is sent or full.
     fn open_round(&mut self, bytes: usize) -> &mut Round {
-        let has_room = |round: &Round| {
-            let items = round.batch.records.len() + round.batch.purged.len() + round.waiting.len();
-            if bytes == 0 {
-                items <= MAX_ITEMS
-            } else {
-                items < MAX_ITEMS && round.bytes + bytes <= MAX_BYTES
-            }
-        };
-        if self.backlog.in_flight() == self.rounds.len()
-            || !self.rounds.back().is_some_and(has_room)
-        {
+        let are_all_sent = self.backlog.in_flight() == self.rounds.len();
+        let has_room = self.rounds.back().is_some_and(|round| round.has_room(bytes));
+        if are_all_sent || !has_room {
             self.rounds.push_back(Round::default());
         }
         let last = self.rounds.len() - 1;
         self.rounds[last].bytes += bytes;
         &mut self.rounds[last]
     }
-}
 
-/// Most answers share their bytes with a record.
-fn own_bytes(answer: &Answer) -> usize {
-    match answer {
-        Answer::Listed { keys, .. } => size_of_val(&keys[..]),
-        Answer::Changes { changes } => changes.size(),
-        Answer::Incomplete { known: Some(known) } => own_bytes(known),
-        _ => 0,
+    fn assert_invariants(&self) {
+        debug_assert!(
+            self.backlog.in_flight() <= self.rounds.len().min(WINDOW),
+            "the rounds in flight are the first incomplete ones, and fit into the window"
+        );
+        debug_assert!(
+            !self.rounds.is_empty() || (self.dirty.is_empty() && self.pending.is_empty()),
+            "each dirty slot and each pending request has an incomplete round"
+        );
     }
 }
 
+/// Identifies a request by its number and its first hop.
 fn request_of(route: &Route) -> (u64, Option<NodeId>) {
     (route.number, route.hops.first().copied())
 }
 
-/// The bit of the owner, which is the first replica.
-const OWNER: u8 = 1;
+/// The index of the owner, which is the first replica.
+const OWNER: usize = 0;
 /// Ticks without a complete round, from which the owner counts as stalled.
 const STALLED_ROUND: u32 = LATE;
-/// Ticks for which a round of an available ring waits for more than a majority.
-const AWAIT_ALL: u32 = LATE;
 /// Ticks of a write, from which slow disks make the owner unready.
 const SLOW_WRITE: u32 = LONG_DELAY;
 /// A write that was not saved counts for at least one whole interval between heartbeats.
 const UNSAVED_HEARTBEATS: u8 = 2;
 /// Rounds in flight.
 const WINDOW: usize = 4;
+/// Incomplete rounds, from which the owner takes no more requests.
 const MAX_INCOMPLETE: usize = 64;
-const MAX_ITEMS: usize = 256;
-/// Bytes of keys and values in a round, unless a single record is larger.
-const MAX_BYTES: usize = 128 << 10;

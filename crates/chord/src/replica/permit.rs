@@ -5,7 +5,8 @@ use rs2p_wire::RawValue;
 
 use super::intake::Intake;
 use super::numbers::Epoch;
-use super::owner::{Answers, Owner, Waiting};
+use super::owner::{Answers, Owner};
+use super::round::Waiting;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::limits;
