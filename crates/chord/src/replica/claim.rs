@@ -230,9 +230,8 @@ impl Claim {
         if self.wait.age == 1 {
             // The occupant may have left meanwhile.
             let reports = self.proposer.reports().0.into_iter();
-            for id in Vec::from_iter(
-                reports.filter(|(_, report)| report.occupant.is_some()).map(|(id, _)| id),
-            ) {
+            let occupied = reports.filter(|(_, report)| report.occupant.is_some());
+            for id in Vec::from_iter(occupied.map(|(id, _)| id)) {
                 if self.proposer.ask_again(id) {
                     self.wait.asked.remove(&id);
                 }

@@ -64,7 +64,7 @@
 //! Apart from that last case, the failure detector and the ring appear in none of these arguments.
 //! Their mistakes cost time, but no data.
 
-use rs2p_base::NodeId;
+use rs2p_base::{NodeId, Time};
 
 use super::acceptor::Acceptor;
 use super::claim::{Claim, Failure, Outcome};
@@ -95,6 +95,7 @@ impl Claimant {
         self.claim.is_some() || self.planner.needs_ticks()
     }
 
+    /// A voter has sent a `Report` or a `Promise`.
     pub(super) fn on_report(
         &mut self,
         cx: &mut Cx<'_>,
@@ -104,18 +105,26 @@ impl Claimant {
         report: Report,
         is_promise: bool,
     ) {
-        if report.promises.len() > Promises::MAX_SEGMENTS
-            || !report
-                .promises
-                .iter()
-                .all(|(_, it)| it.is_valid() && it.epoch.get() <= ceiling(cx.now))
-        {
+        self.is_due = true;
+        if !is_well_formed(&report, cx.now) {
             cx.counts.malformed += 1;
-        } else if let Some(claim) = &mut self.claim
-            && !claim.proposer.on_report(from, number, report, is_promise)
-        {
+            return;
+        }
+        let Some(claim) = &mut self.claim else { return };
+        let is_rejected = !claim.proposer.on_report(from, number, report, is_promise);
+        if is_rejected {
             self.abandon(out, &Failure::Rejected);
             self.planner.on_failed();
+        }
+    }
+
+    /// Both the claim and the copies in the background send `Accept`. Each knows its own numbers.
+    pub(super) fn on_accepted(&mut self, from: NodeId, number: u64, is_done: bool) {
+        if let Some(claim) = &mut self.claim {
+            claim.on_accepted(from, number, is_done);
+        }
+        if let Some(fills) = &mut self.planner.fills {
+            fills.on_accepted(from, number, is_done);
         }
         self.is_due = true;
     }
@@ -130,9 +139,11 @@ impl Claimant {
         }
     }
 
-    /// This node has granted a claim.
+    /// This node has granted a claim. That of another node displaces its own, if they overlap.
     pub(super) fn on_granted(&mut self, out: &mut Outbox, me: NodeId, range: Range) {
-        if range.from != me && self.claim.as_ref().is_some_and(|it| it.range().overlaps(range)) {
+        if range.from != me
+            && self.claim.as_ref().is_some_and(|claim| claim.range().overlaps(range))
+        {
             self.abandon(out, &Failure::Displaced);
         }
         self.is_due = true;
@@ -140,7 +151,9 @@ impl Claimant {
 
     /// A claim that has not taken the range out of service begins again, on the new terms.
     pub(super) fn on_recovery(&mut self, out: &mut Outbox) {
-        if self.recovery.is_active() && self.claim.as_ref().is_some_and(|it| !it.has_claimed()) {
+        if self.recovery.is_active()
+            && self.claim.as_ref().is_some_and(|claim| !claim.has_claimed())
+        {
             self.abandon(out, &Failure::Outdated);
         }
         self.is_due = true;
@@ -156,7 +169,9 @@ impl Claimant {
         stalled: &[NodeId],
     ) {
         self.planner.avoid(cx, stalled, AVOID_STALLED);
-        self.is_due |= !stalled.is_empty() || self.needs_ticks();
+        if !stalled.is_empty() || self.needs_ticks() {
+            self.is_due = true;
+        }
         if let Some(claim) = &mut self.claim {
             claim.on_tick(out);
         }
@@ -194,29 +209,28 @@ impl Claimant {
         predecessor: Option<&Contact>,
         owner: Option<&Owner>,
     ) {
-        // A range that has lost its owner must not wait for a copy of another one.
-        self.planner
-            .fills
-            .take_if(|fills| range.exceeds(fills.assigned()) || fills.range().exceeds(range));
-        let needs_renewal = !self.recovery.is_active() && self.planner.needs_renewal(cx, owner);
-        let is_current = |it: &Claim| {
-            (it.is_renewal || !needs_renewal && !it.range().exceeds(range))
-                && !range.exceeds(it.assigned)
-                && !it.terms.silent_owners.iter().any(|id| peers.answers(*id))
-        };
-        if let Some(claim) = &self.claim
-            && (self.planner.yielding.is_due(peers) || !claim.has_claimed() && !is_current(claim))
+        // The copies are for another range by now. A range that has lost its owner must not wait
+        // for them.
+        if let Some(fills) = &self.planner.fills
+            && (range.exceeds(fills.assigned()) || fills.range().exceeds(range))
         {
+            self.planner.fills = None;
+        }
+
+        let is_recovering = self.recovery.is_active();
+        let needs_renewal = !is_recovering && self.planner.needs_renewal(cx, owner);
+        if let Some(claim) = &self.claim {
+            let must_yield = self.planner.yielding.is_due(peers);
+            if !must_yield && !is_outdated(claim, peers, range, needs_renewal) {
+                return;
+            }
             self.abandon(out, &Failure::Outdated);
         }
-        if self.claim.is_some() {
-            return;
-        }
+
+        debug_assert!(self.claim.is_none(), "a node runs one claim at a time");
         let claim = match owner {
             Some(owner) if needs_renewal => Some(self.planner.start_renewal(cx, range, owner)),
-            _ => {
-                self.planner.start(cx, peers, range, predecessor, owner, self.recovery.is_active())
-            }
+            _ => self.planner.start(cx, peers, range, predecessor, owner, is_recovering),
         };
         self.claim = claim.map(Box::new);
     }
@@ -228,7 +242,7 @@ impl Claimant {
         }
     }
 
-    /// Returns the claim once it has obtained its range.
+    /// Advances the copies and the claim. Returns the claim once it has obtained its range.
     pub(super) fn advance(
         &mut self,
         cx: &mut Cx<'_>,
@@ -243,84 +257,124 @@ impl Claimant {
             fills.advance(cx, out, store, acceptor, is_urgent);
         }
         let mut claim = self.claim.take()?;
-        let served = owner.filter(|it| !it.is_stalled()).map(|it| it.lease.range);
+        let served = owner.filter(|owner| !owner.is_stalled()).map(|owner| owner.lease.range);
         let outcome =
             claim.advance(cx, out, peers, (store, acceptor), self.planner.fills.as_mut(), served);
         match outcome {
-            Outcome::Reported if claim.is_renewal => {
-                if owner.is_some_and(|owner| plan_renewal(&mut claim, owner)) {
-                    self.claim = Some(claim);
-                } else {
-                    claim.fail(out, &Failure::NothingToGain);
-                }
-                self.is_due = true;
+            Outcome::Waiting => self.claim = Some(claim),
+            Outcome::Reported if claim.is_renewal => self.decide_renewal(out, claim, owner),
+            Outcome::Reported => {
+                acceptor.learn(cx, &claim.proposer.reports());
+                self.decide(cx, out, peers, claim, owner);
             }
             Outcome::Failed(Failure::Postponed) => {
+                // The copies go on, and the next claim begins at once with a new pre-vote.
                 self.planner.on_postponed(&claim);
                 claim.fail(out, &Failure::Postponed);
                 self.is_due = true;
             }
-            Outcome::Waiting => self.claim = Some(claim),
-            Outcome::Reported => {
-                acceptor.learn(cx, &claim.proposer.reports());
-                if self.planner.decide(cx, peers, &mut claim, owner, self.recovery.is_active()) {
-                    self.claim = Some(claim);
-                    self.is_due = true;
-                } else {
-                    claim.fail(out, &Failure::NothingToGain);
-                    self.planner.fills = None;
-                    self.end_merge(cx, peers);
-                    self.planner.on_failed();
-                }
-            }
             Outcome::Failed(cause) => {
-                if let Failure::TimedOut(voters) = &cause {
-                    self.planner.on_stalled(cx, voters);
-                }
-                if let Failure::VoterLost(voters) = &cause
-                    && owner.is_none()
-                {
-                    self.planner.on_lost(cx, voters);
-                }
-                if let Failure::VoterLost(voters) | Failure::TimedOut(voters) = &cause {
-                    self.planner.has_recalled_in_vain |=
-                        voters.iter().any(|id| claim.recalled.contains(id));
-                }
-                // A claim that has waited needs no pause as well.
-                if claim.outage > 0 {
-                    self.is_due = true;
-                } else {
-                    self.planner.on_failed();
-                }
-                self.planner.on_abandoned(&claim);
-                claim.fail(out, &cause);
+                self.note_missing_voters(cx, &claim, &cause, owner.is_some());
+                self.on_failed(out, claim, &cause);
             }
             Outcome::Obtained => {
-                let commit = ReplicaMessage::Commit {
-                    end: claim.range().to,
-                    epoch: claim.proposer.group().epoch,
-                };
-                // A commit lets former replicas drop their records, of which a thin group has too few copies.
-                let proposer = &claim.proposer;
-                let told = proposer
-                    .voters()
-                    .filter(|id| !proposer.is_thin() || proposer.group().contains(*id));
-                out.extend(told.map(|id| (id, commit.clone())));
-                self.planner.on_obtained(cx, &claim);
-                if !claim.is_renewal {
-                    self.end_merge(cx, peers);
-                }
-                if claim.terms.ends_recovery {
-                    let (range, epoch) = (claim.range(), claim.proposer.group().epoch);
-                    let history = claim.proposer.reports().history(range, epoch, true);
-                    let is_emptied = history.within(range).any(|branch| branch.is_unknown);
-                    cx.counts.marks.hit(Mark::Recovered);
-                    self.recovery.on_obtained(out, range.to, claim.is_forced(), is_emptied);
-                }
+                self.on_obtained(cx, out, peers, &claim);
                 return Some(claim);
             }
         }
         None
+    }
+
+    /// The pre-vote of a renewal has ended. It goes on if the range and its group are unchanged.
+    fn decide_renewal(&mut self, out: &mut Outbox, mut claim: Box<Claim>, owner: Option<&Owner>) {
+        if let Some(owner) = owner
+            && plan_renewal(&mut claim, owner)
+        {
+            self.claim = Some(claim);
+        } else {
+            claim.fail(out, &Failure::NothingToGain);
+        }
+        self.is_due = true;
+    }
+
+    /// The pre-vote of any other claim has ended. The planner decides whether it goes on.
+    fn decide(
+        &mut self,
+        cx: &mut Cx<'_>,
+        out: &mut Outbox,
+        peers: &mut Peers,
+        mut claim: Box<Claim>,
+        owner: Option<&Owner>,
+    ) {
+        if self.planner.decide(cx, peers, &mut claim, owner, self.recovery.is_active()) {
+            self.claim = Some(claim);
+            self.is_due = true;
+        } else {
+            claim.fail(out, &Failure::NothingToGain);
+            self.planner.fills = None;
+            self.end_merge(cx, peers);
+            self.planner.on_failed();
+        }
+    }
+
+    /// Tells the planner which voters have failed a claim, so that the next one can avoid them.
+    fn note_missing_voters(
+        &mut self,
+        cx: &Cx<'_>,
+        claim: &Claim,
+        cause: &Failure,
+        has_lease: bool,
+    ) {
+        let voters = match cause {
+            Failure::TimedOut(voters) => {
+                self.planner.on_stalled(cx, voters);
+                voters
+            }
+            Failure::VoterLost(voters) => {
+                if !has_lease {
+                    self.planner.on_lost(cx, voters);
+                }
+                voters
+            }
+            _ => return,
+        };
+        if voters.iter().any(|id| claim.recalled.contains(id)) {
+            self.planner.has_recalled_in_vain = true;
+        }
+    }
+
+    /// Ends a claim that has failed, and schedules the next attempt.
+    fn on_failed(&mut self, out: &mut Outbox, claim: Box<Claim>, cause: &Failure) {
+        if claim.outage > 0 {
+            // This claim has already waited with the range out of service, so no pause follows.
+            self.is_due = true;
+        } else {
+            self.planner.on_failed();
+        }
+        self.planner.on_abandoned(&claim);
+        claim.fail(out, cause);
+    }
+
+    /// The group of a claim is chosen, and no earlier lease permits reads.
+    fn on_obtained(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, peers: &mut Peers, claim: &Claim) {
+        debug_assert!(claim.proposer.is_chosen(), "a lease begins only after phase 2");
+        send_commit(out, claim);
+        self.planner.on_obtained(cx, claim);
+        if !claim.is_renewal {
+            self.end_merge(cx, peers);
+        }
+        if claim.terms.ends_recovery {
+            self.pass_recovery_on(cx, out, claim);
+        }
+    }
+
+    /// This node has made its claim of a recovery, which continues with the member after its range.
+    fn pass_recovery_on(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, claim: &Claim) {
+        let range = claim.range();
+        let history = claim.proposer.reports().history(range, claim.proposer.group().epoch, true);
+        let is_emptied = history.within(range).any(|branch| branch.is_unknown);
+        cx.counts.marks.hit(Mark::Recovered);
+        self.recovery.on_obtained(out, range.to, claim.is_forced(), is_emptied);
     }
 
     /// A node that is still alone has none of the other members' writes: their reports were too late for its pre-vote.
@@ -328,5 +382,49 @@ impl Claimant {
         if !self.planner.footing.is_alone() || cx.config.replicas() == 1 {
             peers.clear_strangers();
         }
+    }
+}
+
+/// Whether an honest voter can have sent this report.
+fn is_well_formed(report: &Report, now: Time) -> bool {
+    if report.promises.len() > Promises::MAX_SEGMENTS {
+        return false;
+    }
+    let highest_epoch = ceiling(now);
+    report
+        .promises
+        .iter()
+        .all(|(_, promise)| promise.is_valid() && promise.epoch.get() <= highest_epoch)
+}
+
+/// Whether a claim should begin again, now that the ring assigns this range.
+fn is_outdated(claim: &Claim, peers: &Peers, assigned: Range, needs_renewal: bool) -> bool {
+    // The claim has taken the range out of service, so it runs to its end.
+    if claim.has_claimed() {
+        return false;
+    }
+    // A renewal keeps the range of the lease, even if a new member is within it.
+    if !claim.is_renewal && (needs_renewal || claim.range().exceeds(assigned)) {
+        return true;
+    }
+    let has_grown = assigned.exceeds(claim.assigned);
+    // A promise of a previous owner is quicker than the wait for the end of its lease.
+    let has_owner_returned = claim.terms.silent_owners.iter().any(|id| peers.answers(*id));
+    has_grown || has_owner_returned
+}
+
+/// Tells the voters that the group of a claim replaces all earlier ones.
+fn send_commit(out: &mut Outbox, claim: &Claim) {
+    let proposer = &claim.proposer;
+    let group = proposer.group();
+    for voter in proposer.voters() {
+        // A commit lets former replicas drop their records, of which a thin group has too few copies.
+        if proposer.is_thin() && !group.contains(voter) {
+            continue;
+        }
+        out.push_back((
+            voter,
+            ReplicaMessage::Commit { end: claim.range().to, epoch: group.epoch },
+        ));
     }
 }

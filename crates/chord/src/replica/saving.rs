@@ -1,8 +1,9 @@
 //! What a replica saves, and loads at its start.
 
 use bytes::Bytes;
+use rs2p_base::NodeId;
 
-use super::Replica;
+use super::{Replica, ReplicaMessage};
 use crate::context::Cx;
 use crate::storage::{RestoreError, StorageChanges};
 
@@ -39,6 +40,11 @@ impl Replica {
     /// Something has changed that is saved with the records.
     pub(crate) fn request_save(&mut self, cx: &mut Cx<'_>) {
         self.acceptor.disk.request_save(cx, &mut self.store);
+    }
+
+    /// Sends a reply once all changes of the store so far are on the disk.
+    pub(super) fn reply_when_saved(&mut self, cx: &mut Cx<'_>, to: NodeId, reply: ReplicaMessage) {
+        self.acceptor.disk.reply_when_saved(cx, &mut self.outbox, &self.store, to, reply);
     }
 
     pub(crate) fn awaits_disk(&self) -> bool {
