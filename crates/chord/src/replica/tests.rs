@@ -82,7 +82,9 @@ impl<'a, 'b> State<'a, 'b> {
     fn after(story: &'b Story<'a, 'b>, path: Vec<Action>) -> Self {
         let mut cx = story.cx.borrow_mut();
         let mut world = World::new(&mut cx, story.without);
-        path.iter().for_each(|action| world.apply(*action));
+        for action in &path {
+            world.apply(*action);
+        }
         Self { story, path, digest: world.digest(), owners: world.owners(), calls: world.calls }
     }
 }

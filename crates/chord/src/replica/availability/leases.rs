@@ -128,7 +128,9 @@ mod tests {
     fn the_clock_decides_only_whether_the_first_tick_was_a_whole_one() {
         let mut leases = Leases::default();
         leases.on_round(START, range(10, 30), Epoch::FIRST);
-        (0..3).for_each(|_| leases.on_tick());
+        for _ in 0..3 {
+            leases.on_tick();
+        }
         let quiet = [2, 3, 1_000].map(|it| leases.quiet(START + TICK * it, range(5, 30)));
         assert_eq!(quiet, [2, 3, 3]);
     }
@@ -143,7 +145,9 @@ mod tests {
         assert_eq!(flooded.rounds.len(), MAX_RANGES + 1);
         for mut leases in [restarted, flooded] {
             assert_eq!(leases.quiet(START, range(2_000, 3_000)), 0);
-            (0..=LEASE_EXPIRED).for_each(|_| leases.on_tick());
+            for _ in 0..=LEASE_EXPIRED {
+                leases.on_tick();
+            }
             assert_eq!(ticks_left(leases.quiet(START, range(2_000, 3_000))), 0);
         }
     }

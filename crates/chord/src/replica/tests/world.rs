@@ -208,7 +208,9 @@ impl<'a, 'b> World<'a, 'b> {
             node.replica.store.change_horizons(Horizons::drop_floor);
         }
         self.links.retain(|(from, to, _)| ![*from, *to].contains(&index));
-        self.nodes.iter_mut().for_each(|other| other.replica.on_disconnected(id(index)));
+        for other in &mut self.nodes {
+            other.replica.on_disconnected(id(index));
+        }
     }
 
     /// Takes the steps of a claim with the reached nodes. `None` if it gets stuck. If it `is_thin`, only the claimant

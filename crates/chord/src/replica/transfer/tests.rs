@@ -310,7 +310,9 @@ impl Hash for World<'_, '_> {
         if let Some(it) = self.transfer() {
             let missing = Vec::from(it.missing.clone());
             (it.cursor, it.is_last, versions(&missing), listed(&it.horizons)).hash(state);
-            it.requests.iter().for_each(|request| versions(&request.records).hash(state));
+            for request in &it.requests {
+                versions(&request.records).hash(state);
+            }
             it.survey.hash(state);
             it.listing.as_ref().map(|(horizons, slots)| (covered(horizons), slots)).hash(state);
         }
@@ -420,7 +422,9 @@ fn a_request_is_repeated_each_second_however_many_were_lost() {
         transfers.on_tick(&mut out, Some(RANGE.from), |_| false);
         for _ in 0..60 {
             assert_eq!(mem::take(&mut out).len(), 1);
-            (0..4).for_each(|_| transfers.on_tick(&mut out, Some(RANGE.from), |_| false));
+            for _ in 0..4 {
+                transfers.on_tick(&mut out, Some(RANGE.from), |_| false);
+            }
         }
     });
 }
