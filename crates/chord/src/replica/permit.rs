@@ -5,7 +5,8 @@ use rs2p_wire::RawValue;
 
 use super::intake::Intake;
 use super::numbers::Epoch;
-use super::owner::{Answers, Owner, Waiting};
+use super::owner::{Answers, Owner};
+use super::round::Waiting;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::limits;
@@ -54,7 +55,7 @@ impl Permit<'_> {
             .group
             .doubts
             .as_ref()
-            .is_some_and(|it| it.cover(slot.point(), Epoch::new(version.epoch)))
+            .is_some_and(|doubts| doubts.cover(slot.point(), Epoch::new(version.epoch)))
     }
 
     /// The epoch of the last forced claim of an available ring at this point, or 0.
@@ -129,7 +130,7 @@ impl Permit<'_> {
     /// The record that a slot has just accepted follows these values, which only watches learn of.
     pub(crate) fn announce_earlier(&mut self, slot: Slot, values: Vec<RawValue>) {
         let last = self.intake.written.as_mut().and_then(|all| all.last_mut());
-        if let Some(written) = last.filter(|it| it.slot == slot) {
+        if let Some(written) = last.filter(|written| written.slot == slot) {
             written.earlier = values;
         }
     }
