@@ -156,7 +156,7 @@ impl Cx<'_> {
         write: impl FnOnce(&mut MessageWriter),
     ) -> bool {
         let is_reading =
-            |link: &_| self.mesh.link(*link).is_some_and(|it| it.queued() < MAX_QUEUED);
+            |link: &_| self.mesh.link(*link).is_some_and(|link| link.queued() < MAX_QUEUED);
         let sent = self.mesh.link_to(peer).filter(is_reading).and_then(|link| {
             let mut writer = self.mesh.begin_whisper(self.now, link, packets, size)?;
             write(&mut writer);

@@ -35,7 +35,8 @@ impl crate::net::ChordBuilder {
 impl crate::net::ChordSocket {
     #[deprecated(note = "use `store_problems`")]
     pub async fn store_failed(&self) -> std::sync::Arc<rs2p_store::StoreError> {
-        let problem = self.store_problems().wait_for(Option::is_some).await.map(|it| it.clone());
+        let problem =
+            self.store_problems().wait_for(Option::is_some).await.map(|problem| problem.clone());
         match problem.ok().flatten() {
             Some(problem) => problem,
             None => std::future::pending().await,

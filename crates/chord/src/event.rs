@@ -189,20 +189,24 @@ impl ChordEvent {
     pub(crate) fn size(&self) -> usize {
         let of_key = |key: &Bytes| size_of::<Bytes>() + key.len();
         let of_entry =
-            |entry: &Option<Entry>| entry.as_ref().map_or(0, |it| memory_size(&it.value));
+            |entry: &Option<Entry>| entry.as_ref().map_or(0, |entry| memory_size(&entry.value));
         match self {
             Self::Add { key } | Self::Delete { key } => key.len(),
             Self::Read { result, .. } => result.iter().flatten().map(memory_size).sum(),
             Self::Entry { result, .. } => result.as_ref().map_or(0, of_entry),
             Self::Written { result, .. } => {
-                result.iter().flat_map(|it| &it.value).map(memory_size).sum()
+                result.iter().flat_map(|ack| &ack.value).map(memory_size).sum()
             }
-            Self::Listed { result, .. } => result.iter().flat_map(|it| &it.0).map(of_key).sum(),
+            Self::Listed { result, .. } => {
+                result.iter().flat_map(|(keys, _)| keys).map(of_key).sum()
+            }
             Self::Sorted { result, .. } => {
-                let items = result.iter().flat_map(|it| &it.items);
+                let items = result.iter().flat_map(|sorted| &sorted.items);
                 items.map(|(key, entry)| of_key(key) + of_entry(entry)).sum()
             }
-            Self::Explained { paths, .. } => paths.iter().map(|it| size_of_val(&*it.hops)).sum(),
+            Self::Explained { paths, .. } => {
+                paths.iter().map(|path| size_of_val(&*path.hops)).sum()
+            }
             Self::Unsubscribed { reason } => reason.len(),
             Self::Counted { .. }
             | Self::Holder { .. }

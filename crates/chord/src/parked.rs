@@ -48,14 +48,15 @@ impl Parked {
         op: Op,
     ) -> Option<(Route, Op)> {
         let store = replica.store();
-        let is_same =
-            |it: &Route| it.number == route.number && it.hops.first() == route.hops.first();
+        let is_same = |other: &Route| {
+            other.number == route.number && other.hops.first() == route.hops.first()
+        };
         let answer = if !replica.lease().is_some_and(|lease| lease.range.contains(op.point())) {
             return Some((route, op));
         } else if store.is_congested() && store.is_failing() && op.adds_values() {
             Answer::Refused { reason: Refusal::Full }
         } else if matches!(op, Op::Inquire { .. })
-            && self.requests.items.iter().any(|(it, ..)| is_same(it))
+            && self.requests.items.iter().any(|(parked, ..)| is_same(parked))
         {
             Answer::Pending { is_moving: false }
         } else if !request_waits(store, &op) {
@@ -217,8 +218,11 @@ fn is_listing_loading(store: &Store, from: NodeId, prefix: &[u8]) -> bool {
 /// Requests the values for the first page of a transfer. Only its first record is awaited, because
 /// the cache may never hold the whole page. The answer ends before a value that is missing.
 fn is_page_loading(store: &Store, slots: &[Slot]) -> bool {
+    if !store.has_values_on_disk() {
+        return false;
+    }
     let (mut bytes, mut is_loading) = (0, None);
-    for slot in slots.iter().filter(|_| store.has_values_on_disk()) {
+    for slot in slots {
         is_loading = is_loading.or(Some(store.is_loading(*slot)));
         bytes += store.get(*slot).map_or(0, |held| held.size());
         if bytes >= PAGE_BYTES {

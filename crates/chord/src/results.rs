@@ -35,7 +35,7 @@ impl Results {
         self.values.insert(execution, value.clone());
         self.order.push_back(execution);
         while self.bytes > MAX_BYTES
-            && let Some(oldest) = self.order.pop_front().and_then(|it| self.values.remove(&it))
+            && let Some(oldest) = self.order.pop_front().and_then(|key| self.values.remove(&key))
         {
             self.bytes -= ENTRY_BYTES + oldest.len();
         }

@@ -79,8 +79,8 @@ pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route
 /// and report nothing.
 fn hide_from_watches(replica: &mut Replica, written: usize) {
     let new = replica.written().iter_mut().flatten().skip(written);
-    for it in new.filter(|it| it.record.is_native()) {
-        it.before = it.record.version;
+    for write in new.filter(|write| write.record.is_native()) {
+        write.before = write.record.version;
     }
 }
 
@@ -103,10 +103,12 @@ fn run(
         | Op::Lock { .. }
         | Op::Watch { .. } => return None,
         Op::Inquire { attempt, .. } => return Some(Outcome::Now(Answer::Missing { attempt })),
-        _ if permit.is_unknown() && op.needed_home().is_some_and(|it| store.get(it).is_none()) => {
+        _ if permit.is_unknown()
+            && op.needed_home().is_some_and(|home| store.get(home).is_none()) =>
+        {
             (op.needed_home(), Answer::Incomplete { known: None })
         }
-        Op::Check { slot, .. } if store.get(slot).is_some_and(|it| !it.is_tombstone()) => {
+        Op::Check { slot, .. } if store.get(slot).is_some_and(|held| !held.is_tombstone()) => {
             return Some(Outcome::Now(Answer::Checked { has_value: true }));
         }
         Op::Check { slot, .. } => {
@@ -148,7 +150,7 @@ fn run(
             (Some(slot), Answer::Refused { reason: Refusal::Invalid })
         }
         Op::Write { slot, .. }
-            if store.get(slot).is_some_and(|it| it.expiry() == Some(Expiry::LOCK)) =>
+            if store.get(slot).is_some_and(|held| held.expiry() == Some(Expiry::LOCK)) =>
         {
             (Some(slot), Answer::Refused { reason: Refusal::Invalid })
         }
@@ -223,7 +225,7 @@ fn confirm(cx: &mut Cx<'_>, permit: &mut Permit<'_>, slot: Slot) -> Result<(), R
         && permit
             .store()
             .get(slot)
-            .is_some_and(|it| execute::needs_confirmation(permit, slot, it.version()))
+            .is_some_and(|held| execute::needs_confirmation(permit, slot, held.version()))
         && let Ok(Some(held)) = permit.store().load(slot)
     {
         let record = Record { version: Version { epoch, ..held.version }, ..held };
@@ -239,8 +241,8 @@ fn write(
     slot: Slot,
     record: Record,
 ) -> Result<(), Refusal> {
-    let sequence = |it: &Record| Signed::sequence(it.key.as_ref()?, it.value.as_ref()?);
-    let is_compared = |it: Held<'_>| it.rank() == record.rank() || it.rank().is_signed();
+    let sequence = |record: &Record| Signed::sequence(record.key.as_ref()?, record.value.as_ref()?);
+    let is_compared = |held: Held<'_>| held.rank() == record.rank() || held.rank().is_signed();
     // The write has loaded it then.
     if permit.store().get(slot).is_some_and(is_compared)
         && let Ok(Some(held)) = permit.store().load(slot)

@@ -78,7 +78,11 @@ impl Watches {
 
     pub(crate) fn subscribe_keys(&mut self, peers: &Peers) -> KeySubscription {
         let token = self.keys.as_ref().and_then(|(token, _)| token.upgrade()).unwrap_or_default();
-        if !self.keys.as_ref().is_some_and(|(old, it)| old.strong_count() > 0 && !it.has_ended()) {
+        if !self
+            .keys
+            .as_ref()
+            .is_some_and(|(old, keys)| old.strong_count() > 0 && !keys.has_ended())
+        {
             let subscription = Subscription::new(peers, Bytes::new(), Interest::Keys);
             self.keys = Some((Arc::downgrade(&token), subscription));
         }
@@ -100,18 +104,23 @@ impl Watches {
         has_legacy: bool,
         lacks_records: bool,
     ) {
-        if let Some(subscription) = self.all().find(|it| it.awaits(call.number)) {
+        if let Some(subscription) = self.all().find(|subscription| subscription.awaits(call.number))
+        {
             subscription.on_completed(cx, call, has_legacy, lacks_records);
         }
     }
 
     pub(crate) fn on_heartbeat(&self, cx: &mut Cx<'_>) {
-        cx.events.extend(self.keys.is_some().then_some(ChordEvent::Subscribed));
+        if self.keys.is_some() {
+            cx.events.push(ChordEvent::Subscribed);
+        }
     }
 
     pub(crate) fn flush(&mut self, cx: &mut Cx<'_>, calls: &mut Calls) {
         self.keys.take_if(|(token, _)| token.strong_count() == 0);
-        self.all().for_each(|subscription| subscription.flush(cx, calls));
+        for subscription in self.all() {
+            subscription.flush(cx, calls);
+        }
     }
 
     fn all(&mut self) -> impl Iterator<Item = &mut Subscription> {

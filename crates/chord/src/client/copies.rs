@@ -93,7 +93,8 @@ impl Copies {
             && let Ok(Reply { answer: Answer::Value { value }, .. }) = call.result
         {
             let (best, value) = (result.as_ref().ok().and_then(Option::as_ref), value.to_value());
-            if best != Some(&value) && sequence(key, &value) > best.and_then(|it| sequence(key, it))
+            if best != Some(&value)
+                && sequence(key, &value) > best.and_then(|best| sequence(key, best))
             {
                 *result = Ok(Some(value));
             }
@@ -103,7 +104,11 @@ impl Copies {
             return None;
         }
         let Partial { mut event, failure, .. } = self.results.remove(&request)?;
-        match (&mut event, failure.filter(|_| cx.config.partition == Partition::Consistency)) {
+        // An available ring relies on the positions that have answered.
+        if cx.config.partition != Partition::Consistency {
+            return Some(event);
+        }
+        match (&mut event, failure) {
             (ChordEvent::Read { result, .. }, Some(reason)) => {
                 *result = Err(ReadError::Unavailable { after: TIMEOUT, reason })
             }

@@ -129,12 +129,18 @@ impl Client {
             LockState::Held { until, .. } => due.set(id, Some(until)),
             _ => {}
         }
-        let Some(change) = request.change().filter(|_| request.write.is_none()) else { return };
+        if request.write.is_some() {
+            return;
+        }
+        let Some(change) = request.change() else { return };
         let key = request.key.clone();
         match self.write(cx, calls, &key, Some(change)) {
             Ok(write) => {
                 self.ephemeral.writes.insert(write, id);
-                self.ephemeral.requests.entry(id).and_modify(|it| it.write = Some((write, cx.now)));
+                self.ephemeral
+                    .requests
+                    .entry(id)
+                    .and_modify(|request| request.write = Some((write, cx.now)));
             }
             Err(error) => self.ephemeral.on_written(cx, id, cx.now, Err(error)),
         }
@@ -164,7 +170,8 @@ impl Ephemeral {
         match event {
             ChordEvent::Written { request: write, result } if self.writes.contains_key(&write) => {
                 let id = self.writes.remove(&write)?;
-                let (_, began) = self.requests.get_mut(&id)?.write.take_if(|it| it.0 == write)?;
+                let (_, began) =
+                    self.requests.get_mut(&id)?.write.take_if(|(id, _)| *id == write)?;
                 self.on_written(cx, id, began, result.map(drop));
                 None
             }
@@ -196,7 +203,8 @@ impl Ephemeral {
     /// Whether another request of this node keeps the same key with the same value.
     fn is_shared(&self, id: RequestId) -> bool {
         let Some(own) = self.requests.get(&id) else { return false };
-        let is_same = |it: &Request| it.is_live() && it.key == own.key && it.value == own.value;
+        let is_same =
+            |other: &Request| other.is_live() && other.key == own.key && other.value == own.value;
         self.requests.iter().any(|(other, request)| *other != id && is_same(request))
     }
 }

@@ -44,7 +44,9 @@ impl Adoption {
     }
 
     pub(super) fn on_heartbeat(&mut self) {
-        (self.heartbeats, self.dials, self.requests) = (self.heartbeats.saturating_add(1), 0, 0);
+        self.heartbeats = self.heartbeats.saturating_add(1);
+        self.dials = 0;
+        self.requests = 0;
     }
 
     pub(super) fn flush(&mut self, cx: &mut Cx<'_>, io: &mut Io<'_>, changed: &BTreeSet<NodeId>) {

@@ -65,7 +65,8 @@ struct PeerCopy {
 
 impl PeerCopy {
     fn wait_for(&mut self, barrier: Option<Barrier>) {
-        (self.barrier, self.is_awaited) = (barrier.unwrap_or(self.barrier), true);
+        self.barrier = barrier.unwrap_or(self.barrier);
+        self.is_awaited = true;
     }
 
     /// Its content, if that is later than the owner's record.
@@ -92,9 +93,14 @@ impl Check {
         prior: Prior,
         waiting: Vec<(Route, Op)>,
     ) -> Self {
-        let written = held.filter(|held| prior == Prior::Outdated && !held.is_tombstone());
-        let written = written.filter(|_| peers.iter().all(|peer| cx.has_room(*peer)));
-        let known = held.filter(|_| prior == Prior::Marked).and_then(marker);
+        let all_have_room = || peers.iter().all(|peer| cx.has_room(*peer));
+        let written = match held {
+            Some(held) if prior == Prior::Outdated && !held.is_tombstone() && all_have_room() => {
+                Some(held)
+            }
+            _ => None,
+        };
+        let known = if prior == Prior::Marked { held.and_then(marker) } else { None };
         let (mut copies, mut kinds) = (Vec::new(), Vec::new());
         cx.counts.dropped += peers.len().saturating_sub(MAX_PEERS) as u64;
         for &peer in peers.iter().take(MAX_PEERS) {
@@ -128,7 +134,7 @@ impl Check {
 
     pub(super) fn on_retrieved(&mut self, from: NodeId, slot: Slot, value: &Ballot) {
         let (Phase::Peeking | Phase::Reading, Some(copy)) =
-            (&self.phase, self.copies.iter_mut().find(|it| it.barrier.peer == from))
+            (&self.phase, self.copies.iter_mut().find(|copy| copy.barrier.peer == from))
         else {
             return;
         };
@@ -174,15 +180,18 @@ impl Check {
                     self.had_key = held.is_some_and(|held| held.key.is_some());
                     let value = held.and_then(|held| held.value.as_ref());
                     let stored = self.waiting.iter().rev().find_map(|(_, op)| proposal(op));
-                    let stored = stored.filter(|it| self.had_key && !is_same(it.as_ref(), value));
+                    let stored =
+                        stored.filter(|stored| self.had_key && !is_same(stored.as_ref(), value));
                     let found = stored
-                        .or_else(|| self.copies.iter().find_map(|it| it.change(held)).cloned());
+                        .or_else(|| self.copies.iter().find_map(|copy| copy.change(held)).cloned());
                     let key = match (held, &found) {
                         (Some(held), Some(_)) => held.key.clone(),
                         (None, None) => self.key(),
                         _ => None,
                     };
-                    if let Some(key) = key.filter(|_| self.slot.is_home()) {
+                    if let Some(key) = key
+                        && self.slot.is_home()
+                    {
                         self.phase = Phase::Voting(Box::new(Vote::new(key, held, found)));
                         continue;
                     }
@@ -224,10 +233,10 @@ impl Check {
         held: Option<&Record>,
         is_imported: bool,
     ) {
-        if let Some(held) = held.filter(|_| is_imported) {
+        if is_imported && let Some(held) = held {
             self.export(cx, io, held);
         }
-        let is_protected = self.had_key || held.is_some_and(|it| it.version.counter > 0);
+        let is_protected = self.had_key || held.is_some_and(|held| held.version.counter > 0);
         io.effects.extend(self.waiting.drain(..).map(|(route, op)| {
             match is_protected && proposal(&op).is_some() {
                 // The vote has decided on it.
@@ -242,7 +251,7 @@ impl Check {
         self.copies.retain(|copy| copy.value.is_some());
         let Some(held) = held else { return };
         for copy in &mut self.copies {
-            if copy.value.take_if(|it| !is_same(it.as_ref(), held.value.as_ref())).is_some() {
+            if copy.value.take_if(|value| !is_same(value.as_ref(), held.value.as_ref())).is_some() {
                 copy.marker = None;
                 io.links.retrieve(cx, copy.barrier.peer, self.slot);
                 copy.wait_for(io.links.retrieve(cx, copy.barrier.peer, marker_slot(self.slot)));
@@ -258,7 +267,7 @@ impl Check {
         let key = held.key.clone().or_else(|| self.key());
         (content.is_some() || key != held.key).then(|| Record {
             key,
-            expiry: held.expiry.filter(|_| content.is_none()),
+            expiry: if content.is_none() { held.expiry } else { None },
             value: content.unwrap_or_else(|| held.value.clone()),
             tie: held.tie.saturating_add(1),
             ..held.clone()

@@ -58,9 +58,12 @@ impl Direct {
         });
         let Some(tables) = tables.collect::<Option<Vec<_>>>() else { return false };
         let is_blind = change.as_ref().and_then(Change::sets).is_some();
-        let reads = tables.iter().filter(|_| !is_blind);
-        let barriers =
-            reads.filter_map(|(slot, peer, _)| links.retrieve(cx, *peer, *slot)).collect();
+        let mut barriers = Vec::new();
+        if !is_blind {
+            for (slot, peer, _) in &tables {
+                barriers.extend(links.retrieve(cx, *peer, *slot));
+            }
+        }
         let deadline = is_blind.then_some(cx.now);
         self.jobs
             .insert(route.number, Job { route, change, tables, barriers, deadline, written: None });
@@ -69,7 +72,11 @@ impl Direct {
 
     pub(super) fn on_retrieved(&mut self, from: NodeId, slot: Slot, value: &Ballot) {
         let tables = self.jobs.values_mut().flat_map(|job| &mut job.tables);
-        tables.filter(|it| (it.0, it.1) == (slot, from)).for_each(|it| it.2.clone_from(value));
+        for (asked_slot, peer, answer) in tables {
+            if *asked_slot == slot && *peer == from {
+                answer.clone_from(value);
+            }
+        }
     }
 
     pub(super) fn flush(&mut self, cx: &mut Cx<'_>, io: &mut Io<'_>) {
@@ -83,10 +90,10 @@ impl Direct {
 
 impl Job {
     fn poll(&mut self, cx: &mut Cx<'_>, links: &mut Links) -> Option<Answer> {
-        if self.barriers.iter().any(|it| links.is_pending(*it)) {
+        if self.barriers.iter().any(|barrier| links.is_pending(*barrier)) {
             return None;
         }
-        if !self.barriers.iter().all(|it| links.has_passed(*it)) {
+        if !self.barriers.iter().all(|barrier| links.has_passed(*barrier)) {
             return Some(Answer::NotReady);
         }
         if self.written.is_some() {
@@ -109,13 +116,17 @@ impl Job {
         if value.as_ref().is_some_and(|value| value.len() > cx.config.max_value) {
             return Some(Answer::Refused { reason: Refusal::TooLarge });
         }
-        let tables =
-            self.tables.iter().filter(|it| is_applied && (value.is_some() || it.2.is_some()));
+        let tables = self
+            .tables
+            .iter()
+            .filter(|(_, _, held)| is_applied && (value.is_some() || held.is_some()));
         let stores = tables.map(|(slot, peer, _)| links.store(cx, *peer, *slot, value.as_ref()));
         let Some(barriers) = stores.collect() else { return Some(Answer::NotReady) };
         self.barriers = barriers;
-        let replicas = self.barriers.iter().map(|it| it.peer).collect::<BTreeSet<_>>().len() as u64;
-        let value = value.filter(|_| !is_applied || change.returns_value(true));
+        let replicas =
+            self.barriers.iter().map(|barrier| barrier.peer).collect::<BTreeSet<_>>().len() as u64;
+        let returns_value = !is_applied || change.returns_value(true);
+        let value = if returns_value { value } else { None };
         self.written =
             Some(Answer::Written { is_applied, version: Version::default(), replicas, value });
         self.poll(cx, links)

@@ -74,7 +74,8 @@ impl Gateway {
         if bytes > cx.config.max_value {
             return cx.refuse(&limits::SIZE, None);
         }
-        let max_bytes = cx.options.record_memory.map_or(MAX_BYTES, |it| MAX_BYTES.min(it / 2));
+        let max_bytes =
+            cx.options.record_memory.map_or(MAX_BYTES, |memory| MAX_BYTES.min(memory / 2));
         if self.jobs >= MAX_JOBS || self.bytes >= max_bytes {
             return cx.refuse(&limits::LEGACY_WRITES, None);
         }
@@ -116,7 +117,9 @@ impl Gateway {
     }
 
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>) {
-        while let Some((_, peer, query, value)) = self.delayed.pop_front_if(|it| it.0 <= cx.now) {
+        while let Some((_, peer, query, value)) =
+            self.delayed.pop_front_if(|(due, ..)| *due <= cx.now)
+        {
             query.send_value(cx, peer, SubFlag::Retrieved, value.as_ref());
         }
         if let Some((due, ..)) = self.delayed.front() {

@@ -44,13 +44,14 @@ enum Walk {
 impl Keys {
     /// How many announced keys have not been deleted.
     pub(super) fn count(&self) -> usize {
-        self.known.values().filter(|it| !it.is_deleted).count()
+        self.known.values().filter(|known| !known.is_deleted).count()
     }
 
     /// Lists announced keys, for a network without rs2p members.
     pub(super) fn list(&self, from: NodeId) -> Answer {
-        let mut live = self.known.range(Slot::first_at(from)..).filter(|(_, it)| !it.is_deleted);
-        let keys = live.by_ref().take(PAGE).map(|(_, it)| it.key.clone()).collect();
+        let mut live =
+            self.known.range(Slot::first_at(from)..).filter(|(_, known)| !known.is_deleted);
+        let keys = live.by_ref().take(PAGE).map(|(_, known)| known.key.clone()).collect();
         Answer::Listed { keys, next: live.next().map(|(slot, _)| slot.point()) }
     }
 
@@ -107,7 +108,7 @@ impl Keys {
                 && self
                     .known
                     .get(&home)
-                    .is_some_and(|it| answer.is_none() || it.is_deleted == has_value)
+                    .is_some_and(|known| answer.is_none() || known.is_deleted == has_value)
             {
                 self.failed.insert(home, attempts);
             }
@@ -137,7 +138,7 @@ impl Keys {
         }
         self.unread.append(&mut self.failed);
         if self.known.len() >= cx.config.max_keys {
-            self.known.retain(|_, it| !it.is_deleted);
+            self.known.retain(|_, known| !known.is_deleted);
             self.unread.retain(|home, _| self.known.contains_key(home));
         }
         for walk in self.walks.values_mut() {
@@ -155,7 +156,7 @@ impl Keys {
         while self.reads.len() < MAX_READS
             && let Some((slot, attempts)) = self.unread.pop_first()
         {
-            let key = self.known.get(&slot).map(|it| it.key.clone());
+            let key = self.known.get(&slot).map(|known| known.key.clone());
             // The owners of the mirrors then fetch and replicate what the peer has kept itself.
             for slot in key.iter().flat_map(|key| slot.siblings(key)) {
                 self.reads.insert(start(Op::Get { slot, key: None }), (slot, ATTEMPTS));
@@ -201,7 +202,7 @@ impl Keys {
     fn is_safe(&self, kind: PeerKind, home: Slot, is_deleted: bool) -> bool {
         !(kind == PeerKind::Js2p
             && is_deleted
-            && self.known.get(&home).is_some_and(|it| it.is_text))
+            && self.known.get(&home).is_some_and(|known| known.is_text))
     }
 }
 

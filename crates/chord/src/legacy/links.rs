@@ -117,7 +117,7 @@ impl Links {
     pub(super) fn before(&self, slot: Slot, member: Option<NodeId>) -> Vec<NodeId> {
         let gap = |id: &NodeId| distance(*id, slot.point());
         let mut peers: Vec<_> =
-            self.usable().filter(|id| member.is_none_or(|it| gap(id) < gap(&it))).collect();
+            self.usable().filter(|id| member.is_none_or(|member| gap(id) < gap(&member))).collect();
         peers.sort_by_key(gap);
         peers
     }
@@ -236,10 +236,13 @@ impl Links {
         let number = slot.position().high();
         // A slow peer is not suspect, but answers extend its time only while some are due.
         if let Some(rest) = peer.unanswered.checked_sub(1) {
-            (peer.unanswered, peer.heard) = (rest, now);
+            peer.unanswered = rest;
+            peer.heard = now;
         }
         if slot == barrier_slot(id, number) && (peer.passed + 1..=peer.sent).contains(&number) {
-            (peer.passed, peer.heard, self.has_progress) = (number, now, true);
+            peer.passed = number;
+            peer.heard = now;
+            self.has_progress = true;
             if number == peer.sent && mem::take(&mut peer.is_suspect) {
                 self.changed.insert(id);
             }
@@ -250,7 +253,8 @@ impl Links {
         self.has_progress = true;
         for (id, peer) in &mut self.peers {
             if peer.is_usable() && peer.passed < peer.sent && now.since(peer.heard) >= TIMEOUT {
-                (peer.is_suspect, peer.needs_barrier) = (true, true);
+                peer.is_suspect = true;
+                peer.needs_barrier = true;
                 self.changed.insert(*id);
             }
         }
@@ -258,7 +262,11 @@ impl Links {
 
     /// Repeats barriers that may have been dropped.
     pub(super) fn on_heartbeat(&mut self) {
-        self.peers.values_mut().for_each(|peer| peer.needs_barrier |= peer.is_suspect);
+        for peer in self.peers.values_mut() {
+            if peer.is_suspect {
+                peer.needs_barrier = true;
+            }
+        }
     }
 
     /// Sends one barrier for all messages since the last call.

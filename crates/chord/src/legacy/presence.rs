@@ -24,7 +24,7 @@ impl Presence {
         self.until.take_if(|until| *until <= cx.now);
         let validity = validity(cx);
         if links.sessions().next().is_some()
-            && self.until.is_none_or(|it| it.since(cx.now) < validity / 2)
+            && self.until.is_none_or(|until| until.since(cx.now) < validity / 2)
         {
             self.until = Some(cx.now + validity);
             let mut writer = cx.mesh.begin_broadcast(cx.mesh.network_time(cx.now).as_secs(), 2, 0);

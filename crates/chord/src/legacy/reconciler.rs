@@ -95,7 +95,7 @@ impl Reconciler {
             Op::Write { change: Change::Set { value }, .. }
                 if !is_busy
                     && view.records.load(slot).is_ok_and(|held| {
-                        is_same(Some(value), held.as_ref().and_then(|it| it.value.as_ref()))
+                        is_same(Some(value), held.as_ref().and_then(|held| held.value.as_ref()))
                     }) =>
             {
                 Some(DONE)
@@ -119,9 +119,11 @@ impl Reconciler {
 
     pub(super) fn on_retrieved(&mut self, from: NodeId, slot: Slot, value: &Ballot) {
         let entries = self.slots.range_mut(Slot::first_at(slot.point())..);
-        for (due, entry) in entries.take_while(|(it, _)| it.point() == slot.point()) {
+        for (due, entry) in entries.take_while(|(other, _)| other.point() == slot.point()) {
             self.due.insert(*due);
-            entry.check.iter_mut().for_each(|(check, _)| check.on_retrieved(from, slot, value));
+            if let Some((check, _)) = &mut entry.check {
+                check.on_retrieved(from, slot, value);
+            }
         }
     }
 
@@ -155,7 +157,8 @@ impl Reconciler {
         // Legacy peers need three tables to read a key.
         self.is_last_member &= io.view.is_leaving && io.view.has_all_mirrors;
         let range = if self.is_last_member { Some(Range::WHOLE) } else { io.view.served() };
-        if self.range != range || range.is_some_and(|it| changed.iter().any(|id| it.contains(*id)))
+        if self.range != range
+            || range.is_some_and(|range| changed.iter().any(|id| range.contains(*id)))
         {
             io.links.has_failed_stores = false;
             self.restart(io, range);
@@ -184,10 +187,13 @@ impl Reconciler {
             let from = peers.min_by_key(|id| distance(range.from, *id))?;
             Some(if self.is_last_member { range } else { Range { from, ..range } })
         });
-        (self.range, self.scan) = (range, shared.map(|range| (range, None)));
+        self.range = range;
+        self.scan = shared.map(|range| (range, None));
         self.cursor = shared.map(|_| io.view.records.head());
         self.synced.clear();
-        self.slots.values_mut().for_each(|entry| entry.is_outdated = true);
+        for entry in self.slots.values_mut() {
+            entry.is_outdated = true;
+        }
     }
 
     fn is_synced(&self, view: View<'_>, slot: Slot) -> bool {
@@ -213,7 +219,9 @@ impl Reconciler {
 
     fn advance(&mut self, cx: &mut Cx<'_>, io: &mut Io<'_>, slot: Slot) {
         let Ok(held) = io.view.records.load(slot) else {
-            self.unloaded.extend(self.slots.contains_key(&slot).then_some(slot));
+            if self.slots.contains_key(&slot) {
+                self.unloaded.insert(slot);
+            }
             return;
         };
         let held = held.as_ref();
@@ -223,7 +231,8 @@ impl Reconciler {
                 (self.peers(cx, io.links, io.view, slot), mem::take(&mut entry.waiting));
             let paid = waiting.iter().map(|(_, op)| cost(op)).sum();
             entry.is_outdated = false;
-            let is_versioned = io.view.records.get(slot).is_some_and(|it| it.version().counter > 0);
+            let is_versioned =
+                io.view.records.get(slot).is_some_and(|held| held.version().counter > 0);
             let prior = match mem::take(&mut entry.is_written) {
                 _ if self.is_synced(io.view, slot) => Prior::Marked,
                 true if is_versioned && waiting.is_empty() => Prior::Outdated,

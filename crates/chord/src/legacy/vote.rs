@@ -49,7 +49,9 @@ impl Vote {
 
     /// Returns whether the request belongs to this vote.
     pub(super) fn on_completed(&mut self, number: u64, answer: Option<&Answer>) -> bool {
-        let Some(index) = self.running.iter().position(|it| *it == number) else { return false };
+        let Some(index) = self.running.iter().position(|running| *running == number) else {
+            return false;
+        };
         self.running.swap_remove(index);
         if let Some(Answer::Record { record }) = answer {
             let record = record.clone().unwrap_or_default();
@@ -58,7 +60,7 @@ impl Vote {
             let confirms = self
                 .proposal
                 .as_ref()
-                .is_some_and(|it| is_same(it.as_ref(), record.value.as_ref()));
+                .is_some_and(|ballot| is_same(ballot.as_ref(), record.value.as_ref()));
             if record.version == self.held.version || record.version > self.held.version && confirms
             {
                 self.ballots.push(record.value);
@@ -80,15 +82,16 @@ impl Vote {
         if held.is_some_and(|held| *held != self.held) {
             return Poll::Ready(None);
         }
-        let winner =
-            majority(&self.ballots).filter(|it| !is_same(it.as_ref(), self.held.value.as_ref()));
+        let winner = majority(&self.ballots)
+            .filter(|winner| !is_same(winner.as_ref(), self.held.value.as_ref()));
         if winner.is_some() || self.running.is_empty() && self.rounds == 0 {
             return Poll::Ready(winner.cloned());
         }
         if self.running.is_empty() && cx.now < self.next_round {
             cx.wake(Timer::Legacy, self.next_round.since(cx.now));
         } else if self.running.is_empty() {
-            (self.rounds, self.next_round) = (self.rounds - 1, cx.now + PAUSE);
+            self.rounds -= 1;
+            self.next_round = cx.now + PAUSE;
             self.ballots = self.proposal.iter().cloned().collect();
             let fetch = |slot| calls.start(cx, Caller::Legacy, Op::Fetch { slot }, TIMEOUT);
             self.running = home.siblings(&self.key).map(fetch).collect();
@@ -99,9 +102,9 @@ impl Vote {
 
 /// The content on which three tables agree.
 pub(super) fn majority(ballots: &[Ballot]) -> Option<&Ballot> {
-    ballots
-        .iter()
-        .find(|one| ballots.iter().filter(|it| is_same(it.as_ref(), one.as_ref())).count() >= 3)
+    ballots.iter().find(|one| {
+        ballots.iter().filter(|other| is_same(other.as_ref(), one.as_ref())).count() >= 3
+    })
 }
 
 const ROUNDS: u32 = 4;

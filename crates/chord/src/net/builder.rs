@@ -205,10 +205,12 @@ impl ChordBuilder {
         self.chord.timeout = self.timeout.unwrap_or(self.chord.timeout);
         self.chord.fit_memory(&mut self.options);
         if let Some(bytes) = self.max_bytes {
-            (self.chord.max_bytes, self.options.value_memory) = (bytes, None);
+            self.chord.max_bytes = bytes;
+            self.options.value_memory = None;
         }
         if let Some(records) = self.max_records {
-            (self.chord.max_records, self.options.record_memory) = (records, None);
+            self.chord.max_records = records;
+            self.options.record_memory = None;
         }
         self.options.follows_disk &= self.max_bytes.is_none();
         self.options.cache_bytes = self.cache_bytes.unwrap_or(self.options.cache_bytes);

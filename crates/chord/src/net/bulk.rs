@@ -95,7 +95,7 @@ impl Total {
     fn note(&mut self, result: Option<Result<Result<usize, ChordError>, JoinError>>) {
         let Some(result) = result.map(outcome) else { return };
         self.may_have_written |=
-            result.as_ref().err().is_none_or(|it| it.retry() == Retry::IfIdempotent);
+            result.as_ref().err().is_none_or(|error| error.retry() == Retry::IfIdempotent);
         if let Ok(lowest) = self.replicas {
             self.replicas = result.map(|count| Some(count.min(lowest.unwrap_or(count))));
         }

@@ -62,7 +62,7 @@ impl ChordSocket {
             after: Duration::ZERO,
             reason: Unavailable::InvalidReply,
         };
-        let value = value.and_then(|it| it.as_i64()).ok_or(invalid)?;
+        let value = value.and_then(|value| value.as_i64()).ok_or(invalid)?;
         Ok(Acknowledgement { replicas, version, value })
     }
 

@@ -43,7 +43,7 @@ impl ChordSocket {
         &self,
         keys: impl IntoIterator<Item = impl AsRef<[u8]>>,
     ) -> Result<Vec<Option<Value>>, ChordError> {
-        let keys = Vec::from_iter(keys.into_iter().map(|it| Bytes::copy_from_slice(it.as_ref())));
+        let keys = Vec::from_iter(keys.into_iter().map(|key| Bytes::copy_from_slice(key.as_ref())));
         let (mut values, mut reading) = (vec![None; keys.len()], JoinSet::new());
         let mut keys = keys.into_iter().enumerate();
         loop {

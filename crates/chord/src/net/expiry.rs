@@ -34,7 +34,7 @@ impl ChordSocket {
     /// The node has stopped.
     pub fn network_time(&self) -> Result<Time, Stopped> {
         let node = self.mesh().node();
-        node.read(|it| it.mesh().network_time(node.now()))
+        node.read(|machine| machine.mesh().network_time(node.now()))
     }
 
     /// Gives a key the expiry of `options`, or none, and keeps its value. Returns `false` if the key is absent or has

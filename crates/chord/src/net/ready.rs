@@ -80,7 +80,8 @@ impl ChordSocket {
                 self.chord.read(|chord| (chord.status(), chord.replicates_successors()))?;
             let serves = status.serves.is_ok();
             if !serves || transferred != status.counts.transferred {
-                (idle, transferred) = (Duration::ZERO, status.counts.transferred);
+                idle = Duration::ZERO;
+                transferred = status.counts.transferred;
             }
             let is_done = serves && (replicates || idle >= MAX_IDLE);
             if is_done || status.membership == Membership::Leeching {

@@ -19,7 +19,9 @@ pub(super) fn resolve_names(chord: &Handle<Chord>) {
             loop {
                 let addresses = resolve(&name).await.ok();
                 let update = |chord: &mut Chord| {
-                    addresses.into_iter().for_each(|it| chord.on_seed_resolved(name.clone(), it));
+                    if let Some(addresses) = addresses {
+                        chord.on_seed_resolved(name.clone(), addresses);
+                    }
                     chord.ring_settings().id.is_none()
                 };
                 let is_waiting = weak.upgrade().and_then(|node| {

@@ -75,7 +75,7 @@ impl ChordSocket {
         if let Err(ChordError::Write(WriteError::Refused(Refusal::Invalid))) = result
             && let Some(new) = Signed::verify(key, value)
             && let Some(stored) = self.get(key).await?
-            && Signed::verify(key, &stored).is_some_and(|it| it.sequence >= new.sequence)
+            && Signed::verify(key, &stored).is_some_and(|old| old.sequence >= new.sequence)
         {
             return Ok(None);
         }

@@ -149,7 +149,9 @@ impl LiveStore for ChordSocket {
         changes: &mut Watch,
         cx: &mut Context<'_>,
     ) -> Poll<Option<(Bytes, Option<Value>)>> {
-        Pin::new(changes).poll_next(cx).map(|change| change.map(|it| (it.key, it.value)))
+        Pin::new(changes)
+            .poll_next(cx)
+            .map(|change| change.map(|change| (change.key, change.value)))
     }
 
     fn poll_event(changes: &mut Watch, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {

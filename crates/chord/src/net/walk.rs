@@ -118,7 +118,8 @@ impl Walk {
             let Some(event) = ended.map_or(Err(Stopped.into()), outcome).transpose() else {
                 continue;
             };
-            (self.next, self.has_asked) = (None, false);
+            self.next = None;
+            self.has_asked = false;
             let (part, next) = part_of(event?)?;
             // Stop after one pass around the ring.
             self.next = next.filter(|next| *next > from);

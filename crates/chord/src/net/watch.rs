@@ -126,7 +126,9 @@ impl Watch {
                 return Poll::Ready(Some(event));
             }
             let wakeup = ready!(Pin::new(&mut self.wakeups).poll_next(cx));
-            match wakeup.and_then(|_| self.chord.with(|it, cx| it.take_watched(cx, self.id)).ok()) {
+            match wakeup
+                .and_then(|_| self.chord.with(|chord, cx| chord.take_watched(cx, self.id)).ok())
+            {
                 Some(events) => self.events = events.into_iter(),
                 None => self.has_ended = true,
             }

@@ -148,7 +148,9 @@ impl Chord {
     pub fn pause_upkeep(&mut self, cx: &mut Context<'_, Self>, pauses: bool) {
         self.is_upkeep_paused = pauses;
         self.enter(cx, |_, cx| {
-            PERIODIC.into_iter().for_each(|timer| cx.wake(timer, Duration::ZERO))
+            for timer in PERIODIC {
+                cx.wake(timer, Duration::ZERO);
+            }
         });
     }
 
@@ -165,7 +167,8 @@ impl Chord {
     ) -> R {
         // A client follows its ring.
         let ring = self.ring_settings();
-        (self.config.partition, self.config.replicas) = (ring.partition, ring.replicas);
+        self.config.partition = ring.partition;
+        self.config.replicas = ring.replicas;
         let Self { node, config, options, rng, counts, timers, events, .. } = self;
         let (now, id, incarnation) = (cx.now(), cx.id(), self.incarnation);
         act(
@@ -307,7 +310,9 @@ impl Protocol for Chord {
             node.flush(cx);
             node.replica.store_mut().flush(cx);
         });
-        self.events.drain(..).for_each(|event| cx.emit(event));
+        for event in self.events.drain(..) {
+            cx.emit(event);
+        }
         if let Some(next) =
             self.timers.next().filter(|next| cx.timer(()).is_none_or(|set| *next < set))
         {

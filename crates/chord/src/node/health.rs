@@ -68,7 +68,9 @@ impl Chord {
     /// Asks the replicas of this node's range for a sign of life. Those that give none within 1.5 s are suspect.
     pub fn ping_replicas(&mut self, cx: &mut Context<'_, Self>) {
         self.enter(cx, |node, cx| {
-            node.replica.group().into_iter().for_each(|id| node.peers.ping(cx, id));
+            for id in node.replica.group() {
+                node.peers.ping(cx, id);
+            }
         });
     }
 
@@ -133,7 +135,7 @@ impl Node {
         }
         let (own, mut blocked) = (self.replica.group(), self.blocking_groups());
         blocked.extend(
-            self.replica.lacked_groups().iter().filter(|it| self.is_half_dead(it)).cloned(),
+            self.replica.lacked_groups().iter().filter(|group| self.is_half_dead(group)).cloned(),
         );
         let mut reached = Vec::new();
         match self.member.range() {

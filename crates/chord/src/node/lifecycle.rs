@@ -107,7 +107,8 @@ impl Lifecycle {
         if let Some(saved) = saved {
             self.admission.resume(saved.settings);
             self.redials.set_neighbours(saved.neighbours.iter().cloned());
-            (self.saved, self.is_migrating) = (saved, false);
+            self.saved = saved;
+            self.is_migrating = false;
         } else if self.admission.settings().id.is_none() {
             self.admission
                 .resume(RingSettings { id: Some(RingId::MIGRATED), ..self.admission.settings() });
@@ -140,7 +141,7 @@ impl Lifecycle {
             return refusal;
         }
         let settings = self.admission.settings();
-        match self.admission.other_rings(peers).find(|it| it.theirs.id.is_some()) {
+        match self.admission.other_rings(peers).find(|other| other.theirs.id.is_some()) {
             Some(other) => NotServing::OtherRing(Box::new(other)),
             None if self.wants_to_join && self.has_lost_data => NotServing::LostData,
             None if self.wants_to_join && self.is_consistent() && settings.id.is_none() => {
@@ -184,7 +185,8 @@ impl Lifecycle {
     }
 
     pub(super) fn join(&mut self) {
-        (self.wants_to_join, self.needs_redials) = (true, true);
+        self.wants_to_join = true;
+        self.needs_redials = true;
     }
 
     /// Begins the operator's command to create a ring.
@@ -329,19 +331,21 @@ impl Lifecycle {
             replica.note_leaving();
             let records = replica.store().len();
             if replica.take_others_progress() || records < leaving.records {
-                (leaving.deadline, leaving.records) =
-                    (cx.now + LEAVE_TIMEOUT, records.min(leaving.records));
+                leaving.deadline = cx.now + LEAVE_TIMEOUT;
+                leaving.records = records.min(leaving.records);
             }
         }
         let is_alone = || is_alone(peers);
-        self.seeds.take_if(|_| peers.members().next().is_some());
+        if self.seeds.is_some() && peers.members().next().is_some() {
+            self.seeds = None;
+        }
         let handed_over =
             if self.is_leaving() && is_alone() { legacy.hand_over_all() } else { None };
         if handed_over == Some(true) {
             replica.clear();
         }
-        if let Some(left) = self.leaving.take_if(|it| {
-            replica.is_dispensable(cx.now) || handed_over.is_some() || cx.now >= it.deadline
+        if let Some(left) = self.leaving.take_if(|leaving| {
+            replica.is_dispensable(cx.now) || handed_over.is_some() || cx.now >= leaving.deadline
         }) {
             let is_voter = if is_alone() {
                 replica.shares_its_range(cx.id)
@@ -355,7 +359,9 @@ impl Lifecycle {
             tracing::info!(not_handed_over = lost, "left the ring");
             replica.resign(cx.id);
             cx.events.extend(
-                left.requests.into_iter().map(|it| ChordEvent::Left { request: Some(it), lost }),
+                left.requests
+                    .into_iter()
+                    .map(|request| ChordEvent::Left { request: Some(request), lost }),
             );
         }
         if self.leaving.is_some() {
@@ -379,7 +385,7 @@ impl Lifecycle {
             || cx.config.creates == Some(true)
             || replica.is_recovering()
             || cx.counts.leases > 0
-                && replica.known_groups(Range::WHOLE).iter().all(|it| *it == [cx.id]);
+                && replica.known_groups(Range::WHOLE).iter().all(|group| *group == [cx.id]);
         // Options that differ from those of the peers are more likely a mistake than a new ring.
         let is_misplaced = || matches!(self.obstacle(peers), NotServing::OtherRing(_));
         let (has_history, is_consistent) = (replica.has_history(), self.is_consistent());
@@ -392,7 +398,7 @@ impl Lifecycle {
             // Records without groups come from a migrated store. Its members may all have seeds, and no ring yet.
             let is_entitled = self.creates != Creates::Never
                 || replica.store().len() > 0 && has_no_ring
-                || self.seeds.is_some_and(|it| legacy.dialled_peers() >= it);
+                || self.seeds.is_some_and(|seeds| legacy.dialled_peers() >= seeds);
             is_entitled && !self.has_lost_data && is_alone() && !is_misplaced()
         };
         // The peer has a ring that this node cannot join, and a second one would serve outdated records.

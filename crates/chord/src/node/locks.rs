@@ -107,12 +107,15 @@ impl Chord {
     /// The requests that hold an [ephemeral](Self::set_ephemeral) key.
     pub(crate) fn ephemeral_keys(&self) -> Vec<RequestId> {
         let states = self.node.client.ephemeral.states();
-        states.filter(|(_, it)| matches!(it, LockState::Held { .. })).map(|(id, _)| id).collect()
+        states
+            .filter(|(_, state)| matches!(state, LockState::Held { .. }))
+            .map(|(id, _)| id)
+            .collect()
     }
 
     /// Whether an owner has yet to confirm the release of a lock or key.
     pub(crate) fn is_releasing(&self) -> bool {
         self.node.locks.is_releasing()
-            || self.node.client.ephemeral.states().any(|(_, it)| *it == LockState::Releasing)
+            || self.node.client.ephemeral.states().any(|(_, state)| *state == LockState::Releasing)
     }
 }

@@ -220,7 +220,7 @@ impl Chord {
     ) -> Result<RequestId, WriteError> {
         self.write(cx, key.as_ref(), |cx| {
             let [expected, value] =
-                [expected, value].map(|it| it.map(|it| encode(cx, it)).transpose());
+                [expected, value].map(|operand| operand.map(|value| encode(cx, value)).transpose());
             Ok(Change::Swap { expected: expected?, value: value? })
         })
     }
@@ -240,7 +240,7 @@ impl Chord {
     ) -> Result<RequestId, WriteError> {
         let (millis, is_relative) = expiry(key.as_ref(), options)?;
         self.write(cx, key.as_ref(), |cx| {
-            let expected = expected.map(|it| encode(cx, it)).transpose()?;
+            let expected = expected.map(|value| encode(cx, value)).transpose()?;
             Ok(Change::Replace { expected, value: encode(cx, value)?, millis, is_relative })
         })
     }
@@ -361,7 +361,7 @@ impl Chord {
     ) -> Result<RequestId, WriteError> {
         let (millis, is_relative) = expiry(unsigned(key)?, options)?;
         self.write(cx, key, |cx| {
-            let expected = expected.map(|it| encode(cx, it)).transpose()?;
+            let expected = expected.map(|value| encode(cx, value)).transpose()?;
             Ok(Change::Expire { expected, millis, is_relative })
         })
     }

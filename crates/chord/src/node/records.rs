@@ -44,7 +44,9 @@ impl Chord {
     /// Deletes the [withheld](Self::withheld) values on this node, and returns their number.
     pub fn drop_withheld(&mut self) -> usize {
         let slots = self.store().withheld().clone();
-        slots.iter().for_each(|slot| self.store_mut().remove(*slot));
+        for slot in &slots {
+            self.store_mut().remove(*slot);
+        }
         slots.len()
     }
 
@@ -77,10 +79,14 @@ impl Chord {
         let entries: Vec<_> = entries.into_iter().collect();
         let other_settings = |_| RestoreError { name: Bytes::from_static(RING) };
         let saved: Option<Saved> = find_state(&entries, RING)?;
-        saved.iter().try_for_each(|it| self.node.lifecycle.check(it)).map_err(other_settings)?;
+        if let Some(saved) = &saved {
+            self.node.lifecycle.check(saved).map_err(other_settings)?;
+        }
         let were_off = find_state(&entries, MIRRORS)?;
         self.node.replica.restore(&entries)?;
-        were_off.into_iter().for_each(|it| self.node.mirrors.restore(it));
+        if let Some(were_off) = were_off {
+            self.node.mirrors.restore(were_off);
+        }
         if saved.is_some() || self.node.replica.has_history() {
             self.node.lifecycle.resume(saved);
         }

@@ -150,7 +150,7 @@ impl Standing {
     }
 
     pub(super) fn on_present(&mut self, peers: &Peers, members: Vec<Contact>) {
-        for contact in members.into_iter().filter(|it| peers.reach(it.id) != Reach::Live) {
+        for contact in members.into_iter().filter(|member| peers.reach(member.id) != Reach::Live) {
             let has_room =
                 self.present.len() < MAX_PRESENT || self.present.contains_key(&contact.id);
             if self.is_unwell() && has_room {

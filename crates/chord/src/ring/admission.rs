@@ -74,7 +74,8 @@ impl Admission {
 
     /// Continues in the ring of a store.
     pub(crate) fn resume(&mut self, ring: RingSettings) {
-        (self.own.ring, self.own.role) = (ring, Role::Holder);
+        self.own.ring = ring;
+        self.own.role = Role::Holder;
         self.announced = self.own;
     }
 
@@ -100,12 +101,14 @@ impl Admission {
     /// The peers that store data for another ring, or want to.
     pub(crate) fn other_rings(&self, peers: &Peers) -> impl Iterator<Item = OtherRing> {
         let ours = self.own.ring;
-        let others = peers.hellos().filter(|(_, it)| it.role != Role::Client);
-        others.filter(move |(_, it)| !ours.admits(&it.ring)).map(move |(peer, hello)| OtherRing {
-            peer,
-            address: peers.contact(peer).map(|it| it.address),
-            theirs: hello.ring,
-            ours,
+        let others = peers.hellos().filter(|(_, hello)| hello.role != Role::Client);
+        others.filter(move |(_, hello)| !ours.admits(&hello.ring)).map(move |(peer, hello)| {
+            OtherRing {
+                peer,
+                address: peers.contact(peer).map(|contact| contact.address),
+                theirs: hello.ring,
+                ours,
+            }
         })
     }
 
@@ -144,7 +147,8 @@ impl Admission {
         is_ready: bool,
         vote: Option<Ballot>,
     ) {
-        (self.own.is_ready, self.own.vote) = (is_ready, vote);
+        self.own.is_ready = is_ready;
+        self.own.vote = vote;
         self.announce(cx, peers, false);
     }
 
@@ -219,7 +223,8 @@ impl Admission {
 
     fn announce(&mut self, cx: &mut Cx<'_>, peers: &Peers, is_heartbeat: bool) {
         if self.own.ring.id.is_some() {
-            (self.own.is_ready, self.own.vote) = (false, None);
+            self.own.is_ready = false;
+            self.own.vote = None;
         }
         let mut known = self.announced;
         // Nothing depends on the id of an available ring, so no peer can cause a flood by lowering it.
@@ -228,7 +233,9 @@ impl Admission {
         }
         if known != self.own {
             self.announced = self.own;
-            peers.ids().for_each(|id| self.introduce(cx, id, false));
+            for id in peers.ids() {
+                self.introduce(cx, id, false);
+            }
         }
     }
 }

@@ -35,13 +35,13 @@ impl Election {
         let may_stand = right == Right::Stand;
         let votes = || peers.without_ring().map(|(id, hello)| (id, hello.vote));
         // Of two candidates, the one with the higher id withdraws.
-        let stands =
-            may_stand && !votes().any(|(_, vote)| vote.is_some_and(|it| it.candidate < cx.id));
+        let stands = may_stand
+            && !votes().any(|(_, vote)| vote.is_some_and(|ballot| ballot.candidate < cx.id));
         self.vote.take_if(|ballot| {
             if ballot.candidate == cx.id { !stands } else { has_withdrawn(peers, *ballot) }
         });
         if self.vote.is_none() && right != Right::Abstain {
-            self.vote = votes().find_map(|(id, vote)| vote.filter(|it| it.candidate == id));
+            self.vote = votes().find_map(|(id, vote)| vote.filter(|ballot| ballot.candidate == id));
         }
         if self.vote.is_none() && stands {
             self.candidacies += 1;

@@ -33,7 +33,8 @@ impl Flow {
     }
 
     pub(super) fn on_announced(&mut self, now: Time) {
-        (self.arriving, self.is_announced) = (Some(now), true);
+        self.arriving = Some(now);
+        self.is_announced = true;
     }
 
     pub(super) fn on_message(&mut self) {

@@ -32,8 +32,8 @@ impl Guides {
             None => cx
                 .mesh
                 .link_to(*id)
-                .and_then(|it| cx.mesh.link(it)?.peer())
-                .is_some_and(|it| !it.can(super::CAPABILITY)),
+                .and_then(|link| cx.mesh.link(link)?.peer())
+                .is_some_and(|handshake| !handshake.can(super::CAPABILITY)),
         })
     }
 }

@@ -94,11 +94,12 @@ impl Member {
     ) {
         let me = cx.id;
         if let Some(ring) = self.ring() {
-            if ring.predecessor().is_none_or(|it| between(it, owner.id, me) || peers.is_gone(it)) {
+            if ring.predecessor().is_none_or(|id| between(id, owner.id, me) || peers.is_gone(id)) {
                 peers.want(cx, &owner);
             }
-            let nearer = neighbours.successors.iter().filter(|it| it.id != me && ring.owns(it.id));
-            if let Some(nearest) = nearer.min_by_key(|it| distance(me, it.id)) {
+            let nearer =
+                neighbours.successors.iter().filter(|next| next.id != me && ring.owns(next.id));
+            if let Some(nearest) = nearer.min_by_key(|next| distance(me, next.id)) {
                 peers.want(cx, nearest);
             }
         } else if self.is_joining() && owner.id != me {
@@ -207,7 +208,8 @@ impl Member {
             peers.want(cx, predecessor);
         }
         let nearer = peers.member_after(cx.id).filter(|id| ring.owns(*id));
-        if let Some(next) = nearer.or(ring.successor().filter(|_| has_lost || is_joining)) {
+        let successor = if has_lost || is_joining { ring.successor() } else { None };
+        if let Some(next) = nearer.or(successor) {
             self.ask(cx, peers, next);
         }
         if has_lost {
@@ -234,7 +236,10 @@ impl Member {
     ) {
         let (State::Member(before) | State::Joining(Some(before))) = &self.state else { return };
         let is_next = before.successor() == Some(from) || before.owns(from);
-        let Some(contact) = peers.contact(from).filter(|_| is_next) else { return };
+        if !is_next {
+            return;
+        }
+        let Some(contact) = peers.contact(from) else { return };
         peers.on_answer(from, true);
         // A member takes its range out of service, so it must not wait for a dial to the node that has the records.
         let is_dialling = before.predecessor().is_some_and(|id| peers.is_dialling(id));

@@ -165,7 +165,7 @@ impl Peer {
 
     /// Whether its ring is known. A member always has one.
     fn is_introduced(&self) -> bool {
-        self.hello.is_some_and(|it| it.ring.id.is_some() || !self.is_member())
+        self.hello.is_some_and(|hello| hello.ring.id.is_some() || !self.is_member())
     }
 
     fn is_admitted(&self) -> bool {
@@ -272,7 +272,7 @@ impl Peers {
     }
 
     pub(crate) fn is_strange_member(&self, id: NodeId) -> bool {
-        self.peers.get(&id).is_some_and(|it| it.is_stranger && it.is_member())
+        self.peers.get(&id).is_some_and(|peer| peer.is_stranger && peer.is_member())
     }
 
     /// This node has obtained a lease in view of all current members.
@@ -453,7 +453,10 @@ impl Peers {
     /// Another node waits for a peer. A takeover needs the suspicion of all neighbours, so they count
     /// together, and not one after the other.
     pub(super) fn on_silent(&mut self, cx: &mut Cx<'_>, id: NodeId) {
-        let Some(peer) = self.peers.get_mut(&id).filter(|_| is_quiet(cx, id)) else { return };
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        if !is_quiet(cx, id) {
+            return;
+        }
         if peer.owes < Some(GRACE) {
             peer.owes = Some(GRACE);
             cx.send(id, RING, &RingMessage::Ping);
@@ -552,9 +555,10 @@ impl Peers {
 
     /// The members whose consent a takeover of a peer's range needs.
     fn neighbours_of(&self, cx: &Cx<'_>, id: NodeId) -> Vec<NodeId> {
-        let before = self.members_before(id).filter(|it| *it != id).take(cx.config.replicas());
+        let before =
+            self.members_before(id).filter(|other| *other != id).take(cx.config.replicas());
         let mut neighbours: Vec<_> = before.collect();
-        neighbours.extend(self.member_after(id).filter(|it| !neighbours.contains(it)));
+        neighbours.extend(self.member_after(id).filter(|next| !neighbours.contains(next)));
         neighbours
     }
 

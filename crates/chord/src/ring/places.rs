@@ -68,7 +68,9 @@ impl Places {
             successors.iter().copied().chain(predecessor).filter(|id| !peers.is_gone(*id));
         let is_client = ring.is_none() && peers.members().next().is_some();
         let mut ids: Vec<_> = neighbours.chain(peers.members()).collect();
-        ids.extend((!is_client).then_some(cx.id));
+        if !is_client {
+            ids.push(cx.id);
+        }
         self.offered.retain(|asker, (range, at, _)| {
             *asker != to
                 && cx.now.since(*at) < RESERVED_FOR
@@ -80,7 +82,7 @@ impl Places {
         // In a large ring, this node knows the members without gaps only up to its last successor.
         let is_whole = successors.len() < cx.config.successors()
             || predecessor.is_some_and(|id| successors.contains(&id));
-        let end = successors.last().filter(|_| !is_whole).map(|last| top(*last));
+        let end = if is_whole { None } else { successors.last().map(|last| top(*last)) };
         let zone = peers.zone(cx.id, to);
         let range = choose(top(cx.id), end, points, zone, cx.config.replicas());
         if self.offered.len() < MAX_RESERVED {
@@ -114,7 +116,9 @@ fn choose(
         end.is_none_or(|end| point.wrapping_sub(start) <= end.wrapping_sub(start))
     });
     let (points, zones): (Vec<_>, Vec<_>) = points.into_iter().unzip();
-    let nexts = points.iter().skip(1).chain(points.first().filter(|_| end.is_none()));
+    // The gap from the last point to the first one is known only if the whole ring is.
+    let after_last = if end.is_none() { points.first() } else { None };
+    let nexts = points.iter().skip(1).chain(after_last);
     let gap = |(from, to): (&u64, &u64)| (*from, to.wrapping_sub(*from).wrapping_sub(1));
     let gaps: Vec<_> = points.iter().zip(nexts).map(gap).collect();
     // A member holds `replicas` ranges in a row, so of two equal gaps, the one among larger ones comes first.
@@ -134,7 +138,7 @@ fn choose(
     } else {
         (0..gaps.len()).max_by_key(weight)
     };
-    let (from, width) = best.map_or((start, u64::MAX), |it| gaps[it]);
+    let (from, width) = best.map_or((start, u64::MAX), |index| gaps[index]);
     around(from.wrapping_add(width / 2), width)
 }
 

@@ -90,8 +90,10 @@ impl Redials {
 
     /// Whether each seed has been dialled once.
     pub(crate) fn has_tried_seeds(&self) -> bool {
-        !self.seeds.values().any(|it| matches!(it, Addresses::Pending))
-            && self.seed_addresses().all(|it| self.targets.get(it).is_some_and(|it| it.is_tried))
+        !self.seeds.values().any(|addresses| matches!(addresses, Addresses::Pending))
+            && self
+                .seed_addresses()
+                .all(|address| self.targets.get(address).is_some_and(|target| target.is_tried))
     }
 
     /// For each address of a seed, the node that was last found there.
@@ -107,11 +109,12 @@ impl Redials {
             Addresses::Pending => 1,
             Addresses::Several(all) => {
                 largest_family(all.iter())
-                    - largest_family(all.iter().filter(|it| node(it).is_some()))
+                    - largest_family(all.iter().filter(|address| node(address).is_some()))
             }
         });
-        let is_pending = |it: &&Endpoint| matches!(self.seeds.get(it), Some(Addresses::Pending));
-        let resolved = self.seed_addresses().filter(|it| !is_pending(it));
+        let is_pending =
+            |seed: &&Endpoint| matches!(self.seeds.get(seed), Some(Addresses::Pending));
+        let resolved = self.seed_addresses().filter(|seed| !is_pending(seed));
         let mut nodes: Vec<NodeId> = resolved.filter_map(node).collect();
         nodes.sort_unstable();
         nodes.dedup();
@@ -157,8 +160,11 @@ impl Redials {
             ring.successors().len() < cx.config.successors()
                 || ring.successors().last().is_some_and(|id| *id < cx.id)
         });
-        let seeds = self.seed_addresses().filter(|_| dials_seeds);
-        let mut wanted: Vec<Endpoint> = seeds.chain(self.neighbours.keys()).cloned().collect();
+        let mut wanted: Vec<Endpoint> = Vec::new();
+        if dials_seeds {
+            wanted.extend(self.seed_addresses().cloned());
+        }
+        wanted.extend(self.neighbours.keys().cloned());
         wanted.sort_unstable();
         wanted.dedup();
         self.targets.retain(|address, _| wanted.binary_search(address).is_ok());
@@ -207,14 +213,17 @@ impl Redials {
         }
         let targets = &self.targets;
         self.neighbours.retain(|address, lost| {
-            match targets.get(address).and_then(|it| it.node).filter(|id| is_linked(cx, peers, *id))
+            match targets
+                .get(address)
+                .and_then(|target| target.node)
+                .filter(|id| is_linked(cx, peers, *id))
             {
                 Some(id) => {
                     *lost = None;
                     // Other members are nearer to it. A node that has not joined can lose its ring again.
                     let is_distant =
                         member.ring().is_some() && peers.is_live_member(id) && !near.contains(&id);
-                    id != cx.id && !is_distant && !peers.former_members().any(|it| it == id)
+                    id != cx.id && !is_distant && !peers.former_members().any(|former| former == id)
                 }
                 None => cx.now.since(*lost.get_or_insert(cx.now)) < LOST_FOR,
             }
@@ -262,7 +271,8 @@ impl Target {
             self.node = own.or_else(|| peers.at(address)).or(self.node);
         }
         if self.node.is_some_and(|id| is_linked(cx, peers, id) || cx.mesh.is_revoked(id)) {
-            (self.is_tried, self.due) = (true, None);
+            self.is_tried = true;
+            self.due = None;
             return None;
         }
         let is_first = !self.is_tried && !self.is_dialled;
@@ -291,7 +301,7 @@ fn is_linked(cx: &Cx<'_>, peers: &Peers, id: NodeId) -> bool {
 /// The number of IPv4 or of IPv6 addresses, whichever is higher. One node often has one of each.
 fn largest_family<'a>(addresses: impl Iterator<Item = &'a Endpoint>) -> usize {
     let (v4, v6): (Vec<_>, Vec<_>) =
-        addresses.partition(|it| matches!(it, Endpoint::Socket(SocketAddr::V4(_))));
+        addresses.partition(|address| matches!(address, Endpoint::Socket(SocketAddr::V4(_))));
     v4.len().max(v6.len())
 }
 
@@ -314,7 +324,10 @@ mod tests {
         let mut redials = Redials::default();
         let name: Endpoint = "ring.example:1".parse().unwrap();
         redials.add_seeds(other_seeds.iter().map(|(seed, _)| seed.parse().unwrap()));
-        redials.on_resolved(name, addresses.iter().map(|(it, _)| it.parse().unwrap()).collect());
+        redials.on_resolved(
+            name,
+            addresses.iter().map(|(address, _)| address.parse().unwrap()).collect(),
+        );
         for (address, number) in other_seeds.iter().chain(addresses) {
             let node = (*number > 0).then_some(NodeId::from_words([*number; 6]));
             redials.targets.insert(address.parse().unwrap(), Target { node, ..Target::default() });

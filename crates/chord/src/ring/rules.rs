@@ -65,7 +65,7 @@ impl<I: Copy + Ord> Ring<I> {
     pub fn joined(me: I, length: usize, predecessor: I, view: &View<I>) -> Self {
         let mut ring = Self { me, length, successors: Vec::new(), predecessor: Some(predecessor) };
         let list = view.successors.iter().copied();
-        ring.successors = list.filter(|it| *it != me).take(length).collect();
+        ring.successors = list.filter(|id| *id != me).take(length).collect();
         if ring.successors.is_empty() {
             ring.successors.push(predecessor);
         }
@@ -117,7 +117,7 @@ impl<I: Copy + Ord> Ring<I> {
         }
         let rest = view.successors.iter().copied();
         // In a ring smaller than the list it would come round to this member.
-        let rest = rest.take_while(|it| *it != self.me && *it != from);
+        let rest = rest.take_while(|id| *id != self.me && *id != from);
         self.successors = std::iter::once(from).chain(rest).take(self.length).collect();
         match view.predecessor {
             Some(nearer) if between(self.me, nearer, from) => Some(Step::Ask(nearer)),
@@ -140,7 +140,7 @@ impl<I: Copy + Ord> Ring<I> {
     /// Removes a failed node from the successor list. The caller should then request the view of
     /// the new successor.
     pub fn on_dead(&mut self, node: I) {
-        self.successors.retain(|it| *it != node);
+        self.successors.retain(|id| *id != node);
     }
 }
 

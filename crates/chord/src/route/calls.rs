@@ -189,10 +189,12 @@ impl Calls {
         cx: &mut Cx<'_>,
         peers: &Peers,
     ) -> Option<(Request, Option<NodeId>)> {
-        let number = std::iter::from_fn(|| self.unsent.pop_front())
-            .find(|it| self.calls.get(it).is_some_and(|call| call.state == State::Queued))?;
+        let number = std::iter::from_fn(|| self.unsent.pop_front()).find(|number| {
+            self.calls.get(number).is_some_and(|call| call.state == State::Queued)
+        })?;
         let call = self.calls.get_mut(&number)?;
-        (call.state, call.since) = (State::Sent(None), cx.now);
+        call.state = State::Sent(None);
+        call.since = cx.now;
         // A node on the usual route may drop requests although it answers pings.
         let is_detour = call.caller == Caller::Locator
             || call.timeouts >= DETOUR_AFTER && (call.timeouts + call.rejections) % 2 == 1;
@@ -250,19 +252,22 @@ impl Calls {
                 return self.on_not_ready(cx, &reply.route);
             }
             (Answer::Pending { is_moving }, _) => {
-                (call.is_moving, call.timeouts) = (*is_moving, call.timeouts.min(1));
+                call.is_moving = *is_moving;
+                call.timeouts = call.timeouts.min(1);
                 return;
             }
             (Answer::Missing { attempt }, _) => {
                 if call.step != Step::Inquiry || *attempt != call.attempts {
                     return;
                 }
-                (call.step, call.is_uncertain) = (Step::Operation, true);
+                call.step = Step::Operation;
+                call.is_uncertain = true;
                 call.detour = reply.route.hops.get(1).copied();
             }
             (Answer::Checked { .. }, _) if call.step != Step::Check => return,
             (Answer::Checked { has_value: true }, _) => {
-                (call.step, call.is_uncertain) = (Step::Operation, false);
+                call.step = Step::Operation;
+                call.is_uncertain = false;
             }
             (Answer::Checked { has_value: false }, _) => {
                 self.seen.on_missed();
@@ -275,7 +280,8 @@ impl Calls {
             (Answer::Refused { reason: Refusal::Full }, _)
                 if call.is_unchecked && call.attempts == 1 =>
             {
-                (call.step, call.is_unchecked) = (Step::Check, false);
+                call.step = Step::Check;
+                call.is_unchecked = false;
             }
             (&Answer::Counter { rejected, counter: floor }, Op::Write { id, .. })
                 if id.is_dated() && rejected == Some(id.number) =>
@@ -286,7 +292,8 @@ impl Calls {
                 }
                 if !call.is_uncertain {
                     // Every attempt was declined, so the write begins anew.
-                    (id.number, id.after) = (self.dates.next_above(cx, floor), None);
+                    id.number = self.dates.next_above(cx, floor);
+                    id.after = None;
                 }
                 if !is_below || cx.now >= call.deadline {
                     return self.on_not_ready(cx, &reply.route);
@@ -333,7 +340,8 @@ impl Calls {
 
     /// The last request of a call has not left this node.
     pub(crate) fn on_unrouted(&mut self, cx: &mut Cx<'_>, number: u64, failure: Unavailable) {
-        if let Some(call) = self.calls.get_mut(&number).filter(|it| it.step == Step::Operation) {
+        if let Some(call) = self.calls.get_mut(&number).filter(|call| call.step == Step::Operation)
+        {
             call.unrouted += 1;
         }
         self.on_rejected(cx, number, failure);
@@ -363,11 +371,14 @@ impl Calls {
         };
         let pause = FIRST_PAUSE * (1 << call.rejections.saturating_add(fewest).min(most));
         if failure == Unavailable::NoRoute && call.step == Step::Inquiry {
-            (call.step, call.is_uncertain) = (Step::Operation, true);
+            call.step = Step::Operation;
+            call.is_uncertain = true;
         }
-        (call.failure, call.moved_to, call.is_moving) =
-            (failure, None, failure == Unavailable::Listening);
-        (call.state, call.since) = (State::Paused, cx.now);
+        call.failure = failure;
+        call.moved_to = None;
+        call.is_moving = failure == Unavailable::Listening;
+        call.state = State::Paused;
+        call.since = cx.now;
         call.rejections += 1;
         self.wake_after(cx, number, pause);
     }
@@ -450,7 +461,9 @@ impl Call {
     }
 
     fn on_timeout(&mut self) {
-        (self.failure, self.moved_to, self.state) = (Unavailable::NoReply, None, State::Queued);
+        self.failure = Unavailable::NoReply;
+        self.moved_to = None;
+        self.state = State::Queued;
         self.timeouts += 1;
         if self.step == Step::Operation && self.op.has_payload() {
             self.step = Step::Inquiry;

@@ -16,8 +16,9 @@ use crate::space::Expiry;
 impl Change {
     /// Changes a value. Returns `false`, and leaves it, if the condition of the change does not hold.
     pub(crate) fn apply(&self, held: &mut Option<RawValue>, limits: &Limits) -> bool {
-        let canonical =
-            |value: &Option<RawValue>| value.as_ref().map(|it| RawValue::canonical(&it.element()));
+        let canonical = |value: &Option<RawValue>| {
+            value.as_ref().map(|value| RawValue::canonical(&value.element()))
+        };
         let is_held = |expected: &Option<RawValue>| {
             *expected == *held || canonical(expected) == canonical(held)
         };
@@ -219,7 +220,7 @@ impl Change {
 
     /// The value that it sets whatever the key had before.
     pub(crate) fn sets(&self) -> Option<&RawValue> {
-        self.new_value().filter(|_| !self.reads_value())
+        if self.reads_value() { None } else { self.new_value() }
     }
 
     /// The value that it sets if it is applied, unless the owner computes that.
@@ -260,9 +261,11 @@ impl Change {
             Self::Merge { .. } | Self::Swap { .. } => held,
             Self::SetExpiring { millis, is_relative, .. } => Some(at(millis, is_relative)),
             Self::Replace { millis, is_relative, .. }
-            | Self::Expire { millis, is_relative, .. } => millis.map(|it| at(it, is_relative)),
+            | Self::Expire { millis, is_relative, .. } => {
+                millis.map(|millis| at(millis, is_relative))
+            }
             Self::Add { millis, is_relative, .. } => {
-                held.or_else(|| millis.map(|it| at(it, is_relative)))
+                held.or_else(|| millis.map(|millis| at(millis, is_relative)))
             }
         }
     }

@@ -70,7 +70,9 @@ impl Fingers {
             }
             self.next += 1;
         }
-        self.fingers.values().for_each(|id| peers.keep(cx, *id));
+        for id in self.fingers.values() {
+            peers.keep(cx, *id);
+        }
         cx.wake_around(Timer::Finger, SOONEST * (1 << self.unchanged.min(4)));
         self.unchanged = self.unchanged.saturating_add(1);
     }
@@ -87,7 +89,8 @@ impl Fingers {
 
     /// Links to an owner that a request has reached over other nodes.
     pub(crate) fn add_shortcut(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, reply: &Reply) {
-        let Some(owner) = owner_of(reply).filter(|it| it.id != cx.id && !peers.contains(it.id))
+        let Some(owner) =
+            owner_of(reply).filter(|owner| owner.id != cx.id && !peers.contains(owner.id))
         else {
             return;
         };

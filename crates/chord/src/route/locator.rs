@@ -69,7 +69,8 @@ impl Locator {
         }
         let (since, count) = &mut self.admitted;
         if now.since(*since) >= ADMISSION_PERIOD {
-            (*since, *count) = (now, 0);
+            *since = now;
+            *count = 0;
         }
         *count = count.saturating_add(1);
         *count <= MAX_ADMITTED

@@ -76,13 +76,13 @@ impl Changes {
     /// The keys that it reports or lists.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Bytes> {
         let listed = self.page.iter().flat_map(|page| &page.keys);
-        self.entries.iter().map(|it| &it.key).chain(listed.map(|it| &it.0))
+        self.entries.iter().map(|entry| &entry.key).chain(listed.map(|(key, _)| key))
     }
 
     /// Bytes of memory.
     pub(crate) fn size(&self) -> usize {
         let listed = self.page.iter().flat_map(|page| &page.keys);
-        let listed = listed.map(|it| size_of_val(it) + it.0.len());
+        let listed = listed.map(|item @ (key, _)| size_of_val(item) + key.len());
         self.entries.iter().map(Entry::size).chain(listed).sum()
     }
 }

@@ -90,7 +90,10 @@ pub(super) fn sorted(
             return Answer::Sorted { items, until: last.map(Bytes::copy_from_slice), next };
         }
         last = held.key();
-        let Some(key) = last.filter(|_| is_listed) else { continue };
+        if !is_listed {
+            continue;
+        }
+        let Some(key) = last else { continue };
         let item = item(cx, permit, key, held);
         bytes += key.len() + item.value.as_ref().map_or(0, RawValue::len);
         items.push(item);

@@ -43,8 +43,8 @@ impl Journal {
     /// The entries after the cursor of a request. If those are all, a page of its listing follows.
     pub(super) fn answer(&self, store: &Store, lease: Lease, poll: &Poll) -> Changes {
         let (head, range) = (self.head(), poll.covered(lease.range.to));
-        let is_valid = |it: &Cursor| {
-            it.journal == self.id && (self.first..=head.position).contains(&it.position)
+        let is_valid = |cursor: &Cursor| {
+            cursor.journal == self.id && (self.first..=head.position).contains(&cursor.position)
         };
         let valid = poll.cursor.filter(is_valid);
         let (mut cursor, mut entries, mut bytes) = (valid.unwrap_or(head), Vec::new(), 0);
@@ -54,7 +54,7 @@ impl Journal {
             }
             cursor.position += 1;
             if range.contains(*home) && is_wanted(poll, entry) {
-                let value = entry.value.clone().filter(|_| poll.wants_values);
+                let value = if poll.wants_values { entry.value.clone() } else { None };
                 let entry = Entry { value, ..entry.clone() };
                 bytes += entry.size();
                 entries.push(entry);

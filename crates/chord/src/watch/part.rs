@@ -85,7 +85,9 @@ impl Part {
 
     /// Forgets the cursor. The next listing finds whatever has not been reported.
     pub(super) fn restart(&mut self) {
-        (self.cursor, self.list_from, self.is_in_sync) = (None, None, false);
+        self.cursor = None;
+        self.list_from = None;
+        self.is_in_sync = false;
         self.unread.clear();
     }
 }

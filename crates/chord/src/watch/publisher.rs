@@ -104,7 +104,7 @@ impl Publisher {
     /// Brings the journal up to date with the store and the lease.
     fn collect(&mut self, replica: &mut Replica) {
         let Some(active) = &mut self.active else { return };
-        let Some(lease) = replica.lease().filter(|it| it.epoch == active.lease.epoch) else {
+        let Some(lease) = replica.lease().filter(|lease| lease.epoch == active.lease.epoch) else {
             return self.stop(replica);
         };
         if std::mem::replace(&mut active.lease, lease).range != lease.range {
@@ -113,7 +113,8 @@ impl Publisher {
         for written in replica.written().iter_mut().flat_map(|all| all.drain(..)) {
             let home = written.slot.point();
             for entry in journal::entries(written) {
-                let wants = |it: &Poll| it.range.contains(home) && journal::is_wanted(it, &entry);
+                let wants =
+                    |poll: &Poll| poll.range.contains(home) && journal::is_wanted(poll, &entry);
                 active.release(&mut self.released, active.journal.head(), wants);
                 active.journal.push(home, entry);
             }

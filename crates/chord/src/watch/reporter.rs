@@ -135,7 +135,7 @@ impl Reporter {
         // After a gap, a record of the first epoch can be older or newer than the subscription. A
         // watch must not miss it, and events must not call all keys of the range new.
         let first = part.first;
-        let recent = first.epoch.filter(|_| first.has_gap);
+        let recent = if first.has_gap { first.epoch } else { None };
         let recent = recent.map(|epoch| epoch.saturating_add(u64::from(!self.wants_values())));
         for (key, rank) in keys {
             let home = home(&key);

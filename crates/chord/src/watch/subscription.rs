@@ -86,8 +86,9 @@ impl Subscription {
             answer => (answer, lacks_records),
         };
         let read = self.reads.remove(&call.number);
-        let from = self.polls.remove(&call.number).or(read.as_ref().map(|it| it.0));
-        let Some((from, part)) = from.and_then(|it| Some((it, self.parts.get_mut(&it)?))) else {
+        let from = self.polls.remove(&call.number).or(read.as_ref().map(|(from, ..)| *from));
+        let Some((from, part)) = from.and_then(|from| Some((from, self.parts.get_mut(&from)?)))
+        else {
             return;
         };
         self.due.insert(from);
@@ -101,7 +102,7 @@ impl Subscription {
                 self.on_changes(cx, sender, &poll, changes);
             }
             (_, Ok(Answer::Record { record }), Some((_, key, read)))
-                if record.as_ref().is_none_or(|it| it.size() <= max_size(cx)) =>
+                if record.as_ref().is_none_or(|record| record.size() <= max_size(cx)) =>
             {
                 // Another owner continues no journal of this one.
                 if sender == part.owner {
@@ -119,7 +120,8 @@ impl Subscription {
                 }
                 let reason = answer.err().unwrap_or(Unavailable::InvalidReply);
                 part.failure = Some(ReadError::Unavailable { after: cx.config.timeout, reason });
-                (part.is_late, self.needs_review) = (true, true);
+                part.is_late = true;
+                self.needs_review = true;
             }
         }
         let limit = cx.config.max_keys;
@@ -183,26 +185,36 @@ impl Subscription {
         part.unread.is_empty()
     }
 
-    fn on_changes(&mut self, cx: &mut Cx<'_>, owner: Option<NodeId>, poll: &Poll, it: Changes) {
-        let (from, covered) = (poll.range.from, poll.covered(it.end));
+    fn on_changes(
+        &mut self,
+        cx: &mut Cx<'_>,
+        owner: Option<NodeId>,
+        poll: &Poll,
+        changes: Changes,
+    ) {
+        let (from, covered) = (poll.range.from, poll.covered(changes.end));
         // The next request has the same cursor, or a larger range.
-        if self.reporter.is_full() || it.is_reset && self.merge(Range { from, to: it.end }) {
+        if self.reporter.is_full()
+            || changes.is_reset && self.merge(Range { from, to: changes.end })
+        {
             return;
         }
         let Some(part) = self.parts.get_mut(&from) else { return };
         let rest = (covered != poll.range).then(|| part.split_off(covered.to));
-        self.needs_review |= part.failure.take().is_some() || it.is_reset || rest.is_some();
-        if it.is_reset {
+        self.needs_review |= part.failure.take().is_some() || changes.is_reset || rest.is_some();
+        if changes.is_reset {
             part.restart();
             part.list_from = Some(from);
             part.first.has_gap = part.first.epoch.is_some();
-            part.first.epoch.get_or_insert(it.epoch);
+            part.first.epoch.get_or_insert(changes.epoch);
         }
-        (part.owner, part.cursor, part.is_late) = (owner, Some(it.cursor), false);
-        for entry in it.entries {
+        part.owner = owner;
+        part.cursor = Some(changes.cursor);
+        part.is_late = false;
+        for entry in changes.entries {
             self.reporter.on_entry(cx, part, entry);
         }
-        if let Some((page, from)) = it.page.zip(part.list_from) {
+        if let Some((page, from)) = changes.page.zip(part.list_from) {
             let range = Range { from, to: page.next.unwrap_or(covered.to) };
             self.reporter.on_page(cx, part, range, page.keys);
             part.list_from = page.next;
@@ -246,7 +258,9 @@ impl Subscription {
         if !self.parts.values().all(|part| part.is_in_sync || part.failure.is_some()) {
             self.reported = None;
         } else if self.reported.replace(gap.is_some()) != Some(gap.is_some()) {
-            if let Some(gap) = gap.as_ref().filter(|_| self.reporter.wants_values()) {
+            if let Some(gap) = &gap
+                && self.reporter.wants_values()
+            {
                 tracing::warn!("a watch is delayed, because {gap}");
             }
             self.reporter.on_caught_up(cx, gap);
@@ -271,7 +285,10 @@ impl Subscription {
 /// Whether an answer is within the limits, names only the keys that were asked for, and moves on.
 fn is_valid(cx: &Cx<'_>, poll: &Poll, changes: &Changes) -> bool {
     let covered = poll.covered(changes.end);
-    let from = poll.list_from.filter(|_| !changes.is_reset).unwrap_or(covered.from);
+    let from = match poll.list_from {
+        Some(from) if !changes.is_reset => from,
+        _ => covered.from,
+    };
     let next = changes.page.as_ref().and_then(|page| page.next);
     let listed = changes.page.iter().flat_map(|page| &page.keys).map(|(key, _)| key);
     let mut keys = changes.entries.iter().map(|entry| &entry.key).chain(listed);

@@ -83,7 +83,8 @@ impl Enlisting {
                     status.problem = Some(error);
                 });
                 if !is_reached {
-                    (wait, retry) = (retry, (retry * 2).min(LONGEST_RETRY));
+                    wait = retry;
+                    retry = (retry * 2).min(LONGEST_RETRY);
                 }
             }
         }
@@ -123,7 +124,9 @@ impl Enlisting {
             if !status.is_enlisted || status.problem.is_some() {
                 tracing::info!(found = others.len(), "enlisted in the bootstrap network");
             }
-            (status.is_enlisted, status.found, status.problem) = (true, others.len(), None);
+            status.is_enlisted = true;
+            status.found = others.len();
+            status.problem = None;
         });
         self.connect(&entrance, &entry, others).await;
         Ok(())

@@ -44,7 +44,7 @@ impl Entry {
         let pair = (name(self.id), address.to_value());
         let former = here.into_iter().filter(|id| *id != self.id);
         let delta = former.map(|id| (name(id), Value::Nil)).chain([pair.clone()]);
-        match entrance.apply_delta(&self.network, delta).await.map(|it| it.value) {
+        match entrance.apply_delta(&self.network, delta).await.map(|ack| ack.value) {
             Ok(Value::Map(merged)) => Ok(Listing(Some(merged))),
             Ok(_) => Ok(listing),
             // The value is invalid, so replace it.

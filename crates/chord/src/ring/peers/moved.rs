@@ -17,7 +17,8 @@ impl Peers {
     pub(crate) fn update_addresses(&mut self, cx: &Cx<'_>, id: NodeId, link: LinkId) {
         let own = cx.mesh.local().advertised();
         if self.address.as_ref() != own {
-            (self.address, self.zone) = (own.cloned(), Zone::own(cx));
+            self.address = own.cloned();
+            self.zone = Zone::own(cx);
         }
         if let Some(address) = cx.mesh.link(link).and_then(|link| link.peer()?.address.as_ref())
             && let Some(peer) = self.peers.get_mut(&id)

@@ -37,13 +37,18 @@ impl Peers {
     /// The rings of the peers that are members, or have been.
     pub(crate) fn rings(&self) -> impl Iterator<Item = RingSettings> {
         let held =
-            |peer: &Peer| peer.hello.filter(|it| it.role == Role::Holder || peer.is_member());
-        self.peers.values().filter_map(held).map(|it| it.ring).filter(|it| it.id.is_some())
+            |peer: &Peer| peer.hello.filter(|hello| hello.role == Role::Holder || peer.is_member());
+        self.peers
+            .values()
+            .filter_map(held)
+            .map(|hello| hello.ring)
+            .filter(|ring| ring.id.is_some())
     }
 
     /// The live peers that have the settings of this node, but no ring.
     pub(crate) fn without_ring(&self) -> impl Iterator<Item = (NodeId, &Hello)> {
-        self.hellos().filter(|(id, it)| it.ring.id.is_none() && self.reach(*id) == Reach::Live)
+        self.hellos()
+            .filter(|(id, hello)| hello.ring.id.is_none() && self.reach(*id) == Reach::Live)
     }
 
     /// Whether the ring of a live peer is not known yet.
@@ -65,7 +70,7 @@ impl Peers {
     pub(crate) fn on_hello(&mut self, id: NodeId, hello: Hello) {
         if let Some(peer) = self.peers.get_mut(&id) {
             let before = peer.hello.replace(hello);
-            peer.is_foreign |= before.is_none_or(|it| it.ring != hello.ring);
+            peer.is_foreign |= before.is_none_or(|before| before.ring != hello.ring);
             self.has_changed |= before != Some(hello);
             if peer.greeting != Greeting::Awaited {
                 peer.owes = None;

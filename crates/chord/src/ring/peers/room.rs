@@ -39,7 +39,7 @@ impl Peers {
         let unneeded =
             distant.filter_map(|id| Some((*id, self.peers.get(id)?))).filter(|(id, peer)| {
                 peer.needed.is_none_or(|at| cx.now.since(at) >= UNUSED_AFTER)
-                    && cx.mesh.peer(*id).is_some_and(|it| !it.outgoing)
+                    && cx.mesh.peer(*id).is_some_and(|info| !info.outgoing)
             });
         if let Some((id, _)) = unneeded.min_by_key(|(_, peer)| peer.heard) {
             cx.counts.displaced += 1;

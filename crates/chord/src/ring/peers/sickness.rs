@@ -58,7 +58,7 @@ impl Peers {
     /// Whether a node is dead, or its dial is so late that a witness may know better.
     pub(crate) fn is_missing(&self, id: NodeId) -> bool {
         self.reach(id) == Reach::Dead
-            || self.is_dialling(id) && self.dials.get(&id).is_some_and(|it| it.ticks >= GRACE)
+            || self.is_dialling(id) && self.dials.get(&id).is_some_and(|dial| dial.ticks >= GRACE)
     }
 
     /// Some members, beginning with those that replicate this node's range.
@@ -76,7 +76,7 @@ impl Peers {
     pub(in crate::ring) fn on_complaint(&mut self, cx: &mut Cx<'_>, id: NodeId) {
         self.ping(cx, id);
         // The answers can be behind a large message. Only a trial shows whether that is the peer's fault.
-        if let Some(peer) = self.peers.get_mut(&id).filter(|it| !it.flow.is_moving(cx.now)) {
+        if let Some(peer) = self.peers.get_mut(&id).filter(|peer| !peer.flow.is_moving(cx.now)) {
             peer.is_deaf = true;
             peer.owes = peer.owes.max(Some(LATE));
         }
