@@ -27,7 +27,7 @@ pub(crate) use admission::Admission;
 pub(crate) use election::{Election, Right};
 pub(crate) use member::Member;
 pub(crate) use message::{Neighbours, RING, RingMessage, Role};
-pub(crate) use peers::{Ballast, Peers, REVISIONS, Reach};
+pub(crate) use peers::{Peers, ProbePayload, REVISIONS, Reach};
 #[cfg(feature = "plain")]
 pub(crate) use places::even_place;
 pub(crate) use redials::{Redials, Tally};

@@ -15,7 +15,7 @@ use self::rules::{Cause, Others, Service, Symptoms, Votes};
 use crate::context::{Cx, Timer};
 use crate::marks::Mark;
 use crate::replica::{DiskState, Epoch, Replica};
-use crate::ring::{Ballast, Peers, RING, Reach, RingMessage};
+use crate::ring::{Peers, ProbePayload, RING, Reach, RingMessage};
 use crate::space::{Contact, Range};
 use crate::status::NotServing;
 use crate::timeouts::{
@@ -40,7 +40,7 @@ pub(super) struct Standing {
     /// For how long it has held twice its limits.
     overfull: u32,
     start: Start,
-    /// For how long its line still counts as bad, unless trials pass.
+    /// For how long its line still counts as bad, unless bandwidth probes pass.
     slow: u32,
     /// For how long its range has not been served, although it has a quorum.
     stuck: u32,
@@ -97,12 +97,12 @@ impl Standing {
             _ if replica.disk() == DiskState::Failed => Some(NotServing::Unsaved),
             Some((Cause::Failing, _)) if self.overfull > 0 => Some(NotServing::Overfull),
             Some((Cause::Failing, _)) if self.failing > 0 => Some(NotServing::Unsaved),
-            Some((Cause::Slow(Ballast::Large), _)) => Some(NotServing::SlowLine),
+            Some((Cause::Slow(ProbePayload::Large), _)) => Some(NotServing::SlowLine),
             Some((Cause::CutOff, _)) => {
                 Some(NotServing::Withdrawn { missing: self.present.keys().copied().collect() })
             }
             Some(_) => Some(NotServing::Withdrawn { missing: Vec::new() }),
-            // Its trials may have stopped its connections.
+            // Its bandwidth probes may have stopped its connections.
             None if self.slow > 0 && peers.members().next().is_none() => Some(NotServing::SlowLine),
             None => None,
         }
@@ -132,7 +132,7 @@ impl Standing {
     /// A peer has found this node's line far slower than another. Returns whether that is news.
     pub(super) fn on_slow(&mut self) -> bool {
         if let Some((Cause::Slow(_) | Cause::CutOff, _)) = self.withdrawn {
-            self.withdrawn = Some((Cause::Slow(Ballast::Large), 0));
+            self.withdrawn = Some((Cause::Slow(ProbePayload::Large), 0));
         }
         mem::replace(&mut self.slow, THIN_LINE_LASTS) == 0
     }
@@ -205,7 +205,7 @@ impl Standing {
                 Cause::Failing => self.failing == 0,
                 Cause::CutOff => self.present.is_empty(),
                 Cause::Lacking => true,
-                Cause::Slow(ballast) => peers.try_own_line(cx, ballast) && !is_late,
+                Cause::Slow(payload) => peers.probe_own_line(cx, payload) && !is_late,
             };
             let is_needed = !self.others(cx, peers, replica, &groups).form_a_group(cause);
             self.review_absence(
@@ -268,7 +268,7 @@ impl Standing {
         } else {
             self.withdrawn = Some((cause, well));
         }
-        if cause == Cause::Slow(Ballast::Large) {
+        if cause == Cause::Slow(ProbePayload::Large) {
             self.slow = if well < self.hold { THIN_LINE_LASTS } else { 0 };
         }
         self.returned = Some(cx.now);
@@ -405,7 +405,7 @@ const AWAIT_HEIR: u32 = LONG_DELAY;
 const CEDE_AGAIN_AFTER: u32 = STALLED;
 /// A node that was only cut off stays away briefly: it is sound, and the others may need it.
 const HOLD_AFTER_CUT: u32 = SUSPECT;
-/// A line counts as thin after a peer has said so, unless trials pass.
+/// A line counts as thin after a peer has said so, unless bandwidth probes pass.
 const THIN_LINE_LASTS: u32 = LONGEST_OUTAGE;
 
 const MAX_PRESENT: usize = 16;

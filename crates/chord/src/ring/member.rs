@@ -134,14 +134,14 @@ impl Member {
                 peers.pass_on_complaint(cx, from, id);
             }
             RingMessage::Unheard { by } => peers.on_unheard(cx, by),
-            RingMessage::Trial { number, ballast } => Peers::on_trial(cx, from, number, ballast),
-            RingMessage::Tried { number, ballast } if ballast.is_empty() => {
+            RingMessage::Trial { number, payload } => Peers::on_probe(cx, from, number, payload),
+            RingMessage::Tried { number, payload } if payload.is_empty() => {
                 peers.on_end_of_backlog(from, number)
             }
-            RingMessage::Tried { number, .. } => peers.on_tried(cx, from, number),
+            RingMessage::Tried { number, .. } => peers.on_probe_echo(cx, from, number),
             RingMessage::Slow { id } => {
                 if peers.is_sound(from) {
-                    peers.on_slow(cx, id);
+                    peers.suspect_as_slow(cx, id);
                 }
             }
             RingMessage::Large => peers.on_large(cx, from),

@@ -68,14 +68,17 @@ pub(crate) enum RingMessage {
     Unheard {
         by: NodeId,
     },
-    /// Asks for the same bytes. This and the following messages are only for peers that know branches.
+    /// A probe, which asks for its payload back. It measures the bandwidth, or finds the end of a
+    /// backlog if it is empty. This and the following messages are only for peers that know
+    /// branches.
     Trial {
         number: u64,
-        ballast: Bytes,
+        payload: Bytes,
     },
+    /// The echo of a probe.
     Tried {
         number: u64,
-        ballast: Bytes,
+        payload: Bytes,
     },
     /// The line to this member, which can be the receiver, is far slower than another.
     Slow {
@@ -160,8 +163,8 @@ wire_enum!(RingMessage {
     19 => GetTime { number },
     20 => Time { number, millis },
     21 => Unheard { by },
-    22 => Trial { number, ballast },
-    23 => Tried { number, ballast },
+    22 => Trial { number, payload },
+    23 => Tried { number, payload },
     24 => Slow { id },
     25 => Where { id },
     26 => Seen { id, address },

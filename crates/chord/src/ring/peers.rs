@@ -20,8 +20,8 @@ use std::mem;
 use rand::seq::SliceRandom as _;
 use rs2p_base::{Endpoint, Handshake, LinkId, NodeId, RequestId, Time, VecMap};
 
-pub(crate) use self::lines::Ballast;
-use self::lines::Trials;
+use self::lines::BandwidthProbes;
+pub(crate) use self::lines::ProbePayload;
 pub(super) use self::moved::is_host_name;
 pub(crate) use self::revision::REVISIONS;
 pub(super) use self::revision::is_outdated;
@@ -49,7 +49,7 @@ pub(crate) struct Peers {
     /// When all peers were last checked because one had failed.
     checked: Time,
     has_changed: bool,
-    trials: Trials,
+    probes: BandwidthProbes,
     runs: Runs,
     /// The address that this node announces.
     address: Option<Endpoint>,
@@ -82,7 +82,7 @@ struct Peer {
     revived: Option<Time>,
     flow: Flow,
     /// For how many ticks a ping has waited behind large messages.
-    clogged: Option<u32>,
+    ping_blocked: Option<u32>,
     /// When a module last needed the link.
     needed: Option<Time>,
     /// Whether this module opened the link, and so may close it.
@@ -91,8 +91,9 @@ struct Peer {
     is_outdated: bool,
     /// Whether it has announced that it cannot store records.
     is_failing: bool,
-    /// Whether it has complained that this node does not answer, or its line is clogged. Only a pong shows that messages reach it.
-    is_deaf: bool,
+    /// Whether messages may pass only from it to this node: it has complained that this node does
+    /// not answer, or its line is too slow. Only a pong shows that messages reach it.
+    has_one_way_cut: bool,
 }
 
 /// What a peer has said that it is.
@@ -128,7 +129,7 @@ impl Peer {
             address: None,
             zone: None,
             greeting: Greeting::Awaited,
-            clogged: None,
+            ping_blocked: None,
             hello: None,
             is_foreign: false,
             is_stranger: true,
@@ -143,7 +144,7 @@ impl Peer {
             is_dialled: false,
             is_outdated: false,
             is_failing: false,
-            is_deaf: false,
+            has_one_way_cut: false,
         }
     }
 
@@ -409,7 +410,7 @@ impl Peers {
         }
         peer.flow.on_message();
         // A ping or its answer can wait behind large messages.
-        let may_hear = !peer.is_deaf && (!peer.is_suspect() || peer.flow.is_moving(now));
+        let may_hear = !peer.has_one_way_cut && (!peer.is_suspect() || peer.flow.is_moving(now));
         // Until its role and its ring are known, it owes those.
         if peer.greeting != Greeting::Awaited && peer.hello.is_some() && may_hear {
             self.has_changed |= peer.is_suspect();
@@ -424,8 +425,8 @@ impl Peers {
     /// A peer has answered, so messages reach it.
     pub(crate) fn on_answer(&mut self, id: NodeId, is_member: bool) {
         if let Some(peer) = self.peers.get_mut(&id) {
-            peer.is_deaf = false;
-            peer.clogged = None;
+            peer.has_one_way_cut = false;
+            peer.ping_blocked = None;
             if peer.hello.is_some() {
                 self.has_changed |= peer.is_suspect();
                 peer.owes = None;
@@ -444,7 +445,7 @@ impl Peers {
             self.has_changed |= peer.greeting != greeting;
             peer.greeting = greeting;
             peer.is_stranger &= is_member;
-            if peer.hello.is_some() && !peer.is_deaf && !peer.is_suspect() {
+            if peer.hello.is_some() && !peer.has_one_way_cut && !peer.is_suspect() {
                 peer.owes = None;
             }
         }
@@ -542,7 +543,7 @@ impl Peers {
             peer.is_stranger = true;
             cx.counts.suspected += 1;
         }
-        if !peer.is_deaf && (ticks == GRACE || ticks.is_multiple_of(SUSPECT)) {
+        if !peer.has_one_way_cut && (ticks == GRACE || ticks.is_multiple_of(SUSPECT)) {
             cx.send(id, RING, &RingMessage::Silent { id });
         }
         if [GRACE, SUSPECT].contains(&ticks) && peer.is_member() {

@@ -316,6 +316,11 @@ impl Answer {
 impl Route {
     const MAX_HOPS: usize = 48;
 
+    /// Whether the request has not left the node that has started it.
+    pub(crate) fn is_at_client(&self) -> bool {
+        self.hops.len() == 1
+    }
+
     /// Adds this node to the route of a request from a peer. `None` if it is a loop or too long.
     pub(crate) fn visit(&mut self, from: NodeId, me: NodeId) -> Option<()> {
         let is_valid = self.hops.last() == Some(&from)

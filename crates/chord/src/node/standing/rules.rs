@@ -1,6 +1,6 @@
 //! Whether a member withdraws: it needs a cause, and the other replicas have to do without it.
 
-use crate::ring::Ballast;
+use crate::ring::ProbePayload;
 use crate::timeouts::{LATE, LONG_DELAY};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -9,8 +9,8 @@ pub(super) enum Cause {
     CutOff,
     /// The member would have to copy a range that no member serves, and that another one has.
     Lacking,
-    /// The member's results were too late. It has to pass trials with this ballast.
-    Slow(Ballast),
+    /// The member's results were too late. It has to pass bandwidth probes with this payload.
+    Slow(ProbePayload),
 }
 
 /// What a member has noticed about itself. Numbers are in ticks.
@@ -45,13 +45,13 @@ impl Symptoms {
         if self.failing >= NOTICE_OF_FAILURE && does_harm {
             Some(Cause::Failing)
         } else if self.has_thin_line {
-            Some(Cause::Slow(Ballast::Large))
+            Some(Cause::Slow(ProbePayload::Large))
         } else if self.is_cut_off && self.blocked >= HARMFUL_OUTAGE {
             (!self.has_ceded_in_vain).then_some(Cause::CutOff)
         } else if self.is_lacking {
             Some(Cause::Lacking)
         } else if is_slow && !self.has_failing_replica {
-            Some(Cause::Slow(Ballast::Small))
+            Some(Cause::Slow(ProbePayload::Small))
         } else {
             None
         }
@@ -157,10 +157,10 @@ mod tests {
             (cut_off, Some(CutOff)),
             (Symptoms { blocked: 0, ..cut_off }, None),
             (Symptoms { has_ceded_in_vain: true, ..cut_off }, None),
-            (Symptoms { has_thin_line: true, ..cut_off }, Some(Slow(Ballast::Large))),
+            (Symptoms { has_thin_line: true, ..cut_off }, Some(Slow(ProbePayload::Large))),
             (Symptoms { stuck: 9, late_ticks: 1, ..well }, None),
-            (Symptoms { stuck: 10, ..well }, Some(Slow(Ballast::Small))),
-            (Symptoms { late_ticks: 2, ..well }, Some(Slow(Ballast::Small))),
+            (Symptoms { stuck: 10, ..well }, Some(Slow(ProbePayload::Small))),
+            (Symptoms { late_ticks: 2, ..well }, Some(Slow(ProbePayload::Small))),
             (Symptoms { stuck: 10, has_failing_replica: true, ..well }, None),
         ] {
             assert_eq!(symptoms.cause(), cause, "{symptoms:?}");

@@ -11,7 +11,7 @@ use crate::ring::message::{RING, RingMessage};
 
 impl Peers {
     /// Whether the present message of a peer may be such a one. If so, the peer is asked to mark the last of them.
-    pub(crate) fn is_belated(&self, cx: &mut Cx<'_>, id: NodeId) -> bool {
+    pub(crate) fn may_be_delayed(&self, cx: &mut Cx<'_>, id: NodeId) -> bool {
         let Some(revived) = self.peers.get(&id).and_then(|peer| peer.revived) else { return false };
         Self::find_end_of_backlog(cx, id, revived);
         true
@@ -20,8 +20,8 @@ impl Peers {
     /// The answer follows all that the peer has sent so far.
     pub(super) fn find_end_of_backlog(cx: &mut Cx<'_>, id: NodeId, revived: Time) {
         if cx.has_room(id) {
-            let trial = RingMessage::Trial { number: revived.as_millis(), ballast: Bytes::new() };
-            cx.send(id, RING, &trial);
+            let probe = RingMessage::Trial { number: revived.as_millis(), payload: Bytes::new() };
+            cx.send(id, RING, &probe);
         }
     }
 

@@ -1,15 +1,18 @@
 //! Tells a member with a bad line from a network that is slow for everybody.
 //!
-//! Large messages excuse a late reply, or no large value could cross a slow network. But if a user waits, and a ping
-//! waits behind them, the node tries the line to another member with ballast. If that line would have carried any
-//! backlog by now, the peer is suspect, whatever the cause. It learns of that, and withdraws until its own trials pass.
+//! Large messages excuse a late reply, or no large value could cross a slow network. But if a user
+//! waits, and a ping waits behind such messages, this node sends a *bandwidth probe* to another
+//! member: random bytes, which that member echoes. The protocol calls these two messages *trial*
+//! and *tried*. If the probed line would have carried any backlog by now, the first peer is
+//! suspect, whatever the cause. It learns of that, and withdraws until its own probes pass.
 //!
-//! A line that drops large packets stops each connection at the first one, so no such news arrives. A node that has
-//! lost all members therefore dials them again. If a new connection works where the old one is silent, it withdraws too.
+//! The probe begins after 0.5 s without a pong. The peer is too slow when the ping has waited for
+//! `CLOGGED` ticks, and `BACKLOG` times as long as the probe took. The ring has to be able to spare
+//! the peer, so this needs three replicas, and no other sick peer.
 //!
-//! The trial begins after 0.5 s without a pong. The peer is too slow when the ping has waited for
-//! `CLOGGED` ticks, and `BACKLOG` times as long as the trial. The ring has to be able to spare the
-//! peer, so this needs three replicas, and no other sick peer.
+//! A line that drops large packets stops each connection at the first one, so no such news
+//! arrives. A node that has lost all members therefore dials them again. If a new connection works
+//! where the old one is silent, the node withdraws too.
 
 use std::time::Duration;
 
@@ -24,216 +27,318 @@ use crate::marks::Mark;
 use crate::ring::message::{RING, RingMessage};
 use crate::timeouts::{CLOGGED, LATE, RELAPSE, STALLED, SUSPECT, TICK};
 
-/// One trial at a time.
+/// The bandwidth probes of this node. One runs at a time.
 #[derive(Debug, Default)]
-pub(super) struct Trials {
-    count: u64,
-    running: Option<Trial>,
-    last: Option<Tried>,
-    /// The member that was last told that it is too slow, on which link, and when.
-    told: Option<(NodeId, Option<LinkId>, Time)>,
+pub(super) struct BandwidthProbes {
+    /// The number of the last payload that was sent, which its echo repeats.
+    number: u64,
+    running: Option<Probe>,
+    last: Option<ProbeResult>,
+    /// The last notice to a member that it is too slow.
+    notice: Option<SlowNotice>,
 }
 
-/// What a trial sends, and gets back. The large ballast follows only if the small one was quick.
+/// What a probe sends, and gets back. The large payload follows only if the small one was quick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ballast {
+pub(crate) enum ProbePayload {
     Small,
     Large,
 }
 
+/// A probe that waits for its echo.
 #[derive(Clone, Copy, Debug)]
-struct Trial {
-    with: NodeId,
+struct Probe {
+    peer: NodeId,
     sent: Time,
     stage: Stage,
 }
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    /// The small ballast has this much time.
-    Small { limit: Duration, last: Ballast },
-    /// The small one has taken this long.
-    Large { small: Duration },
+    /// The small payload has to return within `limit`. The probe ends with the payload `last`.
+    Small { limit: Duration, last: ProbePayload },
+    /// The large payload follows a small one that has returned in this time.
+    Large { small_took: Duration },
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Tried {
-    with: NodeId,
+struct ProbeResult {
+    peer: NodeId,
     ended: Time,
+    /// The round trip of the last payload.
     took: Duration,
-    /// `None` if it has failed.
-    passed: Option<Ballast>,
+    /// The payload with which the probe has passed. `None` if it has failed.
+    passed: Option<ProbePayload>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct SlowNotice {
+    member: NodeId,
+    /// The link on which it was last sent.
+    link: Option<LinkId>,
+    first_sent: Time,
 }
 
 impl Stage {
+    /// The time within which the payload has to return.
     fn limit(self) -> Duration {
         match self {
             Self::Small { limit, .. } => limit,
             // On a long line, 16 times the bytes take only a few more round trips.
-            Self::Large { small } => (TICK * CLOGGED).max(small * 6),
+            Self::Large { small_took } => (TICK * CLOGGED).max(small_took * 6),
+        }
+    }
+
+    fn payload_bytes(self) -> usize {
+        match self {
+            Self::Small { .. } => SMALL_BYTES,
+            Self::Large { .. } => LARGE_BYTES,
         }
     }
 }
 
-impl Trials {
-    fn send(&mut self, cx: &mut Cx<'_>, with: NodeId, stage: Stage) {
-        // Links can compress their messages.
-        let mut ballast = vec![0; if matches!(stage, Stage::Large { .. }) { LARGE } else { SMALL }];
-        cx.rng.fill_bytes(&mut ballast);
-        self.count += 1;
-        self.running = Some(Trial { with, sent: cx.now, stage });
-        cx.send(with, RING, &RingMessage::Trial { number: self.count, ballast: ballast.into() });
+impl BandwidthProbes {
+    fn send(&mut self, cx: &mut Cx<'_>, peer: NodeId, stage: Stage) {
+        debug_assert!(self.running.is_none(), "one probe runs at a time");
+        // The bytes are random, because links can compress their messages.
+        let mut payload = vec![0; stage.payload_bytes()];
+        cx.rng.fill_bytes(&mut payload);
+        self.number += 1;
+        self.running = Some(Probe { peer, sent: cx.now, stage });
+        cx.send(peer, RING, &RingMessage::Trial { number: self.number, payload: payload.into() });
     }
 
-    /// Whether another may begin. The pause is so many times as long as the last one.
-    fn is_due(&mut self, now: Time, pause: u32) -> bool {
-        if let Some(lost) = self.running.take_if(|it| now.since(it.sent) >= TICK * STALLED) {
-            self.last = Some(Tried { with: lost.with, ended: now, took: TICK, passed: None });
+    /// Counts the running probe as failed if its echo is long overdue.
+    fn give_up_if_lost(&mut self, now: Time) {
+        if let Some(probe) = self.running
+            && now.since(probe.sent) >= TICK * STALLED
+        {
+            self.running = None;
+            self.last =
+                Some(ProbeResult { peer: probe.peer, ended: now, took: TICK, passed: None });
         }
-        let has_paused = |last: Tried| now.since(last.ended) >= (last.took * pause).max(TICK);
-        self.running.is_none() && self.last.is_none_or(has_paused)
+    }
+
+    /// Whether another probe may begin. The pause lasts `pause_factor` times as long as the last
+    /// probe took, and at least a tick.
+    fn may_begin(&self, now: Time, pause_factor: u32) -> bool {
+        if self.running.is_some() {
+            return false;
+        }
+        match self.last {
+            Some(last) => now.since(last.ended) >= (last.took * pause_factor).max(TICK),
+            None => true,
+        }
+    }
+
+    /// Whether the running probe has exceeded its limit.
+    fn is_late(&self, now: Time) -> bool {
+        self.running.is_some_and(|probe| now.since(probe.sent) > probe.stage.limit())
+    }
+
+    /// The result of the last probe, if that has passed with this payload.
+    fn passed_with(&self, payload: ProbePayload) -> Option<ProbeResult> {
+        self.last.filter(|last| last.passed == Some(payload))
     }
 }
 
+/// Finding a peer whose line is too slow.
 impl Peers {
     /// Whether a large message of a peer is arriving.
     pub(crate) fn is_receiving(&self, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.flow.needs_ticks())
     }
 
-    /// An operation waits for large messages to or from a peer.
+    /// Sends a ping behind the large messages to or from a peer for which an operation waits, and
+    /// begins to count the ticks until its pong.
     pub(crate) fn watch_line(&mut self, cx: &mut Cx<'_>, id: NodeId) {
         if self.is_sound(id)
-            && let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.clogged.is_none())
+            && let Some(peer) = self.peers.get_mut(&id)
+            && peer.ping_blocked.is_none()
         {
-            peer.clogged = Some(0);
+            peer.ping_blocked = Some(0);
             cx.send(id, RING, &RingMessage::Ping);
             cx.wake(Timer::Peers, TICK);
         }
     }
 
-    /// Keeps trying this node's own line. Returns whether that works, or no peer could tell.
-    pub(crate) fn try_own_line(&mut self, cx: &mut Cx<'_>, ballast: Ballast) -> bool {
-        let passed = self.trials.last.filter(|it| it.passed == Some(ballast)).map(|it| it.with);
-        let is_fit = |id: &NodeId| self.is_sound(*id);
-        let any = || self.members().filter(is_fit).choose(cx.rng);
-        let Some(with) = passed.filter(is_fit).or_else(any) else { return true };
-        let is_late =
-            self.trials.running.is_some_and(|it| cx.now.since(it.sent) > it.stage.limit());
-        if self.trials.is_due(cx.now, 2) {
-            // If one of them has failed, the others need this node.
-            for id in self.neighbours_of(cx, cx.id) {
-                self.ping(cx, id);
+    /// Compares the line on which a ping has waited longest with that to another member. This runs
+    /// at each tick.
+    pub(super) fn check_lines(&mut self, cx: &mut Cx<'_>) {
+        self.count_blocked_pings();
+        let blocked = self.peers.iter().filter_map(|(id, peer)| Some((peer.ping_blocked?, *id)));
+        let Some((ticks, id)) = blocked.max() else { return };
+        cx.wake(Timer::Peers, TICK);
+        let waited = TICK * ticks;
+        let neighbours = self.neighbours_of(cx, id);
+
+        // Only a probe of another line that has ended while the ping waited allows a comparison.
+        if let Some(probe) = self.probes.passed_with(ProbePayload::Large)
+            && probe.peer != id
+            && cx.now.since(probe.ended) <= waited
+        {
+            if ticks >= CLOGGED && waited >= probe.took * BACKLOG {
+                self.report_slow(cx, id, neighbours);
             }
-            self.trials.send(cx, with, Stage::Small { limit: TICK * SUSPECT, last: ballast });
-        }
-        passed.is_some() && !is_late
-    }
-
-    pub(in crate::ring) fn on_trial(cx: &mut Cx<'_>, from: NodeId, number: u64, ballast: Bytes) {
-        if ballast.len() <= LARGE && cx.has_room(from) {
-            cx.send(from, RING, &RingMessage::Tried { number, ballast });
-        }
-    }
-
-    pub(in crate::ring) fn on_tried(&mut self, cx: &mut Cx<'_>, from: NodeId, number: u64) {
-        let Trials { count, running, .. } = &mut self.trials;
-        let Some(trial) = running.take_if(|it| it.with == from && number == *count) else { return };
-        let took = cx.now.since(trial.sent).min(TICK * STALLED);
-        let passed = match trial.stage {
-            stage if took > stage.limit() => None,
-            Stage::Small { last: Ballast::Large, .. } => {
-                return self.trials.send(cx, from, Stage::Large { small: took });
+        } else if ticks >= LATE {
+            self.probes.give_up_if_lost(cx.now);
+            if self.probes.may_begin(cx.now, BACKLOG)
+                && let Some(other) = neighbours.into_iter().choose(cx.rng)
+            {
+                let stage = Stage::Small { limit: TICK, last: ProbePayload::Large };
+                self.probes.send(cx, other, stage);
             }
-            Stage::Small { last: Ballast::Small, .. } => Some(Ballast::Small),
-            Stage::Large { .. } => Some(Ballast::Large),
-        };
-        self.trials.last = Some(Tried { with: from, ended: cx.now, took, passed });
+        }
     }
 
-    /// Makes a peer suspect until it has read that it is too slow. Returns `false` if the ring cannot spare it.
-    pub(in crate::ring) fn on_slow(&mut self, cx: &mut Cx<'_>, id: NodeId) -> bool {
-        let is_sick = |peer: &Peer| peer.is_failing || peer.is_member() && peer.is_suspect();
+    /// Adds a tick to each blocked ping, and stops watching a line after `STALLED` of them.
+    fn count_blocked_pings(&mut self) {
+        for peer in self.peers.values_mut() {
+            peer.ping_blocked = match peer.ping_blocked {
+                Some(ticks) if ticks < STALLED => Some(ticks + 1),
+                _ => None,
+            };
+        }
+    }
+
+    /// Suspects a slow member, and tells the neighbours whose consent its takeover needs.
+    fn report_slow(&mut self, cx: &mut Cx<'_>, id: NodeId, neighbours: Vec<NodeId>) {
+        if !self.suspect_as_slow(cx, id) {
+            return;
+        }
+        tracing::warn!(peer = %id, "the line to a member is far slower than another");
+        cx.counts.marks.hit(Mark::ThinLine);
+        for neighbour in neighbours {
+            cx.send(neighbour, RING, &RingMessage::Slow { id });
+        }
+    }
+
+    /// Makes a member suspect until it has read that it is too slow. Returns `false` if the peer is
+    /// no member, or the ring cannot spare it.
+    pub(in crate::ring) fn suspect_as_slow(&mut self, cx: &mut Cx<'_>, id: NodeId) -> bool {
+        let is_sick = |peer: &Peer| peer.is_failing || (peer.is_member() && peer.is_suspect());
         let others_are_sick = self.peers.iter().any(|(other, peer)| *other != id && is_sick(peer));
         if others_are_sick || cx.config.replicas() < 3 {
             return false;
         }
-        let Some(peer) = self.peers.get_mut(&id).filter(|it| it.is_member()) else { return false };
-        self.has_changed |= !peer.is_suspect();
-        peer.owes = peer.owes.max(Some(SUSPECT));
-        peer.is_deaf = true;
-        peer.clogged = None;
-        self.trials.told = Some((id, cx.mesh.link_to(id), cx.now));
+        let Some(peer) = self.peers.get_mut(&id) else { return false };
+        if !peer.is_member() {
+            return false;
+        }
+        if !peer.is_suspect() {
+            peer.owes = Some(SUSPECT);
+            self.has_changed = true;
+        }
+        peer.has_one_way_cut = true;
+        peer.ping_blocked = None;
+        let link = cx.mesh.link_to(id);
+        self.probes.notice = Some(SlowNotice { member: id, link, first_sent: cx.now });
+        // The ping follows the notice, so its pong shows that the member has read that.
         cx.send(id, RING, &RingMessage::Slow { id });
         cx.send(id, RING, &RingMessage::Ping);
         cx.wake(Timer::Peers, TICK);
         true
     }
 
-    pub(super) fn redial_if_alone(&mut self, cx: &mut Cx<'_>) {
-        if self.has_lost_all() {
-            let members = self.peers.values().filter(|peer| peer.is_member());
-            for address in members.filter_map(|it| it.address.clone()).take(cx.config.replicas()) {
-                self.connects.insert(cx.mesh.redial(cx.now, address));
-            }
-        }
-    }
-
-    /// A message has arrived. Returns whether it is the first after all members fell silent, and has a new link.
-    pub(crate) fn on_link_used(&mut self, id: NodeId, link: LinkId) -> bool {
-        let Some(peer) = self.peers.get_mut(&id) else { return false };
-        peer.link.replace(link).is_some_and(|old| old != link)
-            && peer.is_member()
-            && self.has_lost_all()
-    }
-
-    /// Whether several peers are members, and all are suspect. A single one may have the bad line itself.
-    fn has_lost_all(&self) -> bool {
-        self.members().next().is_none()
-            && self.peers.values().filter(|it| it.is_member()).count() > 1
-    }
-
-    /// The news that a member is too slow can be lost with its link. One that has read it announces that it is failing.
+    /// Repeats the notice to a slow member on a new link, because it can be lost with the old one.
     pub(crate) fn repeat_slow(&mut self, cx: &mut Cx<'_>) {
-        let Some((id, link, at)) = self.trials.told else { return };
-        if self.is_failing(id) || cx.now.since(at) >= RELAPSE {
-            self.trials.told = None;
-        } else if self.is_admitted(id) && cx.mesh.link_to(id) != link {
-            self.trials.told = Some((id, cx.mesh.link_to(id), at));
+        let Some(notice) = self.probes.notice else { return };
+        let id = notice.member;
+        let link = cx.mesh.link_to(id);
+        // A member that has read the notice announces that it is failing.
+        if self.is_failing(id) || cx.now.since(notice.first_sent) >= RELAPSE {
+            self.probes.notice = None;
+        } else if self.is_admitted(id) && link != notice.link {
+            self.probes.notice = Some(SlowNotice { link, ..notice });
             cx.send(id, RING, &RingMessage::Slow { id });
-        }
-    }
-
-    pub(super) fn check_lines(&mut self, cx: &mut Cx<'_>) {
-        for peer in self.peers.values_mut() {
-            peer.clogged = peer.clogged.map(|ticks| ticks + 1).filter(|ticks| *ticks <= STALLED);
-        }
-        let clogged = self.peers.iter().filter_map(|(id, peer)| Some((peer.clogged?, *id)));
-        let Some((ticks, id)) = clogged.max() else { return };
-        cx.wake(Timer::Peers, TICK);
-        let (waited, others) = (TICK * ticks, self.neighbours_of(cx, id));
-        let is_fresh = |it: &Tried| {
-            it.passed == Some(Ballast::Large) && it.with != id && cx.now.since(it.ended) <= waited
-        };
-        if let Some(other) = self.trials.last.filter(is_fresh) {
-            if ticks >= CLOGGED && waited >= other.took * BACKLOG && self.on_slow(cx, id) {
-                tracing::warn!(peer = %id, "the line to a member is far slower than another");
-                cx.counts.marks.hit(Mark::ThinLine);
-                for to in others {
-                    cx.send(to, RING, &RingMessage::Slow { id });
-                }
-            }
-        } else if ticks >= LATE
-            && self.trials.is_due(cx.now, BACKLOG)
-            && let Some(with) = others.into_iter().choose(cx.rng)
-        {
-            self.trials.send(cx, with, Stage::Small { limit: TICK, last: Ballast::Large });
         }
     }
 }
 
-/// Bytes of ballast. Even the small one needs packets of full size.
-const SMALL: usize = 4 << 10;
-const LARGE: usize = 64 << 10;
-/// The longest backlog of a link, 2 MiB, in trials.
+/// The messages of a probe.
+impl Peers {
+    /// Echoes the probe of a peer.
+    pub(in crate::ring) fn on_probe(cx: &mut Cx<'_>, from: NodeId, number: u64, payload: Bytes) {
+        if payload.len() <= LARGE_BYTES && cx.has_room(from) {
+            cx.send(from, RING, &RingMessage::Tried { number, payload });
+        }
+    }
+
+    /// Ends the running probe, or continues it with the large payload.
+    pub(in crate::ring) fn on_probe_echo(&mut self, cx: &mut Cx<'_>, from: NodeId, number: u64) {
+        let Some(probe) = self.probes.running else { return };
+        if probe.peer != from || number != self.probes.number {
+            return;
+        }
+        self.probes.running = None;
+        let took = cx.now.since(probe.sent).min(TICK * STALLED);
+        let passed = match probe.stage {
+            stage if took > stage.limit() => None,
+            Stage::Small { last: ProbePayload::Large, .. } => {
+                self.probes.send(cx, from, Stage::Large { small_took: took });
+                return;
+            }
+            Stage::Small { last: ProbePayload::Small, .. } => Some(ProbePayload::Small),
+            Stage::Large { .. } => Some(ProbePayload::Large),
+        };
+        self.probes.last = Some(ProbeResult { peer: from, ended: cx.now, took, passed });
+    }
+}
+
+/// Finding out whether the line of this node is the bad one.
+impl Peers {
+    /// Keeps probing this node's own line. Returns whether that works, or no peer could tell.
+    pub(crate) fn probe_own_line(&mut self, cx: &mut Cx<'_>, payload: ProbePayload) -> bool {
+        let passed = self.probes.passed_with(payload);
+        let peer = match passed {
+            Some(last) if self.is_sound(last.peer) => Some(last.peer),
+            _ => self.members().filter(|id| self.is_sound(*id)).choose(cx.rng),
+        };
+        let Some(peer) = peer else { return true };
+        let works = passed.is_some() && !self.probes.is_late(cx.now);
+
+        self.probes.give_up_if_lost(cx.now);
+        if self.probes.may_begin(cx.now, 2) {
+            // If one of the neighbours has failed, the others need this node.
+            for id in self.neighbours_of(cx, cx.id) {
+                self.ping(cx, id);
+            }
+            self.probes.send(cx, peer, Stage::Small { limit: TICK * SUSPECT, last: payload });
+        }
+        works
+    }
+
+    /// Opens new connections to some members if all of them are silent.
+    pub(super) fn redial_if_alone(&mut self, cx: &mut Cx<'_>) {
+        if !self.has_lost_all() {
+            return;
+        }
+        let members = self.peers.values().filter(|peer| peer.is_member());
+        let addresses = members.filter_map(|member| member.address.clone());
+        for address in addresses.take(cx.config.replicas()) {
+            self.connects.insert(cx.mesh.redial(cx.now, address));
+        }
+    }
+
+    /// Notes the link on which a message has arrived. Returns whether a new link to a member works
+    /// while the old ones to all members are silent.
+    pub(crate) fn on_link_used(&mut self, id: NodeId, link: LinkId) -> bool {
+        let Some(peer) = self.peers.get_mut(&id) else { return false };
+        let previous = peer.link.replace(link);
+        let is_new_link = previous.is_some_and(|previous| previous != link);
+        is_new_link && peer.is_member() && self.has_lost_all()
+    }
+
+    /// Whether several peers are members, and all are suspect. A single one may have the bad line
+    /// itself.
+    fn has_lost_all(&self) -> bool {
+        let has_live_member = self.members().next().is_some();
+        !has_live_member && self.peers.values().filter(|peer| peer.is_member()).count() > 1
+    }
+}
+
+/// Even the small payload needs packets of full size.
+const SMALL_BYTES: usize = 4 << 10;
+const LARGE_BYTES: usize = 64 << 10;
+/// The longest backlog of a link, 2 MiB, in probes that carry the large payload both ways.
 const BACKLOG: u32 = 16;

@@ -1,4 +1,4 @@
-//! Notices a peer that keeps restarting. Each of its runs would take its range out of service twice.
+//! Notices a crash loop. Each run of such a peer would take its range out of service twice.
 //!
 //! The instance in the handshake shows a restart. After the second one within 20 s, members answer
 //! the peer's lookup with `NotReady` for 5 s, unless a range of theirs lacks its vote. The peer is
@@ -27,7 +27,7 @@ enum Origin {
     Start,
     Restart,
     /// The run before it was a restart too, and has ended soon.
-    Relapse,
+    CrashLoop,
 }
 
 impl Runs {
@@ -35,7 +35,7 @@ impl Runs {
         let origin = match self.0.get(&id) {
             Some(last) if last.instance == instance => return,
             Some(last) if last.origin != Origin::Start && is_short(last.began, now) => {
-                Origin::Relapse
+                Origin::CrashLoop
             }
             Some(_) => Origin::Restart,
             None if self.0.len() >= MAX_RUNS => return,
@@ -54,9 +54,9 @@ impl Runs {
     }
 
     /// Whether a node has restarted twice in a row, and has not run for long yet.
-    pub(super) fn is_restless(&self, now: Time, id: NodeId) -> bool {
+    pub(super) fn is_in_crash_loop(&self, now: Time, id: NodeId) -> bool {
         let is_new = |run: &Run| (run.began..run.began + TICK * FIRST_HOLD).contains(&now);
-        self.0.get(&id).is_some_and(|run| run.origin == Origin::Relapse && is_new(run))
+        self.0.get(&id).is_some_and(|run| run.origin == Origin::CrashLoop && is_new(run))
     }
 }
 
@@ -71,21 +71,24 @@ mod tests {
     use super::*;
     use crate::space::ZERO;
 
-    /// Whether a node is restless after it has connected at these seconds with these instances.
-    fn is_restless(connections: &[(u64, u32)], at: u64) -> bool {
+    /// Whether a node is in a crash loop after it has connected at these seconds with these instances.
+    fn is_in_crash_loop(connections: &[(u64, u32)], at: u64) -> bool {
         let mut runs = Runs::default();
         for (second, instance) in connections {
             runs.on_connected(Time::from_secs(*second), ZERO, *instance);
         }
-        runs.is_restless(Time::from_secs(at), ZERO)
+        runs.is_in_crash_loop(Time::from_secs(at), ZERO)
     }
 
     #[test]
     fn only_a_second_restart_within_20_s_counts_and_only_for_5_s() {
-        assert!(!is_restless(&[(10, 1), (11, 2)], 11));
-        assert!(!is_restless(&[(10, 1), (11, 2), (12, 2)], 12), "a new link is no restart");
-        assert!(!is_restless(&[(10, 1), (11, 2), (31, 3)], 31));
+        assert!(!is_in_crash_loop(&[(10, 1), (11, 2)], 11));
+        assert!(!is_in_crash_loop(&[(10, 1), (11, 2), (12, 2)], 12), "a new link is no restart");
+        assert!(!is_in_crash_loop(&[(10, 1), (11, 2), (31, 3)], 31));
         let twice = [(10, 1), (11, 2), (30, 3)];
-        assert_eq!([29, 30, 34, 35].map(|at| is_restless(&twice, at)), [false, true, true, false]);
+        assert_eq!(
+            [29, 30, 34, 35].map(|at| is_in_crash_loop(&twice, at)),
+            [false, true, true, false]
+        );
     }
 }

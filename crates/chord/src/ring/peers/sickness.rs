@@ -42,8 +42,8 @@ impl Peers {
     }
 
     /// Whether a node keeps restarting, and has to run for some time before it joins.
-    pub(crate) fn is_restless(&self, now: Time, id: NodeId) -> bool {
-        self.runs.is_restless(now, id)
+    pub(crate) fn is_in_crash_loop(&self, now: Time, id: NodeId) -> bool {
+        self.runs.is_in_crash_loop(now, id)
     }
 
     pub(crate) fn is_failing(&self, id: NodeId) -> bool {
@@ -75,9 +75,9 @@ impl Peers {
     /// A peer has no answer to its pings, although this node receives them.
     pub(in crate::ring) fn on_complaint(&mut self, cx: &mut Cx<'_>, id: NodeId) {
         self.ping(cx, id);
-        // The answers can be behind a large message. Only a trial shows whether that is the peer's fault.
+        // The answers can be behind a large message. Only a bandwidth probe shows whether that is the peer's fault.
         if let Some(peer) = self.peers.get_mut(&id).filter(|peer| !peer.flow.is_moving(cx.now)) {
-            peer.is_deaf = true;
+            peer.has_one_way_cut = true;
             peer.owes = peer.owes.max(Some(LATE));
         }
     }
