@@ -1,7 +1,16 @@
 //! The operations of this node's user. Each is a request to the owner of the key's home.
+//!
+//! | module | responsibility |
+//! | --- | --- |
+//! | this one | admits an operation, starts its call, and decides what follows when that ends |
+//! | `events` | turns an answer into the result for the user |
+//! | `queue` | the writes of one key, which wait for each other |
+//! | `copies` | the other positions of a signed record |
+//! | `ephemeral` | keys that this node renews |
 
 mod copies;
 mod ephemeral;
+mod events;
 mod queue;
 
 use std::collections::BTreeMap;
@@ -15,12 +24,11 @@ use rs2p_wire::RawValue;
 use self::copies::Copies;
 use self::ephemeral::Ephemeral;
 pub(crate) use self::ephemeral::Taking;
-use self::queue::Queue;
+use self::queue::{Queue, Write, WriteResult};
 use crate::context::Cx;
 use crate::error::{KeyTooLong, ReadError, Refusal, TooManyOperations, Unavailable, WriteError};
-use crate::event::{self, Acknowledgement, ChordEvent, Path, SortedKeys};
-use crate::lock_state::LockHolder;
-use crate::route::{Answer, Caller, Calls, Change, Completed, Item, Op, Order, Reply};
+use crate::event::{self, ChordEvent, Path};
+use crate::route::{Answer, Caller, Calls, Change, Completed, Op, Order, Reply};
 use crate::space::{Expiry, LOCK_PREFIX, Range, Signed, Slot, Table, lock_key};
 
 #[derive(Debug, Default)]
@@ -31,6 +39,7 @@ pub(crate) struct Client {
     late: BTreeMap<u64, NodeId>,
     /// The keys that are being written.
     queues: BTreeMap<Bytes, Queue>,
+    /// The paths that each `explain` has found so far.
     explanations: BTreeMap<RequestId, Vec<Path>>,
     /// The reads that end with an entry, and the expiries that their owners have reported.
     entries: BTreeMap<RequestId, Option<Time>>,
@@ -40,9 +49,11 @@ pub(crate) struct Client {
     pub(crate) has_met_unknown: bool,
     copies: Copies,
     pub(crate) ephemeral: Ephemeral,
+    /// The operations that have been admitted, and have no result yet.
     count: usize,
 }
 
+/// What the user has asked for. It can take several calls, one after the other.
 #[derive(Debug)]
 struct Operation {
     request: RequestId,
@@ -54,11 +65,8 @@ struct Operation {
 
 #[derive(Debug)]
 enum Kind {
-    Get,
-    Holder,
-    List,
-    Sorted,
-    Count,
+    Read(Read),
+    /// Finds the route to one position of a key.
     Explain(Slot),
     Write(Bytes),
     /// Reads the value, and deletes it if it is still the same. So only one client obtains it, and
@@ -66,6 +74,27 @@ enum Kind {
     Pop(Bytes),
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Read {
+    Get,
+    /// Reads the record of a lock.
+    Holder,
+    List,
+    Sorted,
+    Count,
+}
+
+impl Operation {
+    fn time_left(&self, now: Time) -> Duration {
+        self.timeout.saturating_sub(now.since(self.began))
+    }
+
+    fn extend_deadline(&mut self, extension: Duration) {
+        self.began = self.began + extension;
+    }
+}
+
+/// Starting operations.
 impl Client {
     /// Operations in progress.
     pub(crate) fn len(&self) -> usize {
@@ -85,9 +114,10 @@ impl Client {
         limit: Option<Duration>,
     ) -> Result<RequestId, ReadError> {
         let op = get(checked(cx, key)?);
-        let operation = self.admit::<ReadError>(cx, Kind::Get)?;
+        let operation = self.admit::<ReadError>(cx, Kind::Read(Read::Get))?;
         let Some(timeout) = limit else { return Ok(self.run(cx, calls, operation, op)) };
-        let (request, call) = (operation.request, calls.start(cx, Caller::Client, op, timeout));
+        let request = operation.request;
+        let call = calls.start(cx, Caller::Client, op, timeout);
         calls.forbid_extension(call);
         self.running.insert(call, Operation { timeout, ..operation });
         Ok(request)
@@ -100,7 +130,7 @@ impl Client {
         name: &[u8],
     ) -> Result<RequestId, ReadError> {
         let op = get(checked(cx, &lock_key(name))?);
-        let operation = self.admit::<ReadError>(cx, Kind::Holder)?;
+        let operation = self.admit::<ReadError>(cx, Kind::Read(Read::Holder))?;
         Ok(self.run(cx, calls, operation, op))
     }
 
@@ -128,8 +158,8 @@ impl Client {
             ([], false) => Op::List { from },
             _ => Op::Scan { from, prefix: checked(cx, prefix)?, counts, order: None, values: None },
         };
-        let operation =
-            self.admit::<ReadError>(cx, if counts { Kind::Count } else { Kind::List })?;
+        let read = if counts { Read::Count } else { Read::List };
+        let operation = self.admit::<ReadError>(cx, Kind::Read(read))?;
         Ok(self.run(cx, calls, operation, op))
     }
 
@@ -145,7 +175,7 @@ impl Client {
         let order = Some(Order { after, limit: limit as u64 });
         let op =
             Op::Scan { from, prefix: checked(cx, prefix)?, counts: false, order, values: None };
-        let operation = self.admit::<ReadError>(cx, Kind::Sorted)?;
+        let operation = self.admit::<ReadError>(cx, Kind::Read(Read::Sorted))?;
         Ok(self.run(cx, calls, operation, op))
     }
 
@@ -161,7 +191,7 @@ impl Client {
     ) -> Result<RequestId, ReadError> {
         let (prefix, values) = (checked(cx, prefix)?, Some(values));
         let op = Op::Scan { from, prefix, counts: false, order: None, values };
-        let operation = self.admit::<ReadError>(cx, Kind::Sorted)?;
+        let operation = self.admit::<ReadError>(cx, Kind::Read(Read::Sorted))?;
         Ok(self.run(cx, calls, operation, op))
     }
 
@@ -172,7 +202,7 @@ impl Client {
         key: &[u8],
     ) -> Result<RequestId, ReadError> {
         checked(cx, key)?;
-        let operation = self.admit::<ReadError>(cx, Kind::Get)?;
+        let operation = self.admit::<ReadError>(cx, Kind::Read(Read::Get))?;
         for slot in Table::ALL.map(|table| Slot::of(table, key)) {
             let op = Op::Find { point: slot.point(), wants_neighbours: false };
             self.run(cx, calls, Operation { kind: Kind::Explain(slot), ..operation }, op);
@@ -189,6 +219,7 @@ impl Client {
         change: Option<Change>,
     ) -> Result<RequestId, WriteError> {
         let key = checked(cx, key)?;
+        // Only the operations on locks may give their keys a value.
         if key.starts_with(LOCK_PREFIX) && change.as_ref().is_some_and(Change::may_leave_value) {
             return Err(Refusal::Invalid.into());
         }
@@ -199,7 +230,7 @@ impl Client {
         let operation = self.admit::<WriteError>(cx, kind)?;
         let request = operation.request;
         match self.queues.entry(key) {
-            Entry::Occupied(mut queue) => queue.get_mut().waiting.push_back((operation, op)),
+            Entry::Occupied(mut queue) => queue.get_mut().push(Write { operation, op }),
             Entry::Vacant(queue) => {
                 queue.insert(Queue::default());
                 self.run(cx, calls, operation, op);
@@ -208,240 +239,7 @@ impl Client {
         Ok(request)
     }
 
-    /// The next writes of the key share a request if they `may_share` one: see [`Op::Write`].
-    pub(crate) fn on_completed(
-        &mut self,
-        cx: &mut Cx<'_>,
-        calls: &mut Calls,
-        call: Completed,
-        may_share: bool,
-    ) {
-        self.late.remove(&call.number);
-        let Some(mut operation) = self.running.remove(&call.number) else {
-            let event = self.copies.on_completed(cx, call);
-            return self.finish(cx, event);
-        };
-        // Time on a slow link counts neither for the next step, nor for the writes that wait.
-        if !call.extension.is_zero()
-            && let Kind::Write(key) | Kind::Pop(key) = &operation.kind
-        {
-            let queued = self
-                .queues
-                .get_mut(key)
-                .into_iter()
-                .flat_map(|it| &mut it.waiting)
-                .map(|(it, _)| it);
-            for it in queued.chain([&mut operation]) {
-                it.began = it.began + call.extension;
-            }
-        }
-        let (signed, failure) = (signed(&call.op), call.result.as_ref().err().copied());
-        if let Ok(reply) = &call.result {
-            let hops = reply.route.hops.len().saturating_sub(1) as u64;
-            cx.counts.lookups += 1;
-            cx.counts.hops += hops;
-            cx.counts.most_hops = cx.counts.most_hops.max(hops);
-        }
-        let (request, after) = (operation.request, operation.timeout);
-        if let Kind::Explain(slot) = operation.kind {
-            return self.on_path(cx, request, slot, call.result.ok());
-        }
-        let failed = |answer: Result<Answer, Unavailable>| match cx.mesh.check_id() {
-            Ok(()) => ReadError::Unavailable {
-                after,
-                reason: answer.err().unwrap_or(Unavailable::InvalidReply),
-            },
-            Err(duplicate) => duplicate.into(),
-        };
-        let answer = call.result.and_then(|reply| {
-            let Answer::Incomplete { known } = reply.answer else { return Ok(reply.answer) };
-            let is_unsaved = known.is_some() && matches!(call.op, Op::Get { .. });
-            self.has_met_unknown |= !is_unsaved;
-            match (known, &operation.kind) {
-                (Some(known), Kind::Get | Kind::List | Kind::Sorted | Kind::Count)
-                    if operation.skips_unknown =>
-                {
-                    Ok(*known)
-                }
-                _ if is_unsaved => Err(Unavailable::Unsaved),
-                _ => Err(Unavailable::StoresAway),
-            }
-        });
-        let answer = answer.map(|answer| match answer {
-            answer if matches!(operation.kind, Kind::Holder) => answer,
-            Answer::Expiring { expiry: Expiry::LOCK, .. } => Answer::Absent,
-            Answer::Expiring { value, expiry } => {
-                self.entries.entry(request).and_modify(|known| *known = expiry.time());
-                Answer::Value { value }
-            }
-            answer => answer,
-        });
-        let outcome =
-            answer.as_ref().ok().and_then(|it| queue::outcome(&operation.kind, &call.op, it));
-        let event = match (&operation.kind, answer) {
-            (Kind::Get, Ok(Answer::Value { value })) => {
-                ChordEvent::Read { request, result: Ok(Some(value.to_value())) }
-            }
-            (Kind::Get, Ok(Answer::Absent)) => ChordEvent::Read { request, result: Ok(None) },
-            (Kind::Get | Kind::Explain(_), other) => {
-                ChordEvent::Read { request, result: Err(failed(other)) }
-            }
-            (Kind::Holder, answer) => {
-                let result = match answer {
-                    Ok(Answer::Expiring { value, expiry: Expiry::LOCK }) => {
-                        holder(&value).map(Some).ok_or(Err(Unavailable::InvalidReply))
-                    }
-                    Ok(Answer::Absent | Answer::Value { .. } | Answer::Expiring { .. }) => Ok(None),
-                    other => Err(other),
-                };
-                ChordEvent::Holder { request, result: result.map_err(failed) }
-            }
-            (Kind::List, Ok(Answer::Listed { keys, next })) => {
-                ChordEvent::Listed { request, result: Ok((keys, next)) }
-            }
-            (Kind::List, other) => ChordEvent::Listed { request, result: Err(failed(other)) },
-            (Kind::Sorted, Ok(answer)) => {
-                let invalid = || failed(Err(Unavailable::InvalidReply));
-                ChordEvent::Sorted { request, result: sorted(&call.op, answer).ok_or_else(invalid) }
-            }
-            (Kind::Sorted, other) => ChordEvent::Sorted { request, result: Err(failed(other)) },
-            (Kind::Count, Ok(Answer::Counted { count, next })) => {
-                ChordEvent::Counted { request, result: Ok((count, next)) }
-            }
-            (Kind::Count, other) => ChordEvent::Counted { request, result: Err(failed(other)) },
-            (
-                Kind::Pop(key),
-                Ok(
-                    Answer::Value { value }
-                    | Answer::Written { is_applied: false, value: Some(value), .. },
-                ),
-            ) => {
-                let op = write(key.clone(), Change::Swap { expected: Some(value), value: None });
-                self.run(cx, calls, operation, op);
-                return;
-            }
-            // If an attempt is still on its way, the higher number of the substitute outdates it.
-            (Kind::Write(key), Ok(Answer::Unsupported) | Err(Unavailable::Unsupported))
-                if let Op::Write { change, .. } = &call.op
-                    && let Some(change) = change.substitute() =>
-            {
-                let op = write(key.clone(), change);
-                self.run(cx, calls, operation, op);
-                return;
-            }
-            (
-                Kind::Write(key),
-                Ok(Answer::Unsupported | Answer::Written { is_applied: false, .. }),
-            ) if let Some(queue) = self.queues.get_mut(key)
-                && queue.has_increments() =>
-            {
-                let key = key.clone();
-                queue.separate(operation);
-                return self.run_next(cx, calls, &key, Unavailable::Queued, false);
-            }
-            (Kind::Write(key) | Kind::Pop(key), answer) => {
-                let result = match answer {
-                    Err(reason) if !call.was_sent => unsent(cx, &operation, call.op, reason),
-                    answer => write_result(cx, &operation, call.op, answer),
-                };
-                self.finish_earlier(cx, key, &result);
-                ChordEvent::Written { request, result }
-            }
-        };
-        let event = match signed {
-            Some((key, written)) => self.copies.start(cx, calls, &key, written.as_ref(), event),
-            None => Some(event),
-        };
-        self.finish(cx, event);
-        if let Kind::Write(key) | Kind::Pop(key) = &operation.kind {
-            let reason = match failure {
-                Some(
-                    it @ (Unavailable::NoRoute | Unavailable::NoReply | Unavailable::NotReady),
-                ) => it,
-                _ => Unavailable::Queued,
-            };
-            let may_share = may_share && !Signed::is_key(key);
-            if let Some(value) = outcome
-                && may_share
-            {
-                self.fail_waiting(cx, key, value.as_ref());
-            }
-            self.run_next(cx, calls, key, reason, may_share);
-        }
-    }
-
-    /// The writes that have shared a request share its result.
-    fn finish_earlier(
-        &mut self,
-        cx: &mut Cx<'_>,
-        key: &Bytes,
-        last: &Result<Acknowledgement, WriteError>,
-    ) {
-        let Some(queue) = self.queues.get_mut(key) else { return };
-        for (operation, result) in queue.take_earlier(last) {
-            self.finish(cx, Some(ChordEvent::Written { request: operation.request, result }));
-        }
-    }
-
-    fn fail_waiting(&mut self, cx: &mut Cx<'_>, key: &Bytes, value: Option<&RawValue>) {
-        while let Some((write, error)) =
-            self.queues.get_mut(key).and_then(|it| it.pop_failing(cx, value))
-        {
-            let result = Err(error);
-            self.finish(cx, Some(ChordEvent::Written { request: write.request, result }));
-        }
-    }
-
-    /// Starts the next write of a key. Those whose time is up fail for this reason, without a request.
-    fn run_next(
-        &mut self,
-        cx: &mut Cx<'_>,
-        calls: &mut Calls,
-        key: &Bytes,
-        reason: Unavailable,
-        may_share: bool,
-    ) {
-        while let Some(queue) = self.queues.get_mut(key)
-            && let Some((next, op)) = queue.waiting.pop_front()
-        {
-            if cx.now.since(next.began) < next.timeout {
-                let (next, op) = queue.begin(cx, (next, op), may_share);
-                self.run(cx, calls, next, op);
-                return;
-            }
-            let result = unsent(cx, &next, op, reason);
-            self.finish(cx, Some(ChordEvent::Written { request: next.request, result }));
-        }
-        self.queues.remove(key);
-    }
-
-    fn finish(&mut self, cx: &mut Cx<'_>, event: Option<ChordEvent>) {
-        self.count -= usize::from(event.is_some());
-        let event = event.and_then(|event| self.ephemeral.intercept(cx, event));
-        cx.events.extend(event.map(|event| match event {
-            ChordEvent::Read { request, result } if self.entries.contains_key(&request) => {
-                let expiry = self.entries.remove(&request).flatten();
-                let result = result.map(|found| found.map(|value| event::Entry { value, expiry }));
-                ChordEvent::Entry { request, result }
-            }
-            event => event,
-        }));
-    }
-
-    fn on_path(&mut self, cx: &mut Cx<'_>, request: RequestId, slot: Slot, reply: Option<Reply>) {
-        let (hops, address) =
-            reply.map(|reply| (reply.route.hops, reply.address)).unwrap_or_default();
-        let mut paths = self.explanations.remove(&request).unwrap_or_default();
-        paths.push(Path { table: slot.table(), position: slot.position(), hops, address });
-        if paths.len() < Table::ALL.len() {
-            self.explanations.insert(request, paths);
-            return;
-        }
-        paths.sort_by_key(|path| path.table);
-        self.count -= 1;
-        cx.events.push(ChordEvent::Explained { request, paths });
-    }
-
+    /// Counts a new operation, unless too many are in progress.
     fn admit<E>(&mut self, cx: &mut Cx<'_>, kind: Kind) -> Result<Operation, E>
     where
         E: From<TooManyOperations> + From<rs2p_mesh::DuplicateId>,
@@ -460,102 +258,291 @@ impl Client {
         })
     }
 
+    /// Starts a call with the time that its operation has left.
     fn run(&mut self, cx: &Cx<'_>, calls: &mut Calls, operation: Operation, op: Op) -> RequestId {
-        let (request, left) =
-            (operation.request, operation.timeout.saturating_sub(cx.now.since(operation.began)));
-        let late = (left < operation.timeout / 2).then(|| op.point());
-        let call = calls.start(cx, Caller::Client, op, left);
-        self.late.extend(late.map(|point| (call, point)));
+        let request = operation.request;
+        let point = op.point();
+        let time_left = operation.time_left(cx.now);
+        let call = calls.start(cx, Caller::Client, op, time_left);
+        if time_left < operation.timeout / 2 {
+            self.late.insert(call, point);
+        }
         self.running.insert(call, operation);
         request
     }
 }
 
-/// The result of a write that has never left this node.
-fn unsent(
-    cx: &Cx<'_>,
-    operation: &Operation,
-    op: Op,
-    reason: Unavailable,
-) -> Result<Acknowledgement, WriteError> {
-    // Programs for 0.1.1 expect `NotAcknowledged` from its operations.
-    if op.is_basic() {
-        return write_result(cx, operation, op, Err(reason));
+/// Ending operations.
+impl Client {
+    /// The next writes of the key share a request if they `may_share` one: see [`Op::Write`].
+    pub(crate) fn on_completed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        call: Completed,
+        may_share: bool,
+    ) {
+        self.late.remove(&call.number);
+        let Some(operation) = self.running.remove(&call.number) else {
+            // The call was for another position of a signed record.
+            if let Some(event) = self.copies.on_completed(cx, call) {
+                self.finish(cx, event);
+            }
+            return;
+        };
+        if let Ok(reply) = &call.result {
+            count_hops(cx, reply);
+        }
+        match &operation.kind {
+            Kind::Read(read) => {
+                let answer = self.answer_for(&operation, &call.op, call.result);
+                let event = events::of_read(cx, *read, &operation, &call.op, answer);
+                self.finish_with_copies(cx, calls, signed(&call.op), event);
+            }
+            Kind::Explain(slot) => self.on_path(cx, operation.request, *slot, call.result.ok()),
+            Kind::Write(key) | Kind::Pop(key) => {
+                let key = key.clone();
+                self.on_write_completed(cx, calls, &key, operation, call, may_share);
+            }
+        }
     }
-    cx.mesh.check_id()?;
-    Err(WriteError::NotSent { reason })
-}
 
-fn write_result(
-    cx: &Cx<'_>,
-    operation: &Operation,
-    op: Op,
-    answer: Result<Answer, Unavailable>,
-) -> Result<Acknowledgement, WriteError> {
-    let is_pop = matches!(operation.kind, Kind::Pop(_));
-    let change = if let Op::Write { change, .. } = op { Some(change) } else { None };
-    match (answer, change) {
-        (Ok(Answer::Written { is_applied: true, version, replicas, value }), Some(change)) => {
-            let value = if is_pop { change.operand().cloned() } else { value };
-            Ok(Acknowledgement {
-                version,
-                replicas: replicas as usize,
-                value: value.as_ref().map(RawValue::to_value),
-            })
+    /// Continues a write with another call, or ends it and starts the next write of its key.
+    fn on_write_completed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        key: &Bytes,
+        mut operation: Operation,
+        call: Completed,
+        may_share: bool,
+    ) {
+        debug_assert!(self.queues.contains_key(key), "a key has a queue while it is written");
+        let Completed { op, result, extension, was_sent, .. } = call;
+        // Time on a slow link counts neither for the next step, nor for the writes that wait.
+        if !extension.is_zero() {
+            operation.extend_deadline(extension);
+            if let Some(queue) = self.queues.get_mut(key) {
+                queue.extend_deadlines(extension);
+            }
         }
-        (Ok(Answer::Written { .. }), Some(_)) | (Ok(Answer::Absent), None) if is_pop => {
-            Err(WriteError::Absent)
+        let reason_for_waiting = match result {
+            Err(reason @ (Unavailable::NoRoute | Unavailable::NoReply | Unavailable::NotReady)) => {
+                reason
+            }
+            _ => Unavailable::Queued,
+        };
+        let answer = self.answer_for(&operation, &op, result);
+
+        if let Some(change) = next_step(&operation.kind, &op, &answer) {
+            self.run(cx, calls, operation, write(key.clone(), change));
+            return;
         }
-        (Ok(Answer::Written { value, .. }), Some(change))
-            if let Some(error) = change.failure(value.as_ref()) =>
+        let had_no_effect =
+            matches!(answer, Ok(Answer::Unsupported | Answer::Written { is_applied: false, .. }));
+        if had_no_effect
+            && matches!(operation.kind, Kind::Write(_))
+            && let Some(queue) = self.queues.get_mut(key)
+            && queue.has_increments()
         {
-            Err(error)
+            queue.unbatch(operation);
+            self.run_next(cx, calls, key, Unavailable::Queued, false);
+            return;
         }
-        (Ok(Answer::Unsupported), _) => Err(WriteError::Unsupported),
-        (Ok(Answer::Refused { reason }), _) => Err(reason.into()),
-        (other, _) => {
-            cx.mesh.check_id()?;
-            Err(WriteError::NotAcknowledged {
-                after: operation.timeout,
-                reason: other.err().unwrap_or(Unavailable::InvalidReply),
-            })
+
+        let known_value = value_after(&operation.kind, &op, &answer);
+        let signed = signed(&op);
+        let result = match answer {
+            Err(reason) if !was_sent => events::of_unsent_write(cx, &operation, op, reason),
+            answer => events::of_write(cx, &operation, op, answer),
+        };
+        self.finish_earlier(cx, key, &result);
+        let event = ChordEvent::Written { request: operation.request, result };
+        self.finish_with_copies(cx, calls, signed, event);
+
+        let may_share = may_share && !Signed::is_key(key);
+        if may_share && let Some(value) = known_value {
+            self.fail_waiting(cx, key, value.as_ref());
         }
+        self.run_next(cx, calls, key, reason_for_waiting, may_share);
+    }
+
+    /// The owner's answer as the operation sees it: complete, and without an expiry.
+    fn answer_for(
+        &mut self,
+        operation: &Operation,
+        op: &Op,
+        result: Result<Reply, Unavailable>,
+    ) -> Result<Answer, Unavailable> {
+        let answer = match result?.answer {
+            Answer::Incomplete { known } => self.on_incomplete(operation, op, known)?,
+            answer => answer,
+        };
+        Ok(match answer {
+            // Only this operation sees the record of a lock, which it recognises by its expiry.
+            answer if matches!(operation.kind, Kind::Read(Read::Holder)) => answer,
+            Answer::Expiring { expiry: Expiry::LOCK, .. } => Answer::Absent,
+            Answer::Expiring { value, expiry } => {
+                if let Some(reported) = self.entries.get_mut(&operation.request) {
+                    *reported = expiry.time();
+                }
+                Answer::Value { value }
+            }
+            answer => answer,
+        })
+    }
+
+    /// Returns the `known` part of an incomplete answer, if the user accepts that.
+    fn on_incomplete(
+        &mut self,
+        operation: &Operation,
+        op: &Op,
+        known: Option<Box<Answer>>,
+    ) -> Result<Answer, Unavailable> {
+        // For a read of one key, the known part is a write that no replica could save.
+        let is_unsaved = known.is_some() && matches!(op, Op::Get { .. });
+        if !is_unsaved {
+            self.has_met_unknown = true;
+        }
+        let accepts_part = operation.skips_unknown
+            && matches!(
+                operation.kind,
+                Kind::Read(Read::Get | Read::List | Read::Sorted | Read::Count)
+            );
+        match known {
+            Some(known) if accepts_part => Ok(*known),
+            _ if is_unsaved => Err(Unavailable::Unsaved),
+            _ => Err(Unavailable::StoresAway),
+        }
+    }
+
+    /// Ends the writes that have shared a request with the `last` one.
+    fn finish_earlier(&mut self, cx: &mut Cx<'_>, key: &Bytes, last: &WriteResult) {
+        let Some(queue) = self.queues.get_mut(key) else { return };
+        for (operation, result) in queue.take_earlier(last) {
+            self.finish(cx, ChordEvent::Written { request: operation.request, result });
+        }
+    }
+
+    /// Ends the next writes of a key as long as their conditions fail on its `value`.
+    fn fail_waiting(&mut self, cx: &mut Cx<'_>, key: &Bytes, value: Option<&RawValue>) {
+        while let Some(queue) = self.queues.get_mut(key)
+            && let Some((operation, error)) = queue.pop_failing(cx, value)
+        {
+            self.finish(cx, ChordEvent::Written { request: operation.request, result: Err(error) });
+        }
+    }
+
+    /// Starts the next write of a key. Those whose time is up fail for this reason, without a
+    /// request.
+    fn run_next(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        key: &Bytes,
+        reason: Unavailable,
+        may_share: bool,
+    ) {
+        while let Some(queue) = self.queues.get_mut(key)
+            && let Some(next) = queue.pop()
+        {
+            if !next.operation.time_left(cx.now).is_zero() {
+                let Write { operation, op } = queue.begin(cx, next, may_share);
+                self.run(cx, calls, operation, op);
+                return;
+            }
+            let result = events::of_unsent_write(cx, &next.operation, next.op, reason);
+            self.finish(cx, ChordEvent::Written { request: next.operation.request, result });
+        }
+        self.queues.remove(key);
+    }
+
+    /// Ends an operation. One on a `signed` record first has to visit the other positions of its
+    /// key.
+    fn finish_with_copies(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        signed: Option<(Bytes, Option<RawValue>)>,
+        event: ChordEvent,
+    ) {
+        let event = match signed {
+            Some((key, written)) => self.copies.start(cx, calls, &key, written.as_ref(), event),
+            None => Some(event),
+        };
+        if let Some(event) = event {
+            self.finish(cx, event);
+        }
+    }
+
+    /// Reports the result of an operation to the user, unless an ephemeral key has started it.
+    fn finish(&mut self, cx: &mut Cx<'_>, event: ChordEvent) {
+        self.count -= 1;
+        let Some(event) = self.ephemeral.intercept(cx, event) else { return };
+        let event = match event {
+            ChordEvent::Read { request, result } if self.entries.contains_key(&request) => {
+                let expiry = self.entries.remove(&request).flatten();
+                let result = result.map(|found| found.map(|value| event::Entry { value, expiry }));
+                ChordEvent::Entry { request, result }
+            }
+            event => event,
+        };
+        cx.events.push(event);
+    }
+
+    /// Collects the route to one position of a key, and reports all of them after the last one.
+    fn on_path(&mut self, cx: &mut Cx<'_>, request: RequestId, slot: Slot, reply: Option<Reply>) {
+        let (hops, address) =
+            reply.map(|reply| (reply.route.hops, reply.address)).unwrap_or_default();
+        let mut paths = self.explanations.remove(&request).unwrap_or_default();
+        paths.push(Path { table: slot.table(), position: slot.position(), hops, address });
+        if paths.len() < Table::ALL.len() {
+            self.explanations.insert(request, paths);
+            return;
+        }
+        paths.sort_by_key(|path| path.table);
+        self.count -= 1;
+        cx.events.push(ChordEvent::Explained { request, paths });
     }
 }
 
-/// The answer to a listing with values, or to an ordinary one, which older owners send instead.
-fn sorted(op: &Op, answer: Answer) -> Option<SortedKeys> {
-    let Op::Scan { prefix, order, .. } = op else { return None };
-    let after = order.as_ref().and_then(|order| order.after.as_ref());
-    let follows = |key: &Bytes| key.starts_with(prefix) && after.is_none_or(|it| key > it);
-    let entry = |Item { key, value, expiry }| {
-        let (value, expiry) =
-            (value.filter(|it| it.len() <= Op::SMALL), expiry.and_then(Expiry::time));
-        (key, value.map(|value| event::Entry { value: value.to_value(), expiry }))
-    };
-    let (mut items, until, next): (Vec<_>, _, _) = match answer {
-        Answer::Sorted { items, until, next } => {
-            (items.into_iter().map(entry).collect(), until, next)
-        }
-        Answer::Listed { keys, next } => {
-            (keys.into_iter().map(|key| (key, None)).collect(), None, next)
-        }
-        _ => return None,
-    };
-    items.retain(|(key, _)| follows(key));
-    if order.is_some() {
-        items.sort_by(|a, b| a.0.cmp(&b.0));
-    }
-    until.as_ref().is_none_or(follows).then_some(SortedKeys { items, until, next })
+fn count_hops(cx: &mut Cx<'_>, reply: &Reply) {
+    let hops = reply.route.hops.len().saturating_sub(1) as u64;
+    cx.counts.lookups += 1;
+    cx.counts.hops += hops;
+    cx.counts.most_hops = cx.counts.most_hops.max(hops);
 }
 
-/// Reads the record of a lock, to which its owner can append the holder's node.
-fn holder(record: &RawValue) -> Option<LockHolder> {
-    let mut fields = record.element().as_array()?;
-    let token = fields.nth(2)?.as_u64()?;
-    let node =
-        fields.nth(1).and_then(|it| Some(NodeId::from_bytes(it.text_bytes()?.try_into().ok()?)));
-    Some(LockHolder { node, token })
+/// The change with which a write continues after this answer, if it needs another call.
+fn next_step(kind: &Kind, op: &Op, answer: &Result<Answer, Unavailable>) -> Option<Change> {
+    match (kind, answer) {
+        // A pop deletes the value that it has read, or the one on which its last swap has failed.
+        (
+            Kind::Pop(_),
+            Ok(
+                Answer::Value { value }
+                | Answer::Written { is_applied: false, value: Some(value), .. },
+            ),
+        ) => Some(Change::Swap { expected: Some(value.clone()), value: None }),
+        // If an attempt is still on its way, the higher number of the substitute outdates it.
+        (Kind::Write(_), Ok(Answer::Unsupported) | Err(Unavailable::Unsupported)) => {
+            let Op::Write { change, .. } = op else { return None };
+            change.substitute()
+        }
+        _ => None,
+    }
+}
+
+/// The value of a key right after a write, if its answer shows that. The inner `None` stands for
+/// an absent key.
+fn value_after(
+    kind: &Kind,
+    op: &Op,
+    answer: &Result<Answer, Unavailable>,
+) -> Option<Option<RawValue>> {
+    let (Kind::Write(_), Op::Write { change, .. }) = (kind, op) else { return None };
+    let Ok(Answer::Written { is_applied, value, .. }) = answer else { return None };
+    change.outcome(*is_applied, value.as_ref())
 }
 
 /// The key of an operation on a signed record, and the value that it writes.

@@ -1,180 +1,253 @@
-//! The writes of one key. Owners recognise repeated attempts only if a client has one request per key in progress, so
-//! the others wait, and then share a request or its result where they can.
+//! The writes of one key that wait for their turn.
+//!
+//! An owner recognises a repeated attempt only if a client has one request per key in progress, so
+//! further writes of that key wait here. Three shortcuts spare them a round trip each:
+//!
+//! - **Sets** that follow each other form a *batch*: one request with all their values.
+//! - **Increments** form a batch too, which adds their total. The result of each is computed back
+//!   from the sum.
+//! - **A conditional write** fails without a request if the last answer shows that it would.
 
 use std::collections::VecDeque;
 use std::mem;
 use std::time::Duration;
 
+use rs2p_base::Time;
 use rs2p_wire::RawValue;
 
-use super::{Kind, Operation};
+use super::Operation;
 use crate::context::Cx;
 use crate::error::WriteError;
 use crate::event::Acknowledgement;
-use crate::route::{Answer, Change, Op};
+use crate::route::{Change, Op};
 
-type Written = Result<Acknowledgement, WriteError>;
+pub(super) type WriteResult = Result<Acknowledgement, WriteError>;
 
+/// A write of the user, and the request that it has if it is sent alone.
+#[derive(Debug)]
+pub(super) struct Write {
+    pub(super) operation: Operation,
+    pub(super) op: Op,
+}
+
+/// It exists while a request for its key is running. The last write of a batch stands for that
+/// request, and the queue keeps the others.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    pub(super) waiting: VecDeque<(Operation, Op)>,
-    /// The writes that precede the running one in its request.
+    waiting: VecDeque<Write>,
+    /// The writes of the running batch, without its last one.
     earlier: Vec<Operation>,
-    /// If these are increments: the request that each would have had, and that of the running one.
+    /// If that is a batch of increments, the request that each would have had alone, including the
+    /// last one. It is empty otherwise.
     increments: Vec<Op>,
-    /// How many of the waiting writes have failed together, and need a request each.
-    separated: usize,
-    /// How many of the waiting ones began before that request did.
+    /// How many of the next writes need a request each, because their batch has failed.
+    unbatched: usize,
+    /// How many of the waiting writes were called before the last request began.
     concurrent: usize,
 }
 
+/// An increment that can be part of a batch.
+#[derive(Clone, Copy, Debug)]
+struct Increment {
+    amount: i64,
+    ttl_millis: Option<u64>,
+}
+
 impl Queue {
-    /// Removes the next write if it is a swap or a deletion that fails on the value with which the last request has left the key.
-    /// That moment lies within its call, so it can take place then.
+    pub(super) fn push(&mut self, write: Write) {
+        self.waiting.push_back(write);
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Write> {
+        self.waiting.pop_front()
+    }
+
+    /// Gives each waiting write more time.
+    pub(super) fn extend_deadlines(&mut self, extension: Duration) {
+        for write in &mut self.waiting {
+            write.operation.extend_deadline(extension);
+        }
+    }
+
+    /// Removes the next write if its condition fails on `value`, with which the last request has
+    /// left the key.
     pub(super) fn pop_failing(
         &mut self,
         cx: &Cx<'_>,
         value: Option<&RawValue>,
     ) -> Option<(Operation, WriteError)> {
-        self.concurrent = self.concurrent.checked_sub(1)?;
-        let (_, Op::Write { change, .. }) = self.waiting.front()? else { return None };
-        let fails = change.is_conditional()
-            && is_small(cx, change)
-            && !change.apply(&mut value.cloned(), &cx.limits());
-        let error = change.failure(value).filter(|_| fails)?;
-        Some((self.waiting.pop_front()?.0, error))
+        // A write has to take effect between its call and its result. The moment at which the key
+        // had this value is known to lie there only if the write was called before that request.
+        if self.concurrent == 0 {
+            return None;
+        }
+        self.concurrent -= 1;
+
+        let Op::Write { change, .. } = &self.waiting.front()?.op else { return None };
+        if !change.is_conditional() || !is_small(cx, change) {
+            return None;
+        }
+        let would_apply = change.apply(&mut value.cloned(), &cx.limits());
+        if would_apply {
+            return None;
+        }
+        let error = change.failure(value)?;
+        let write = self.waiting.pop_front()?;
+        Some((write.operation, error))
     }
 
-    /// Makes a request of a write. The sets that follow a set join it, and likewise increments.
-    pub(super) fn begin(
-        &mut self,
-        cx: &Cx<'_>,
-        first: (Operation, Op),
-        may_share: bool,
-    ) -> (Operation, Op) {
-        let request = if self.separated > 0 {
-            self.separated -= 1;
+    /// Makes the next request of `first`, and of the writes that can join it if they `may_share`
+    /// one. Returns the last of these writes, with the request for all of them.
+    pub(super) fn begin(&mut self, cx: &Cx<'_>, first: Write, may_share: bool) -> Write {
+        debug_assert!(
+            self.earlier.is_empty() && self.increments.is_empty(),
+            "a batch has ended before the next request begins"
+        );
+        let request = if self.unbatched > 0 {
+            self.unbatched -= 1;
             first
-        } else if may_share && self.waiting.len() >= LONG_QUEUE && increment(&first.1).is_some() {
-            self.join_increments(cx, first)
-        } else if may_share {
-            self.join_sets(cx, first)
+        } else if !may_share {
+            first
+        } else if self.waiting.len() >= LONG_QUEUE
+            && let Some(increment) = Increment::of(&first.op)
+        {
+            self.batch_increments(cx, first, increment.ttl_millis)
         } else {
-            first
+            self.batch_sets(cx, first)
         };
         self.concurrent = self.waiting.len();
         request
     }
 
-    /// Whether the running request consists of several increments.
+    /// Whether the running request is a batch of increments.
     pub(super) fn has_increments(&self) -> bool {
         !self.increments.is_empty()
     }
 
-    /// Lets these increments wait again, because their request has had no effect. Some may succeed alone.
-    pub(super) fn separate(&mut self, last: Operation) {
-        self.earlier.push(last);
-        self.separated = self.earlier.len();
-        for write in self.earlier.drain(..).zip(self.increments.drain(..)).rev() {
-            self.waiting.push_front(write);
+    /// Lets the increments of the running batch wait again, because it has had no effect. Some of
+    /// them may succeed alone.
+    pub(super) fn unbatch(&mut self, last: Operation) {
+        let mut operations = mem::take(&mut self.earlier);
+        operations.push(last);
+        let ops = mem::take(&mut self.increments);
+        debug_assert_eq!(operations.len(), ops.len(), "each increment has kept its request");
+        self.unbatched = operations.len();
+        for (operation, op) in operations.into_iter().zip(ops).rev() {
+            self.waiting.push_front(Write { operation, op });
         }
     }
 
-    /// The results of the writes that have preceded the `last` one in its request.
-    pub(super) fn take_earlier(&mut self, last: &Written) -> Vec<(Operation, Written)> {
-        let (earlier, rests) =
-            (mem::take(&mut self.earlier), rests(&mem::take(&mut self.increments)));
+    /// Ends the running batch. Returns the results of the writes before its `last` one.
+    pub(super) fn take_earlier(&mut self, last: &WriteResult) -> Vec<(Operation, WriteResult)> {
+        let earlier = mem::take(&mut self.earlier);
+        let added_later = later_totals(&mem::take(&mut self.increments));
         let count = earlier.len();
-        let result = |index: usize| {
-            let mut ack = last.clone()?;
-            ack.version = ack.version.before((count - index) as u64);
-            if let Some(rest) = rests.get(index) {
-                ack.value =
-                    ack.value.and_then(|sum| Some(sum.as_i64()?.checked_sub(*rest)?.into()));
+        let mut results = Vec::with_capacity(count);
+        for (index, operation) in earlier.into_iter().enumerate() {
+            let mut result = last.clone();
+            if let Ok(ack) = &mut result {
+                // The owner has counted a version for each write of the batch.
+                ack.version = ack.version.before((count - index) as u64);
+                if let Some(&later) = added_later.get(index) {
+                    let sum = ack.value.as_ref().and_then(|sum| sum.as_i64());
+                    ack.value = sum.and_then(|sum| sum.checked_sub(later)).map(Into::into);
+                }
             }
-            Ok(ack)
-        };
-        earlier.into_iter().zip((0..count).map(result)).collect()
+            results.push((operation, result));
+        }
+        results
     }
 
-    fn join_increments(
-        &mut self,
-        cx: &Cx<'_>,
-        (mut last, mut op): (Operation, Op),
-    ) -> (Operation, Op) {
-        let (began, expiry) = (last.began, increment(&op).map(|(_, expiry)| expiry));
-        let joins = |(next, op): &mut (Operation, Op)| {
-            next.began.since(began) <= TOGETHER && increment(op).map(|(_, expiry)| expiry) == expiry
+    /// Joins the increments that follow `first` and have the same time to live.
+    fn batch_increments(&mut self, cx: &Cx<'_>, first: Write, ttl_millis: Option<u64>) -> Write {
+        let began = first.operation.began;
+        let can_join = |next: &mut Write| {
+            next.began_soon_after(began)
+                && Increment::of(&next.op).is_some_and(|next| next.ttl_millis == ttl_millis)
         };
+        let mut last = first;
         while self.earlier.len() < Op::MAX_EARLIER
-            && let Some(next) = self.waiting.pop_front_if(joins)
+            && let Some(next) = self.waiting.pop_front_if(can_join)
         {
-            self.earlier.push(last);
-            self.increments.push(op);
-            (last, op) = next;
+            self.earlier.push(last.operation);
+            self.increments.push(last.op);
+            last = next;
         }
-        if self.has_increments() {
-            self.increments.push(op.clone());
-            if let Op::Write { change: Change::Add { amount, .. }, earlier, .. } = &mut op {
-                let encode = |rest: i64| RawValue::new(&rest.into(), &cx.limits()).ok();
-                *amount = total(&self.increments);
-                *earlier = rests(&self.increments).into_iter().map(encode).collect();
-            }
+        if self.increments.is_empty() {
+            return last;
         }
-        (last, op)
+
+        self.increments.push(last.op.clone());
+        if let Op::Write { change: Change::Add { amount, .. }, earlier, .. } = &mut last.op {
+            *amount = total(&self.increments);
+            // From these, the owner computes the values in between, which it reports to watches.
+            let encode = |later: i64| RawValue::new(&later.into(), &cx.limits()).ok();
+            *earlier = later_totals(&self.increments).into_iter().map(encode).collect();
+        }
+        last
     }
 
-    fn join_sets(&mut self, cx: &Cx<'_>, (mut last, mut op): (Operation, Op)) -> (Operation, Op) {
-        let (began, mut values, mut bytes) = (last.began, Vec::new(), 0);
-        while let Some(value) = set_value(cx, &op).cloned()
-            && values.len() < Op::MAX_EARLIER
-            && bytes < MAX_BYTES
-            && let Some(next) = (self.waiting).pop_front_if(|(it, op)| {
-                it.began.since(began) <= TOGETHER && set_value(cx, op).is_some()
-            })
-        {
+    /// Joins the sets that follow `first`, if that is a set too.
+    fn batch_sets(&mut self, cx: &Cx<'_>, first: Write) -> Write {
+        let began = first.operation.began;
+        let can_join =
+            |next: &mut Write| next.began_soon_after(began) && small_set(cx, &next.op).is_some();
+        let mut last = first;
+        let mut values = Vec::new();
+        let mut bytes = 0;
+        while values.len() < Op::MAX_EARLIER && bytes < MAX_BATCH_BYTES {
+            let Some(value) = small_set(cx, &last.op) else { break };
+            let Some(next) = self.waiting.pop_front_if(can_join) else { break };
             bytes += value.len();
-            values.push(value);
-            self.earlier.push(last);
-            (last, op) = next;
+            values.push(value.clone());
+            self.earlier.push(last.operation);
+            last = next;
         }
-        if let Op::Write { earlier, .. } = &mut op {
-            *earlier = Some(values).filter(|it| !it.is_empty());
+        if let Op::Write { earlier, .. } = &mut last.op {
+            *earlier = if values.is_empty() { None } else { Some(values) };
         }
-        (last, op)
+        last
     }
 }
 
-/// The value of a key right after a write, if its answer shows that.
-pub(super) fn outcome(kind: &Kind, op: &Op, answer: &Answer) -> Option<Option<RawValue>> {
-    let (Kind::Write(_), Op::Write { change, .. }) = (kind, op) else { return None };
-    let Answer::Written { is_applied, value: current, .. } = answer else { return None };
-    change.outcome(*is_applied, current.as_ref())
+impl Write {
+    fn began_soon_after(&self, time: Time) -> bool {
+        self.operation.began.since(time) <= BATCH_WINDOW
+    }
 }
 
-/// The amount and the time to live of an increment that can share a request. If the total of such amounts fits the
-/// counter, so does each step. A time of expiry can have passed, and would then end the counter after each step.
-fn increment(op: &Op) -> Option<(i64, Option<u64>)> {
-    let Op::Write { change: Change::Add { amount, millis, is_relative }, .. } = *op else {
-        return None;
-    };
-    let outlives_request = millis.is_none_or(|millis| is_relative && millis > 0);
-    ((0..MAX_AMOUNT).contains(&amount) && outlives_request).then_some((amount, millis))
+impl Increment {
+    fn of(op: &Op) -> Option<Self> {
+        let Op::Write { change: Change::Add { amount, millis, is_relative }, .. } = *op else {
+            return None;
+        };
+        // If the total of amounts that are not negative fits the counter, so does each step.
+        if !(0..MAX_AMOUNT).contains(&amount) {
+            return None;
+        }
+        // A time of expiry can have passed, and would then end the counter after each step.
+        if millis.is_some_and(|millis| !is_relative || millis == 0) {
+            return None;
+        }
+        Some(Self { amount, ttl_millis: millis })
+    }
 }
 
 fn total(increments: &[Op]) -> i64 {
-    increments.iter().filter_map(increment).map(|(amount, _)| amount).sum()
+    increments.iter().filter_map(Increment::of).map(|increment| increment.amount).sum()
 }
 
 /// For each increment but the last, the total of the later ones.
-fn rests(increments: &[Op]) -> Vec<i64> {
+fn later_totals(increments: &[Op]) -> Vec<i64> {
     (1..increments.len()).map(|next| total(&increments[next..])).collect()
 }
 
 /// The value of a set that no owner refuses for its size.
-fn set_value<'a>(cx: &Cx<'_>, op: &'a Op) -> Option<&'a RawValue> {
-    let Op::Write { change, .. } = op else { return None };
-    change.sets().filter(|_| is_small(cx, change))
+fn small_set<'a>(cx: &Cx<'_>, op: &'a Op) -> Option<&'a RawValue> {
+    match op {
+        Op::Write { change, .. } if is_small(cx, change) => change.sets(),
+        _ => None,
+    }
 }
 
 fn is_small(cx: &Cx<'_>, change: &Change) -> bool {
@@ -182,9 +255,12 @@ fn is_small(cx: &Cx<'_>, change: &Change) -> bool {
     operand.is_none_or(|value| value.len() <= Op::SMALL.min(cx.config.max_value))
 }
 
-/// Writes in one request have the deadline of the last one.
-const TOGETHER: Duration = Duration::from_millis(100);
-/// Increments that share a request also share an unknown outcome, after which none can be repeated. So a few do not.
+/// The writes of a batch get the deadline of the last one, so they have to begin close together.
+const BATCH_WINDOW: Duration = Duration::from_millis(100);
+/// The increments of a batch also share an unknown outcome, after which none can be repeated. So
+/// they form one only if this many wait.
 const LONG_QUEUE: usize = 12;
+/// The total of a full batch of smaller amounts fits an `i64`.
 const MAX_AMOUNT: i64 = i64::MAX / (Op::MAX_EARLIER as i64 + 1);
-const MAX_BYTES: usize = 32 << 10;
+/// A batch of sets takes no further write once its earlier values have this size.
+const MAX_BATCH_BYTES: usize = 32 << 10;
