@@ -4,6 +4,7 @@
 //! 2/16, 1/16 … of the ring ahead; and to up to 16 owners that it has used (`shortcuts`). After
 //! three timeouts, a client sends every second attempt through a random member.
 
+mod attempts;
 mod calls;
 mod change;
 mod fingers;
@@ -16,7 +17,8 @@ mod seen;
 mod watch;
 mod window;
 
-pub(crate) use calls::{Caller, Calls, Completed, HELD_TIMEOUT};
+pub(crate) use attempts::Caller;
+pub(crate) use calls::{Calls, Completed, HELD_TIMEOUT};
 pub(crate) use fingers::Fingers;
 pub(crate) use hop::{NextHop, forward, next_hop, send_reply};
 pub(crate) use locator::Locator;

@@ -1,111 +1,36 @@
 //! The requests of this node. Each is pursued until an owner answers it, or its time is up.
 //!
-//! A request or an answer can be large, and still on its way. A late request is therefore followed by
-//! an [inquiry](Op::Inquire), and repeated only if the owner answers that it is missing.
+//! This module keeps the calls and their timers. `attempts` decides what one call sends next.
 //!
 //! After `NotReady`, a client pauses for 5 to 160 ms. From its third timeout on, it waits half as
 //! long for a reply, and sends every other attempt through a random member.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::mem;
 use std::time::Duration;
 
-use rand::seq::IteratorRandom as _;
 use rs2p_base::{Deadlines, NodeId, Time};
 
+use super::attempts::{Call, Caller, Next, State, Step, WriteNumbers};
 use super::message::{Answer, Op, Reply, Request, Route};
 use super::seen::Seen;
 use crate::context::{Cx, LARGE, Timer};
-use crate::error::{Refusal, Unavailable};
+use crate::error::Unavailable;
 use crate::ring::{Peers, Reach};
-use crate::space::{Signed, Version, Wire as _, WriteId};
+use crate::space::{Signed, Version, Wire as _};
 
 /// Requests in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
+    /// How many calls have been started.
     count: u64,
-    dates: Dates,
+    write_numbers: WriteNumbers,
     calls: BTreeMap<u64, Call>,
     /// When each needs attention.
     retries: Deadlines<u64>,
+    /// The calls that were queued, in that order. Some may have ended since.
     unsent: VecDeque<u64>,
     completed: VecDeque<Completed>,
     seen: Seen,
-}
-
-/// Numbers the dated writes of this node.
-#[derive(Debug, Default)]
-struct Dates {
-    last: u64,
-}
-
-impl Dates {
-    fn next_above(&mut self, cx: &Cx<'_>, floor: u64) -> u64 {
-        let now = WriteId::number_at(cx.mesh.network_time(cx.now));
-        self.last = now.max(self.last.max(floor.min(WriteId::DATED.end)) + 1);
-        self.last
-    }
-}
-
-/// The module that waits for a reply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Caller {
-    Locator,
-    Fingers,
-    Client,
-    Replica,
-    Mirrors,
-    Legacy,
-    Watch,
-}
-
-#[derive(Debug)]
-struct Call {
-    caller: Caller,
-    op: Op,
-    deadline: Time,
-    /// By how much the deadline has moved, and may move.
-    extension: Duration,
-    max_extension: Duration,
-    step: Step,
-    state: State,
-    /// When it entered that state.
-    since: Time,
-    /// The node that the last reply named.
-    moved_to: Option<NodeId>,
-    /// The first hop of a detour that has reached the owner.
-    detour: Option<NodeId>,
-    /// How often the operation itself was sent.
-    attempts: u64,
-    /// How many of these attempts have found no first hop.
-    unrouted: u64,
-    timeouts: u32,
-    rejections: u32,
-    /// Whether it waits for a large message that is making progress, or until this node has created its ring.
-    is_moving: bool,
-    /// Whether it has skipped its check by a guess.
-    is_unchecked: bool,
-    /// Whether an earlier attempt may have been executed.
-    is_uncertain: bool,
-    /// Why the last attempt failed.
-    failure: Unavailable,
-}
-
-/// What a call sends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
-    /// See [`Op::Check`].
-    Check,
-    Operation,
-    Inquiry,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
-    Queued,
-    /// A message is on its way, through this peer.
-    Sent(Option<NodeId>),
-    Paused,
 }
 
 /// A request that has ended.
@@ -134,43 +59,31 @@ impl Calls {
         self.count += 1;
         // Replies to an earlier incarnation can still arrive.
         let number = (cx.incarnation >> 16) + self.count;
-        let (mut step, mut is_unchecked) = (Step::Operation, false);
-        if let Op::Write { slot, key, id, change, .. } = &mut op {
-            // Each writer has one write per slot in progress.
-            (id.writer, id.number) = match caller {
+        // Each writer has one write per slot in progress, so each module writes under its own name.
+        if let Op::Write { id, .. } = &mut op {
+            let (writer, number) = match caller {
                 // Legacy peers also write mirrors, which have no horizons.
                 Caller::Legacy => (cx.incarnation ^ 1, self.count),
-                Caller::Replica => (cx.incarnation ^ 3, self.dates.next_above(cx, 0)),
-                _ => (cx.incarnation, self.dates.next_above(cx, 0)),
+                Caller::Replica => (cx.incarnation ^ 3, self.write_numbers.next_above(cx, 0)),
+                _ => (cx.incarnation, self.write_numbers.next_above(cx, 0)),
             };
-            if caller == Caller::Client
-                && change.needs_value()
-                && !key.as_deref().is_some_and(Signed::is_key)
-            {
-                is_unchecked = self.seen.has_value(*slot);
-                step = if is_unchecked { Step::Operation } else { Step::Check };
+            id.writer = writer;
+            id.number = number;
+        }
+        let max_extension = timeout.saturating_mul(MAX_EXTENSION).max(MIN_EXTENSION);
+        let mut call = Call::new(caller, op, cx.now, timeout, max_extension);
+        // A write that fails on an absent key would leave a tombstone, which a check avoids.
+        if caller == Caller::Client
+            && let Op::Write { slot, key, change, .. } = &call.op
+            && change.needs_value()
+            && !key.as_deref().is_some_and(Signed::is_key)
+        {
+            if self.seen.has_value(*slot) {
+                call.skip_check();
+            } else {
+                call.step = Step::Check;
             }
         }
-        let call = Call {
-            caller,
-            op,
-            deadline: cx.now + timeout,
-            extension: Duration::ZERO,
-            max_extension: timeout.saturating_mul(MAX_EXTENSION).max(MIN_EXTENSION),
-            step,
-            state: State::Queued,
-            since: cx.now,
-            moved_to: None,
-            detour: None,
-            attempts: 0,
-            unrouted: 0,
-            timeouts: 0,
-            rejections: 0,
-            is_moving: false,
-            is_unchecked,
-            is_uncertain: false,
-            failure: Unavailable::NoReply,
-        };
         self.calls.insert(number, call);
         self.unsent.push_back(number);
         number
@@ -189,33 +102,27 @@ impl Calls {
         cx: &mut Cx<'_>,
         peers: &Peers,
     ) -> Option<(Request, Option<NodeId>)> {
-        let number = std::iter::from_fn(|| self.unsent.pop_front()).find(|number| {
-            self.calls.get(number).is_some_and(|call| call.state == State::Queued)
-        })?;
+        let number = self.pop_queued()?;
         let call = self.calls.get_mut(&number)?;
         call.state = State::Sent(None);
         call.since = cx.now;
-        // A node on the usual route may drop requests although it answers pings.
-        let is_detour = call.caller == Caller::Locator
-            || call.timeouts >= DETOUR_AFTER && (call.timeouts + call.rejections) % 2 == 1;
-        let detour = call.detour.take();
-        let first = is_detour.then(|| detour.or_else(|| peers.members().choose(cx.rng))).flatten();
-        let op = match (call.step, &call.op) {
-            (Step::Check, Op::Write { slot, key, .. }) => {
-                Op::Check { slot: *slot, key: key.clone() }
-            }
-            (Step::Inquiry, op) => Op::Inquire { point: op.point(), attempt: call.attempts },
-            (_, op) => {
-                call.attempts += 1;
-                op.clone()
-            }
-        };
-        let route = Route { number, is_retry: call.timeouts > 0, hops: vec![cx.id] };
+        let first_hop = call.choose_detour(cx, peers);
+        let op = call.next_op();
+        let route = Route { number, is_retry: call.is_retry(), hops: vec![cx.id] };
+        // The owner may hold the poll of a watch until it has changes.
+        let is_held = !route.is_retry && matches!(&op, Op::Watch { poll } if poll.may_wait);
         let request = Request { route, to: call.moved_to, op };
-        let is_held = matches!(&request.op, Op::Watch { poll } if poll.may_wait);
-        let is_held = is_held && !request.route.is_retry;
         self.wake_after(cx, number, if is_held { HELD_TIMEOUT } else { LATE });
-        Some((request, first))
+        Some((request, first_hop))
+    }
+
+    fn pop_queued(&mut self) -> Option<u64> {
+        while let Some(number) = self.unsent.pop_front() {
+            if self.calls.get(&number).is_some_and(|call| call.state == State::Queued) {
+                return Some(number);
+            }
+        }
+        None
     }
 
     /// The last request of a call has left through this peer.
@@ -240,147 +147,47 @@ impl Calls {
         if matches!(reply.answer, Answer::Unsupported) && call.op.is_basic() {
             reply.answer = Answer::NotReady;
         }
-        match (&reply.answer, &mut call.op) {
-            (Answer::Moved { to }, _) if call.moved_to.is_none() => {
-                call.moved_to = Some(*to);
-                // The reply can be that to an inquiry, while the attempt is still on its way.
-                call.is_uncertain |= call.timeouts > 0;
+        match call.on_reply(cx, &mut self.write_numbers, &reply) {
+            Next::Wait => {}
+            Next::Resend => {
+                call.state = State::Queued;
+                self.unsent.push_back(number);
             }
-            (Answer::NotReady | Answer::Moved { .. }, _) => {
-                // An owner that loses its lease also answers this to writes that it has executed.
-                call.is_uncertain = true;
-                return self.on_not_ready(cx, &reply.route);
+            Next::BackOff => {
+                call.on_not_ready(&reply.route);
+                self.back_off(cx, number, Unavailable::NotReady);
             }
-            (Answer::Pending { is_moving }, _) => {
-                call.is_moving = *is_moving;
-                call.timeouts = call.timeouts.min(1);
-                return;
+            Next::Complete => {
+                self.seen.note(&call.op, &reply.answer);
+                self.complete(number, Ok(reply));
             }
-            (Answer::Missing { attempt }, _) => {
-                if call.step != Step::Inquiry || *attempt != call.attempts {
-                    return;
-                }
-                call.step = Step::Operation;
-                call.is_uncertain = true;
-                call.detour = reply.route.hops.get(1).copied();
-            }
-            (Answer::Checked { .. }, _) if call.step != Step::Check => return,
-            (Answer::Checked { has_value: true }, _) => {
-                call.step = Step::Operation;
-                call.is_uncertain = false;
-            }
-            (Answer::Checked { has_value: false }, _) => {
+            Next::CompleteAsAbsent => {
                 self.seen.on_missed();
                 let version = Version::default();
                 let answer =
                     Answer::Written { is_applied: false, version, replicas: 0, value: None };
-                return self.complete(number, Ok(Reply { answer, ..reply }));
+                self.complete(number, Ok(Reply { answer, ..reply }));
             }
-            // A wrong guess needs room for a tombstone.
-            (Answer::Refused { reason: Refusal::Full }, _)
-                if call.is_unchecked && call.attempts == 1 =>
-            {
-                call.step = Step::Check;
-                call.is_unchecked = false;
-            }
-            (&Answer::Counter { rejected, counter: floor }, Op::Write { id, .. })
-                if id.is_dated() && rejected == Some(id.number) =>
-            {
-                let is_below = id.number <= floor;
-                if is_below && call.is_uncertain {
-                    return self.complete(number, Err(Unavailable::Forgotten));
-                }
-                if !call.is_uncertain {
-                    // Every attempt was declined, so the write begins anew.
-                    id.number = self.dates.next_above(cx, floor);
-                    id.after = None;
-                }
-                if !is_below || cx.now >= call.deadline {
-                    return self.on_not_ready(cx, &reply.route);
-                }
-                call.step = Step::Operation;
-            }
-            (Answer::Counter { rejected, counter }, Op::Write { id, .. }) => {
-                if *rejected != id.after {
-                    return;
-                }
-                if id.after.is_some() && call.is_uncertain || cx.now >= call.deadline {
-                    return self.complete(number, Err(Unavailable::Contended));
-                }
-                // Another owner can have executed a dated write without a counter, and so at any.
-                call.is_uncertain &= id.is_dated();
-                id.after = Some(if call.is_uncertain { 0 } else { *counter });
-                call.step = Step::Operation;
-            }
-            // Only a write that has had no other attempt is known to be without effect.
-            (Answer::Unsupported, Op::Write { .. }) if call.attempts <= call.unrouted + 1 => {
-                return self.complete(number, Ok(reply));
-            }
-            (Answer::Unsupported, _) => {
-                return self.complete(number, Err(Unavailable::Unsupported));
-            }
-            (Answer::Forgotten, _) => return self.complete(number, Err(Unavailable::Forgotten)),
-            // The caller decodes the value, which takes many times its size.
-            (
-                Answer::Value { value }
-                | Answer::Expiring { value, .. }
-                | Answer::Written { value: Some(value), .. },
-                _,
-            ) if value.len() > cx.config.max_value.max(cx.limits().items as usize) => {
-                return self.complete(number, Err(Unavailable::InvalidReply));
-            }
-            (answer, op) => {
-                self.seen.note(op, answer);
-                return self.complete(number, Ok(reply));
-            }
+            Next::Fail(reason) => self.complete(number, Err(reason)),
         }
-        call.state = State::Queued;
-        self.unsent.push_back(number);
     }
 
     /// The last request of a call has not left this node.
     pub(crate) fn on_unrouted(&mut self, cx: &mut Cx<'_>, number: u64, failure: Unavailable) {
-        if let Some(call) = self.calls.get_mut(&number).filter(|call| call.step == Step::Operation)
-        {
-            call.unrouted += 1;
+        if let Some(call) = self.calls.get_mut(&number) {
+            call.on_unrouted();
         }
-        self.on_rejected(cx, number, failure);
-    }
-
-    /// A large request is repeated only when an inquiry has found its range in service.
-    fn on_not_ready(&mut self, cx: &mut Cx<'_>, route: &Route) {
-        if let Some(call) = self.calls.get_mut(&route.number)
-            && call.step != Step::Check
-        {
-            let is_remote = route.hops.len() > 1;
-            let inquires = is_remote && call.op.weight() >= LARGE && call.op.has_payload();
-            call.step = if inquires { Step::Inquiry } else { Step::Operation };
-        }
-        self.on_rejected(cx, route.number, Unavailable::NotReady);
+        self.back_off(cx, number, failure);
     }
 
     /// An attempt has failed at once. The next one follows after a pause that doubles.
-    fn on_rejected(&mut self, cx: &mut Cx<'_>, number: u64, failure: Unavailable) {
-        let call = self.calls.get_mut(&number);
-        let Some(call) = call.filter(|call| matches!(call.state, State::Sent(_))) else { return };
-        let (fewest, most) = match call.caller {
-            Caller::Client => (0, 5),
-            Caller::Legacy | Caller::Watch => (0, 6),
-            // No user waits for these.
-            Caller::Locator | Caller::Fingers | Caller::Replica | Caller::Mirrors => (4, 8),
-        };
-        let pause = FIRST_PAUSE * (1 << call.rejections.saturating_add(fewest).min(most));
-        if failure == Unavailable::NoRoute && call.step == Step::Inquiry {
-            call.step = Step::Operation;
-            call.is_uncertain = true;
+    fn back_off(&mut self, cx: &mut Cx<'_>, number: u64, failure: Unavailable) {
+        let Some(call) = self.calls.get_mut(&number) else { return };
+        // In any other state, the next attempt is planned already.
+        if matches!(call.state, State::Sent(_)) {
+            let pause = call.pause(cx.now, failure);
+            self.wake_after(cx, number, pause);
         }
-        call.failure = failure;
-        call.moved_to = None;
-        call.is_moving = failure == Unavailable::Listening;
-        call.state = State::Paused;
-        call.since = cx.now;
-        call.rejections += 1;
-        self.wake_after(cx, number, pause);
     }
 
     /// Takes another route for the requests whose first hop has failed.
@@ -396,41 +203,40 @@ impl Calls {
 
     pub(crate) fn on_timer(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
         while let Some(number) = self.retries.pop_due(cx.now) {
-            let Some(call) = self.calls.get_mut(&number) else { continue };
-            let waited = cx.now.since(call.since);
-            let reply_timeout = call.reply_timeout();
-            let is_early = matches!(call.state, State::Sent(_)) && waited < reply_timeout;
-            if (!is_early || cx.now >= call.deadline) && mem::take(&mut call.is_moving) {
-                let extension = waited.min(call.max_extension.saturating_sub(call.extension));
-                call.extension += extension;
-                call.deadline = call.deadline + extension;
-            }
-            if cx.now >= call.deadline || cx.mesh.check_id().is_err() {
-                let failure = call.failure;
-                self.complete(number, Err(failure));
-                continue;
-            }
-            match call.state {
-                State::Sent(hop) if is_early => {
-                    if let Some(hop) = hop {
-                        peers.expect_reply(cx, hop);
-                        let is_large = call.op.weight() >= LARGE || peers.is_receiving(hop);
-                        if call.caller == Caller::Client && is_large {
-                            peers.watch_line(cx, hop);
-                        }
-                    }
-                    self.wake_after(cx, number, reply_timeout.saturating_sub(waited));
-                    continue;
-                }
-                State::Sent(_) => call.on_timeout(),
-                State::Paused | State::Queued => call.state = State::Queued,
-            }
-            cx.counts.retried += 1;
-            self.unsent.push_back(number);
+            self.on_due(cx, peers, number);
         }
         if let Some(next) = self.retries.next() {
             cx.wake(Timer::Requests, next.since(cx.now));
         }
+    }
+
+    /// The reply to a call is late or overdue, its pause has ended, or its time is up.
+    fn on_due(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, number: u64) {
+        let Some(call) = self.calls.get_mut(&number) else { return };
+        let waited = cx.now.since(call.since);
+        let reply_timeout = call.reply_timeout();
+        let awaits_reply = matches!(call.state, State::Sent(_)) && waited < reply_timeout;
+        if !awaits_reply || cx.now >= call.deadline {
+            call.extend_if_moving(waited);
+        }
+        if cx.now >= call.deadline || cx.mesh.check_id().is_err() {
+            let failure = call.failure;
+            self.complete(number, Err(failure));
+            return;
+        }
+        match call.state {
+            State::Sent(first_hop) if awaits_reply => {
+                if let Some(peer) = first_hop {
+                    check_first_hop(cx, peers, call, peer);
+                }
+                self.wake_after(cx, number, reply_timeout.saturating_sub(waited));
+                return;
+            }
+            State::Sent(_) => call.on_timeout(),
+            State::Paused | State::Queued => call.state = State::Queued,
+        }
+        cx.counts.retried += 1;
+        self.unsent.push_back(number);
     }
 
     fn wake_after(&mut self, cx: &mut Cx<'_>, number: u64, pause: Duration) {
@@ -443,42 +249,27 @@ impl Calls {
     fn complete(&mut self, number: u64, result: Result<Reply, Unavailable>) {
         self.retries.set(number, None);
         let Some(call) = self.calls.remove(&number) else { return };
-        let was_sent = call.attempts > call.unrouted;
+        let was_sent = call.was_sent();
         let Call { caller, op, deadline, extension, .. } = call;
         let call = Completed { caller, number, op, deadline, extension, was_sent, result };
         self.completed.push_back(call);
     }
 }
 
-impl Call {
-    /// A relay drops what it has sent to a failed owner, so the end of a takeover shows only at the next attempt.
-    fn reply_timeout(&self) -> Duration {
-        if self.caller == Caller::Client && self.timeouts >= DETOUR_AFTER {
-            REPLY_TIMEOUT / 2
-        } else {
-            REPLY_TIMEOUT
-        }
-    }
-
-    fn on_timeout(&mut self) {
-        self.failure = Unavailable::NoReply;
-        self.moved_to = None;
-        self.state = State::Queued;
-        self.timeouts += 1;
-        if self.step == Step::Operation && self.op.has_payload() {
-            self.step = Step::Inquiry;
-        }
+/// A reply is late, so the first hop has to show that it is alive. If a user waits behind large
+/// messages, it also has to show that its line is fast enough.
+fn check_first_hop(cx: &mut Cx<'_>, peers: &mut Peers, call: &Call, peer: NodeId) {
+    peers.expect_reply(cx, peer);
+    let is_large = call.op.weight() >= LARGE || peers.is_receiving(peer);
+    if call.caller == Caller::Client && is_large {
+        peers.watch_line(cx, peer);
     }
 }
 
 /// From when the first hop has to show that it is alive.
 const LATE: Duration = Duration::from_millis(250);
-const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// For a request that the owner holds: a little more than the default time between two heartbeats.
 pub(crate) const HELD_TIMEOUT: Duration = Duration::from_secs(7);
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-/// In timeouts.
-const DETOUR_AFTER: u32 = 3;
 /// In multiples of the timeout of a call.
 const MAX_EXTENSION: u32 = 30;
 /// More than a node listens before it creates a ring.

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use rs2p_base::{NodeId, VecMap};
 
-use super::calls::{Caller, Calls, Completed};
+use super::attempts::Caller;
+use super::calls::{Calls, Completed};
 use super::message::{Op, Reply};
 use crate::context::{Cx, Timer};
 use crate::ring::{Member, Peers, Reach};

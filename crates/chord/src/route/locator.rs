@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use rs2p_base::Time;
 
-use super::calls::{Caller, Calls, Completed};
+use super::attempts::Caller;
+use super::calls::{Calls, Completed};
 use super::message::{Answer, Op, Reply};
 use crate::context::{Cx, Timer};
 use crate::ring::{Member, Peers};
