@@ -12,7 +12,9 @@ mod execute;
 mod listing;
 mod owned;
 
+use bytes::Bytes;
 use rs2p_base::NodeId;
+use rs2p_wire::RawValue;
 
 pub(crate) use self::owned::Owned;
 use crate::config::Partition;
@@ -21,9 +23,8 @@ use crate::error::Refusal;
 use crate::marks::Mark;
 use crate::replica::{Permit, Replica};
 use crate::ring::Peers;
-use crate::route::{Answer, Op, Route};
-use crate::space::{Expiry, Lookup, Record, Signed, Slot, Version, ZERO, ceiling};
-use crate::storage::Held;
+use crate::route::{Answer, Change, Op, Route};
+use crate::space::{Expiry, Lookup, Record, Signed, Slot, Version, WriteId, ZERO, ceiling};
 
 /// When an answer may be sent.
 enum Outcome {
@@ -37,6 +38,9 @@ enum Outcome {
     Repeated(Slot, Record, Answer),
 }
 
+/// The owner cannot show a record now.
+struct TryAgain;
+
 /// Executes an operation. Its answer follows in [`Replica::poll_answer`].
 pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route: Route, op: Op) {
     if matches!(op, Op::Inquire { .. })
@@ -44,34 +48,38 @@ pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route
     {
         return replica.reply(route, answer);
     }
-    let (point, sender) = (op.point(), route.hops.first().copied());
-    let is_unreported = matches!(&op, Op::Write { change, .. } if !change.is_reported());
-    let not_ready = match &op {
+    let point = op.point();
+    let client = route.hops.first().copied();
+    // The last hop is this node.
+    let previous_hop = route.hops.iter().nth_back(1).copied();
+    let is_hidden_from_watches = matches!(&op, Op::Write { change, .. } if !change.is_reported());
+    let written_before = replica.written().as_ref().map_or(0, Vec::len);
+    // Unlike `NotReady`, a declining answer tells the client that this attempt has had no effect.
+    let rejection = match &op {
         Op::Write { id, .. } if id.is_dated() => Answer::declining(*id, 0),
         _ => Answer::NotReady,
     };
-    let written = replica.written().as_ref().map_or(0, Vec::len);
-    // The last hop is this node.
-    if !replica.is_merging(peers, route.hops.iter().nth_back(1).copied())
-        && let Some(mut permit) = replica.permit(cx, point)
-        && let Some(outcome) = run(cx, &mut permit, sender, op)
-    {
-        cx.counts.served += 1;
-        match outcome {
-            Outcome::Now(answer) => replica.reply(route, answer),
-            Outcome::Replicated(slot, answer) => permit.answer(cx, slot, route, answer),
-            Outcome::Saved(slot, record, answer) => {
-                permit.answer_read(cx, slot, record, route, answer)
-            }
-            Outcome::Repeated(slot, record, answer) => {
-                permit.answer_again(cx, slot, record, route, answer)
-            }
+
+    if replica.is_merging(peers, previous_hop) {
+        return replica.reject_with(route, point, rejection);
+    }
+    let Some(mut permit) = replica.permit(cx, point) else {
+        return replica.reject_with(route, point, rejection);
+    };
+    let Some(outcome) = run(cx, &mut permit, client, op) else {
+        return replica.reject_with(route, point, rejection);
+    };
+    cx.counts.served += 1;
+    match outcome {
+        Outcome::Now(answer) => replica.reply(route, answer),
+        Outcome::Replicated(slot, answer) => permit.answer(cx, slot, route, answer),
+        Outcome::Saved(slot, record, answer) => permit.answer_read(cx, slot, record, route, answer),
+        Outcome::Repeated(slot, record, answer) => {
+            permit.answer_again(cx, slot, record, route, answer)
         }
-        if is_unreported {
-            hide_from_watches(replica, written);
-        }
-    } else {
-        replica.reject_with(route, point, not_ready);
+    }
+    if is_hidden_from_watches {
+        hide_from_watches(replica, written_before);
     }
 }
 
@@ -84,138 +92,200 @@ fn hide_from_watches(replica: &mut Replica, written: usize) {
     }
 }
 
-/// `None` if the client has to try again.
+/// Chooses the function for an operation. Like those, it returns `None` if the client has to try
+/// again.
 fn run(
     cx: &mut Cx<'_>,
     permit: &mut Permit<'_>,
-    sender: Option<NodeId>,
+    client: Option<NodeId>,
     op: Op,
 ) -> Option<Outcome> {
-    if matches!(op, Op::Write { slot, .. } if !permit.may_write(cx, slot)) {
+    if let Op::Write { slot, .. } = op
+        && !permit.may_write(cx, slot)
+    {
         return None;
     }
-    let (store, lease) = (permit.store(), permit.lease());
-    let is_replica = sender.is_some_and(|id| permit.has_replica(id));
-    let (slot, answer) = match op {
+    // While the stores that had the keys are away, a missing record does not mean an absent key.
+    if permit.is_unknown()
+        && let Some(home) = op.needed_home()
+        && permit.store().get(home).is_none()
+    {
+        return Some(Outcome::Replicated(Some(home), Answer::Incomplete { known: None }));
+    }
+    // A listing shows many slots, so it waits until the replicas have all of them.
+    let listed = |answer| Some(Outcome::Replicated(None, answer));
+    match op {
+        // Other modules execute these. The client of one that gets here tries again.
         Op::Find { .. }
         | Op::Adopt { .. }
         | Op::Flush { .. }
         | Op::Lock { .. }
-        | Op::Watch { .. } => return None,
-        Op::Inquire { attempt, .. } => return Some(Outcome::Now(Answer::Missing { attempt })),
-        _ if permit.is_unknown()
-            && op.needed_home().is_some_and(|home| store.get(home).is_none()) =>
-        {
-            (op.needed_home(), Answer::Incomplete { known: None })
-        }
-        Op::Check { slot, .. } if store.get(slot).is_some_and(|held| !held.is_tombstone()) => {
-            return Some(Outcome::Now(Answer::Checked { has_value: true }));
-        }
-        Op::Check { slot, .. } => {
-            confirm(cx, permit, slot).ok()?;
-            (Some(slot), Answer::Checked { has_value: false })
-        }
+        | Op::Watch { .. } => None,
+        // `serve` has found no answer that waits for a round.
+        Op::Inquire { attempt, .. } => Some(Outcome::Now(Answer::Missing { attempt })),
+        Op::Check { slot, .. } => check(cx, permit, slot),
         Op::Get { slot, ref key } => {
-            confirm(cx, permit, slot).ok()?;
-            let record = permit.store().load(slot).ok()?;
+            let record = read(cx, permit, slot).ok()?;
             let answer = execute::get(record.as_ref(), key.as_deref());
             if op.needed_home().is_some() {
-                return Some(Outcome::Saved(slot, record, answer));
+                Some(Outcome::Saved(slot, record, answer))
+            } else {
+                Some(Outcome::Replicated(Some(slot), answer))
             }
-            (Some(slot), answer)
         }
         Op::Fetch { slot } => {
-            confirm(cx, permit, slot).ok()?;
-            let record = permit.store().load(slot).ok()?;
+            let record = read(cx, permit, slot).ok()?;
             let answer = Answer::Record { record: record.clone() };
             if slot.is_home() {
-                return Some(Outcome::Saved(slot, record, answer));
+                Some(Outcome::Saved(slot, record, answer))
+            } else {
+                Some(Outcome::Replicated(Some(slot), answer))
             }
-            (Some(slot), answer)
         }
-        Op::List { from } => (None, listing::keys(permit, from, &[])),
+        Op::List { from } => listed(listing::keys(permit, from, &[])),
         Op::Scan { from, prefix, order: Some(order), .. } => {
-            (None, permit.qualify(ZERO, listing::sorted(cx, permit, from, &prefix, &order)))
+            listed(permit.qualify(ZERO, listing::sorted(cx, permit, from, &prefix, &order)))
         }
         Op::Scan { from, prefix, counts: true, .. } => {
-            (None, listing::count(permit, from, &prefix))
+            listed(listing::count(permit, from, &prefix))
         }
         Op::Scan { from, prefix, values: Some(true), .. } => {
-            (None, listing::items(cx, permit, from, &prefix))
+            listed(listing::items(cx, permit, from, &prefix))
         }
-        Op::Scan { from, prefix, .. } => (None, listing::keys(permit, from, &prefix)),
-        Op::Write { slot, key, change, earlier: Some(earlier), .. }
-            if !execute::may_precede(slot, key.as_deref(), &earlier, &change) =>
-        {
-            (Some(slot), Answer::Refused { reason: Refusal::Invalid })
-        }
-        Op::Write { slot, .. }
-            if store.get(slot).is_some_and(|held| held.expiry() == Some(Expiry::LOCK)) =>
-        {
-            (Some(slot), Answer::Refused { reason: Refusal::Invalid })
-        }
+        Op::Scan { from, prefix, .. } => listed(listing::keys(permit, from, &prefix)),
         Op::Write { slot, key, id, change, earlier } => {
-            let held = if change.reads_value() {
-                store.load(slot)
-            } else {
-                store.load_to_replace(slot, id)
-            };
-            let mut record = held.ok()?.unwrap_or_else(|| store.blank(slot));
-            if store.has_purged(id) && !matches!(record.writers.lookup(id), Lookup::Executed(_)) {
-                return Some(Outcome::Now(Answer::Forgotten));
-            }
-            let rank_before = store.get(slot).map(|held| held.rank());
-            let is_versioned = slot.is_home() && key.is_some();
-            record.key = record.key.or(key);
-            let earlier = earlier.filter(|_| record.writers.lookup(id) == Lookup::New);
-            record.version.counter += earlier.as_ref().map_or(0, Vec::len) as u64;
-            let mut answer = execute::write(cx, permit, is_versioned, &mut record, id, &change);
-            let is_written = matches!(answer, Answer::Written { .. });
-            if is_written && rank_before == Some(record.rank()) {
-                return Some(Outcome::Repeated(slot, record, answer));
-            }
-            if is_written && let Err(reason) = write(cx, permit, slot, record) {
-                answer = Answer::Refused { reason };
-            } else if let Some(values) = earlier {
-                permit.announce_earlier(slot, execute::earlier_values(cx, values, &answer));
-            }
-            (Some(slot), answer)
+            write(cx, permit, slot, key, id, &change, earlier)
         }
-        // The sender would drop its copy. An available ring has mirrors, whose offers must not wait.
-        Op::Offer { .. } if permit.is_thin() && cx.config.partition == Partition::Consistency => {
-            return None;
+        Op::Offer { slot, record } => offer(cx, permit, client, slot, record),
+        Op::Supersede { epoch, .. } => supersede(cx, permit, client, epoch),
+    }
+}
+
+/// Tells a client whether its write would find a value.
+fn check(cx: &mut Cx<'_>, permit: &mut Permit<'_>, slot: Slot) -> Option<Outcome> {
+    // This answer promises nothing, because the write that follows decides.
+    if permit.store().get(slot).is_some_and(|held| !held.is_tombstone()) {
+        return Some(Outcome::Now(Answer::Checked { has_value: true }));
+    }
+    // This one ends the client's operation, so it has to be as certain as a read.
+    confirm(cx, permit, slot).ok()?;
+    Some(Outcome::Replicated(Some(slot), Answer::Checked { has_value: false }))
+}
+
+/// The record that a read may show.
+fn read(cx: &mut Cx<'_>, permit: &mut Permit<'_>, slot: Slot) -> Result<Option<Record>, TryAgain> {
+    confirm(cx, permit, slot).map_err(|_| TryAgain)?;
+    permit.store().load(slot).map_err(|_| TryAgain)
+}
+
+/// Executes the fields of an [`Op::Write`], and stores the new record.
+fn write(
+    cx: &mut Cx<'_>,
+    permit: &mut Permit<'_>,
+    slot: Slot,
+    key: Option<Bytes>,
+    id: WriteId,
+    change: &Change,
+    earlier: Option<Vec<RawValue>>,
+) -> Option<Outcome> {
+    let refused = |reason| Some(Outcome::Replicated(Some(slot), Answer::Refused { reason }));
+    let store = permit.store();
+    if let Some(earlier) = &earlier
+        && !execute::may_precede(slot, key.as_deref(), earlier, change)
+    {
+        return refused(Refusal::Invalid);
+    }
+    // Only the operations on locks may change their records.
+    if store.get(slot).is_some_and(|held| held.expiry() == Some(Expiry::LOCK)) {
+        return refused(Refusal::Invalid);
+    }
+
+    let held =
+        if change.reads_value() { store.load(slot) } else { store.load_to_replace(slot, id) };
+    let mut record = held.ok()?.unwrap_or_else(|| store.blank(slot));
+    let lookup = record.writers.lookup(id);
+    // A purged tombstone may have been the only memory of an earlier attempt.
+    if store.has_purged(id) && !matches!(lookup, Lookup::Executed(_)) {
+        return Some(Outcome::Now(Answer::Forgotten));
+    }
+    let rank_before = store.get(slot).map(|held| held.rank());
+    let is_versioned = slot.is_home() && key.is_some();
+    record.key = record.key.or(key);
+    // The earlier writes of a batch count a version each, but only at their first execution.
+    let earlier = if lookup == Lookup::New { earlier } else { None };
+    if let Some(values) = &earlier {
+        record.version.counter += values.len() as u64;
+    }
+
+    let answer = execute::write(cx, permit, is_versioned, &mut record, id, change);
+    if matches!(answer, Answer::Written { .. }) {
+        if rank_before == Some(record.rank()) {
+            return Some(Outcome::Repeated(slot, record, answer));
         }
-        Op::Offer { slot, record } if permit.is_single_copy(slot, &record) => {
-            let result = permit.accept(cx, slot, record);
-            return Some(Outcome::Now(accepted(result, sender == Some(cx.id))));
+        if let Err(reason) = store_record(cx, permit, slot, record) {
+            return refused(reason);
         }
-        Op::Offer { slot, record } if store.is_outdated(slot, record.rank()) => {
-            let is_final = cx.config.partition == Partition::Consistency || is_replica;
-            (Some(slot), accepted(is_final.then_some(()).ok_or(Refusal::Invalid), is_replica))
-        }
-        // The owner may have it as a single copy, which `write` replicates.
-        Op::Offer { slot, record } if record.is_spare(slot) => {
-            (Some(slot), accepted(write(cx, permit, slot, record), is_replica))
-        }
-        Op::Offer { slot, record } => {
-            (Some(slot), accepted(permit.accept(cx, slot, record), is_replica))
-        }
-        Op::Supersede { .. } if is_replica => (None, Answer::Accepted { is_replica }),
-        // The sender's promise is the only proof that its store has the keys.
-        Op::Supersede { .. } if permit.is_unknown() => (None, Answer::Incomplete { known: None }),
-        Op::Supersede { epoch, .. } if epoch < lease.epoch => {
-            (None, Answer::Superseded { end: permit.end_of_known() })
-        }
-        Op::Supersede { epoch, .. } if epoch > ceiling(cx.now) => {
-            cx.counts.refused += 1;
-            (None, Answer::Refused { reason: Refusal::Invalid })
-        }
-        Op::Supersede { epoch, .. } => {
-            permit.request_epoch_above(epoch);
-            return None;
-        }
+    }
+    if let Some(values) = earlier {
+        permit.announce_earlier(slot, execute::earlier_values(cx, values, &answer));
+    }
+    Some(Outcome::Replicated(Some(slot), answer))
+}
+
+/// Takes a record that another node holds for this range.
+fn offer(
+    cx: &mut Cx<'_>,
+    permit: &mut Permit<'_>,
+    sender: Option<NodeId>,
+    slot: Slot,
+    record: Record,
+) -> Option<Outcome> {
+    let is_consistent = cx.config.partition == Partition::Consistency;
+    let is_replica = sender.is_some_and(|id| permit.has_replica(id));
+    // The sender would drop its copy. An available ring has mirrors, whose offers must not wait.
+    if permit.is_thin() && is_consistent {
+        return None;
+    }
+    if permit.is_single_copy(slot, &record) {
+        let result = permit.accept(cx, slot, record);
+        return Some(Outcome::Now(accepted(result, sender == Some(cx.id))));
+    }
+    let result = if permit.store().is_outdated(slot, record.rank()) {
+        // The record was deleted, and its tombstone purged, so it is not stored again.
+        let is_final = is_consistent || is_replica;
+        if is_final { Ok(()) } else { Err(Refusal::Invalid) }
+    } else if record.is_spare(slot) {
+        // The owner may have it as a single copy, which `store_record` replicates.
+        store_record(cx, permit, slot, record)
+    } else {
+        permit.accept(cx, slot, record)
     };
-    Some(Outcome::Replicated(slot, answer))
+    Some(Outcome::Replicated(Some(slot), accepted(result, is_replica)))
+}
+
+/// Answers a node that is in another group for a point, with this `epoch`.
+fn supersede(
+    cx: &mut Cx<'_>,
+    permit: &mut Permit<'_>,
+    sender: Option<NodeId>,
+    epoch: u64,
+) -> Option<Outcome> {
+    let answer = if sender.is_some_and(|id| permit.has_replica(id)) {
+        Answer::Accepted { is_replica: true }
+    } else if permit.is_unknown() {
+        // The sender's promise is the only proof that its store has the keys.
+        Answer::Incomplete { known: None }
+    } else if epoch < permit.lease().epoch {
+        Answer::Superseded { end: permit.end_of_known() }
+    } else if epoch > ceiling(cx.now) {
+        cx.counts.refused += 1;
+        Answer::Refused { reason: Refusal::Invalid }
+    } else {
+        // The sender asks again while this node claims its range with a higher epoch.
+        permit.request_epoch_above(epoch);
+        return None;
+    };
+    Some(Outcome::Replicated(None, answer))
 }
 
 /// With consistency, makes a record final before a read shows it: see [`execute::needs_confirmation`].
@@ -235,25 +305,26 @@ fn confirm(cx: &mut Cx<'_>, permit: &mut Permit<'_>, slot: Slot) -> Result<(), R
     Ok(())
 }
 
-fn write(
+/// Stores and replicates a record, unless it would roll back a signed one.
+fn store_record(
     cx: &mut Cx<'_>,
     permit: &mut Permit<'_>,
     slot: Slot,
     record: Record,
 ) -> Result<(), Refusal> {
-    let sequence = |record: &Record| Signed::sequence(record.key.as_ref()?, record.value.as_ref()?);
-    let is_compared = |held: Held<'_>| held.rank() == record.rank() || held.rank().is_signed();
-    // The write has loaded it then.
-    if permit.store().get(slot).is_some_and(is_compared)
-        && let Ok(Some(held)) = permit.store().load(slot)
-    {
+    let held_rank = permit.store().get(slot).map(|held| held.rank());
+    // In both cases, the held value was loaded before the operation began.
+    let needs_comparison = held_rank.is_some_and(|rank| rank == record.rank() || rank.is_signed());
+    if needs_comparison && let Ok(Some(held)) = permit.store().load(slot) {
         if held == record {
             // A repeated attempt finds out which replicas have the write by now.
             permit.replicate(slot, record);
             return Ok(());
         }
-        if sequence(&held).is_some()
-            && sequence(&held) >= sequence(&record)
+        // Another value of a signed record needs a higher sequence number.
+        let held_sequence = sequence(&held);
+        if held_sequence.is_some()
+            && held_sequence >= sequence(&record)
             && held.value != record.value
         {
             cx.counts.refused += 1;
@@ -263,6 +334,14 @@ fn write(
     permit.accept(cx, slot, record)
 }
 
+/// The sequence number of a signed record.
+fn sequence(record: &Record) -> Option<u64> {
+    Signed::sequence(record.key.as_ref()?, record.value.as_ref()?)
+}
+
 fn accepted(result: Result<(), Refusal>, is_replica: bool) -> Answer {
-    result.map_or_else(|reason| Answer::Refused { reason }, |()| Answer::Accepted { is_replica })
+    match result {
+        Ok(()) => Answer::Accepted { is_replica },
+        Err(reason) => Answer::Refused { reason },
+    }
 }

@@ -13,14 +13,16 @@ use crate::space::{
 };
 
 pub(super) fn get(held: Option<&Record>, key: Option<&[u8]>) -> Answer {
-    let expiry = held.and_then(Record::expiry).filter(|_| key.is_some());
-    // No node could verify a record that came without its key.
-    held.filter(|record| record.key.is_some() || !key.is_some_and(Signed::is_key))
-        .and_then(|record| record.value.clone())
-        .map_or(Answer::Absent, |value| match expiry {
-            Some(expiry) => Answer::Expiring { value, expiry },
-            None => Answer::Value { value },
-        })
+    let Some(record) = held else { return Answer::Absent };
+    // No node could verify a signed record that came without its key.
+    if record.key.is_none() && key.is_some_and(Signed::is_key) {
+        return Answer::Absent;
+    }
+    let Some(value) = record.value.clone() else { return Answer::Absent };
+    match record.expiry() {
+        Some(expiry) if key.is_some() => Answer::Expiring { value, expiry },
+        _ => Answer::Value { value },
+    }
 }
 
 /// Executes a write on a record, unless an earlier attempt has done so.
@@ -35,9 +37,7 @@ pub(super) fn write(
     if change.operand().is_some_and(|operand| operand.len() > cx.config.max_value) {
         return Answer::Refused { reason: Refusal::TooLarge };
     }
-    let (results, lease) = (permit.results(), permit.lease().epoch);
-    let is_signed = record.key.as_deref().is_some_and(Signed::is_key);
-    if is_signed {
+    if is_signed(record) {
         // Sequence numbers reject late attempts. A forged id would make new writes look executed.
         record.writers = Default::default();
     }
@@ -48,70 +48,116 @@ pub(super) fn write(
         Lookup::Below(floor) => return Answer::declining(id, floor),
         Lookup::Outdated => return Answer::Forgotten,
         Lookup::Executed(first) => {
-            let value =
-                first.returns_value.then(|| first_value(cx, results, record, &first, change));
-            if matches!(value, Some(None)) {
-                return Answer::Forgotten;
-            }
-            if is_versioned && needs_epoch(cx, lease, record) {
-                record.version.epoch = lease;
-            } else if is_versioned
-                && first.is_applied
-                && let Some(stamp) = record.stamp.filter(|_| record.version.epoch < permit.branch())
-            {
-                // The branch in which it was executed may lack it, and has higher ranks by now.
-                record.version.epoch = lease;
-                record.stamp = permit.stamp(cx, stamp.time);
-            }
-            (first, value.flatten())
-        }
-        Lookup::New => {
-            let expiry = record.expiry();
-            let is_applied = change.apply(&mut record.value, &cx.limits());
-            if is_applied {
-                record.expiry = change.expiry(cx, expiry);
-            }
-            if is_versioned && !is_signed && (is_applied || record.version == Version::default()) {
-                let last = record.stamp.map_or(0, |stamp| stamp.time);
-                // A failed condition must lose against every write of another branch.
-                let time = if is_applied { cx.hybrid_time(last) } else { 0 };
-                record.stamp = permit.stamp(cx, time);
-            }
-            if record.is_tombstone() {
-                record.expiry = Some(Expiry::at(cx.mesh.network_time(cx.now)));
-            }
-            if is_versioned && !is_applied && !has_full_history(cx, lease, record) {
-                // A write whose condition fails is remembered too, or a late attempt could succeed. But
-                // it must not raise the value above one that the other side of a partition has written.
-                record.version.counter = record.version.counter.max(1);
-                if record.writers.is_empty() {
-                    record.tie = record.tie.max(id.writer >> 32);
+            let mut value = None;
+            if first.returns_value {
+                value = first_value(cx, permit.results(), record, &first, change);
+                if value.is_none() {
+                    return Answer::Forgotten;
                 }
-                record.amend(1);
-            } else if is_versioned {
-                let Version { epoch, counter } = record.version;
-                record.version = Version { epoch: epoch.max(lease), counter: counter + 1 };
-                record.tie = id.writer >> 32;
-            } else {
-                // A legacy peer writes each table itself. The next version has to replace that.
-                record.tie = record.tie.saturating_add(1);
             }
-            let value = record.value.as_ref().filter(|_| change.returns_value(is_applied)).cloned();
-            let execution = Execution::new(id, record.version, is_applied, value.is_some());
-            // With availability, the writers also order the records of two branches.
-            if cx.config.partition == Partition::Consistency {
-                record.writers.forget_idle(cx.mesh.network_time(cx.now));
+            if is_versioned {
+                move_into_lease(cx, permit, record, &first);
             }
-            record.writers.insert(execution);
-            (execution, value)
+            (first, value)
         }
+        Lookup::New => apply(cx, permit, is_versioned, record, id, change),
     };
-    let (is_applied, mut version) = (execution.is_applied, execution.version());
+    let is_applied = execution.is_applied;
+    let mut version = execution.version();
     // A write that has moved into this branch reports its new version, unless a later one has replaced it.
     if version.epoch < permit.branch() && version.counter == record.version.counter {
         version = record.version;
     }
     Answer::Written { is_applied, version, replicas: 0, value }
+}
+
+/// Executes a write for the first time, and makes the record remember it. Returns that memory, and
+/// the value for the answer.
+fn apply(
+    cx: &Cx<'_>,
+    permit: &Permit<'_>,
+    is_versioned: bool,
+    record: &mut Record,
+    id: WriteId,
+    change: &Change,
+) -> (Execution, Option<RawValue>) {
+    let expiry_before = record.expiry();
+    let is_applied = change.apply(&mut record.value, &cx.limits());
+    if is_applied {
+        record.expiry = change.expiry(cx, expiry_before);
+    }
+    if is_versioned && !is_signed(record) {
+        stamp(cx, permit, record, is_applied);
+    }
+    // A tombstone has the time of its deletion.
+    if record.is_tombstone() {
+        record.expiry = Some(Expiry::at(cx.mesh.network_time(cx.now)));
+    }
+    if is_versioned {
+        raise_version(cx, permit.lease().epoch, record, id, is_applied);
+    } else {
+        // A legacy peer writes each table itself. The next version has to replace that.
+        record.tie = record.tie.saturating_add(1);
+    }
+
+    let value = if change.returns_value(is_applied) { record.value.clone() } else { None };
+    let execution = Execution::new(id, record.version, is_applied, value.is_some());
+    // With availability, the writers also order the records of two branches.
+    if cx.config.partition == Partition::Consistency {
+        record.writers.forget_idle(cx.mesh.network_time(cx.now));
+    }
+    record.writers.insert(execution);
+    (execution, value)
+}
+
+/// Gives a record the time by which it is ordered against those of other branches.
+fn stamp(cx: &Cx<'_>, permit: &Permit<'_>, record: &mut Record, is_applied: bool) {
+    if is_applied {
+        let last = record.stamp.map_or(0, |stamp| stamp.time);
+        record.stamp = permit.stamp(cx, cx.hybrid_time(last));
+    } else if record.version == Version::default() {
+        // A failed condition must lose against every write of another branch.
+        record.stamp = permit.stamp(cx, 0);
+    }
+}
+
+/// Ranks a record above its earlier state. A write whose condition fails is remembered too, or a
+/// late attempt could succeed.
+fn raise_version(cx: &Cx<'_>, lease: u64, record: &mut Record, id: WriteId, is_applied: bool) {
+    let tie = id.writer >> 32;
+    if is_applied || has_full_history(cx, lease, record) {
+        let Version { epoch, counter } = record.version;
+        record.version = Version { epoch: epoch.max(lease), counter: counter + 1 };
+        record.tie = tie;
+    } else {
+        // A failed write must not raise the value above one that the other side of a partition has
+        // written, so it only amends the record.
+        record.version.counter = record.version.counter.max(1);
+        if record.writers.is_empty() {
+            record.tie = record.tie.max(tie);
+        }
+        record.amend(1);
+    }
+}
+
+/// Moves a record into the epoch of the lease, if the answer to a repeated write could not rely on
+/// it otherwise.
+fn move_into_lease(cx: &Cx<'_>, permit: &Permit<'_>, record: &mut Record, first: &Execution) {
+    let lease = permit.lease().epoch;
+    if needs_epoch(cx, lease, record) {
+        record.version.epoch = lease;
+    } else if first.is_applied
+        && record.version.epoch < permit.branch()
+        && let Some(stamp) = record.stamp
+    {
+        // The branch in which it was executed may lack it, and has higher ranks by now.
+        record.version.epoch = lease;
+        record.stamp = permit.stamp(cx, stamp.time);
+    }
+}
+
+fn is_signed(record: &Record) -> bool {
+    record.key.as_deref().is_some_and(Signed::is_key)
 }
 
 /// The value that an earlier attempt of a write has returned, if it is still known.
@@ -122,12 +168,15 @@ fn first_value(
     first: &Execution,
     change: &Change,
 ) -> Option<RawValue> {
+    if let Some(value) = results.get(first) {
+        return Some(value.clone());
+    }
+    let current = record.value.as_ref()?;
+    let is_unchanged = first.version().counter == record.version.counter;
     // A change that would fail again has had no effect, so it can just as well take place now.
-    let is_current = || {
-        first.version().counter == record.version.counter
-            || !first.is_applied && !change.apply(&mut record.value.clone(), &cx.limits())
-    };
-    results.get(first).or_else(|| record.value.as_ref().filter(|_| is_current())).cloned()
+    let fails_again =
+        || !first.is_applied && !change.apply(&mut record.value.clone(), &cx.limits());
+    if is_unchanged || fails_again() { Some(current.clone()) } else { None }
 }
 
 /// Whether a record has to move into the owner's epoch before the answer to a repeated write relies on it. An owner in
