@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use rs2p_base::Time;
 
-use super::calls::{Caller, Calls, Completed};
+use super::attempts::Caller;
+use super::calls::{Calls, Completed};
 use super::message::{Answer, Op, Reply};
 use crate::context::{Cx, Timer};
 use crate::ring::{Member, Peers};
@@ -69,7 +70,8 @@ impl Locator {
         }
         let (since, count) = &mut self.admitted;
         if now.since(*since) >= ADMISSION_PERIOD {
-            (*since, *count) = (now, 0);
+            *since = now;
+            *count = 0;
         }
         *count = count.saturating_add(1);
         *count <= MAX_ADMITTED
