@@ -62,7 +62,10 @@ impl KnownPeer {
         }
         let count = *rest.split_off_first().ok_or(KnownPeersError::Malformed)?;
         let peers: Option<Vec<Self>> = (0..count).map(|_| Self::read(&mut rest)).collect();
-        peers.filter(|_| rest.is_empty()).ok_or(KnownPeersError::Malformed)
+        if !rest.is_empty() {
+            return Err(KnownPeersError::Malformed);
+        }
+        peers.ok_or(KnownPeersError::Malformed)
     }
 
     fn read(rest: &mut &[u8]) -> Option<Self> {
@@ -70,7 +73,10 @@ impl KnownPeer {
         let port = u16::from_be_bytes(rest.split_off(..2)?.try_into().ok()?);
         let length = usize::from(*rest.split_off_first()?);
         let host = std::str::from_utf8(rest.split_off(..length)?).ok()?;
-        let address = Endpoint::new(host, port).ok().filter(|_| port != 0)?;
+        if port == 0 {
+            return None;
+        }
+        let address = Endpoint::new(host, port).ok()?;
         Some(Self { id: NodeId::from_bytes(id), address })
     }
 }

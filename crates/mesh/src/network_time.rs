@@ -71,7 +71,10 @@ impl Clock {
     /// The node runs, and will do so again when its next timer is `due`.
     pub(crate) fn expect(&mut self, now: Time, due: Option<Time>) {
         self.follow_step(now);
-        self.expected = due.filter(|_| self.off > 0).map(|due| (now, due.max(now)));
+        self.expected = match due {
+            Some(due) if self.off > 0 => Some((now, due.max(now))),
+            _ => None,
+        };
     }
 
     /// Whether the clock has been put right: the node runs late, by as much as the correction.
@@ -116,7 +119,8 @@ impl Clock {
         self.judged = Some(now);
         let all = votes(peers());
         let do_all_object = do_all_object(&all);
-        let confirming = |off: i64| all.values().filter(|it| it.abs_diff(off) <= TOLERATED).count();
+        let confirming =
+            |off: i64| all.values().filter(|vote| vote.abs_diff(off) <= TOLERATED).count();
         let is_set_back = self.host.unsigned_abs() > TOLERATED;
         let is_host_right = is_set_back && confirming(self.host) > confirming(0);
         // The only peer can be corrected itself, and then confirms nothing in its pongs.
@@ -152,7 +156,9 @@ impl Clock {
         if difference.abs_diff(self.reported) <= INEXACT && off.abs_diff(self.off) <= INEXACT {
             return;
         }
-        (self.reported, self.off, self.expected) = (difference, off, None);
+        self.reported = difference;
+        self.off = off;
+        self.expected = None;
         if difference != 0 {
             let which = if difference < 0 { "ahead of" } else { "behind" };
             let by = difference.unsigned_abs();

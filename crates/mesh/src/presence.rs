@@ -278,7 +278,8 @@ impl<T: 'static> Presence<T> {
         let next_within = TICK + (longest - TICK).mul_f64(cx.rng().random());
         // A call that guessed the number of its answer could arrive after it, and stay unanswered.
         self.stamp.number += cx.rng().random_range(1..1 << 24);
-        (self.announced, self.next_announcement) = (cx.now(), cx.now() + next_within);
+        self.announced = cx.now();
+        self.next_announcement = cx.now() + next_within;
         let (stamp, metadata) = (self.stamp, self.own.clone());
         Message::Announce(Announcement { stamp, next_within, is_roll_call, metadata })
             .broadcast(cx);

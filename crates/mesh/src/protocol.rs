@@ -238,7 +238,8 @@ impl<P: Protocol> Context<'_, P> {
     /// no peer, or does not run the protocol.
     #[must_use]
     pub fn version_with(&self, peer: NodeId) -> Option<u8> {
-        let theirs = self.mesh.peer_versions(peer).into_iter().find(|it| it.name() == P::NAME)?;
+        let theirs =
+            self.mesh.peer_versions(peer).into_iter().find(|version| version.name() == P::NAME)?;
         Some(theirs.version().min(P::VERSION))
     }
 

@@ -179,19 +179,23 @@ impl<P: Protocol> Member for Hosted<P> {
             Call::Start => self.enter(index, cx, P::on_start),
             Call::Message(message) => {
                 self.message_size = message.message().body().len();
-                self.enter(index, cx, |it, cx| it.on_message(cx, message));
+                self.enter(index, cx, |protocol, cx| protocol.on_message(cx, message));
             }
-            Call::Connected(peer) => self.enter(index, cx, |it, cx| it.on_connected(cx, peer)),
+            Call::Connected(peer) => {
+                self.enter(index, cx, |protocol, cx| protocol.on_connected(cx, peer))
+            }
             Call::Disconnected(peer) => {
-                self.enter(index, cx, |it, cx| it.on_disconnected(cx, peer));
+                self.enter(index, cx, |protocol, cx| protocol.on_disconnected(cx, peer));
             }
             Call::Delivered(request, result) => {
-                self.enter(index, cx, |it, cx| it.on_delivered(cx, request, result));
+                self.enter(index, cx, |protocol, cx| protocol.on_delivered(cx, request, result));
             }
-            Call::Event(event) => self.enter(index, cx, |it, cx| it.on_event(cx, event)),
+            Call::Event(event) => {
+                self.enter(index, cx, |protocol, cx| protocol.on_event(cx, event))
+            }
             Call::Timers => {
                 while let Some(timer) = self.timers.pop_due(cx.now) {
-                    self.enter(index, cx, |it, cx| it.on_timer(cx, timer));
+                    self.enter(index, cx, |protocol, cx| protocol.on_timer(cx, timer));
                 }
                 cx.host.set_timer(index, self.timers.next());
             }
@@ -239,7 +243,9 @@ impl Protocol for Protocols {
     type Timer = usize;
 
     fn configure(&mut self, init: &mut MeshInit) {
-        self.members.iter_mut().for_each(|member| member.configure(init));
+        for member in &mut self.members {
+            member.configure(init);
+        }
     }
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
@@ -289,7 +295,9 @@ impl Protocol for Protocols {
     }
 
     fn set_identity(&mut self, identity: &Identity) {
-        self.members.iter_mut().for_each(|member| member.set_identity(identity));
+        for member in &mut self.members {
+            member.set_identity(identity);
+        }
     }
 
     fn verifier(&self) -> Option<Verifier> {

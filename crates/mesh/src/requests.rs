@@ -234,7 +234,9 @@ impl Protocol for Requests {
         self.outbox.flush(cx);
         let late = self.serving.start_jobs(cx, &self.outbox);
         if !late.is_empty() {
-            late.into_iter().for_each(|ticket| self.answer(cx, ticket, Err(Refusal::Late)));
+            for ticket in late {
+                self.answer(cx, ticket, Err(Refusal::Late));
+            }
             self.outbox.flush(cx);
         }
         self.take_outcomes(cx);

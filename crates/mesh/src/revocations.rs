@@ -179,8 +179,8 @@ impl Protocol for Revocations {
     fn flush(&mut self, cx: &mut Context<'_, Self>) {
         let lists = &self.lists;
         self.unsent.retain(|peer, position| {
-            while let Some(list) =
-                lists.get(*position).filter(|_| cx.mesh().link_to(*peer).is_some())
+            while let Some(list) = lists.get(*position)
+                && cx.mesh().link_to(*peer).is_some()
             {
                 if !cx.mesh().has_room_for(*peer) {
                     return true;

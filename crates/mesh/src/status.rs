@@ -210,7 +210,8 @@ impl Problems {
 
     pub(crate) fn list(&self) -> Vec<(Time, String)> {
         let older = (self.recent.len() + self.lasting.len()).saturating_sub(Self::KEPT);
-        let recent = self.recent.iter().skip(older).map(|it| (it.time, it.text.clone()));
+        let recent =
+            self.recent.iter().skip(older).map(|problem| (problem.time, problem.text.clone()));
         recent.chain(self.lasting.values().cloned()).collect()
     }
 
@@ -234,7 +235,7 @@ impl Problems {
     pub(crate) fn link_errors(&self) -> BTreeMap<String, LinkError> {
         self.recent
             .iter()
-            .filter_map(|it| Some((it.text.clone(), it.link_error.clone()?)))
+            .filter_map(|problem| Some((problem.text.clone(), problem.link_error.clone()?)))
             .collect()
     }
 }

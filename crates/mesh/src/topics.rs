@@ -136,7 +136,8 @@ impl Protocol for Topics {
         let mut packets = message.packets().into_iter();
         let topic = packets.next();
         let topic = topic.as_ref().and_then(Value::as_str);
-        let is_wanted = |it: &&str| self.subscribed.contains(*it) || self.streams.contains_key(*it);
+        let is_wanted =
+            |topic: &&str| self.subscribed.contains(*topic) || self.streams.contains_key(*topic);
         if let Some(topic) = topic.filter(is_wanted) {
             cx.emit(TopicMessage {
                 topic: topic.to_owned(),

@@ -106,6 +106,6 @@ fn parse<T: DeserializeOwned>(packet: Reader, context: &'static str) -> Result<T
 /// Deserializes the first packet of a message.
 pub(crate) fn from_first<T: DeserializeOwned>(packets: Vec<Value>) -> Result<T, ConvertError> {
     let context = "the message has another form than expected";
-    let packet = packets.into_iter().next().map(|it| Reader(it, Order::Declared));
+    let packet = packets.into_iter().next().map(|packet| Reader(packet, Order::Declared));
     parse(packet.ok_or_else(|| ConvertError::new(context, "it is empty"))?, context)
 }

@@ -114,7 +114,9 @@ impl Unicast {
             self.on_lookup_due(cx, membership.peers(), broadcast, now, request);
         } else {
             cx.timers.set(Timer::Lookup(request), Some(now + ASK_AGAIN));
-            known.into_iter().for_each(|address| self.dial(cx, membership, to, address));
+            for address in known {
+                self.dial(cx, membership, to, address);
+            }
         }
         Ok(request)
     }
@@ -133,7 +135,8 @@ impl Unicast {
         let mut receivers = BTreeMap::new();
         for (request, deferred) in &self.deferred {
             let (count, newest) = receivers.entry(deferred.to).or_insert((0_usize, *request));
-            (*count, *newest) = (*count + 1, *request);
+            *count += 1;
+            *newest = *request;
         }
         let Some((2.., request)) = receivers.into_values().max() else { return Err(full) };
         self.deferred.remove(&request);
@@ -151,7 +154,7 @@ impl Unicast {
         to: NodeId,
     ) {
         self.end_lookup(cx, to);
-        for (request, deferred) in self.deferred.extract_if(.., |_, it| it.to == to) {
+        for (request, deferred) in self.deferred.extract_if(.., |_, deferred| deferred.to == to) {
             cx.timers.set(Timer::Deferred(request), None);
             if let Err(error) = whisper_to(cx, membership, now, to, request, &deferred.payload) {
                 cx.emit(MeshEvent::Delivered { request, result: Err(error.into()) });
@@ -179,14 +182,16 @@ impl Unicast {
         now: Time,
         request: RequestId,
     ) {
-        let Some((&to, lookup)) = self.lookups.iter_mut().find(|(_, it)| it.request == request)
+        let Some((&to, lookup)) =
+            self.lookups.iter_mut().find(|(_, lookup)| lookup.request == request)
         else {
             return;
         };
         cx.timers.set(Timer::Lookup(request), Some(now + ASK_AGAIN));
         if self.wanted.is_unmergeable(now, to) && lookup.asked_as.starts_with(MERGEABLE) {
             lookup.asked_as = name_request(cx, now, request);
-            (lookup.asked, lookup.dials_left) = (0, MAX_DIALS);
+            lookup.asked = 0;
+            lookup.dials_left = MAX_DIALS;
         }
         let is_merged = self.wanted.is_shared(now, to) && lookup.asked_as.starts_with(MERGEABLE);
         if std::mem::take(&mut lookup.has_grown) {
@@ -295,7 +300,7 @@ impl Unicast {
                 // js2p fails on a response to its own request.
                 let is_js_asker = cx.links.get(link).is_some_and(is_js)
                     && NodeId::from_text(message.sender()) == Ok(neighbour);
-                if let Some(id) = text_bytes(request).filter(|_| !is_js_asker) {
+                if !is_js_asker && let Some(id) = text_bytes(request) {
                     self.routes.note(now, id, Some(link));
                 }
                 if message.sender_encoding() == IdEncoding::Bin {
@@ -331,8 +336,8 @@ impl Unicast {
             let link = peers.get(&id).and_then(|peer| cx.links.get(peer.link()));
             let address = link.and_then(|link| Some((link.peer()?.address.as_ref()?, link)));
             address
-                .filter(|(it, link)| is_credible(it, link.remote(), cx.has_key))
-                .map(|(it, _)| it.clone())
+                .filter(|(address, link)| is_credible(address, link.remote(), cx.has_key))
+                .map(|(address, _)| address.clone())
         };
         let Some(address) = address else { return };
         self.announce(cx, peers, now, &address, id);
@@ -365,7 +370,7 @@ impl Unicast {
                 return self.look_at_duplicate(cx, membership, now, &request, address);
             }
             let is_asked =
-                self.lookups.get(&id).is_some_and(|it| it.asked_as.as_bytes() == request);
+                self.lookups.get(&id).is_some_and(|lookup| lookup.asked_as.as_bytes() == request);
             if self.announce(cx, membership.peers(), now, &address, id) || is_asked {
                 self.dial(cx, membership, id, address);
             }
@@ -439,7 +444,9 @@ impl Unicast {
 
     /// Dials a node, if a message waits for it.
     fn dial(&mut self, cx: &mut Cx, membership: &mut Membership, id: NodeId, address: Endpoint) {
-        let Some(lookup) = self.lookups.get_mut(&id).filter(|it| it.dials_left > 0) else { return };
+        let Some(lookup) = self.lookups.get_mut(&id).filter(|lookup| lookup.dials_left > 0) else {
+            return;
+        };
         if id != cx.id() && is_free(cx, membership, &address) {
             lookup.dials_left -= 1;
             membership.dial_known(cx, address, id);

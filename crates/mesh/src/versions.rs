@@ -63,7 +63,8 @@ impl Incompatible {
         if let Some(known) = known.map(|index| self.0.remove(index)) {
             // An address that was dialled is worth more than one that a peer claims.
             if known.dialled && !node.dialled {
-                (node.dialled, node.mismatch.address) = (true, known.mismatch.address);
+                node.dialled = true;
+                node.mismatch.address = known.mismatch.address;
             }
         } else if self.0.len() == IncompatibleNode::MAX {
             // Not reported, so that a peer with ever new ids does not fill the log.

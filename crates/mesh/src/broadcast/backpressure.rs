@@ -104,7 +104,8 @@ pub(super) fn has_room_for_ids(cx: &Cx, link: LinkId) -> bool {
 }
 
 fn has_room(cx: &Cx, link: LinkId, bytes: usize, times_the_limit: usize) -> bool {
-    let is_over = |it: QueueFull| it.queued + bytes > it.limit.saturating_mul(times_the_limit);
+    let is_over =
+        |full: QueueFull| full.queued + bytes > full.limit.saturating_mul(times_the_limit);
     cx.links.get(link).is_some_and(|link| !link.check_room().is_err_and(is_over))
 }
 

@@ -62,9 +62,10 @@ impl Recent {
     /// The broadcasts of an author that peers have had no time to fetch: those of the last 5 s, up to 1 MiB and one more.
     #[cfg(feature = "plain")]
     pub(super) fn last_words(&self, now: Time, author: &[u8]) -> Vec<&Kept> {
-        let latest = self.kept.iter().rev().take_while(|it| now.since(it.arrived).as_secs() < 5);
+        let latest =
+            self.kept.iter().rev().take_while(|kept| now.since(kept.arrived).as_secs() < 5);
         let (mut words, mut weight) = (Vec::new(), 0);
-        for kept in latest.filter(|it| it.message.sender() == author) {
+        for kept in latest.filter(|kept| kept.message.sender() == author) {
             words.push(kept);
             weight += kept.weight();
             if weight > 1 << 20 {
@@ -77,7 +78,7 @@ impl Recent {
 
     /// Drops what a node of 0.1.3 would no longer accept.
     pub(super) fn expire(&mut self, now: Time) {
-        while self.kept.front().is_some_and(|it| it.arrived + SeenCache::WINDOW <= now) {
+        while self.kept.front().is_some_and(|kept| kept.arrived + SeenCache::WINDOW <= now) {
             self.drop_oldest();
         }
         self.kept.shrink_to(2 * self.kept.len());
@@ -85,7 +86,7 @@ impl Recent {
 
     /// When all that is kept has expired.
     pub(super) fn poll_timeout(&self) -> Option<Time> {
-        self.kept.back().map(|it| it.arrived + SeenCache::WINDOW)
+        self.kept.back().map(|kept| kept.arrived + SeenCache::WINDOW)
     }
 
     fn drop_oldest(&mut self) {

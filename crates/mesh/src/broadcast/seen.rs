@@ -154,7 +154,8 @@ impl SeenCache {
         self.dates[1].add(clock, written);
         if self.ids[1].len() + self.latest.len() >= self.limit / 2 {
             if !self.ids[0].is_empty() {
-                let dates = self.dropped(now).map_or(self.dates[0], |it| it.merge(self.dates[0]));
+                let dates =
+                    self.dropped(now).map_or(self.dates[0], |earlier| earlier.merge(self.dates[0]));
                 self.dropped = Some((dates, now + Self::SUBSIDE));
             }
             // At this rate the next half fills as well.

@@ -101,7 +101,8 @@ impl Mesh {
 
     fn ask(&mut self, now: Time, question: Question) {
         if self.hooks.is_deferred {
-            (self.hooks.question, self.hooks.is_busy) = (Some(Box::new(question)), true);
+            self.hooks.question = Some(Box::new(question));
+            self.hooks.is_busy = true;
         } else {
             self.follow(now, question.decide());
         }
@@ -184,9 +185,16 @@ impl Question {
         match self {
             Self::Link(peer, accept) => Answer::Link(peer.link, lock(&accept)(&peer)),
             Self::Message(received, classify, takes) => {
-                let verdict = classify.map_or(Verdict::Accept, |it| lock(&it)(&received));
-                let takes = takes.filter(|_| verdict == Verdict::Accept);
-                let handler = takes.and_then(|all| all.iter().position(|it| lock(it)(&received)));
+                let verdict = match classify {
+                    Some(classify) => lock(&classify)(&received),
+                    None => Verdict::Accept,
+                };
+                let handler = match takes {
+                    Some(all) if verdict == Verdict::Accept => {
+                        all.iter().position(|takes| lock(takes)(&received))
+                    }
+                    _ => None,
+                };
                 Answer::Message(received, verdict, handler)
             }
         }

@@ -130,7 +130,7 @@ impl Mesh {
     #[doc(hidden)]
     pub fn probe_peers(&mut self, now: Time) -> Option<Time> {
         let links = self.membership.peers().links(&self.cx.links);
-        let links: Vec<_> = links.map(|it| (it.id(), it.unanswered_since())).collect();
+        let links: Vec<_> = links.map(|link| (link.id(), link.unanswered_since())).collect();
         for (link, _) in links.iter().filter(|(_, since)| since.is_none()) {
             self.cx.links.ping(now, *link);
         }

@@ -42,8 +42,9 @@ impl Membership {
         calls: Vec<Call>,
     ) {
         let via = cx.links.get(link).filter(|via| via.is_rs2p());
-        let Some(via) = via.filter(|_| !self.accepted_by.contains_key(&peer)) else {
-            return self.connect_done(cx, calls, &Ok(peer));
+        let via = match via {
+            Some(via) if !self.accepted_by.contains_key(&peer) => via,
+            _ => return self.connect_done(cx, calls, &Ok(peer)),
         };
         let welcomes = Notice::is_read_by(via);
         let (calls, others): (Vec<_>, _) = calls.into_iter().partition(|call| call.node.is_none());
@@ -72,7 +73,7 @@ impl Membership {
         if self
             .admissions
             .get_mut(&link)
-            .is_some_and(|it| !std::mem::replace(&mut it.is_probed, true))
+            .is_some_and(|admission| !std::mem::replace(&mut admission.is_probed, true))
         {
             self.send_probe(cx, now, link, PROBE, false);
         }
@@ -110,7 +111,8 @@ impl Membership {
         }
         // A full node has listed its peers, so this node still joins through it.
         let has_failed = is_refused && self.exclusion.is_some() && !has_listed;
-        let refusal = self.exclusion_of(cx, Some(peer)).or(closed.filter(|_| has_failed).cloned());
+        let failure = if has_failed { closed.cloned() } else { None };
+        let refusal = self.exclusion_of(cx, Some(peer)).or(failure);
         self.connect_done(cx, calls, &refusal.map(ConnectError::Closed).map_or(Ok(peer), Err));
     }
 }

@@ -36,7 +36,7 @@ impl Membership {
         self.book.forget_node(peer);
         self.gate.ban(now, peer.into(), now + DISCONNECTED_FOR, may_return);
         self.take_second_links(cx, peer);
-        let is_its = |link: &&Link| link.peer().is_some_and(|it| it.id == peer);
+        let is_its = |link: &&Link| link.peer().is_some_and(|handshake| handshake.id == peer);
         let links: Vec<LinkId> = cx.links.iter().filter(is_its).map(Link::id).collect();
         for link in links {
             self.lose_peer(cx, now, peer, link, &CloseReason::Requested);
@@ -54,7 +54,9 @@ impl Membership {
             id == Some(target) || PeerMatch::of(link.remote()) == Some(target)
         };
         let links: Vec<LinkId> = cx.links.iter().filter(is_its).map(Link::id).collect();
-        links.into_iter().for_each(|link| self.refuse(cx, now, link));
+        for link in links {
+            self.refuse(cx, now, link);
+        }
     }
 
     /// Replaces the set of refused nodes, and closes their links.
@@ -68,7 +70,9 @@ impl Membership {
         let is_revoked =
             |link: &&Link| link.peer().is_some_and(|peer| self.gate.revoked().contains(&peer.id));
         let links: Vec<LinkId> = cx.links.iter().filter(is_revoked).map(Link::id).collect();
-        links.into_iter().for_each(|link| self.refuse(cx, now, link));
+        for link in links {
+            self.refuse(cx, now, link);
+        }
     }
 
     /// Adds penalty points. At the limit, the peer is disconnected and banned.

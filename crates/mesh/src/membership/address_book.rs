@@ -130,10 +130,12 @@ impl AddressBook {
         }
         if let Some(entry) = self.entries.get_mut(&address) {
             self.seeds += usize::from(!entry.is_seed);
-            (entry.is_seed, entry.is_open) = (true, true);
+            entry.is_seed = true;
+            entry.is_open = true;
             if !entry.is_reached {
                 // The id is hearsay.
-                (entry.id, entry.ready) = (None, Time::default());
+                entry.id = None;
+                entry.ready = Time::default();
             }
         }
     }
@@ -185,7 +187,9 @@ impl AddressBook {
 
     /// Records whether a peer that has named an address is one that this node has dialled.
     pub(crate) fn named_by(&mut self, address: &Endpoint, is_dialled: bool, is_new: bool) {
-        if let Some(entry) = self.entries.get_mut(address).filter(|_| is_dialled || is_new) {
+        if (is_dialled || is_new)
+            && let Some(entry) = self.entries.get_mut(address)
+        {
             entry.is_from_incoming = !is_dialled;
         }
     }
@@ -196,8 +200,12 @@ impl AddressBook {
             self.insert(address, Entry::new(address, Some(id), now, None));
         }
         if let Some(entry) = self.entries.get_mut(address) {
-            (entry.id, entry.kind, entry.until) = (Some(id), Some(kind), now);
-            (entry.is_reached, entry.is_itself, entry.is_postponed) = (true, false, false);
+            entry.id = Some(id);
+            entry.kind = Some(kind);
+            entry.until = now;
+            entry.is_reached = true;
+            entry.is_itself = false;
+            entry.is_postponed = false;
         }
     }
 
@@ -266,7 +274,8 @@ impl AddressBook {
     /// The address leads to a peer to which there is another link: there is no reason to dial it soon.
     pub(crate) fn is_linked(&mut self, now: Time, address: &Endpoint) {
         if let Some(entry) = self.entries.get_mut(address) {
-            (entry.ready, entry.failures) = (now + 60 * Self::MINUTE, 0);
+            entry.ready = now + 60 * Self::MINUTE;
+            entry.failures = 0;
             // A legacy peer can lose the other link as well, and does not dial again by itself.
             entry.is_postponed |= entry.kind.is_some_and(|kind| kind != PeerKind::Rs2p);
         }
@@ -426,7 +435,9 @@ impl AddressBook {
     pub(crate) fn trim(&mut self, keep: usize) {
         let count = self.entries.values().filter(|entry| entry.is_listed()).count();
         if count > keep {
-            (keep..count).for_each(|_| self.drop_one(Entry::is_listed));
+            for _ in keep..count {
+                self.drop_one(Entry::is_listed);
+            }
             self.entries.shrink_to_fit();
         }
     }
@@ -447,8 +458,7 @@ impl AddressBook {
             sources.insert(entry.source, count + 1);
         }
         let named = |entry: &Entry| {
-            let count = sources.get(&entry.source).copied();
-            count.filter(|_| entry.is_hearsay()).unwrap_or(0)
+            if entry.is_hearsay() { sources.get(&entry.source).copied().unwrap_or(0) } else { 0 }
         };
         let worst = self
             .entries

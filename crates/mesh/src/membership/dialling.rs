@@ -52,7 +52,9 @@ impl Membership {
     /// Dials an address without counting on it, and without reporting a failure as a problem.
     pub(super) fn dial_again(&mut self, cx: &mut Cx, to: Endpoint, calls: Vec<Call>) {
         let dial = self.dial(cx, to, None, calls);
-        self.opening.get_mut(&dial).into_iter().for_each(|opening| opening.is_redial = true);
+        if let Some(opening) = self.opening.get_mut(&dial) {
+            opening.is_redial = true;
+        }
     }
 
     /// The dials that are expected to lead to peers.
@@ -137,7 +139,8 @@ impl Membership {
     /// becomes no peer, unless the user has given the address.
     pub(crate) fn dial_known(&mut self, cx: &mut Cx, to: Endpoint, node: NodeId) -> DialId {
         let is_open = self.book.get(&to).is_some_and(|entry| entry.is_open);
-        self.dial(cx, to, Some(node).filter(|_| !is_open), Vec::new())
+        let expected = if is_open { None } else { Some(node) };
+        self.dial(cx, to, expected, Vec::new())
     }
 
     /// Dials an address, and optionally expects a certain node id there.
@@ -204,8 +207,11 @@ impl Membership {
         let mut next = None;
         while self.lacks_links(cx) {
             // What the one dialled last has to tell may be the better choice.
-            let soonest = self.last_dial.map(|last| last + DIALS_APART);
-            let soonest = soonest.filter(|_| !self.peers.is_empty());
+            let soonest = if self.peers.is_empty() {
+                None
+            } else {
+                self.last_dial.map(|last| last + DIALS_APART)
+            };
             let soonest = self.excluded_until_next_dial(cx).or(soonest);
             if soonest.is_some_and(|soonest| now < soonest) {
                 next = soonest;

@@ -48,7 +48,7 @@ impl Membership {
         let payload = message.elements(limits).ok();
         let read =
             payload.and_then(|mut payload| Some((payload.nth(1)?, payload.next()?.as_u64()?)));
-        let Some((other, refused)) = read.filter(|_| message.kind() == MainFlag::Whisper) else {
+        let (MainFlag::Whisper, Some((other, refused))) = (message.kind(), read) else {
             cx.counts.malformed += 1;
             return;
         };

@@ -66,7 +66,10 @@ impl Membership {
             // py2p and js2p cannot connect to each other, and py2p never recovers from dialling a
             // listed js2p node.
             let can_talk = is_rs2p || link.is_rs2p() || link.encoding() == encoding;
-            let address = link.peer()?.address.as_ref().filter(|_| can_talk)?;
+            if !can_talk {
+                return None;
+            }
+            let address = link.peer()?.address.as_ref()?;
             // Others would not believe it either.
             if !is_credible(address, link.remote(), cx.has_key) {
                 return None;

@@ -56,7 +56,8 @@ impl Membership {
 
     /// The time before which this node does not dial, if it is excluded.
     pub(super) fn excluded_until_next_dial(&self, cx: &Cx) -> Option<Time> {
-        self.last_dial.filter(|_| self.is_excluded(cx)).map(|last| last + DIALS_APART)
+        let last = self.last_dial?;
+        if self.is_excluded(cx) { Some(last + DIALS_APART) } else { None }
     }
 
     /// Why a link to this node, or to any, cannot last.
@@ -72,7 +73,7 @@ impl Membership {
         let via = cx.links.get(link).filter(|via| !via.is_closing());
         let Some(peer) = via.and_then(|via| Some(via.peer()?.id)) else { return false };
         let Some(reason) = self.exclusion_of(cx, Some(peer)) else { return false };
-        let proofs = [peer, cx.id()].map(|node| self.list_with(node).map(|it| it.to_bytes()));
+        let proofs = [peer, cx.id()].map(|node| self.list_with(node).map(|list| list.to_bytes()));
         for proof in proofs.into_iter().flatten() {
             let payload = [PROTOCOL.into(), REVOCATIONS.into(), Value::Binary(proof)];
             match cx.encode(now, MainFlag::Whisper, IdEncoding::Bin, &payload) {

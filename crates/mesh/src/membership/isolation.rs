@@ -38,7 +38,7 @@ impl Isolation {
 
     /// Since when the node has been isolated, once that was reported.
     pub(crate) fn since(&self) -> Option<Time> {
-        self.since.filter(|_| self.is_reported)
+        if self.is_reported { self.since } else { None }
     }
 
     /// Notes whether there are peers.

@@ -73,7 +73,9 @@ impl Membership {
         if let Some(before) = self.peers.insert(&cx.links, id, peer) {
             cx.timers.set(Timer::Settle(before.link), None);
         }
-        if let Some(via) = cx.links.get(link).filter(|_| !origin.is_outgoing()) {
+        if !origin.is_outgoing()
+            && let Some(via) = cx.links.get(link)
+        {
             let remote = via.remote().clone();
             self.note_reached(&remote);
         }
@@ -256,7 +258,7 @@ impl Membership {
                 }
                 // Clients come and go, as does each node that asks for its place in a ring.
                 let has_client_left = reason == CloseReason::PeerClosed
-                    && peer.as_ref().is_some_and(|it| it.address.is_none());
+                    && peer.as_ref().is_some_and(|peer| peer.address.is_none());
                 if !is_expected(&reason) && !has_client_left {
                     let is = link_error(&remote, &reason, peer.is_some());
                     let resolution = self.resolution(link, origin, peer.as_deref(), &reason);

@@ -46,15 +46,16 @@ impl Membership {
         peer: Option<&Handshake>,
         reason: &CloseReason,
     ) {
-        let Some(peer) = peer.filter(|_| has_failed(reason) && cx.bounds.max_outgoing > 0) else {
+        let Some(peer) = peer else { return };
+        if !has_failed(reason) || cx.bounds.max_outgoing == 0 {
             return;
-        };
+        }
         self.doubt_seeds();
-        let is_there = self.peers.get(&peer.id).is_some_and(|it| it.link != link);
+        let is_there = self.peers.get(&peer.id).is_some_and(|current| current.link != link);
         let dialled = self.dialled.get(&link).map(|dialled| &dialled.to);
         let claimed =
             peer.address.as_ref().filter(|address| is_credible(address, remote, cx.has_key));
-        if let Some(address) = dialled.or(claimed).filter(|_| !is_there) {
+        if !is_there && let Some(address) = dialled.or(claimed) {
             self.lost_peers.note(now, address, peer.id, &mut cx.rng);
             cx.timers.set(Timer::LostPeers, self.lost_peers.next());
         }
@@ -190,7 +191,9 @@ impl Membership {
     }
 
     fn retire_link(&mut self, cx: &mut Cx, now: Time, link: LinkId) {
-        if let Some(dialled) = self.dialled.get_mut(&link).filter(|it| it.busy_until <= now) {
+        if let Some(dialled) =
+            self.dialled.get_mut(&link).filter(|dialled| dialled.busy_until <= now)
+        {
             dialled.is_retiring = true;
             cx.timers.set(Timer::Retire(link), Some(now + UNDER_WAY));
             if cx.links.get(link).is_some_and(Notice::is_read_by) {

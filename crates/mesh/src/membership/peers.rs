@@ -61,7 +61,9 @@ impl Peers {
     /// Records that a peer was the first to deliver a broadcast. Its author counts too, whichever way it took.
     pub(crate) fn count_news(&mut self, link: LinkId, author: &[u8]) {
         let author = beginning(author);
-        for peer in self.peers.values_mut().filter(|it| it.link == link || it.beginning == author) {
+        for peer in
+            self.peers.values_mut().filter(|peer| peer.link == link || peer.beginning == author)
+        {
             peer.news = peer.news.saturating_add(1);
         }
     }

@@ -109,7 +109,8 @@ impl Membership {
         if number == PROBE {
             return self.end_admission(cx, used, None);
         }
-        let is_its = |(_, it): &(_, &SecondLink)| it.probes.iter().any(|(own, _)| *own == number);
+        let is_its =
+            |(_, second): &(_, &SecondLink)| second.probes.iter().any(|(own, _)| *own == number);
         let second = self.second_links.links.iter().find(is_its).map(|(second, _)| *second);
         let Some(second) = second else { return };
         let Some(waiting) = self.second_links.links.get_mut(&second) else { return };
@@ -147,7 +148,8 @@ impl Membership {
         let calls = self.take_opening(cx, now, second, kept);
         let is_outgoing = cx.links.get(kept).is_some_and(|link| link.origin().is_outgoing());
         if let Some(peer) = self.peers.get_mut(&id) {
-            (peer.link, peer.outgoing) = (kept, is_outgoing);
+            peer.link = kept;
+            peer.outgoing = is_outgoing;
         }
         self.drop_duplicate(cx, now, other);
         self.connect_done(cx, calls, &Ok(id));
@@ -241,7 +243,9 @@ impl Membership {
     pub(super) fn take_second_links(&mut self, cx: &mut Cx, id: NodeId) -> Vec<LinkId> {
         let seconds = self.second_links.links.iter().filter(|(_, second)| second.id == id);
         let links: Vec<LinkId> = seconds.map(|(link, _)| *link).collect();
-        links.iter().for_each(|link| self.forget_second_link(cx, *link));
+        for link in &links {
+            self.forget_second_link(cx, *link);
+        }
         links
     }
 

@@ -159,13 +159,17 @@ impl Membership {
 
     /// A link has failed, so any seed can be in another part now.
     pub(super) fn doubt_seeds(&mut self) {
-        self.seeds.iter_mut().for_each(|seed| seed.is_reached = false);
+        for seed in &mut self.seeds {
+            seed.is_reached = false;
+        }
     }
 
     /// A node that this one has dialled lists its peers.
     pub(super) fn on_seed_list(&mut self, link: LinkId, listed: &[(Endpoint, NodeId)]) {
         let Some(dialled) = self.dialled.get(&link) else { return };
-        let Some(seed) = self.seeds.iter_mut().find(|it| it.address == dialled.to) else { return };
+        let Some(seed) = self.seeds.iter_mut().find(|seed| seed.address == dialled.to) else {
+            return;
+        };
         seed.is_reached = true;
         if seed.is_dialled && !listed.iter().any(|(_, id)| self.peers.contains_key(id)) {
             seed.listed = listed.first().cloned();
@@ -174,7 +178,7 @@ impl Membership {
 
     /// The node at an address has ended a link that this node had opened.
     pub(super) fn on_seed_left(&mut self, cx: &mut Cx, to: &Endpoint, has_lasted: bool) {
-        let Some(seed) = self.seeds.iter_mut().find(|it| it.address == *to) else { return };
+        let Some(seed) = self.seeds.iter_mut().find(|seed| seed.address == *to) else { return };
         if has_lasted {
             seed.is_reached = false;
         } else if let Some((address, id)) = seed.listed.take()
@@ -196,12 +200,16 @@ impl Membership {
         let seed = &mut self.seeds[at];
         seed.record(now, ticket, drawn);
         seed.next = (now + draw(cx, REPORT_AFTER), Step::Report);
-        (seed.is_reached, seed.is_dialled, seed.listed) = (ticket == Ticket::LINKED, false, None);
+        seed.is_reached = ticket == Ticket::LINKED;
+        seed.is_dialled = false;
+        seed.listed = None;
         let key = seed.key;
         // In a full queue, a report would be out of date when it arrives.
         let has_room = |link| cx.links.get(link).is_some_and(|link| link.check_room().is_ok());
-        let links: Vec<LinkId> =
-            self.peers_that_name(key).filter(|it| Some(*it) != from && has_room(*it)).collect();
+        let links: Vec<LinkId> = self
+            .peers_that_name(key)
+            .filter(|link| Some(*link) != from && has_room(*link))
+            .collect();
         if !links.is_empty() {
             Notice::Seed(key, ticket, drawn).send(cx, now, links);
         }

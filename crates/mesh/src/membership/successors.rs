@@ -45,7 +45,9 @@ impl Successors {
 
     /// Counts the nodes of a peers list, whichever peer has sent it.
     pub(super) fn count(&mut self, listed: &[Listed]) {
-        listed.iter().for_each(|(_, id)| self.mentions.add(*id));
+        for (_, id) in listed {
+            self.mentions.add(*id);
+        }
     }
 
     /// Keeps the least known of these peers of a dialled peer.
@@ -57,7 +59,10 @@ impl Successors {
 
     /// A link has ended. `is_lost`: its peer has failed or left, and needs a successor.
     pub(super) fn on_closed(&mut self, now: Time, link: LinkId, is_lost: bool) {
-        let Some(candidates) = self.of_links.remove(&link).filter(|_| is_lost) else { return };
+        let Some(candidates) = self.of_links.remove(&link) else { return };
+        if !is_lost {
+            return;
+        }
         if self.vacancies.len() == Self::MAX_VACANCIES {
             self.vacancies.remove(0);
         }
@@ -72,7 +77,8 @@ impl Successors {
         is_opening: impl Fn(DialId) -> bool,
         may_dial: impl Fn(&Endpoint, NodeId) -> bool,
     ) -> Option<(usize, Listed)> {
-        let is_open = |it: &Vacancy| now < it.until && !it.dial.is_some_and(&is_opening);
+        let is_open =
+            |vacancy: &Vacancy| now < vacancy.until && !vacancy.dial.is_some_and(&is_opening);
         let mut open = self.vacancies.iter().enumerate().filter(|(_, vacancy)| is_open(vacancy));
         open.find_map(|(place, vacancy)| {
             let free = vacancy.candidates.iter().filter(|(address, id)| may_dial(address, *id));

@@ -39,8 +39,8 @@ impl Membership {
             Origin::Accepted => None,
         };
         let mut mismatch = mismatch.clone();
-        mismatch.address = dialled.map(|it| it.to.clone()).or(mismatch.address);
-        let is_awaited = dialled.is_some_and(|it| !it.calls.is_empty());
+        mismatch.address = dialled.map(|dialled| dialled.to.clone()).or(mismatch.address);
+        let is_awaited = dialled.is_some_and(|dialled| !dialled.calls.is_empty());
         // The caller receives the error. A client that starts anew for each attempt would fill the log.
         let is_quiet = is_awaited && cx.local().advertised().is_none();
         let node = IncompatibleNode { mismatch, time: now, dialled: dialled.is_some() };

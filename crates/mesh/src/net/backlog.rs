@@ -69,10 +69,10 @@ impl Backlog {
     fn allowance(&self, node: &Node<Hosting>, to: NodeId) -> Option<Duration> {
         let mut detached = self.detached();
         let is_missing = |id| node.read(|node| node.mesh().link_to(id).is_none()) == Ok(true);
-        detached.retain(|it| it.latest.elapsed() < REMEMBERED && is_missing(it.to));
-        if detached.iter().map(|it| it.bytes).sum::<usize>() >= MAX_BYTES {
+        detached.retain(|replies| replies.latest.elapsed() < REMEMBERED && is_missing(replies.to));
+        if detached.iter().map(|replies| replies.bytes).sum::<usize>() >= MAX_BYTES {
             None
-        } else if detached.iter().any(|it| it.to == to) {
+        } else if detached.iter().any(|replies| replies.to == to) {
             Some(Duration::ZERO)
         } else {
             Some(FIRST_WAIT / (1 << detached.len().min(31)))
@@ -81,7 +81,10 @@ impl Backlog {
 
     fn detach(&self, to: NodeId, mut bytes: usize) {
         let mut detached = self.detached();
-        bytes += detached.extract_if(.., |it| it.to == to).map(|it| it.bytes).sum::<usize>();
+        bytes += detached
+            .extract_if(.., |replies| replies.to == to)
+            .map(|replies| replies.bytes)
+            .sum::<usize>();
         detached.push(Detached { to, bytes, latest: Instant::now() });
     }
 

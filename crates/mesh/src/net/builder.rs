@@ -331,7 +331,9 @@ impl MeshBuilder {
         if let (Some(_), Some(overridden)) = (&self.mesh, &mut base.mesh) {
             base.seeds.append(&mut overridden.seeds);
         }
-        self.protocols.into_iter().for_each(|protocol| base.add_protocol(protocol));
+        for protocol in self.protocols {
+            base.add_protocol(protocol);
+        }
         Self {
             base: None,
             listen: self.listen.or(base.listen),

@@ -43,7 +43,8 @@ impl MeshSocket {
         &self,
         mut classify: impl FnMut(&Received) -> Verdict + Send + 'static,
     ) -> Result<(), MeshError> {
-        let classify = move |it: &Received| contain(|| classify(it)).unwrap_or(Verdict::Ignore);
+        let classify =
+            move |message: &Received| contain(|| classify(message)).unwrap_or(Verdict::Ignore);
         self.hook(|mesh| mesh.classify_messages(classify))
     }
 
@@ -82,11 +83,11 @@ impl MeshSocket {
         };
         let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
         let mut messages = self.node().subscribe(config, taken, |turn| weight(turn.message()))?;
-        let takes = move |it: &Received| contain(|| takes(it)) == Some(true);
+        let takes = move |message: &Received| contain(|| takes(message)) == Some(true);
         #[cfg(feature = "serde")]
         let takes = {
             let node = self.node().downgrade();
-            move |it: &Received| !is_reserved(&node, it) && takes(it)
+            move |message: &Received| !is_reserved(&node, message) && takes(message)
         };
         self.hook(|mesh| mesh.forward_messages(handler, takes))?;
         let upgrade = self.downgrade();

@@ -71,7 +71,8 @@ impl Inbox {
 
     pub(crate) async fn recv_many(&self, limit: usize) -> Result<Vec<Received>, RecvError> {
         let (_turn, mut wait) = (self.turn.lock().await, Wait::default());
-        poll_fn(|cx| self.poll(&mut wait, cx, |it, cx| pin!(it.recv_many(limit)).poll(cx))).await
+        poll_fn(|cx| self.poll(&mut wait, cx, |stream, cx| pin!(stream.recv_many(limit)).poll(cx)))
+            .await
     }
 
     pub(crate) fn poll_recv(

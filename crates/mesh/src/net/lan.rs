@@ -75,7 +75,7 @@ pub(crate) async fn find(labels: Vec<String>) -> io::Result<Vec<Endpoint>> {
         && let Ok(Ok(event)) = timeout_at(end, search.found.recv_async()).await
     {
         let ServiceEvent::ServiceResolved(service) = event else { continue };
-        let since = service.get_property_val_str(SINCE).and_then(|it| it.parse::<u64>().ok());
+        let since = service.get_property_val_str(SINCE).and_then(|text| text.parse::<u64>().ok());
         found.extend(search.peers(&service).into_iter().map(|peer| (since, peer)));
         if !found.is_empty() {
             end = end.min(Instant::now() + OTHERS);
@@ -133,7 +133,11 @@ impl Search {
             let mut peers = self.peers(&service);
             peers.retain(|peer| peer.id != own);
             let hear_of = |node: &mut Hosting, now| {
-                node.with_mesh(now, |mesh| peers.iter().for_each(|peer| mesh.hear_of(now, peer)));
+                node.with_mesh(now, |mesh| {
+                    for peer in &peers {
+                        mesh.hear_of(now, peer);
+                    }
+                });
             };
             // It has just been there.
             let _ = node.call(hear_of);
@@ -145,7 +149,10 @@ impl Search {
         let id = service.get_property_val_str(ID).and_then(|id| id.parse().ok());
         let mut theirs = NETWORK.iter().filter_map(|name| service.get_property_val_str(name));
         let is_same = theirs.any(|label| self.labels.iter().any(|own| own == label));
-        let Some(id) = id.filter(|_| is_same) else { return Vec::new() };
+        if !is_same {
+            return Vec::new();
+        }
+        let Some(id) = id else { return Vec::new() };
         let addresses: BTreeSet<IpAddr> =
             service.get_addresses().iter().map(ScopedIp::to_ip_addr).collect();
         let address = |ip: IpAddr| SocketAddr::new(ip, service.get_port()).into();

@@ -79,8 +79,9 @@ impl LockGuard {
     pub async fn deadline_changed(&self, known: Instant) -> Option<Instant> {
         let mut deadline = self.deadline.clone();
         // The node may not run, so this task keeps the time itself.
-        let changed =
-            async { timeout_at(known.into(), deadline.wait_for(|it| *it != known)).await.is_ok() };
+        let changed = async {
+            timeout_at(known.into(), deadline.wait_for(|current| *current != known)).await.is_ok()
+        };
         on_runtime(&self.runtime, changed).await;
         self.deadline()
     }

@@ -97,8 +97,11 @@ impl PortMapping {
     /// Waits until the router forwards the port. Cancel safe.
     pub async fn mapped(&self) -> SocketAddr {
         let mut status = self.status.clone();
-        let mapped =
-            status.wait_for(|it| it.external().is_some()).await.ok().and_then(|it| it.external());
+        let mapped = status
+            .wait_for(|status| status.external().is_some())
+            .await
+            .ok()
+            .and_then(|status| status.external());
         match mapped {
             Some(address) => address,
             None => pending().await,
@@ -177,8 +180,9 @@ impl Advertiser {
     }
 
     fn publish(&mut self, mapped: Option<MappedPort>) {
-        let address = mapped.and_then(|it| Some(SocketAddr::from((it.external?, it.port))));
-        let internal = mapped.map(|it| Endpoint::from(SocketAddr::V4(it.internal)));
+        let address =
+            mapped.and_then(|mapped| Some(SocketAddr::from((mapped.external?, mapped.port))));
+        let internal = mapped.map(|mapped| Endpoint::from(SocketAddr::V4(mapped.internal)));
         let before = self.status.borrow().external();
         let mut choose = |current: Option<Endpoint>| {
             if address == before && (internal.is_none() || current != internal) {

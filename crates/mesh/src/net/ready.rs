@@ -75,6 +75,7 @@ fn check(mesh: &Mesh, now: Time) -> Result<(), MeshError> {
         return Err(ConnectError::Closed(CloseReason::Revoked).into());
     }
     mesh.check_id()?;
-    mesh.check_versions(now).map_err(|it| ConnectError::Closed(CloseReason::OtherVersion(it)))?;
+    mesh.check_versions(now)
+        .map_err(|mismatch| ConnectError::Closed(CloseReason::OtherVersion(mismatch)))?;
     Ok(mesh.check_seeds(now)?)
 }

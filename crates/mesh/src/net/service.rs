@@ -247,8 +247,8 @@ impl Untyped {
                     // A node that has stopped sends no answer.
                     let _ = node.call(|node, now| {
                         node.with(now, |all, cx| {
-                            all.with(cx, |it: &mut Requests, cx| {
-                                it.finish(cx, &name, ticket, result)
+                            all.with(cx, |requests: &mut Requests, cx| {
+                                requests.finish(cx, &name, ticket, result)
                             })
                         })
                     });
@@ -278,7 +278,7 @@ impl Untyped {
         let (call, deadline) = (guard.call, node.now() + self.timeout);
         let config = StreamConfig { events: MAX_ANSWERS + 1, ..StreamConfig::default() };
         let events =
-            self.events(config, move |it| Requests::completes(it) == Some(call.request))?;
+            self.events(config, move |event| Requests::completes(event) == Some(call.request))?;
         let sent = self.requests.when_there_is_room(|requests, cx| {
             requests.ask(cx, call, None, &self.name, deadline.since(cx.now()), value)
         });
@@ -299,7 +299,7 @@ impl Untyped {
     ) -> Result<EventStream<RequestEvent>, Stopped> {
         let select = move |event: Cow<'_, NodeEvent<AnyEvent>>| {
             let NodeEvent::Protocol(event) = &*event else { return None };
-            Some((event.size, event.of::<Requests>().filter(|it| is_wanted(it))?.clone()))
+            Some((event.size, event.of::<Requests>().filter(|event| is_wanted(event))?.clone()))
         };
         self.requests.mesh().node().subscribe_sized(config, select)
     }

@@ -448,7 +448,10 @@ impl MeshSocket {
             self.node.retry_when_flushed(room).await?;
             // Somebody else may have taken the room by now.
             let begin = |mesh: &mut Mesh, now| {
-                let packets = packets.take_if(|_| mesh.has_room_for(to)).ok_or(None)?;
+                if !mesh.has_room_for(to) {
+                    return Err(None);
+                }
+                let packets = packets.take().ok_or(None)?;
                 mesh.send_to(now, to, packets).map_err(Some)
             };
             let delivery = self.request(begin);

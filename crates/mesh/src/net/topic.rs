@@ -77,7 +77,9 @@ impl<T> Topic<T> {
     {
         let packet = to_packet(value)?;
         self.topics.mesh().node().wait_for_readers().await;
-        self.topics.when_there_is_room(|it, cx| it.publish_everywhere(cx, &self.name, packet)).await
+        self.topics
+            .when_there_is_room(|topics, cx| topics.publish_everywhere(cx, &self.name, packet))
+            .await
     }
 
     /// Receives all values that arrive from now on. Each subscription has its own copy of them.

@@ -80,7 +80,7 @@ impl Message {
                 stamp.number.into(),
                 u64::try_from(next_within.as_millis()).unwrap_or(u64::MAX).into(),
                 (*is_roll_call).into(),
-                metadata.as_ref().map_or(Value::Nil, |it| it.as_bytes().into()),
+                metadata.as_ref().map_or(Value::Nil, |metadata| metadata.as_bytes().into()),
             ],
             Self::Call(members) => {
                 let bytes = members
@@ -100,7 +100,8 @@ impl Message {
         }
         let (packets, time) = (self.packets(), cx.network_time().as_secs());
         let writer = write(cx, cx.mesh.begin_broadcast(time, packets.len() + 2, 64), &packets);
-        if let Err(error) = writer.and_then(|it| cx.mesh.finish_broadcast(cx.now, it, |_, _| true))
+        if let Err(error) =
+            writer.and_then(|writer| cx.mesh.finish_broadcast(cx.now, writer, |_, _| true))
         {
             tracing::warn!("cannot send a broadcast of presence: {error}");
         }
@@ -114,7 +115,7 @@ impl Message {
             return;
         };
         let writer = write(cx, writer, &packets);
-        if let Err(error) = writer.and_then(|it| cx.mesh.finish_whisper(cx.now, link, it)) {
+        if let Err(error) = writer.and_then(|writer| cx.mesh.finish_whisper(cx.now, link, writer)) {
             tracing::warn!("cannot send a heartbeat of presence: {error}");
         }
     }

@@ -92,7 +92,8 @@ impl Roster {
         let is_answer = self.entries.get(&id).is_some_and(|known| known.doubt == Doubt::Called);
         let mut doubt = Doubt::None;
         if is_late && !is_answer && self.metadata(id).is_none() && metadata.is_some() {
-            (doubt, metadata) = (Doubt::ToCall, None);
+            doubt = Doubt::ToCall;
+            metadata = None;
         }
         let update = match (self.metadata(id), metadata.as_ref()) {
             (None, Some(_)) => {
@@ -171,7 +172,8 @@ impl Roster {
     pub(super) fn pop_timed_out(&mut self, now: Time) -> Option<NodeId> {
         let id = self.called.pop_due(now)?;
         let entry = self.entries.get_mut(&id)?;
-        (entry.metadata, entry.updated) = (None, now);
+        entry.metadata = None;
+        entry.updated = now;
         self.listed -= 1;
         Some(id)
     }

@@ -73,7 +73,11 @@ impl Asking {
         let Pending { id, asked, repeats, .. } = self.remove(cx, number)?;
         match asked {
             Asked::One { node, .. } => outbox.withdraw(node, number),
-            Asked::All { .. } => repeats.into_keys().for_each(|node| outbox.withdraw(node, number)),
+            Asked::All { .. } => {
+                for node in repeats.into_keys() {
+                    outbox.withdraw(node, number);
+                }
+            }
         }
         Some(id)
     }
@@ -85,7 +89,8 @@ impl Asking {
         from: NodeId,
         Answer { number, result, sent }: Answer,
     ) {
-        let Some(pending) = self.pending.get_mut(&number).filter(|it| it.awaits(from)) else {
+        let Some(pending) = self.pending.get_mut(&number).filter(|pending| pending.awaits(from))
+        else {
             return;
         };
         match result.map_err(|refusal| RequestError::refused(from, refusal)) {

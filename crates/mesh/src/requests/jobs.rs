@@ -138,7 +138,9 @@ impl Jobs {
             asker.waiting.retain(|(ticket, _)| !is_removed(ticket));
         }
         self.turns.retain(|id| self.askers.get(id).is_some_and(|asker| !asker.waiting.is_empty()));
-        removed.iter().for_each(|ticket| self.release(*ticket));
+        for ticket in &removed {
+            self.release(*ticket);
+        }
         removed
     }
 

@@ -165,7 +165,7 @@ fn read_time(packet: Option<Value>) -> Option<Time> {
 }
 
 fn printable(reason: &str) -> String {
-    reason.chars().take(MAX_REASON).filter(|it| !it.is_control()).collect()
+    reason.chars().take(MAX_REASON).filter(|character| !character.is_control()).collect()
 }
 
 const ANSWER: u64 = 1;

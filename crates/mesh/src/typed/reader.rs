@@ -66,7 +66,7 @@ impl<'de> Deserializer<'de> for Reader {
             // Fields were added since. Only a map can lack optional fields, and serde takes
             // positions as its keys.
             Value::Array(items) if items.len() < fields.len() => {
-                let entries = (0_u64..).zip(items.into_iter().map(|it| Self(it, self.1)));
+                let entries = (0_u64..).zip(items.into_iter().map(|item| Self(item, self.1)));
                 MapDeserializer::new(entries).deserialize_any(visitor)
             }
             value => Self(value, self.1).deserialize_any(visitor),
@@ -199,7 +199,7 @@ impl Variant {
 
     fn content(self) -> Result<Reader, Error> {
         self.content
-            .map(|it| Reader(it, self.order))
+            .map(|content| Reader(content, self.order))
             .ok_or_else(|| Error::custom("the variant lacks its fields"))
     }
 }

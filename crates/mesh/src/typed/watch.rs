@@ -66,8 +66,12 @@ impl<S: LiveStore, T: DeserializeOwned> TypedWatch<S, T> {
     /// As [`recv`](Self::recv), but also reports when the first values are complete, and outages. Cancel safe.
     pub async fn recv_event(&mut self) -> Option<Result<TypedEvent<T>, ConvertError>> {
         Some(match poll_fn(|cx| S::poll_event(&mut self.changes, cx)).await? {
-            WatchEvent::Current(it, by) => self.convert(it).map(|it| TypedEvent::Current(it, by)),
-            WatchEvent::Changed(it, by) => self.convert(it).map(|it| TypedEvent::Changed(it, by)),
+            WatchEvent::Current(change, by) => {
+                self.convert(change).map(|change| TypedEvent::Current(change, by))
+            }
+            WatchEvent::Changed(change, by) => {
+                self.convert(change).map(|change| TypedEvent::Changed(change, by))
+            }
             WatchEvent::CaughtUp { gap } => Ok(TypedEvent::CaughtUp { gap }),
             WatchEvent::Missed { reason } => Ok(TypedEvent::Missed { reason }),
         })

@@ -50,7 +50,9 @@ impl Wanted {
         if self.get(now, node).is_none() {
             self.0.retain(|_, demand| now.since(demand.window.0) < KEEP);
             let oldest = self.0.iter().map(|(id, demand)| (demand.window.0, *id)).min();
-            if let Some((_, oldest)) = oldest.filter(|_| self.0.len() >= MAX_NODES) {
+            if self.0.len() >= MAX_NODES
+                && let Some((_, oldest)) = oldest
+            {
                 self.0.remove(&oldest);
             }
             self.0.insert(node, Demand { first: request, window: (now, 0), ..Demand::default() });
@@ -59,7 +61,9 @@ impl Wanted {
         demand.is_shared |= demand.first != request;
         if now.since(demand.window.0) >= WINDOW {
             demand.window = (now, 0);
-            demand.addresses.iter_mut().for_each(|(_, is_passed)| *is_passed = false);
+            for (_, is_passed) in &mut demand.addresses {
+                *is_passed = false;
+            }
         }
         demand.window.1 = demand.window.1.saturating_add(1);
         demand.window.1 <= MAX_REQUESTS
@@ -67,8 +71,12 @@ impl Wanted {
 
     /// Records an address. Returns whether it is to be sent to the peers.
     pub(super) fn learn(&mut self, node: NodeId, address: &Endpoint) -> bool {
-        let Some(demand) = self.0.get_mut(&node).filter(|it| it.is_shared) else { return false };
-        if let Some((_, is_passed)) = demand.addresses.iter_mut().find(|(it, _)| it == address) {
+        let Some(demand) = self.0.get_mut(&node).filter(|demand| demand.is_shared) else {
+            return false;
+        };
+        if let Some((_, is_passed)) =
+            demand.addresses.iter_mut().find(|(known, _)| known == address)
+        {
             return !std::mem::replace(is_passed, true);
         }
         let has_room = demand.addresses.len() < MAX_ADDRESSES;
@@ -85,13 +93,16 @@ impl Wanted {
 
     /// Records that the address cannot reach all nodes. Returns whether to report that to the peers.
     pub(super) fn stop_merging(&mut self, node: NodeId) -> bool {
-        self.0.get_mut(&node).is_some_and(|it| it.crossed.replace(it.window.0) != Some(it.window.0))
+        self.0
+            .get_mut(&node)
+            .is_some_and(|demand| demand.crossed.replace(demand.window.0) != Some(demand.window.0))
     }
 
     /// Whether the address cannot reach all nodes, or wrong ones can have displaced it.
     pub(super) fn is_unmergeable(&self, now: Time, node: NodeId) -> bool {
-        self.get(now, node)
-            .is_some_and(|it| it.crossed.is_some() || it.addresses.len() == MAX_ADDRESSES)
+        self.get(now, node).is_some_and(|demand| {
+            demand.crossed.is_some() || demand.addresses.len() == MAX_ADDRESSES
+        })
     }
 
     pub(super) fn addresses(&self, now: Time, node: NodeId) -> Vec<Endpoint> {

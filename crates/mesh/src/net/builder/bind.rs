@@ -36,13 +36,15 @@ impl MeshBuilder {
             }
             if self.appends_settings {
                 // A DHT also accepts some messages of legacy peers. In a dictionary's network, they are not its own.
-                self.protocols.sort_by_key(|it| it.setting().is_none());
+                self.protocols.sort_by_key(|protocol| protocol.setting().is_none());
             }
             let mut startup = Startup::default();
             // A dictionary that runs alone has its setting in the subnet only.
-            let versioned = self.protocols.iter().filter(|it| it.is_versioned());
+            let versioned = self.protocols.iter().filter(|protocol| protocol.is_versioned());
             if versioned.count() > 1 || !self.is_shortcut {
-                startup.settings.extend(self.protocols.iter().filter_map(|it| it.setting()));
+                startup
+                    .settings
+                    .extend(self.protocols.iter().filter_map(|protocol| protocol.setting()));
             }
             #[cfg(feature = "store")]
             let file = self.resume(&mut startup).await?;
@@ -99,8 +101,11 @@ impl MeshBuilder {
                 transport
             };
             let transport = encrypt(self.transport.unwrap_or_else(|| Arc::new(Tcp)));
-            let others: Vec<(Arc<dyn Transport>, Endpoint)> =
-                self.others.into_iter().map(|(it, endpoint)| (encrypt(it), endpoint)).collect();
+            let others: Vec<(Arc<dyn Transport>, Endpoint)> = self
+                .others
+                .into_iter()
+                .map(|(other, endpoint)| (encrypt(other), endpoint))
+                .collect();
             for transport in iter::once(&transport).chain(others.iter().map(|(other, _)| other)) {
                 transport.start(&identity).await.map_err(StartError::Transport)?;
             }
@@ -124,7 +129,11 @@ impl MeshBuilder {
             // An address on all interfaces leads outside by one that may change.
             let outside = match &advertise {
                 Some(_) => None,
-                None => builder.addresses().iter().copied().find(|it| it.ip().is_unspecified()),
+                None => builder
+                    .addresses()
+                    .iter()
+                    .copied()
+                    .find(|address| address.ip().is_unspecified()),
             };
             let advertised =
                 advertise.or_else(|| builder.addresses().iter().copied().find_map(reachable));
@@ -158,8 +167,8 @@ impl MeshBuilder {
 
     /// The subnet, followed by a digit for each setting.
     pub(super) fn subnet_with_settings(&self) -> String {
-        let settings = self.protocols.iter().filter_map(|it| it.setting());
-        let digits = settings.map(|it| it.version().to_string());
+        let settings = self.protocols.iter().filter_map(|protocol| protocol.setting());
+        let digits = settings.map(|setting| setting.version().to_string());
         iter::once(self.subnet_name().to_owned()).chain(digits).collect()
     }
 }

@@ -56,8 +56,11 @@ impl MeshBuilder {
 
     pub(super) async fn run_chooser(&mut self, subnet: &str) {
         let is_open = self.identity.is_none() && self.id.is_none() && self.listen != Some(None);
-        let can_visit = self.transport.as_ref().is_none_or(|it| it.is_shareable());
-        let Some(choose) = self.chooser.take().filter(|_| is_open && can_visit) else { return };
+        let can_visit = self.transport.as_ref().is_none_or(|transport| transport.is_shareable());
+        let Some(choose) = self.chooser.take() else { return };
+        if !is_open || !can_visit {
+            return;
+        }
         let mut mesh = self.mesh.clone().unwrap_or_default();
         let mut seeds = std::mem::take(&mut mesh.seeds);
         seeds.extend_from_slice(&self.seeds);

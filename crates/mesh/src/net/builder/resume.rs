@@ -53,7 +53,7 @@ impl MeshBuilder {
     /// with another administrator, whose lists end here.
     fn keep_revocations(&mut self, kept: &[u8], adopts: bool) -> Result<(), StartError> {
         let lists = Revocations::decode(kept).ok_or(StartError::Revocations)?;
-        let only = self.key.as_ref().and_then(NetworkKey::admin).filter(|_| adopts);
+        let only = if adopts { self.key.as_ref().and_then(NetworkKey::admin) } else { None };
         self.revoked
             .extend(lists.into_iter().filter(|list| only.is_none() || list.signer() == only));
         Ok(())

@@ -17,7 +17,7 @@ pub(super) fn record(path: PathBuf) {
 pub(super) async fn open(path: &Path, purpose: Purpose) -> Result<NodeFile, StoreError> {
     let was_dropped = {
         let mut dropped = DROPPED.lock().unwrap_or_else(PoisonError::into_inner);
-        dropped.extract_if(.., |it| it == path).count() > 0
+        dropped.extract_if(.., |other| other == path).count() > 0
     };
     let retries = if was_dropped { RETRIES } else { 0 };
     for _ in 0..retries {

@@ -76,7 +76,8 @@ impl Opened {
     ) -> Result<(), StartError> {
         let is_shared = self.file.kind() == self.shared_kind;
         let mut stored = if is_shared { self.read_sections()? } else { self.take_whole() };
-        let mut protocols: Vec<_> = protocols.iter_mut().filter(|it| it.part().is_some()).collect();
+        let mut protocols: Vec<_> =
+            protocols.iter_mut().filter(|protocol| protocol.part().is_some()).collect();
         let Self { file, parts, dormant, .. } = self;
         let (backup, follows_damage) = (file.backup, file.follows_damage);
         let mut load = |index: usize, stored| {
@@ -84,7 +85,8 @@ impl Opened {
                 protocols[index].load(Stored { has_lost_id, backup, follows_damage, ..stored });
             loaded.map_err(|source| StartError::Restore { protocol: parts[index].0.name(), source })
         };
-        let alone = parts.iter().position(|(_, kinds)| kinds.iter().any(|it| it == file.kind()));
+        let alone =
+            parts.iter().position(|(_, kinds)| kinds.iter().any(|kind| kind == file.kind()));
         let owner = |key: &Bytes| match alone {
             Some(index) => Some((index, key.clone())),
             None => (parts.iter().enumerate())
@@ -113,9 +115,10 @@ impl Opened {
         loaded?;
         stored.into_iter().enumerate().try_for_each(|(index, stored)| load(index, stored))?;
         for (index, (part, _)) in parts.iter().enumerate() {
-            let Some(own) = part.paged().filter(|_| is_shared || alone == Some(index)) else {
+            let Some(own) = part.paged() else { continue };
+            if !is_shared && alone != Some(index) {
                 continue;
-            };
+            }
             let prefix = |is_shared| match is_shared {
                 true => layout::join_key(part.name(), own).to_vec(),
                 false => own.to_vec(),
@@ -166,10 +169,11 @@ impl Opened {
         let (mut all, mut is_outdated) = (Vec::new(), false);
         for (part, kinds) in &self.parts {
             let mut stored = Stored { format: part.format(), ..Stored::default() };
-            if let Some(index) = sections.iter().position(|it| it.name == part.name()) {
+            if let Some(index) = sections.iter().position(|section| section.name == part.name()) {
                 let section = sections.remove(index);
                 is_outdated |= self.is_outdated(&section, part.format(), kinds)?;
-                (stored.format, stored.memory) = (section.format, Some(section.memory));
+                stored.format = section.format;
+                stored.memory = Some(section.memory);
             }
             all.push(stored);
         }

@@ -56,14 +56,14 @@ impl Parts {
     }
 
     pub(super) fn position(&self, protocol: &str) -> Option<usize> {
-        self.parts.iter().position(|it| it.part.name() == protocol)
+        self.parts.iter().position(|tracked| tracked.part.name() == protocol)
     }
 
     /// Converts a count of one protocol to a count of the node. The result exceeds the node's count at the last
     /// collection if that has missed the change.
     pub(super) fn node_count(&self, part: usize, count: u64) -> u64 {
         let others = self.parts.iter().enumerate().filter(|(index, _)| *index != part);
-        count + others.map(|(_, it)| it.collected.load(SeqCst)).sum::<u64>()
+        count + others.map(|(_, tracked)| tracked.collected.load(SeqCst)).sum::<u64>()
     }
 
     /// Fails if a record among the first `count` changes of a protocol can be missing for its size.
@@ -90,7 +90,7 @@ impl Parts {
                     *key = layout::join_key(tracked.part.name(), key);
                 }
                 if let Some(too_large) =
-                    record.as_ref().and_then(|it| TooLarge::check(key, Some(it)))
+                    record.as_ref().and_then(|record| TooLarge::check(key, Some(record)))
                 {
                     let mut refused =
                         tracked.refused.lock().unwrap_or_else(PoisonError::into_inner);
@@ -109,7 +109,9 @@ impl Parts {
             sections.push(Section { name, format, kind: kind.clone(), memory });
         }
         if wants_all {
-            records.extend(dormant.records.iter().map(|(key, it)| (key.clone(), Some(it.clone()))));
+            records.extend(
+                dormant.records.iter().map(|(key, record)| (key.clone(), Some(record.clone()))),
+            );
         }
         let memory = layout::encode(sections.into_iter().chain(dormant.sections.iter().cloned()));
         Unsaved { records, memory, count }
@@ -149,7 +151,7 @@ impl Running {
 
 impl Running {
     fn paged_parts(&self) -> impl Iterator<Item = &dyn Part> {
-        self.parts().map(|it| &*it.part).filter(|part| part.paged().is_some())
+        self.parts().map(|tracked| &*tracked.part).filter(|part| part.paged().is_some())
     }
 
     /// Passes events to the paged protocols.
@@ -160,7 +162,9 @@ impl Running {
         self.node.call(|node, now| {
             node.with(now, |protocols, cx| {
                 for part in self.paged_parts() {
-                    events(part).into_iter().for_each(|event| part.on_file(protocols, cx, event));
+                    for event in events(part) {
+                        part.on_file(protocols, cx, event);
+                    }
                 }
             });
         })
@@ -189,7 +193,8 @@ impl Paged for Running {
         self.report(|part| {
             let prefix = self.parts.file_key(part, &[]);
             let own = entries.extract_if(.., |(key, _)| key.starts_with(&prefix));
-            own.map(|(key, it)| FileEvent::Read(key.slice(prefix.len()..), it)).collect::<Vec<_>>()
+            own.map(|(key, record)| FileEvent::Read(key.slice(prefix.len()..), record))
+                .collect::<Vec<_>>()
         })
     }
 
@@ -212,7 +217,7 @@ impl Persistent for Running {
     }
 
     fn change_count(&self) -> Result<u64, Stopped> {
-        self.node.read(|node| self.parts().map(|it| it.part.changes(node)).sum())
+        self.node.read(|node| self.parts().map(|tracked| tracked.part.changes(node)).sum())
     }
 
     fn take_unsaved(&self, wants_all: bool) -> Result<Unsaved, Stopped> {
@@ -229,7 +234,7 @@ impl Persistent for Running {
             let is_change = match event {
                 NodeEvent::Mesh(event) => matches!(event, MeshEvent::Connected(_)),
                 NodeEvent::Protocol(event) => {
-                    parts.parts.iter().any(|it| it.part.signals_change(event))
+                    parts.parts.iter().any(|tracked| tracked.part.signals_change(event))
                         || event.of::<Revocations>().is_some()
                 }
             };
@@ -237,7 +242,7 @@ impl Persistent for Running {
                 alarm.ring();
             }
             if let NodeEvent::Protocol(event) = event
-                && parts.parts.iter().any(|it| it.part.signals_read(event))
+                && parts.parts.iter().any(|tracked| tracked.part.signals_read(event))
             {
                 alarm.ring_reads();
             }
@@ -248,8 +253,10 @@ impl Persistent for Running {
 
     fn awaits_disk(&self) -> Result<bool, Stopped> {
         // The follower then waits for exactly what has been collected so far.
-        self.parts().for_each(|it| it.awaited.store(it.collected.load(SeqCst), SeqCst));
-        self.node.read(|node| self.parts().any(|it| it.part.awaits_write(node)))
+        for tracked in self.parts() {
+            tracked.awaited.store(tracked.collected.load(SeqCst), SeqCst);
+        }
+        self.node.read(|node| self.parts().any(|tracked| tracked.part.awaits_write(node)))
     }
 
     fn on_saved(&self, count: Option<u64>) -> Result<(), Stopped> {
