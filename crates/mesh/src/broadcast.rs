@@ -1,13 +1,20 @@
 //! Broadcast: sends, admits and relays messages for all nodes. See `docs/protocol/mesh.md`.
 //!
-//! Payloads follow a [`tree`], and the other links carry ids. A node keeps its [`recent`] broadcasts, and is
-//! [`offering`] them to peers, which are [`fetching`] what the tree has not brought. Authors give each broadcast a
-//! [`number`], so that the [`ledger`] notices what is lost all the same. Peers that know no trees get every payload.
+//! The design is a variant of Plumtree. Payloads follow the eager links of a [`tree`], and the lazy links carry ids.
+//! Peers that know no trees get every payload. A broadcast passes these steps:
+//!
+//! 1. [`Broadcast::send`] gives a broadcast of this node its sequence [`number`] and its signature. One of another node
+//!    passes [`admission`], and [`Broadcast::admit`] drops it if it is a copy.
+//! 2. [`spread`] sends its payload on the eager links, and keeps it among the [`recent`] ones.
+//! 3. In the next ticks of [`gossip`], [`offering`] sends its id on the lazy links, in a [`control`] message.
+//! 4. If the tree does not bring an offered broadcast in time, [`fetching`] requests it.
+//! 5. The [`ledger`] finds the gaps in each author's numbers, so the node reports what is lost all the same.
 
 mod admission;
 mod backpressure;
 #[cfg(feature = "plain")]
 mod batch;
+mod control;
 mod fetching;
 mod gossip;
 mod ledger;
@@ -17,7 +24,6 @@ mod recent;
 mod seen;
 mod spread;
 mod tree;
-mod word;
 
 use rs2p_base::{Fanout, Identity, Link, LinkId, NodeId, Time};
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, SubFlag, Value};
@@ -27,12 +33,13 @@ use self::backpressure::{check_room, receivers};
 pub(crate) use self::backpressure::{
     has_room_to_relay, on_stalled_due, on_whisper, watch_full_queues,
 };
+use self::control::ControlMessage;
 use self::gossip::Gossip;
 use self::number::Number;
 use self::seen::Seen;
 pub(crate) use self::seen::SeenCache;
 use self::spread::Source;
-use self::word::Word;
+use self::tree::LinkState;
 use crate::context::Cx;
 use crate::error::SendError;
 use crate::event::{PeerKind, Receipt};
@@ -51,6 +58,7 @@ pub(crate) struct Broadcast {
     last: Number,
     /// Signs this node's broadcasts.
     signer: Option<Box<Identity>>,
+    /// The sub-flags of the broadcasts that a layer above relays by itself.
     relayed_above: Vec<SubFlag>,
     /// Distinguishes equal broadcasts of one second that have no number.
     next_nonce: u64,
@@ -81,7 +89,7 @@ impl Broadcast {
     /// Checks whether a broadcast or whisper can be sent now.
     pub(crate) fn check_room(&self, cx: &Cx, peers: &Peers) -> Result<(), SendError> {
         check_room(cx, peers, |link| {
-            self.gossip.tree().branch(link).is_none_or(|it| it.carries(true))
+            self.gossip.tree().link_state(link).is_none_or(LinkState::is_eager_for_own)
         })
     }
 
@@ -94,12 +102,15 @@ impl Broadcast {
         payload: &[Value],
     ) -> Result<Receipt, SendError> {
         self.check_room(cx, peers)?;
-        let mut forms: [Option<Fanout>; 2] = [None, None];
+        // The message is encoded once for each encoding of ids that a receiver uses.
+        let mut with_binary_id: Option<Fanout> = None;
+        let mut with_text_id: Option<Fanout> = None;
         let mut receipt: Option<Receipt> = None;
         let (receivers, skipped) = receivers(cx, peers, now);
         for link in receivers {
             let encoding = cx.links.get(link).map_or(IdEncoding::Bin, Link::encoding);
-            let slot = &mut forms[usize::from(encoding == IdEncoding::Str)];
+            let slot =
+                if encoding == IdEncoding::Str { &mut with_text_id } else { &mut with_binary_id };
             let fanout = match slot {
                 Some(fanout) => fanout,
                 None => {
@@ -130,12 +141,14 @@ impl Broadcast {
             let message = self.encode_broadcast(cx, peers, now, kind, payload)?;
             return Ok(self.send_own(cx, peers, now, message, None));
         }
+        // A number counts only when its message is sent, so that a failure leaves no gap.
         let mut number = self.last;
         let message = encode_numbered(cx, peers, now, &mut number, payload)?;
         let message = self.distinct(cx, now, message)?;
         Ok(self.send_own(cx, peers, now, message, Some(number)))
     }
 
+    /// Notes the number of a broadcast of this node, and passes it to the peers.
     fn send_own(
         &mut self,
         cx: &mut Cx,
@@ -159,8 +172,10 @@ impl Broadcast {
     }
 
     fn number_of(&self, cx: &Cx, message: &Message) -> Option<Number> {
-        let limits = &cx.local().config().limits;
-        self.has_numbers(message.sub_flag()).then(|| Number::read(message, limits))?
+        if !self.has_numbers(message.sub_flag()) {
+            return None;
+        }
+        Number::read(message, &cx.local().config().limits)
     }
 
     /// Sends a broadcast to the peers for which `may` returns `true`.
@@ -181,7 +196,7 @@ impl Broadcast {
         Ok(message)
     }
 
-    /// A broadcast of this node's own, under an id that was not there before.
+    /// Encodes a message of this node without a number. A broadcast gets an id that was not there before.
     pub(crate) fn encode_broadcast(
         &mut self,
         cx: &Cx,
@@ -194,7 +209,7 @@ impl Broadcast {
         if kind == MainFlag::Broadcast { self.distinct(cx, now, message) } else { Ok(message) }
     }
 
-    /// The broadcast, under an id that was not there before, and signed if the network requires it.
+    /// Returns the broadcast under an id that was not there before, and signed if the network requires it.
     pub(crate) fn distinct(
         &mut self,
         cx: &Cx,
@@ -210,6 +225,7 @@ impl Broadcast {
             if self.seen.insert(now, clock, written, &distinct.id()) {
                 return Ok(signed.unwrap_or(message));
             }
+            // An equal broadcast of the same second has this id, so receivers would drop this one as its copy.
             self.next_nonce += 1;
             message = message.with_nonce(self.next_nonce, &cx.local().config().limits)?;
         }
@@ -231,35 +247,39 @@ impl Broadcast {
         (link, from): (LinkId, NodeId),
         message: &Message,
     ) -> bool {
-        let (clock, written, id) = (cx.network_time(now).as_secs(), message.time(), message.id());
+        let clock = cx.network_time(now).as_secs();
+        let (written, id) = (message.time(), message.id());
         let seen = self.seen.look(now, clock, written, &id);
         if seen == Seen::Yes {
             cx.counts.duplicates += 1;
             return false;
         }
+        // The ledger remembers for longer than the cache, so a number decides wherever it can.
         let number = self.number_of(cx, message);
         let number = match number.and_then(|number| self.gossip.is_copy(cx, now, number)) {
             Some(false) => number,
             Some(true) => {
-                // Other peers can offer it, too.
+                // Other peers can offer it, too, and the node requests any id that it has not seen.
                 self.seen.insert(now, clock, written, &id);
                 cx.counts.duplicates += 1;
                 return false;
             }
+            // The cache has evicted ids of this date, and a copy that passed would circulate for ever.
             None if seen == Seen::Maybe => {
                 cx.counts.expired += 1;
                 return false;
             }
             None => None,
         };
-        // A node with a single peer relays nothing.
+        // The budget limits what a peer can make this node relay. A node with a single peer relays nothing.
         if peers.len() > 1 && !peers.charge(now, from, cx.bounds.broadcast_interval) {
             cx.counts.over_rate += 1;
             cx.report_limit(now, &BROADCAST_RATE, peers.link_to(from));
             self.on_dropped(cx, now, message);
             return false;
         }
-        self.seen.insert(now, clock, written, &id);
+        let is_new = self.seen.insert(now, clock, written, &id);
+        debug_assert!(is_new, "a broadcast whose id is in the cache is not admitted");
         peers.count_news(link, message.sender());
         if let Some(number) = number {
             self.gossip.on_arrived(cx, now, number);
@@ -277,8 +297,10 @@ impl Broadcast {
     ) -> bool {
         // A peer that follows no numbers would pass on a replay of a series that this node has never met.
         let number_decides = |cx: &Cx| {
-            let number = self.gossip.tree().branch(link).and(self.number_of(cx, message));
-            number.is_some_and(|number| self.gossip.is_copy(cx, now, number).is_some())
+            self.knows_trees(link)
+                && self
+                    .number_of(cx, message)
+                    .is_some_and(|number| self.gossip.is_copy(cx, now, number).is_some())
         };
         let is_expected = is_expected(cx, now, link, message, number_decides);
         if !is_expected {
@@ -287,6 +309,12 @@ impl Broadcast {
         is_expected
     }
 
+    /// Whether the node at the other end of a link knows trees, and so numbers and control messages.
+    fn knows_trees(&self, link: LinkId) -> bool {
+        self.gossip.tree().link_state(link).is_some()
+    }
+
+    /// Notes that a dropped broadcast exists, so that it is reported as missed unless it arrives again.
     fn on_dropped(&mut self, cx: &mut Cx, now: Time, message: &Message) {
         if let Some(number) = self.number_of(cx, message) {
             self.gossip.on_dropped(cx, now, number);
@@ -298,7 +326,7 @@ impl Broadcast {
     }
 
     pub(crate) fn on_peers_changed(&mut self, cx: &mut Cx, members: &Membership, now: Time) {
-        self.gossip.follow(cx, members, now);
+        self.gossip.on_peers_changed(cx, members, now);
     }
 
     pub(crate) fn on_welcome(&mut self, cx: &Cx, now: Time, link: LinkId) {
@@ -309,23 +337,24 @@ impl Broadcast {
         self.gossip.on_closed(cx, members, now, link);
     }
 
-    /// Takes a notice that no other part knows.
+    /// Handles a notice that no other part knows. It has to be a control message.
     pub(crate) fn on_notice(&mut self, cx: &mut Cx, now: Time, link: LinkId, message: &Message) {
-        let word = Word::read(message, &cx.local().config().limits);
-        match word.filter(|_| self.gossip.tree().branch(link).is_some()) {
-            Some(word) => self.gossip.on_word(cx, &self.seen, now, link, word),
-            None => cx.counts.malformed += 1,
+        match ControlMessage::read(message, &cx.local().config().limits) {
+            Some(control) if self.knows_trees(link) => {
+                self.gossip.on_control(cx, &self.seen, now, link, control);
+            }
+            _ => cx.counts.malformed += 1,
         }
     }
 
     /// Whether a link carries no payloads, so that its end disturbs no broadcast.
     pub(crate) fn is_lazy(&self, link: LinkId) -> bool {
-        self.gossip.tree().branch(link).is_some_and(|branch| !branch.carries(false))
+        self.gossip.tree().link_state(link).is_some_and(|state| !state.is_eager())
     }
 
     #[cfg(feature = "plain")]
-    pub(crate) fn send_last_words(&mut self, cx: &mut Cx, now: Time) {
-        self.gossip.send_last_words(cx, now);
+    pub(crate) fn push_before_close(&mut self, cx: &mut Cx, now: Time) {
+        self.gossip.push_before_close(cx, now);
     }
 
     pub(crate) fn on_tree_due(&mut self, cx: &mut Cx, now: Time) {

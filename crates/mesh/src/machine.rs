@@ -179,6 +179,7 @@ impl Mesh {
 
     /// Handles the events of the links, and passes their other outputs on.
     fn drain(&mut self, now: Time) {
+        // While the application decides on a message or handles it, later events wait, so that their order stays.
         while !self.hooks.is_busy() {
             if self.membership.peers_mut().take_change() {
                 self.broadcast.on_peers_changed(&mut self.cx, &self.membership, now);
@@ -232,6 +233,7 @@ impl Mesh {
     fn on_message_in(&mut self, now: Time, link: LinkId, message: Message) {
         let Some(received) = self.accept(now, link, message) else { return };
         if is_about_the_mesh(received.sub_flag()) {
+            // The closures of the application do not see the messages that maintain the mesh.
             self.pass_on(now, received, None);
         } else if self.membership.is_from_revoked(&received) {
             self.membership.on_dropped(&mut self.cx, now, link, Verdict::Ignore);
@@ -295,6 +297,7 @@ impl Mesh {
                 unicast.on_announced(cx, membership, now, link, (address, id))
             }
             None if Notice::is_retired(received.message(), &received.limits) => {}
+            // The remaining kinds are the control messages of the broadcast tree.
             None => broadcast.on_notice(cx, now, link, received.message()),
         }
     }
@@ -304,6 +307,7 @@ impl Mesh {
         let Self { cx, membership, broadcast, .. } = self;
         let limits = cx.local().config().limits;
         let is_broadcast = message.kind() == MainFlag::Broadcast;
+        // The age of a broadcast is judged by the network time, so that is corrected first.
         if cx.clock.disagrees_with(now, &message) {
             cx.clock.update(
                 now,
@@ -325,6 +329,7 @@ impl Mesh {
                 return None;
             }
         };
+        // Only a valid broadcast counts as seen, and is charged to the budget of its peer.
         if is_broadcast
             && !broadcast.admit(cx, membership.peers_mut(), now, (link, neighbour.id), &message)
         {
@@ -336,14 +341,22 @@ impl Mesh {
     /// Passes a new broadcast on: to all other peers, or back to the node that requested it.
     fn relay(&mut self, now: Time, received: &Received) {
         let Self { cx, membership, broadcast, unicast, started, .. } = self;
+        debug_assert!(received.kind() == MainFlag::Broadcast, "a whisper is not relayed");
         let (peers, message) = (membership.peers(), received.message());
+        // The own broadcasts of this node are dropped as copies. So this one can be of an earlier life, or
+        // of another node with the same id.
         if message.sender() == cx.local().id_text().as_bytes() {
             return unicast.on_own_broadcast(cx, peers, broadcast, now, message, *started);
         }
         match message.sub_flag() {
+            // The layer above chooses the peers that get it.
             flag if broadcast.is_relayed_above(flag) => {}
             Some(SubFlag::Response) => unicast.return_answer(cx, now, message),
-            Some(SubFlag::Request) if !unicast.admit_request(cx, peers, now, message) => {}
+            Some(SubFlag::Request) => {
+                if unicast.admit_request(cx, peers, now, message) {
+                    broadcast.relay(cx, peers, now, message, received.neighbour());
+                }
+            }
             _ => broadcast.relay(cx, peers, now, message, received.neighbour()),
         }
     }

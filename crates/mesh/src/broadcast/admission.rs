@@ -17,18 +17,21 @@ pub(super) fn is_expected(
     number_decides: impl FnOnce(&Cx) -> bool,
 ) -> bool {
     let is_oversized = message.body().len() > cx.bounds.max_broadcast || expands_too_far(message);
-    let reason = if is_oversized {
+    if is_oversized {
         cx.report_limit(now, &BROADCAST_SIZE, Some(link));
-        &mut cx.counts.oversized
-    } else if is_for_neighbours(message) {
-        &mut cx.counts.malformed
-    } else if is_expired(cx, now, message) && !number_decides(cx) {
-        &mut cx.counts.expired
-    } else {
-        return true;
-    };
-    *reason += 1;
-    false
+        cx.counts.oversized += 1;
+        return false;
+    }
+    if is_for_neighbours(message) {
+        cx.counts.malformed += 1;
+        return false;
+    }
+    // A number shows whether a broadcast is a copy, however old it is.
+    if is_expired(cx, now, message) && !number_decides(cx) {
+        cx.counts.expired += 1;
+        return false;
+    }
+    true
 }
 
 /// Whether a broadcast is too old for the duplicate cache to recognise it.

@@ -24,19 +24,19 @@ const OFFERED_UP_TO: usize = 61;
 /// A peer whose queue is full is disconnected when it has read nothing for so long.
 const STALLED: Duration = Duration::from_secs(1);
 
-/// Checks whether most peers have room for a whisper, and most of those for which `carries` returns `true` for a
+/// Checks whether most peers have room for a whisper, and most of those for which `is_eager` returns `true` for a
 /// broadcast.
 pub(super) fn check_room(
     cx: &Cx,
     peers: &Peers,
-    carries: impl Fn(LinkId) -> bool,
+    is_eager: impl Fn(LinkId) -> bool,
 ) -> Result<(), SendError> {
     if peers.is_empty() {
         return Err(SendError::NoPeers);
     }
     if peers.links(&cx.links).any(|link| link.check_room().is_err()) {
         check_most(cx, peers, &|_| true)?;
-        check_most(cx, peers, &carries)?;
+        check_most(cx, peers, &is_eager)?;
     }
     Ok(())
 }
@@ -141,7 +141,11 @@ struct Majority {
 
 impl Majority {
     fn add(&mut self, has_room: bool) {
-        *(if has_room { &mut self.room } else { &mut self.full }) += 1;
+        if has_room {
+            self.room += 1;
+        } else {
+            self.full += 1;
+        }
     }
 
     fn has_room(&self) -> bool {

@@ -20,7 +20,10 @@ impl Broadcast {
     ) -> Option<Vec<Message>> {
         // With another kind of key, the network can contain nodes that cannot verify it.
         let is_allowed = cx.local().key_kind() == KeyKind::Signing;
-        let signer = self.signer.as_ref().filter(|_| is_allowed && payloads.len() >= 2)?;
+        let signer = self.signer.as_ref()?;
+        if !is_allowed || payloads.len() < 2 {
+            return None;
+        }
         cx.clock.update(now, cx.has_key, || peers.links(&cx.links), &mut cx.problems);
         let (limits, mut number) = (cx.local().config().limits, self.last);
         // A number counts only when its message is sent.

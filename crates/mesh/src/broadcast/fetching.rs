@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use rs2p_base::{LinkId, Time, VecMap};
 
+use super::control::{ControlMessage, OfferBatch};
 use super::recent::{Kept, Recent};
 use super::seen::{Prefix, SeenCache};
-use super::word::{Offered, Word};
 use crate::context::Cx;
 
 /// The longest wait, although other broadcasts arrive.
-const LONGEST: Duration = Duration::from_secs(3);
+const LONGEST_WAIT: Duration = Duration::from_secs(3);
 /// A node that lacks this weight does not wait: the peer will not keep much more.
 const MAX_BEHIND: usize = Recent::MAX_WEIGHT * 3 / 8;
 /// The limit of pending offers, divided equally among the peers. The node asks a peer at once if it exceeds its share.
@@ -23,17 +23,19 @@ const MAX_OFFERS: usize = 262_144;
 /// The most requests that are remembered. Others can go to several peers.
 const MAX_ASKED: usize = 65_536;
 
+/// The broadcasts that peers have offered, and that this node lacks.
 #[derive(Debug, Default)]
 pub(super) struct Fetching {
-    sources: VecMap<LinkId, Source>,
+    peers: VecMap<LinkId, PeerOffers>,
     /// When each broadcast was first asked for.
     asked: BTreeMap<Prefix, Time>,
 }
 
 /// What one peer has offered, and was not asked for.
 #[derive(Debug, Default)]
-struct Source {
+struct PeerOffers {
     offers: VecDeque<Offer>,
+    /// What they weigh together.
     weight: usize,
     /// When the oldest of them last turned out to have arrived.
     progress: Time,
@@ -41,69 +43,80 @@ struct Source {
     urgent_until: Time,
 }
 
+/// One offered broadcast.
 #[derive(Debug)]
 struct Offer {
     id: Prefix,
+    /// The number by which the peer finds it.
     place: u64,
     weight: usize,
-    at: Time,
+    received: Time,
 }
 
 impl Fetching {
     pub(super) fn is_busy(&self) -> bool {
-        !self.sources.is_empty() || !self.asked.is_empty()
+        !self.peers.is_empty() || !self.asked.is_empty()
     }
 
     pub(super) fn remove(&mut self, link: LinkId) {
-        self.sources.remove(&link);
+        self.peers.remove(&link);
     }
 
+    /// Notes the offered broadcasts that have not arrived.
     pub(super) fn on_offered(
         &mut self,
         cx: &mut Cx,
         seen: &SeenCache,
         now: Time,
         link: LinkId,
-        Offered { base, weight, ids }: Offered,
+        OfferBatch { base, weight, ids }: OfferBatch,
     ) {
+        debug_assert!(!ids.is_empty(), "an offer without ids is malformed");
+        // An offer has one unverified weight for all its broadcasts, so each counts an equal share.
         let weight = (weight.min(Recent::MAX_WEIGHT) / ids.len()).max(Kept::OVERHEAD);
-        let mut source = self.sources.remove(&link).unwrap_or_default();
-        source.drop_arrived(seen, now);
+        let mut peer = self.peers.remove(&link).unwrap_or_default();
+        peer.drop_arrived(seen, now);
         for (offset, id) in ids.into_iter().filter(|(_, id)| !seen.contains_prefix(*id)) {
             let place = base.saturating_add(offset.into());
-            source.offers.push_back(Offer { id, place, weight, at: now });
-            source.weight += weight;
+            peer.offers.push_back(Offer { id, place, weight, received: now });
+            peer.weight += weight;
         }
-        if source.weight > MAX_BEHIND || source.offers.len() > MAX_OFFERS / cx.links.len().max(1) {
-            source.urgent_until = now + Duration::from_secs(1);
+        let is_far_ahead = peer.weight > MAX_BEHIND;
+        let exceeds_share = peer.offers.len() > MAX_OFFERS / cx.links.len().max(1);
+        if is_far_ahead || exceeds_share {
+            peer.urgent_until = now + Duration::from_secs(1);
         }
-        if now < source.urgent_until {
-            source.ask(cx, seen, now, link, &mut self.asked, Duration::ZERO);
+        if now < peer.urgent_until {
+            peer.ask(cx, seen, now, link, &mut self.asked, Duration::ZERO);
         }
-        if source.is_needed(now) {
-            self.sources.insert(link, source);
+        if peer.is_needed(now) {
+            self.peers.insert(link, peer);
         }
     }
 
     /// Asks for what has not arrived, although a sound tree would have brought it within `wait`.
     pub(super) fn on_tick(&mut self, cx: &mut Cx, seen: &SeenCache, now: Time, wait: Duration) {
-        self.sources.retain(|link, source| {
-            source.drop_arrived(seen, now);
-            let wait = if now.since(source.progress) < wait { LONGEST } else { wait };
-            source.ask(cx, seen, now, *link, &mut self.asked, wait);
-            source.is_needed(now)
+        self.peers.retain(|link, peer| {
+            peer.drop_arrived(seen, now);
+            // While offered broadcasts keep arriving, the tree works and is merely slow.
+            let is_progressing = now.since(peer.progress) < wait;
+            let wait = if is_progressing { LONGEST_WAIT } else { wait };
+            peer.ask(cx, seen, now, *link, &mut self.asked, wait);
+            peer.is_needed(now)
         });
-        self.asked.retain(|id, at| now.since(*at) < 4 * LONGEST && !seen.contains_prefix(*id));
+        self.asked
+            .retain(|id, since| now.since(*since) < 4 * LONGEST_WAIT && !seen.contains_prefix(*id));
     }
 }
 
-impl Source {
+impl PeerOffers {
+    /// Whether there is anything to remember about the peer.
     fn is_needed(&self, now: Time) -> bool {
         !self.offers.is_empty() || now < self.urgent_until
     }
 
     fn drop_arrived(&mut self, seen: &SeenCache, now: Time) {
-        while let Some(offer) = self.offers.pop_front_if(|it| seen.contains_prefix(it.id)) {
+        while let Some(offer) = self.offers.pop_front_if(|offer| seen.contains_prefix(offer.id)) {
             self.weight -= offer.weight;
             self.progress = now;
         }
@@ -121,21 +134,38 @@ impl Source {
     ) {
         let mut places = Vec::new();
         self.offers.retain(|offer| {
-            if !seen.contains_prefix(offer.id) {
-                // A large payload takes longer than its id: a second for each megabyte.
-                let transfer = Duration::from_micros(offer.weight as u64);
-                let waited = now.since(*asked.get(&offer.id).unwrap_or(&offer.at));
-                if !wait.is_zero() && waited < LONGEST.min(wait + transfer) {
-                    return true;
-                }
-                if asked.len() < MAX_ASKED {
-                    asked.entry(offer.id).or_insert(now);
-                }
-                places.push(offer.place);
+            if seen.contains_prefix(offer.id) {
+                self.weight -= offer.weight;
+                return false;
             }
+            // If another peer was asked, the wait begins anew with that request.
+            let since = asked.get(&offer.id).copied().unwrap_or(offer.received);
+            if !offer.is_overdue(now.since(since), wait) {
+                return true;
+            }
+            if asked.len() < MAX_ASKED {
+                asked.entry(offer.id).or_insert(now);
+            }
+            places.push(offer.place);
             self.weight -= offer.weight;
             false
         });
-        places.chunks(Word::MAX_ITEMS).for_each(|it| Word::Ask(it.into()).send(cx, now, link));
+        debug_assert_eq!(
+            self.offers.is_empty(),
+            self.weight == 0,
+            "the weight is that of the offers"
+        );
+        for chunk in places.chunks(ControlMessage::MAX_ITEMS) {
+            ControlMessage::Request(chunk.into()).send(cx, now, link);
+        }
+    }
+}
+
+impl Offer {
+    /// Whether the node has waited long enough for the payload. With a `wait` of zero, it does not wait at all.
+    fn is_overdue(&self, waited: Duration, wait: Duration) -> bool {
+        // A large payload takes longer than its id: a second for each megabyte.
+        let transfer = Duration::from_micros(self.weight as u64);
+        wait.is_zero() || waited >= LONGEST_WAIT.min(wait + transfer)
     }
 }

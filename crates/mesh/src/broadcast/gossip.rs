@@ -1,18 +1,22 @@
-//! Wires the tree, the offers, the requests and the ledger, and gives them their pace.
+//! Connects the tree, the offers, the requests and the ledger: passes control messages to them, and drives
+//! them by one timer, which ticks only while there is work.
+
+mod start;
 
 use std::time::Duration;
 
 use rs2p_base::{Capability, Link, LinkId, Time, VecMap};
 use rs2p_wire::Message;
 
+use self::start::Start;
+use super::control::ControlMessage;
 use super::fetching::Fetching;
-use super::ledger::{Ledger, NOTHING, Times};
+use super::ledger::{Head, Ledger, Times};
 use super::number::Number;
 use super::offering::Offering;
 use super::recent::Recent;
 use super::seen::SeenCache;
-use super::tree::{Purpose, Tree};
-use super::word::Word;
+use super::tree::{LinkState, Purpose, Tree};
 use crate::context::{Cx, Timer};
 use crate::event::MeshEvent;
 use crate::membership::{Membership, Peer};
@@ -24,23 +28,6 @@ const ROUND: usize = 8;
 /// After this weight of broadcasts, all links get their ids at once, in time to fetch them.
 const OFFER_AFTER: usize = Recent::MAX_WEIGHT / 8;
 
-/// How long a node waits for the heads of its first peer. Without them, it expects every number.
-const START_WITHIN: Duration = Duration::from_secs(5);
-
-/// A node expects all numbers above the heads of its first peer.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Start {
-    /// No peer has had heads, so each series is expected from its first arrival on.
-    #[default]
-    Unknown,
-    /// The node has no position in the tree meanwhile, so the peer sends each later broadcast before its heads.
-    Asking {
-        link: Option<LinkId>,
-        until: Time,
-    },
-    Known,
-}
-
 /// All that a node does so that its peers, and itself, learn of each broadcast.
 #[derive(Debug, Default)]
 pub(super) struct Gossip {
@@ -50,12 +37,13 @@ pub(super) struct Gossip {
     fetching: Fetching,
     ledger: Ledger,
     start: Start,
-    /// The links that were asked for the broadcasts before them.
+    /// The links that were asked for the broadcasts before them, in ascending order.
     recalled: Vec<LinkId>,
     /// The last link whose turn it was to get ids.
     turn: Option<LinkId>,
     /// The weight of the broadcasts since all links got their ids.
     unoffered: usize,
+    /// Whether the timer is set for the next tick.
     is_ticking: bool,
 }
 
@@ -66,7 +54,8 @@ impl Gossip {
     }
 
     pub(super) fn on_established(&mut self, cx: &Cx, link: LinkId) {
-        if cx.links.get(link).and_then(Link::peer).is_some_and(|it| it.can(Capability::TREE)) {
+        let handshake = cx.links.get(link).and_then(Link::peer);
+        if handshake.is_some_and(|handshake| handshake.can(Capability::TREE)) {
             self.tree.add(link);
         }
     }
@@ -82,141 +71,118 @@ impl Gossip {
         self.tree.remove(link);
         self.offerings.remove(&link);
         self.fetching.remove(link);
-        self.recalled.retain(|it| *it != link);
-        self.follow(cx, members, now);
+        self.recalled.retain(|recalled| *recalled != link);
+        self.on_peers_changed(cx, members, now);
     }
 
-    /// Follows a change of the peers. A new one learns what this node has known before their link.
-    pub(super) fn follow(&mut self, cx: &mut Cx, members: &Membership, now: Time) {
+    /// A peer has come, gone, or changed its link.
+    pub(super) fn on_peers_changed(&mut self, cx: &mut Cx, members: &Membership, now: Time) {
         for link in members.peers().values().map(Peer::link) {
-            if !self.ledger.is_empty() && self.tree.branch(link).is_some_and(|it| !it.is_of_peer())
-            {
-                with_offering(&mut self.offerings, link, |it| it.begin(&self.recent, &self.ledger));
-                if self.start == Start::Known {
-                    self.compare(cx, now, link);
-                }
+            // The tree learns only below which links belong to peers.
+            let is_new = self.tree.link_state(link).is_some_and(|state| !state.is_of_peer());
+            if is_new {
+                self.on_new_peer(cx, now, link);
             }
         }
         let spare = members.spare_links(cx);
-        let purpose = |peer: &Peer| match peer.is_outgoing() {
-            false => Purpose::Accepted,
-            true if spare.binary_search(&peer.link()).is_ok() => Purpose::Spare,
-            true => Purpose::Dialled,
-        };
-        self.tree.set_purposes(members.peers().values().map(|it| (it.link(), purpose(it))));
+        let purposes = members.peers().values().map(|peer| (peer.link(), purpose_of(peer, &spare)));
+        self.tree.set_purposes(purposes);
         self.ask_for_start(cx, now);
         self.review_tree(cx, now);
     }
 
-    /// Asks the first peer for all its heads, or the next one if that has left.
-    fn ask_for_start(&mut self, cx: &mut Cx, now: Time) {
-        let until = match self.start {
-            Start::Unknown => now + START_WITHIN,
-            Start::Asking { link, until } if link.and_then(|it| self.tree.branch(it)).is_none() => {
-                until
-            }
-            _ => return,
-        };
-        if self.tree.links().next().is_none() {
+    /// Lets a new peer learn what this node has known before their link.
+    fn on_new_peer(&mut self, cx: &mut Cx, now: Time, link: LinkId) {
+        if self.ledger.is_empty() {
             return;
         }
-        // A peer that has dialled this node can be as new, so a dial of this node is worth waiting for.
-        let is_opening = |link: &Link| link.origin().is_outgoing() && link.peer().is_none();
-        let is_dialling = cx.links.dialling() > 0 || cx.links.iter().any(is_opening);
-        let is_informed = |link: &LinkId| {
-            self.peer_has_heads(*link) == Some(true)
-                || cx.links.get(*link).is_some_and(|link| link.origin().is_outgoing())
-        };
-        let link = match self.tree.links().find(is_informed) {
-            None if !is_dialling => self.tree.links().next(),
-            informed => informed,
-        };
-        self.start = Start::Asking { link, until };
-        self.tree.stay_detached(until);
-        let Some(link) = link else { return };
-        with_offering(&mut self.offerings, link, |it| it.summarize(cx, now, link, NOTHING.into()));
-        self.answer_first_peer(cx, now, link);
-    }
-
-    fn answer_first_peer(&mut self, cx: &mut Cx, now: Time, link: LinkId) {
-        match self.peer_has_heads(link) {
-            Some(false) => self.end_start(cx, now),
-            _ => self.compare(cx, now, link),
+        with_offering(&mut self.offerings, link, |offering| {
+            offering.begin(&self.recent, &self.ledger)
+        });
+        // Otherwise the end of the start compares with all peers.
+        if self.start == Start::Known {
+            self.compare(cx, now, link);
         }
     }
 
-    fn peer_has_heads(&self, link: LinkId) -> Option<bool> {
-        self.offerings.get(&link)?.peer_has_heads()
-    }
-
-    /// Turns to the other peers. One that has just started as well thus gets complete heads.
-    fn end_start(&mut self, cx: &mut Cx, now: Time) {
-        self.start = Start::Known;
-        self.tree.stay_detached(now);
-        Vec::from_iter(self.tree.links()).into_iter().for_each(|link| self.compare(cx, now, link));
-        self.review_tree(cx, now);
-    }
-
+    /// Answers the summary of a peer if one waits, and sends this node's own, once on each link.
     fn compare(&mut self, cx: &mut Cx, now: Time, link: LinkId) {
-        if !self.ledger.is_empty() || self.offerings.contains_key(&link) {
-            with_offering(&mut self.offerings, link, |offering| {
-                offering.compare(cx, now, link, &self.ledger);
-                offering.summarize(cx, now, link, self.ledger.summary());
-            });
+        // A network without broadcasts exchanges no summaries.
+        if self.ledger.is_empty() && !self.offerings.contains_key(&link) {
+            return;
         }
+        with_offering(&mut self.offerings, link, |offering| {
+            offering.answer_summary(cx, now, link, &self.ledger);
+            offering.send_summary_once(cx, now, link, self.ledger.summary());
+        });
     }
 
+    /// Lets the tree follow any change, and sends the tree states that have changed.
     pub(super) fn review_tree(&mut self, cx: &mut Cx, now: Time) {
-        if matches!(self.start, Start::Asking { until, .. } if until <= now) {
+        if self.start.is_overdue(now) {
+            // This reviews the tree, too.
             return self.end_start(cx, now);
         }
-        for (link, stance) in self.tree.review(now) {
-            Word::Stance(stance).send(cx, now, link);
+        for (link, state) in self.tree.review(now) {
+            ControlMessage::TreeState(state).send(cx, now, link);
         }
         cx.timers.set(Timer::Tree, self.tree.poll_timeout());
-        self.plan(cx, now);
+        self.schedule_tick_if_busy(cx, now);
     }
 }
 
 /// Broadcasts.
 impl Gossip {
-    /// A broadcast enters the nodes that know trees. A network that has none never builds a tree.
-    pub(super) fn plant_tree(&mut self, cx: &mut Cx, now: Time, instance: u32) {
-        if self.tree.is_missing() {
-            self.tree.plant((cx.network_time(now), instance));
+    /// A broadcast enters the nodes that know trees. A network without broadcasts never builds a tree.
+    pub(super) fn become_root_if_needed(&mut self, cx: &mut Cx, now: Time, instance: u32) {
+        if self.tree.needs_root() {
+            self.tree.become_root((cx.network_time(now), instance));
             self.review_tree(cx, now);
         }
     }
 
+    /// See [`Ledger::is_copy`].
     pub(super) fn is_copy(&self, cx: &Cx, now: Time, number: Number) -> Option<bool> {
         self.ledger.is_copy(times(cx, now), number)
     }
 
+    /// A broadcast that is not a copy has arrived, or was sent by this node.
     pub(super) fn on_arrived(&mut self, cx: &mut Cx, now: Time, number: Number) {
-        let is_first = self.start == Start::Unknown && !self.ledger.knows(number.series);
+        let is_expected = self.expects(number);
         self.ledger.on_arrived(times(cx, now), number);
-        if is_first {
+        if !is_expected {
+            // The series begins here for this node, so its earlier numbers are no gap.
             self.ledger.expect_above(number.series, number.mark.number);
         }
         if self.ledger.has_gaps() {
-            self.tick_soon(cx, now);
+            self.schedule_tick(cx, now);
         }
     }
 
     /// A broadcast exists, but this node has not taken it.
     pub(super) fn on_dropped(&mut self, cx: &mut Cx, now: Time, number: Number) {
-        let is_expected = self.start != Start::Unknown || self.ledger.knows(number.series);
-        if is_expected && self.is_copy(cx, now, number) == Some(false) {
+        if self.expects(number) && self.is_copy(cx, now, number) == Some(false) {
             self.ledger.learn(times(cx, now), number.series, number.mark);
-            self.plan(cx, now);
+            self.schedule_tick_if_busy(cx, now);
         }
     }
 
-    /// A link gets the id of the broadcast that is [kept](Self::keep) next.
-    pub(super) fn owe(&mut self, link: LinkId) {
-        with_offering(&mut self.offerings, link, |it| it.owe(self.recent.places().end));
+    /// Whether the node expects the series of a number: see [`Start::Unknown`].
+    fn expects(&self, number: Number) -> bool {
+        self.start != Start::Unknown || self.ledger.knows(number.series)
     }
 
+    /// Notes that a link gets the id of the broadcast that is [kept](Self::keep) next.
+    pub(super) fn owe(&mut self, link: LinkId) {
+        debug_assert!(
+            self.tree.link_state(link).is_some(),
+            "only a node that knows trees reads offers"
+        );
+        let place = self.recent.places().end;
+        with_offering(&mut self.offerings, link, |offering| offering.owe(place));
+    }
+
+    /// Keeps a broadcast, so that peers can fetch it.
     pub(super) fn keep(
         &mut self,
         cx: &mut Cx,
@@ -224,140 +190,183 @@ impl Gossip {
         message: Message,
         number: Option<Number>,
     ) {
-        self.unoffered += self.recent.push(now, message, number.map(|it| it.mark.written));
+        let written = number.map(|number| number.mark.written);
+        self.unoffered += self.recent.push(now, message, written);
+        // In a burst, a broadcast could be evicted before a link has its turn.
         if self.unoffered >= OFFER_AFTER {
             self.unoffered = 0;
-            Vec::from_iter(self.creditors()).into_iter().for_each(|it| self.offer(cx, now, it));
+            for link in Vec::from_iter(self.links_with_pending_offers()) {
+                self.offer(cx, now, link);
+            }
         }
-        self.tick_soon(cx, now);
+        self.schedule_tick(cx, now);
     }
 
     /// Sends this node's latest broadcasts to the peers that may have only their ids, and the heads for any others.
     #[cfg(feature = "plain")]
-    pub(super) fn send_last_words(&mut self, cx: &mut Cx, now: Time) {
-        let words = self.recent.last_words(now, cx.local().id_text().as_bytes());
-        self.offerings.retain(|link, offering| {
-            if !words.is_empty() {
-                offering.send_last_words(cx, now, *link, &words, &self.ledger);
+    pub(super) fn push_before_close(&mut self, cx: &mut Cx, now: Time) {
+        let latest = self.recent.latest_of(now, cx.local().id_text().as_bytes());
+        if latest.is_empty() {
+            return;
+        }
+        for link in Vec::from_iter(self.offerings.keys().copied()) {
+            if let Some(offering) = self.offerings.get_mut(&link) {
+                offering.push_before_close(cx, now, link, &latest, &self.ledger);
             }
-            true
-        });
+        }
     }
 }
 
-/// Notices and ticks.
+/// Control messages.
 impl Gossip {
-    pub(super) fn on_word(
+    pub(super) fn on_control(
         &mut self,
         cx: &mut Cx,
         seen: &SeenCache,
         now: Time,
         link: LinkId,
-        word: Word,
+        control: ControlMessage,
     ) {
-        let is_first =
-            matches!(self.start, Start::Asking { link: first, .. } if first == Some(link));
-        let Self { tree, recent, offerings, fetching, ledger, .. } = self;
-        match word {
-            Word::Stance(stance) => {
-                tree.on_stance(now, link, stance);
+        match control {
+            ControlMessage::TreeState(state) => {
+                self.tree.on_tree_state(now, link, state);
                 self.review_tree(cx, now);
             }
-            Word::Have(offered) => {
-                with_offering(offerings, link, |it| it.on_offered(&offered));
-                fetching.on_offered(cx, seen, now, link, offered);
+            ControlMessage::Offer(batch) => {
+                with_offering(&mut self.offerings, link, |offering| offering.on_offered(&batch));
+                self.fetching.on_offered(cx, seen, now, link, batch);
             }
-            Word::Ask(places) => {
-                with_offering(offerings, link, |offering| {
-                    offering.on_asked(recent, &places);
-                    offering.serve(cx, now, link, recent);
-                    offering.offer_ids(cx, now, link, recent);
-                });
-                tree.graft(now, link);
-                cx.timers.set(Timer::Tree, tree.poll_timeout());
-            }
-            Word::Summary(summary) => {
-                with_offering(offerings, link, |it| it.on_summary(summary));
-                match self.start {
-                    Start::Known => self.compare(cx, now, link),
-                    _ if is_first => self.answer_first_peer(cx, now, link),
-                    _ => self.ask_for_start(cx, now),
-                }
-            }
-            Word::Heads(heads) => {
-                for head in &heads {
-                    ledger.on_head(times(cx, now), *head);
-                    if is_first {
-                        ledger.expect_above(head.series, head.last.number);
-                    }
-                }
-                if is_first && heads.len() < Word::MAX_ITEMS {
-                    self.end_start(cx, now);
-                }
-            }
-            Word::Recall(since) => with_offering(offerings, link, |offering| {
-                offering.on_recall(recent, since);
-                offering.offer_ids(cx, now, link, recent);
+            ControlMessage::Request(places) => self.on_request(cx, now, link, &places),
+            ControlMessage::Summary(summary) => self.on_summary(cx, now, link, summary),
+            ControlMessage::Heads(heads) => self.on_heads(cx, now, link, &heads),
+            ControlMessage::Recall(since) => with_offering(&mut self.offerings, link, |offering| {
+                offering.on_recall(&self.recent, since);
+                offering.offer_ids(cx, now, link, &self.recent);
             }),
         }
-        self.plan(cx, now);
+        self.schedule_tick_if_busy(cx, now);
     }
 
+    fn on_request(&mut self, cx: &mut Cx, now: Time, link: LinkId, places: &[u64]) {
+        with_offering(&mut self.offerings, link, |offering| {
+            offering.on_request(&self.recent, places);
+            offering.serve(cx, now, link, &self.recent);
+            offering.offer_ids(cx, now, link, &self.recent);
+        });
+        // The tree has not served this peer, so it gets the next payloads without asking.
+        self.tree.graft(now, link);
+        cx.timers.set(Timer::Tree, self.tree.poll_timeout());
+    }
+
+    fn on_summary(&mut self, cx: &mut Cx, now: Time, link: LinkId, summary: Vec<u64>) {
+        with_offering(&mut self.offerings, link, |offering| offering.on_summary(summary));
+        if self.start == Start::Known {
+            self.compare(cx, now, link);
+        } else if self.start.is_asking(link) {
+            self.answer_first_peer(cx, now, link);
+        } else {
+            // The summary can show that this peer has heads, and so is worth asking.
+            self.ask_for_start(cx, now);
+        }
+    }
+
+    fn on_heads(&mut self, cx: &mut Cx, now: Time, link: LinkId, heads: &[Head]) {
+        let is_first_peer = self.start.is_asking(link);
+        for head in heads {
+            self.ledger.on_head(times(cx, now), *head);
+            if is_first_peer {
+                self.ledger.expect_above(head.series, head.last.number);
+            }
+        }
+        // More heads can follow a full message.
+        if is_first_peer && heads.len() < ControlMessage::MAX_ITEMS {
+            self.end_start(cx, now);
+        }
+    }
+}
+
+/// Ticks.
+impl Gossip {
     pub(super) fn on_tick(&mut self, cx: &mut Cx, seen: &SeenCache, now: Time) {
         self.recent.expire(now);
-        self.offerings.retain(|link, offering| {
-            offering.expire(&self.recent);
-            offering.serve(cx, now, *link, &self.recent);
-            true
-        });
+        self.serve_requests(cx, now);
         self.fetching.on_tick(cx, seen, now, TICK / 2 + self.tree.detour());
-        if self.ledger.has_gaps() && !matches!(self.start, Start::Asking { .. }) {
-            if self.ledger.has_lasting_gap(now) {
-                self.recall(cx, now);
-            }
-            self.report(cx, now);
-        }
+        self.handle_gaps(cx, now);
         self.offer_in_turn(cx, now);
+        // Unless there is more work, the timer only has to free the broadcasts that are kept.
         self.is_ticking = false;
         cx.timers.set(Timer::Gossip, self.recent.poll_timeout());
-        self.plan(cx, now);
+        self.schedule_tick_if_busy(cx, now);
     }
 
-    /// A link carries or offers all broadcasts since it has opened. A gap can be older.
+    /// Sends the requested payloads that have waited for room in a send queue.
+    fn serve_requests(&mut self, cx: &mut Cx, now: Time) {
+        for link in Vec::from_iter(self.offerings.keys().copied()) {
+            if let Some(offering) = self.offerings.get_mut(&link) {
+                offering.expire(&self.recent);
+                offering.serve(cx, now, link, &self.recent);
+            }
+        }
+    }
+
+    fn handle_gaps(&mut self, cx: &mut Cx, now: Time) {
+        // The heads of the first peer can still show that a gap precedes the node's start.
+        let is_starting = matches!(self.start, Start::Asking { .. });
+        if is_starting || !self.ledger.has_gaps() {
+            return;
+        }
+        if self.ledger.has_lasting_gap(now) {
+            self.recall(cx, now);
+        }
+        self.report_missed(cx, now);
+    }
+
+    /// Asks each peer once for the broadcasts before its link. A link carries or offers all broadcasts since it
+    /// has opened, but a gap can be older.
     fn recall(&mut self, cx: &mut Cx, now: Time) {
-        for link in self.tree.links() {
-            if let Err(place) = self.recalled.binary_search(&link) {
-                self.recalled.insert(place, link);
-                Word::Recall(Time::default()).send(cx, now, link);
+        for link in self.tree.peer_links() {
+            if let Err(index) = self.recalled.binary_search(&link) {
+                self.recalled.insert(index, link);
+                ControlMessage::Recall(Time::default()).send(cx, now, link);
             }
         }
     }
 
-    fn report(&mut self, cx: &mut Cx, now: Time) {
+    fn report_missed(&mut self, cx: &mut Cx, now: Time) {
         let count = self.ledger.take_missed(now, self.fetching.is_busy());
-        if count > 0 {
-            tracing::warn!(
-                count,
-                "missed broadcasts: this node or a relay was cut off or too slow, and no peer has them any more"
-            );
-            cx.emit(MeshEvent::Missed { count });
-            for link in self.tree.links() {
-                with_offering(&mut self.offerings, link, Offering::owe_heads);
-            }
+        if count == 0 {
+            return;
+        }
+        tracing::warn!(
+            count,
+            "missed broadcasts: this node or a relay was cut off or too slow, and no peer has them any more"
+        );
+        cx.emit(MeshEvent::Missed { count });
+        // This node can pass on neither the broadcasts nor their ids, so its peers learn of them by the heads.
+        for link in self.tree.peer_links() {
+            with_offering(&mut self.offerings, link, Offering::owe_heads);
         }
     }
 
-    /// A link of the tree that has skipped something gets its ids in each tick, and the others in turn.
+    /// An eager link that has skipped something gets its ids in each tick, and the lazy ones in turn.
     fn offer_in_turn(&mut self, cx: &mut Cx, now: Time) {
-        let carries = |link: &LinkId| self.tree.branch(*link).is_some_and(|it| it.carries(false));
-        let (mut links, mut lazy): (Vec<_>, Vec<_>) = self.creditors().partition(carries);
+        let is_eager = |link: &LinkId| self.tree.link_state(*link).is_some_and(LinkState::is_eager);
+        let (eager, mut lazy): (Vec<_>, Vec<_>) =
+            self.links_with_pending_offers().partition(is_eager);
+
+        // The round continues behind the link that had the last turn.
+        debug_assert!(lazy.is_sorted(), "links take turns in the order of their ids");
         let served = lazy.partition_point(|link| Some(*link) <= self.turn);
         lazy.rotate_left(served);
-        let is_used = |link: &&LinkId| self.tree.branch(**link).is_some_and(|it| !it.is_unused());
-        lazy.truncate(self.offerings.keys().filter(is_used).count().div_ceil(ROUND));
-        self.turn = lazy.last().copied().or(self.turn);
-        links.append(&mut lazy);
-        links.into_iter().for_each(|link| self.offer(cx, now, link));
+        let used = self.offerings.keys().filter(|link| self.is_used(**link)).count();
+        lazy.truncate(used.div_ceil(ROUND));
+        if let Some(last) = lazy.last() {
+            self.turn = Some(*last);
+        }
+
+        for link in eager.into_iter().chain(lazy) {
+            self.offer(cx, now, link);
+        }
     }
 
     fn offer(&mut self, cx: &mut Cx, now: Time, link: LinkId) {
@@ -368,27 +377,45 @@ impl Gossip {
     }
 
     /// The links that are owed ids or heads. An unused one gets them when it comes into use.
-    fn creditors(&self) -> impl Iterator<Item = LinkId> {
-        let links = self.offerings.iter().filter(|(_, it)| it.owes()).map(|(link, _)| *link);
-        links.filter(|link| self.tree.branch(*link).is_some_and(|it| !it.is_unused()))
+    fn links_with_pending_offers(&self) -> impl Iterator<Item = LinkId> {
+        let owed = self.offerings.iter().filter(|(_, offering)| offering.owes());
+        owed.map(|(link, _)| *link).filter(|link| self.is_used(*link))
     }
 
-    fn plan(&mut self, cx: &mut Cx, now: Time) {
-        let has_work = || {
-            self.ledger.has_gaps()
-                || self.fetching.is_busy()
-                || self.offerings.values().any(Offering::is_serving)
-                || self.creditors().next().is_some()
-        };
-        if !self.is_ticking && has_work() {
-            self.tick_soon(cx, now);
+    fn is_used(&self, link: LinkId) -> bool {
+        self.tree.link_state(link).is_some_and(LinkState::is_used)
+    }
+
+    /// Whether a tick would have anything to do.
+    fn is_busy(&self) -> bool {
+        self.ledger.has_gaps()
+            || self.fetching.is_busy()
+            || self.offerings.values().any(Offering::is_serving)
+            || self.links_with_pending_offers().next().is_some()
+    }
+
+    fn schedule_tick_if_busy(&mut self, cx: &mut Cx, now: Time) {
+        if !self.is_ticking && self.is_busy() {
+            self.schedule_tick(cx, now);
         }
     }
 
-    fn tick_soon(&mut self, cx: &mut Cx, now: Time) {
-        if !std::mem::replace(&mut self.is_ticking, true) {
+    fn schedule_tick(&mut self, cx: &mut Cx, now: Time) {
+        if !self.is_ticking {
+            self.is_ticking = true;
             cx.timers.set(Timer::Gossip, Some(now + TICK));
         }
+    }
+}
+
+/// Why the link of a peer exists. `spare` lists the spare links in ascending order.
+fn purpose_of(peer: &Peer, spare: &[LinkId]) -> Purpose {
+    if !peer.is_outgoing() {
+        Purpose::Accepted
+    } else if spare.binary_search(&peer.link()).is_ok() {
+        Purpose::Spare
+    } else {
+        Purpose::Dialled
     }
 }
 

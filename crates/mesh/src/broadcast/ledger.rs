@@ -1,4 +1,6 @@
-//! Numbers decide: a broadcast whose number has arrived is a copy, and a number that exists and does not arrive is
+//! Tracks the sequence numbers of all authors, to detect copies and losses.
+//!
+//! A broadcast whose number has arrived is a copy, and a number that exists and does not arrive is
 //! missed. A node learns that a number exists from a later broadcast of its series, or from a peer's [`Head`].
 //!
 //! Heads are unverified, so a date can refute one. Dates also order the series when some have to be forgotten.
@@ -26,12 +28,12 @@ const MAX_GAPS: usize = 65_536;
 /// A summary has one hash for so many series.
 pub(super) const SERIES_PER_HASH: usize = 16;
 /// The summary of an empty ledger.
-pub(super) const NOTHING: [u64; 1] = [0];
+pub(super) const EMPTY_SUMMARY: [u64; 1] = [0];
 
 /// What a node knows of all series.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    series: BTreeMap<Series, Known>,
+    series: BTreeMap<Series, SeriesState>,
     /// The numbers that are expected and lacking: from the key's up to, but without, the value.
     gaps: BTreeMap<(Series, u64), u64>,
     /// For each series with gaps: the numbers below this one have been awaited since this time.
@@ -52,26 +54,29 @@ pub(super) struct Head {
     pub(super) last: Mark,
 }
 
+/// What a node knows of one series.
 #[derive(Debug, Default)]
-struct Known {
+struct SeriesState {
     /// Only nodes of 0.1.3 read it.
     first: Mark,
+    /// The highest number that is known to exist.
     last: Mark,
     /// The latest arrival. Numbers up to it are copies unless they are in a gap.
     taken: Mark,
     /// From the first arrival on: see [`Number::author`].
     author: Option<u64>,
-    has_met_a_lie: bool,
-    /// That of the ledger when `last` changed.
+    /// Whether a broadcast has ever shown that `last` was false.
+    was_refuted: bool,
+    /// The version of the ledger when `last` changed.
     version: u64,
 }
 
-impl Known {
+impl SeriesState {
     /// Whether a broadcast is newer than the last one although its number is not higher.
     fn is_refuted_by(&self, mark: Mark, network: Time) -> bool {
         let is_current = mark.written + CURRENT >= network && mark.written <= network + CURRENT;
-        let is_newer =
-            mark.written > self.last.written || is_current && self.last.written > network + CURRENT;
+        let is_last_in_future = self.last.written > network + CURRENT;
+        let is_newer = mark.written > self.last.written || (is_current && is_last_in_future);
         is_newer && mark.number <= self.last.number && mark.written > self.taken.written
     }
 }
@@ -88,30 +93,26 @@ impl Ledger {
     pub(super) fn is_copy(&self, times: Times, number: Number) -> Option<bool> {
         let Number { series, mark, author, .. } = number;
         let Some(known) = self.series.get(&series) else {
-            return (mark.written >= self.forgotten).then_some(false);
+            // The series can be one that was forgotten, and then the broadcast can be a copy.
+            let is_too_old = mark.written < self.forgotten;
+            return if is_too_old { None } else { Some(false) };
         };
+        // The numbers of another author with the same hash say nothing about this broadcast.
+        if known.author.is_some_and(|other| other != author) {
+            return None;
+        }
         let is_new = mark.number > known.taken.number
             || self.last_gap(series, &(mark.number..mark.number + 1)).is_some()
             || known.is_refuted_by(mark, times.network);
-        known.author.is_none_or(|known| known == author).then_some(!is_new)
+        Some(!is_new)
     }
 
     /// A broadcast that is not a copy has arrived, or was sent by this node.
     pub(super) fn on_arrived(&mut self, times: Times, Number { series, mark, author, .. }: Number) {
-        match self.series.get_mut(&series) {
-            Some(known) if known.last.number + 1 == mark.number => {
-                self.version += 1;
-                (known.last, known.version) = (mark, self.version);
-            }
-            Some(known) if known.is_refuted_by(mark, times.network) => {
-                known.taken.number = known.taken.number.min(mark.number.saturating_sub(1));
-                (known.last, known.has_met_a_lie) = (known.taken, true);
-                self.give_up(series, ALL);
-                self.learn(times, series, mark);
-            }
-            _ => self.learn(times, series, mark),
-        }
-        if self.close(series, mark.number..mark.number + 1) > 0
+        self.extend_to_arrival(times, series, mark);
+        let was_lacking = self.close_gaps(series, mark.number..mark.number + 1) > 0;
+        // The wait for a gap begins anew while its broadcasts keep arriving.
+        if was_lacking
             && let Some((below, since)) = self.awaited.get_mut(&series)
             && mark.number < *below
         {
@@ -125,12 +126,34 @@ impl Ledger {
         }
     }
 
-    /// Takes a peer's word.
+    /// Makes a series include a broadcast that has arrived.
+    fn extend_to_arrival(&mut self, times: Times, series: Series, mark: Mark) {
+        match self.series.get_mut(&series) {
+            // Most broadcasts arrive in order, and need no gap that would close at once.
+            Some(known) if known.last.number + 1 == mark.number => {
+                self.version += 1;
+                known.last = mark;
+                known.version = self.version;
+            }
+            // The last number was false, so the series falls back to a number below this one.
+            Some(known) if known.is_refuted_by(mark, times.network) => {
+                known.taken.number = known.taken.number.min(mark.number.saturating_sub(1));
+                known.last = known.taken;
+                known.was_refuted = true;
+                self.give_up(series, ALL);
+                self.learn(times, series, mark);
+            }
+            _ => self.learn(times, series, mark),
+        }
+    }
+
+    /// Learns of the broadcasts that a peer's head names, if it is credible.
     pub(super) fn on_head(&mut self, times: Times, Head { series, first, last }: Head) {
-        // A lie would return from each peer that still believes it.
         let is_credible = match self.series.get(&series) {
-            Some(known) if known.has_met_a_lie && last.written > times.network + CURRENT => false,
+            // A false head would return from each peer that still believes it.
+            Some(known) if known.was_refuted && last.written > times.network + CURRENT => false,
             Some(known) => last.written >= known.last.written,
+            // The numbers of a forgotten series would all count as missed.
             None => last.written >= self.forgotten,
         };
         if is_credible && first.number <= last.number {
@@ -141,7 +164,7 @@ impl Ledger {
 
     /// The numbers of a series up to this one precede the node's start.
     pub(super) fn expect_above(&mut self, series: Series, number: u64) {
-        self.close(series, 0..number + 1);
+        self.close_gaps(series, 0..number + 1);
         if let Some(known) = self.series.get_mut(&series) {
             known.taken.number = known.taken.number.max(number.min(known.last.number));
         }
@@ -168,8 +191,10 @@ impl Ledger {
     pub(super) fn take_missed(&mut self, now: Time, is_fetching: bool) -> u64 {
         let patience = if is_fetching { PATIENCE_WHILE_FETCHING } else { PATIENCE };
         let due = self.awaited.iter().filter(|(_, (_, since))| now.since(*since) >= patience);
-        for (series, below) in Vec::from_iter(due.map(|(series, (below, _))| (*series, *below))) {
+        let due = Vec::from_iter(due.map(|(series, (below, _))| (*series, *below)));
+        for (series, below) in due {
             self.give_up(series, 0..below);
+            // The gaps that have opened during the wait get a wait of their own.
             if let Some(rest) = self.last_gap(series, &ALL) {
                 self.awaited.insert(series, (rest.end, now));
             }
@@ -194,10 +219,11 @@ impl Ledger {
 
     /// The heads that the sender of a summary may lack.
     pub(super) fn heads_unlike(&self, summary: &[u64]) -> Vec<Head> {
+        debug_assert!(!summary.is_empty(), "a summary without hashes is malformed");
         let own = self.hashes(summary.len());
         let differs = |head: &Head| {
-            let place = place(head.series, own.len());
-            own[place] != summary[place]
+            let bucket = bucket(head.series, own.len());
+            own[bucket] != summary[bucket]
         };
         self.heads_since(0).filter(differs).collect()
     }
@@ -205,7 +231,7 @@ impl Ledger {
     fn hashes(&self, count: usize) -> Vec<u64> {
         let mut hashes = vec![0; count];
         for (series, known) in &self.series {
-            hashes[place(*series, count)] ^= mix(mix(series.0, known.last.number), series.0);
+            hashes[bucket(*series, count)] ^= mix(mix(series.0, known.last.number), series.0);
         }
         hashes
     }
@@ -215,20 +241,27 @@ impl Ledger {
         if !self.knows(series) {
             self.make_room(times);
         }
-        let known = self.series.entry(series).or_insert(Known { first: mark, ..Known::default() });
+        let known = self
+            .series
+            .entry(series)
+            .or_insert(SeriesState { first: mark, ..SeriesState::default() });
         if mark.number < known.first.number {
             known.first = mark;
         }
         if mark.number > known.last.number {
             let added = known.last.number + 1..mark.number + 1;
             self.version += 1;
-            (known.last, known.version) = (mark, self.version);
+            known.last = mark;
+            known.version = self.version;
             self.awaited.entry(series).or_insert((added.end, times.now));
-            self.open(series, added);
+            self.open_gap(series, added);
         }
+        debug_assert!(self.series.len() <= MAX_SERIES, "a new series gets its room first");
     }
 
-    fn open(&mut self, series: Series, gap: Range<u64>) {
+    fn open_gap(&mut self, series: Series, gap: Range<u64>) {
+        debug_assert!(!gap.is_empty(), "a gap has at least one number");
+        debug_assert!(self.awaited.contains_key(&series), "each gap has a timeout");
         if self.gaps.len() < MAX_GAPS {
             self.gaps.insert((series, gap.start), gap.end);
         } else {
@@ -237,13 +270,16 @@ impl Ledger {
     }
 
     /// No longer awaits these numbers. Returns how many of them were lacking.
-    fn close(&mut self, series: Series, numbers: Range<u64>) -> u64 {
+    fn close_gaps(&mut self, series: Series, numbers: Range<u64>) -> u64 {
         let mut count = 0;
         while let Some(gap) = self.last_gap(series, &numbers) {
             self.gaps.remove(&(series, gap.start));
             count += gap.end.min(numbers.end) - gap.start.max(numbers.start);
-            let rests = [gap.start..numbers.start, numbers.end..gap.end];
-            rests.into_iter().filter(|it| !it.is_empty()).for_each(|it| self.open(series, it));
+            for rest in [gap.start..numbers.start, numbers.end..gap.end] {
+                if !rest.is_empty() {
+                    self.open_gap(series, rest);
+                }
+            }
         }
         if self.last_gap(series, &ALL).is_none() {
             self.awaited.remove(&series);
@@ -257,18 +293,24 @@ impl Ledger {
         (*end > numbers.start).then_some(*start..*end)
     }
 
+    /// Counts those of these numbers that are lacking as missed.
     fn give_up(&mut self, series: Series, numbers: Range<u64>) {
-        let count = self.close(series, numbers);
+        let count = self.close_gaps(series, numbers);
         self.missed = self.missed.saturating_add(count);
     }
 
+    /// Forgets the oldest series if there is no room for another one.
     fn make_room(&mut self, times: Times) {
         if self.series.len() < MAX_SERIES {
             return;
         }
         // Series from the future go first, and say nothing about the past.
-        let end = |it: &Known| Some(it.last.written).filter(|at| *at <= times.network + CURRENT);
-        let mut ends = Vec::from_iter(self.series.iter().map(|(series, it)| (end(it), *series)));
+        let end = |known: &SeriesState| {
+            let written = known.last.written;
+            if written <= times.network + CURRENT { Some(written) } else { None }
+        };
+        let mut ends =
+            Vec::from_iter(self.series.iter().map(|(series, known)| (end(known), *series)));
         ends.sort_unstable();
         for (end, series) in ends.into_iter().take(MAX_SERIES / 4) {
             self.forgotten = self.forgotten.max(end.unwrap_or_default() + Duration::from_millis(1));
@@ -278,10 +320,11 @@ impl Ledger {
     }
 }
 
+/// All numbers of a series.
 const ALL: Range<u64> = 0..u64::MAX;
 
 /// Which of so many hashes covers a series.
-fn place(series: Series, count: usize) -> usize {
+fn bucket(series: Series, count: usize) -> usize {
     (series.0 % count as u64) as usize
 }
 

@@ -61,19 +61,20 @@ impl Recent {
 
     /// The broadcasts of an author that peers have had no time to fetch: those of the last 5 s, up to 1 MiB and one more.
     #[cfg(feature = "plain")]
-    pub(super) fn last_words(&self, now: Time, author: &[u8]) -> Vec<&Kept> {
+    pub(super) fn latest_of(&self, now: Time, author: &[u8]) -> Vec<&Kept> {
         let latest =
             self.kept.iter().rev().take_while(|kept| now.since(kept.arrived).as_secs() < 5);
-        let (mut words, mut weight) = (Vec::new(), 0);
+        let mut own = Vec::new();
+        let mut weight = 0;
         for kept in latest.filter(|kept| kept.message.sender() == author) {
-            words.push(kept);
+            own.push(kept);
             weight += kept.weight();
             if weight > 1 << 20 {
                 break;
             }
         }
-        words.reverse();
-        words
+        own.reverse();
+        own
     }
 
     /// Drops what a node of 0.1.3 would no longer accept.
@@ -94,5 +95,10 @@ impl Recent {
             self.weight -= oldest.weight();
             self.first += 1;
         }
+        debug_assert_eq!(
+            self.kept.is_empty(),
+            self.weight == 0,
+            "the weight is that of what is kept"
+        );
     }
 }

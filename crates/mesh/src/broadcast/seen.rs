@@ -162,6 +162,7 @@ impl SeenCache {
             self.turn(now, self.limit / 2);
         }
         self.turn.get_or_insert(now + Self::KEEP);
+        debug_assert!(self.len() <= self.limit, "neither half exceeds half of the limit");
         true
     }
 

@@ -1,4 +1,4 @@
-//! Passes a broadcast to the peers: its payload to some, and later its id to the others.
+//! Passes a broadcast to the peers: its payload at once on eager links, and its id later on lazy ones.
 
 use rs2p_base::{Fanout, Link, NodeId, Time};
 use rs2p_wire::{MainFlag, Message, SubFlag};
@@ -19,7 +19,19 @@ pub(super) enum Source {
     Application(Option<Number>),
     /// The mesh of this node, or a layer above it.
     Layer,
+    /// The peer that has delivered it.
     Peer(NodeId),
+}
+
+/// What passing a broadcast to the peers has shown.
+struct Pushed {
+    receipt: Receipt,
+    /// Whether a peer has yet to be offered its id.
+    is_id_owed: bool,
+    /// Whether the send queue of a receiver was full.
+    is_any_queue_full: bool,
+    /// Whether a peer that knows trees has delivered it along the tree.
+    is_from_tree: bool,
 }
 
 impl Broadcast {
@@ -50,9 +62,14 @@ impl Broadcast {
         from: Option<NodeId>,
         may: impl Fn(NodeId, PeerKind) -> bool,
     ) {
-        self.spread(cx, peers, now, message, from.map_or(Source::Layer, Source::Peer), &may);
+        let source = match from {
+            Some(peer) => Source::Peer(peer),
+            None => Source::Layer,
+        };
+        self.spread(cx, peers, now, message, source, &may);
     }
 
+    /// Passes a broadcast to the peers, and keeps it for those that may request it.
     pub(super) fn spread(
         &mut self,
         cx: &mut Cx,
@@ -62,70 +79,106 @@ impl Broadcast {
         source: Source,
         may: &dyn Fn(NodeId, PeerKind) -> bool,
     ) -> Receipt {
-        let mut receipt = Receipt { id: message.id(), peers: 0, skipped: 0 };
-        // Relays merge the requests for an address, so each has to try all ways.
-        let follows_tree =
-            message.kind() == MainFlag::Broadcast && message.sub_flag() != Some(SubFlag::Request);
-        let is_own = !matches!(source, Source::Peer(_));
-        let (mut is_owed, mut is_any_full, mut is_from_tree) = (false, false, false);
         let mut fanout = Fanout::new(message);
+        let pushed = self.push_to_peers(cx, peers, now, &mut fanout, source, may);
+        let message = fanout.message();
+        cx.counts.skipped += pushed.receipt.skipped as u64;
+        if let Source::Application(_) = source {
+            self.is_anyone_behind = pushed.is_any_queue_full;
+            if pushed.is_any_queue_full {
+                watch_full_queues(cx, now);
+            }
+        }
+        let number = match source {
+            Source::Application(number) => number,
+            Source::Layer | Source::Peer(_) => self.number_of(cx, message),
+        };
+        // A broadcast with a number is also kept for the links that open later.
+        if pushed.is_id_owed || number.is_some() {
+            self.gossip.keep(cx, now, message.clone(), number);
+        }
+        // The node at which a broadcast enters the nodes that know trees begins one, if there is none.
+        if !pushed.is_from_tree && follows_tree(message) {
+            self.gossip.become_root_if_needed(cx, now, self.instance);
+        }
+        pushed.receipt
+    }
+
+    /// Sends the payload on the eager links, and notes that the others are owed the id.
+    fn push_to_peers(
+        &mut self,
+        cx: &mut Cx,
+        peers: &Peers,
+        now: Time,
+        fanout: &mut Fanout,
+        source: Source,
+        may: &dyn Fn(NodeId, PeerKind) -> bool,
+    ) -> Pushed {
+        let follows_tree = follows_tree(fanout.message());
+        let mut pushed = Pushed {
+            receipt: Receipt { id: fanout.message().id(), peers: 0, skipped: 0 },
+            is_id_owed: false,
+            is_any_queue_full: false,
+            is_from_tree: false,
+        };
         for (id, peer) in peers.iter() {
-            let branch = self.gossip.tree().branch(peer.link()).filter(|_| follows_tree);
+            let state =
+                if follows_tree { self.gossip.tree().link_state(peer.link()) } else { None };
             if source == Source::Peer(*id) {
-                is_from_tree = branch.is_some();
+                pushed.is_from_tree = state.is_some();
                 continue;
             }
-            let (Some(link), message) = (cx.links.get(peer.link()), fanout.message()) else {
-                continue;
-            };
+            let Some(link) = cx.links.get(peer.link()) else { continue };
+            let message = fanout.message();
             if !may(*id, PeerKind::of(link)) || is_legacy_author(link, *id, peer, message) {
                 continue;
             }
-            let carries = branch.is_none_or(|branch| branch.carries(is_own));
+
+            let is_eager = match (state, source) {
+                // Without a tree, the broadcast is flooded.
+                (None, _) => true,
+                (Some(state), Source::Peer(_)) => state.is_eager(),
+                (Some(state), Source::Application(_) | Source::Layer) => state.is_eager_for_own(),
+            };
             let is_full = link.check_room().is_err();
-            let is_skipped = carries && is_full && is_too_slow(cx, link, source, message);
-            is_any_full |= is_full;
-            *(if is_skipped { &mut receipt.skipped } else { &mut receipt.peers }) += 1;
-            if carries && !is_skipped {
-                cx.links.send_by(now, peer.link(), &mut fanout, &mut cx.output);
-            } else if branch.is_some() {
+            if is_full {
+                pushed.is_any_queue_full = true;
+            }
+            let is_skipped = is_eager && is_full && is_too_slow(cx, link, source, message);
+            if is_skipped {
+                pushed.receipt.skipped += 1;
+            } else {
+                pushed.receipt.peers += 1;
+            }
+
+            if is_eager && !is_skipped {
+                cx.links.send_by(now, peer.link(), fanout, &mut cx.output);
+            } else if state.is_some() {
+                // A skipped peer gets the id too, so that it can fetch the payload when it has room.
                 self.gossip.owe(peer.link());
-                is_owed = true;
+                pushed.is_id_owed = true;
             }
         }
-        cx.counts.skipped += receipt.skipped as u64;
-        let number = match source {
-            Source::Application(number) => {
-                self.is_anyone_behind = is_any_full;
-                if is_any_full {
-                    watch_full_queues(cx, now);
-                }
-                number
-            }
-            _ => self.number_of(cx, fanout.message()),
-        };
-        // A broadcast with a number is also kept for the links that open later.
-        if is_owed || number.is_some() {
-            self.gossip.keep(cx, now, fanout.message().clone(), number);
-        }
-        if follows_tree && !is_from_tree {
-            self.gossip.plant_tree(cx, now, self.instance);
-        }
-        receipt
+        pushed
     }
 }
 
-/// Whether a peer with a full queue is skipped. Dictionaries, rings and peers that read no notices would not
-/// notice that, so their link ends instead.
+/// Whether lazy links get only the id of a message. Relays merge the requests for an address, so each of
+/// those has to try all ways.
+fn follows_tree(message: &Message) -> bool {
+    message.kind() == MainFlag::Broadcast && message.sub_flag() != Some(SubFlag::Request)
+}
+
+/// Whether a peer with a full queue is skipped.
 fn is_too_slow(cx: &Cx, link: &Link, source: Source, message: &Message) -> bool {
-    match source {
-        Source::Application(_) => link.check_room().is_err_and(is_far_behind),
-        _ => {
-            !has_room_to_relay(cx, link.id(), message)
-                && Notice::is_read_by(link)
-                && is_for_applications(message.sub_flag())
-        }
+    if let Source::Application(_) = source {
+        return link.check_room().is_err_and(is_far_behind);
     }
+    if has_room_to_relay(cx, link.id(), message) {
+        return false;
+    }
+    // Dictionaries, rings and peers that read no notices would not notice a gap, so their link ends instead.
+    Notice::is_read_by(link) && is_for_applications(message.sub_flag())
 }
 
 /// Whether a peer has written a message itself and must not get it back. An rs2p node may: what

@@ -1,8 +1,9 @@
-//! Decides which links carry payloads: those of one tree, which all authors share.
+//! Decides which links carry payloads: those of one spanning tree, which all authors share.
 //!
-//! Each node tells its peers its [`Position`], and takes as its parent the peer with the quickest way to the
-//! oldest root. A link is *lazy* if both ends have the same root, and neither is the other's parent. Any other
-//! link carries payloads, so whatever is unsettled costs copies, and loses nothing.
+//! The tree is a variant of Plumtree: an *eager* link carries payloads, and a *lazy* one only their ids. Each node
+//! sends its peers a [`TreeState`] with its [`Position`], and takes as its parent the peer with the quickest way to
+//! the oldest root. A link is lazy if both ends have the same root, and neither is the other's parent. Any other
+//! link is eager, so whatever is unsettled costs copies, and loses nothing.
 //!
 //! A parent is always nearer to the root than its child, which excludes cycles (the feasibility condition of
 //! Babel, RFC 8966). A node without such a peer gives up its position, and waits until its descendants have
@@ -25,16 +26,18 @@ const HOP: u16 = 10;
 const FAR: u16 = 1_000;
 /// A node uses at least so many links if it has them, so that one that fails silently does not cut it off.
 const MIN_USED: usize = 4;
-/// A peer that changes its stance more often in a second has none.
+/// A peer that changes its tree state more often in a second counts as having none.
 const MAX_CHANGES: u8 = 64;
 
 /// A node's part of the tree.
 #[derive(Debug, Default)]
 pub(super) struct Tree {
-    branches: VecMap<LinkId, Branch>,
+    /// The links to the nodes that know trees.
+    links: VecMap<LinkId, LinkState>,
     position: Option<Position>,
     /// `None` at the root, and without a position.
     parent: Option<LinkId>,
+    /// Until this time, the node chooses no parent and does not become a root.
     detached_until: Option<Time>,
 }
 
@@ -47,9 +50,9 @@ pub(super) struct Position {
     pub(super) distance: u16,
 }
 
-/// What a node with a position tells one peer.
+/// What a node with a position sends to one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stance {
+pub(super) struct TreeState {
     pub(super) position: Position,
     /// Whether that peer is its parent.
     pub(super) is_child: bool,
@@ -68,18 +71,22 @@ pub(super) enum Purpose {
     Spare,
 }
 
-/// A link to a node that knows trees.
+/// What this node knows of one link to a node that knows trees.
 #[derive(Debug, Default)]
-pub(super) struct Branch {
+pub(super) struct LinkState {
     /// `None` unless it is the link of a peer.
     purpose: Option<Purpose>,
+    /// The shortest round trip that was measured, in ms, and at most [`FAR`].
     round_trip: u16,
-    told: Option<Stance>,
-    heard: Option<Stance>,
+    /// The tree state that this node has last sent on the link.
+    sent: Option<TreeState>,
+    /// The tree state that this node has last received on the link.
+    received: Option<TreeState>,
     /// The second of the peer's last change, and its changes in it.
     changes: (u64, u8),
     /// Whether broadcasts may be under way that count on this link.
     is_relied_on: bool,
+    /// Whether the tree does without this link. A backup or a graft can still make it eager.
     is_lazy: bool,
     /// Whether it carries this node's own broadcasts although it is lazy.
     is_backup: bool,
@@ -87,85 +94,137 @@ pub(super) struct Branch {
     grafted_until: Option<Time>,
 }
 
-impl Branch {
-    /// Whether it carries the payloads of this node's own broadcasts, or those of the others.
-    pub(super) fn carries(&self, is_own: bool) -> bool {
-        !self.is_lazy || self.grafted_until.is_some() || is_own && self.is_backup
+impl LinkState {
+    /// Whether the link carries the payloads of all broadcasts.
+    pub(super) fn is_eager(&self) -> bool {
+        !self.is_lazy || self.grafted_until.is_some()
+    }
+
+    /// Whether the link carries the payloads of this node's own broadcasts.
+    pub(super) fn is_eager_for_own(&self) -> bool {
+        self.is_eager() || self.is_backup
     }
 
     pub(super) fn is_of_peer(&self) -> bool {
         self.purpose.is_some()
     }
 
-    /// Whether it carries not even ids.
-    pub(super) fn is_unused(&self) -> bool {
-        let is_needed = self.told.iter().chain(&self.heard).any(|stance| stance.is_needed);
-        self.purpose.is_none() || self.is_spare() && !is_needed && !self.carries(false)
+    /// Whether the link carries at least ids. A spare one does so only while it is eager, or one end needs it.
+    pub(super) fn is_used(&self) -> bool {
+        if !self.is_of_peer() {
+            return false;
+        }
+        let is_needed = self.sent.iter().chain(&self.received).any(|state| state.is_needed);
+        !self.is_spare() || is_needed || self.is_eager()
     }
 
+    /// Whether either end has dialled the link as a spare one.
     fn is_spare(&self) -> bool {
-        self.purpose == Some(Purpose::Spare) || self.heard.is_some_and(|it| it.is_spare)
+        self.purpose == Some(Purpose::Spare) || self.received.is_some_and(|state| state.is_spare)
     }
 
     fn cost(&self) -> u16 {
-        HOP + self.round_trip + if self.is_spare() { FAR } else { 0 }
+        debug_assert!(self.round_trip <= FAR, "a round trip is capped, so a cost cannot overflow");
+        let penalty = if self.is_spare() { FAR } else { 0 };
+        HOP + self.round_trip + penalty
     }
 
     fn peer_position(&self) -> Option<Position> {
-        self.purpose.and(self.heard).map(|stance| stance.position)
+        if !self.is_of_peer() {
+            return None;
+        }
+        Some(self.received?.position)
     }
 
     /// The position that this node would have as the peer's child.
-    fn offer(&self) -> Option<Position> {
+    fn position_as_child(&self) -> Option<Position> {
         let Position { root, distance } = self.peer_position()?;
         Some(Position { root, distance: distance.checked_add(self.cost())? })
+    }
+
+    /// Whether the peer is nearer to the root than a node at this position, and so cannot be its descendant.
+    fn is_nearer_than(&self, own: Option<Position>) -> bool {
+        match (self.peer_position(), own) {
+            (Some(peer), Some(own)) => peer < own,
+            _ => false,
+        }
+    }
+
+    /// Derives from the tree states of both ends whether the link is lazy. By the time `settled`, the
+    /// broadcasts that are under way now have arrived.
+    fn update_laziness(&mut self, now: Time, had_position: bool, settled: Time) {
+        self.is_lazy = match (self.sent, self.received) {
+            (Some(own), Some(peer)) => {
+                own.position.root == peer.position.root && !own.is_child && !peer.is_child
+            }
+            _ => false,
+        };
+        let is_eager_to_tree_node = !self.is_lazy && self.received.is_some();
+        if !had_position || is_eager_to_tree_node {
+            self.is_relied_on = true;
+        }
+        if self.grafted_until.is_some_and(|until| until <= now) {
+            self.grafted_until = None;
+        }
+        // A link that has just become lazy stays eager for the broadcasts that count on it.
+        if self.is_lazy && self.is_relied_on {
+            self.is_relied_on = false;
+            self.grafted_until = self.grafted_until.max(Some(settled));
+        }
     }
 }
 
 impl Tree {
-    pub(super) fn branch(&self, link: LinkId) -> Option<&Branch> {
-        self.branches.get(&link)
+    /// Returns `None` if the other end knows no trees. Such a link is always eager.
+    pub(super) fn link_state(&self, link: LinkId) -> Option<&LinkState> {
+        self.links.get(&link)
     }
 
     /// The links of the peers that know trees.
-    pub(super) fn links(&self) -> impl Iterator<Item = LinkId> {
-        self.branches.iter().filter(|(_, it)| it.purpose.is_some()).map(|(link, _)| *link)
+    pub(super) fn peer_links(&self) -> impl Iterator<Item = LinkId> {
+        self.links.iter().filter(|(_, state)| state.is_of_peer()).map(|(link, _)| *link)
     }
 
     pub(super) fn add(&mut self, link: LinkId) {
-        self.branches.insert(link, Branch { round_trip: FAR, ..Branch::default() });
+        self.links.insert(link, LinkState { round_trip: FAR, ..LinkState::default() });
     }
 
     pub(super) fn remove(&mut self, link: LinkId) {
-        self.branches.remove(&link);
+        self.links.remove(&link);
     }
 
+    /// Sets the purposes of the links of all peers. Any other link belongs to no peer.
     pub(super) fn set_purposes(&mut self, purposes: impl Iterator<Item = (LinkId, Purpose)>) {
-        self.branches.values_mut().for_each(|branch| branch.purpose = None);
+        for state in self.links.values_mut() {
+            state.purpose = None;
+        }
         for (link, purpose) in purposes {
-            if let Some(branch) = self.branches.get_mut(&link) {
-                branch.purpose = Some(purpose);
+            if let Some(state) = self.links.get_mut(&link) {
+                state.purpose = Some(purpose);
             }
         }
     }
 
     pub(super) fn on_round_trip(&mut self, link: LinkId, time: Duration) {
-        if let Some(branch) = self.branches.get_mut(&link) {
-            branch.round_trip = branch.round_trip.min(time.as_millis().try_into().unwrap_or(FAR));
+        if let Some(state) = self.links.get_mut(&link) {
+            state.round_trip = state.round_trip.min(time.as_millis().try_into().unwrap_or(FAR));
         }
     }
 
-    pub(super) fn on_stance(&mut self, now: Time, link: LinkId, stance: Option<Stance>) {
-        let Some(branch) = self.branches.get_mut(&link) else { return };
-        let (second, count) = branch.changes;
+    /// Notes the tree state of a peer. It takes effect in the next [`review`](Self::review).
+    pub(super) fn on_tree_state(&mut self, now: Time, link: LinkId, received: Option<TreeState>) {
+        let Some(state) = self.links.get_mut(&link) else { return };
+        let (second, count) = state.changes;
         let count = if second == now.as_secs() { count.saturating_add(1) } else { 1 };
-        branch.changes = (now.as_secs(), count);
-        branch.heard = stance.filter(|_| count <= MAX_CHANGES);
+        state.changes = (now.as_secs(), count);
+        // Each change can make this node send its own state to all peers, so their rate is limited.
+        state.received = if count <= MAX_CHANGES { received } else { None };
     }
 
+    /// Makes a link eager for a while, because its peer had to fetch a broadcast.
     pub(super) fn graft(&mut self, now: Time, link: LinkId) {
-        if let Some(branch) = self.branches.get_mut(&link) {
-            branch.grafted_until = Some(now + GRAFTED_FOR);
+        if let Some(state) = self.links.get_mut(&link) {
+            state.grafted_until = Some(now + GRAFTED_FOR);
         }
     }
 
@@ -175,106 +234,149 @@ impl Tree {
     }
 
     /// Whether the node could become the root of a new tree.
-    pub(super) fn is_missing(&self) -> bool {
-        self.position.is_none() && self.detached_until.is_none() && !self.branches.is_empty()
+    pub(super) fn needs_root(&self) -> bool {
+        self.position.is_none() && self.detached_until.is_none() && !self.links.is_empty()
     }
 
-    pub(super) fn plant(&mut self, root: (Time, u32)) {
-        self.branches.values_mut().for_each(|branch| branch.is_relied_on = true);
+    pub(super) fn become_root(&mut self, root: (Time, u32)) {
+        debug_assert!(self.position.is_none(), "only a node outside any tree begins one");
+        // The node had no position, so it has pushed its latest broadcast on every link.
+        for state in self.links.values_mut() {
+            state.is_relied_on = true;
+        }
         self.position = Some(Position { root, distance: 0 });
     }
 
     /// How much later than a peer this node can get a broadcast from a sound tree.
     pub(super) fn detour(&self) -> Duration {
-        let peers = self.branches.values().filter_map(Branch::peer_position);
-        let farthest = peers.chain(self.position).map(|it| it.distance).max().unwrap_or(0);
+        let positions =
+            self.links.values().filter_map(LinkState::peer_position).chain(self.position);
+        let farthest = positions.map(|position| position.distance).max().unwrap_or(0);
         Duration::from_millis(farthest.min(FAR).into())
     }
 
     /// When [`review`](Self::review) has something to end.
     pub(super) fn poll_timeout(&self) -> Option<Time> {
-        let grafts = self.branches.values().filter_map(|branch| branch.grafted_until);
+        let grafts = self.links.values().filter_map(|state| state.grafted_until);
         grafts.chain(self.detached_until).min()
     }
 
-    /// Follows any change, and returns what the peers have to be told.
-    pub(super) fn review(&mut self, now: Time) -> Vec<(LinkId, Option<Stance>)> {
+    /// Chooses the parent and the eager links anew, and returns the tree states that have to be sent.
+    pub(super) fn review(&mut self, now: Time) -> Vec<(LinkId, Option<TreeState>)> {
         let had_position = self.position.is_some();
         self.choose_parent(now);
-        let (settled, mut news) = (now + self.detour(), Vec::new());
+        debug_assert!(self.parent.is_none() || self.position.is_some(), "a child has a position");
+
+        let settled = now + self.detour();
         let needed = self.needed_spares();
-        for link in Vec::from_iter(self.branches.keys().copied()) {
-            let Some(branch) = self.branches.get_mut(&link) else { continue };
-            let stance = self.position.zip(branch.purpose).map(|(position, purpose)| Stance {
-                position,
-                is_child: self.parent == Some(link),
-                is_spare: purpose == Purpose::Spare,
-                is_needed: needed.contains(&link),
-            });
-            if std::mem::replace(&mut branch.told, stance) != stance {
-                news.push((link, stance));
+        let mut to_send = Vec::new();
+        for link in Vec::from_iter(self.links.keys().copied()) {
+            let Some(state) = self.links.get_mut(&link) else { continue };
+            let is_parent = self.parent == Some(link);
+            let own = match (self.position, state.purpose) {
+                (Some(position), Some(purpose)) => Some(TreeState {
+                    position,
+                    is_child: is_parent,
+                    is_spare: purpose == Purpose::Spare,
+                    is_needed: needed.contains(&link),
+                }),
+                _ => None,
+            };
+            if state.sent != own {
+                state.sent = own;
+                to_send.push((link, own));
             }
-            branch.is_lazy = stance.zip(branch.heard).is_some_and(|(own, other)| {
-                own.position.root == other.position.root && !own.is_child && !other.is_child
-            });
-            branch.is_relied_on |= !had_position || !branch.is_lazy && branch.heard.is_some();
-            branch.grafted_until.take_if(|until| *until <= now);
-            if branch.is_lazy && std::mem::take(&mut branch.is_relied_on) {
-                branch.grafted_until = branch.grafted_until.max(Some(settled));
-            }
+            state.update_laziness(now, had_position, settled);
+            debug_assert!(
+                !is_parent || state.is_eager(),
+                "the link to the parent carries payloads"
+            );
         }
         self.choose_backups();
-        news
+        to_send
     }
 
     /// The spare links that bring the node to [`MIN_USED`]. A node dials no peer that has dialled it, so most of its links
     /// can be the spare ones of others.
     fn needed_spares(&self) -> Vec<LinkId> {
-        let peers = || self.branches.iter().filter(|(_, branch)| branch.is_of_peer());
-        let used = peers().filter(|(_, branch)| !branch.is_spare()).count();
-        let spare = peers().filter(|(_, branch)| branch.is_spare()).map(|(link, _)| *link);
+        let peers = || self.links.iter().filter(|(_, state)| state.is_of_peer());
+        let used = peers().filter(|(_, state)| !state.is_spare()).count();
+        let spare = peers().filter(|(_, state)| state.is_spare()).map(|(link, _)| *link);
         spare.take(MIN_USED.saturating_sub(used)).collect()
     }
 
     fn choose_parent(&mut self, now: Time) {
-        self.detached_until.take_if(|until| *until <= now);
-        if self.detached_until.is_some() {
-            return;
+        match self.detached_until {
+            Some(until) if now < until => return,
+            _ => self.detached_until = None,
         }
-        let best_of = |may: &dyn Fn(&Branch) -> bool| {
-            let branches = self.branches.iter().filter(|(_, branch)| may(branch));
-            branches.filter_map(|(link, branch)| Some((branch.offer()?, *link))).min()
-        };
-        // A small gain is not worth the notices of all descendants.
-        let worth = self.position.map(|it| Position { distance: it.distance / 8 * 7, ..it });
-        let is_nearer = |it: &Branch| it.peer_position().is_some_and(|it| Some(it) < self.position);
-        if let Some((offer, link)) = best_of(&|_| true)
-            && worth.is_none_or(|worth| offer < worth)
+        if let Some((position, link)) = self.best_parent(|_| true)
+            && self.is_worth_moving_to(position)
         {
-            (self.position, self.parent) = (Some(offer), Some(link));
-        } else if self.parent.is_some_and(|link| !self.branch(link).is_some_and(is_nearer)) {
-            self.parent = best_of(&is_nearer).map(|(_, link)| link);
-            if self.parent.is_none() {
-                (self.position, self.detached_until) = (None, Some(now + DETACHED_FOR));
+            self.position = Some(position);
+            self.parent = Some(link);
+        } else if !self.has_feasible_parent() {
+            self.replace_parent(now);
+        }
+        debug_assert!(self.has_feasible_parent(), "a parent is nearer to the root than its child");
+    }
+
+    /// The best position that this node can have below one of some peers, and the link to that peer.
+    fn best_parent(&self, is_candidate: impl Fn(&LinkState) -> bool) -> Option<(Position, LinkId)> {
+        let candidates = self.links.iter().filter(|(_, state)| is_candidate(state));
+        candidates.filter_map(|(link, state)| Some((state.position_as_child()?, *link))).min()
+    }
+
+    /// Whether a position has an older root, or saves more than an eighth of the distance. A smaller gain is not
+    /// worth the control messages of all descendants.
+    fn is_worth_moving_to(&self, new: Position) -> bool {
+        match self.position {
+            Some(own) => new < Position { distance: own.distance / 8 * 7, ..own },
+            None => true,
+        }
+    }
+
+    /// Whether the parent is still a peer, and nearer to the root than this node. That holds if there is no parent.
+    fn has_feasible_parent(&self) -> bool {
+        let Some(parent) = self.parent else { return true };
+        self.link_state(parent).is_some_and(|state| state.is_nearer_than(self.position))
+    }
+
+    /// Takes another peer that is nearer to the root. The node keeps its position, so its children can stay.
+    fn replace_parent(&mut self, now: Time) {
+        match self.best_parent(|state| state.is_nearer_than(self.position)) {
+            Some((_, link)) => self.parent = Some(link),
+            // Any other peer can be a descendant, and would close a cycle.
+            None => {
+                self.parent = None;
+                self.position = None;
+                self.detached_until = Some(now + DETACHED_FOR);
             }
         }
     }
 
     /// An author sends to two peers at least, and to one that it has dialled. So no single peer, and none that has
-    /// come by itself, can make it wait, or be the only one with its last words.
+    /// come by itself, can make it wait, or be the only one with its final broadcasts.
     fn choose_backups(&mut self) {
-        self.branches.values_mut().for_each(|branch| branch.is_backup = false);
-        self.add_backup(1, |it| it.purpose == Some(Purpose::Dialled));
-        self.add_backup(2, |it| it.purpose.is_some());
+        for state in self.links.values_mut() {
+            state.is_backup = false;
+        }
+        self.add_backup(1, |state| state.purpose == Some(Purpose::Dialled));
+        self.add_backup(2, LinkState::is_of_peer);
     }
 
-    fn add_backup(&mut self, wanted: usize, counts: fn(&Branch) -> bool) {
-        let carries = |branch: &Branch| !branch.is_lazy || branch.is_backup;
-        if self.branches.values().filter(|it| counts(it) && carries(it)).count() < wanted {
-            let others = self.branches.values_mut().filter(|it| counts(it) && !carries(it));
-            if let Some(nearest) = others.min_by_key(|it| it.cost()) {
-                nearest.is_backup = true;
-            }
+    /// Makes the cheapest lazy candidate a backup, unless `wanted` candidates get this node's payloads already.
+    fn add_backup(&mut self, wanted: usize, is_candidate: fn(&LinkState) -> bool) {
+        // A graft does not count, because it ends by itself.
+        let gets_payloads = |state: &LinkState| !state.is_lazy || state.is_backup;
+        let candidates = self.links.values().filter(|state| is_candidate(state));
+        if candidates.filter(|state| gets_payloads(state)).count() >= wanted {
+            return;
+        }
+        let others =
+            self.links.values_mut().filter(|state| is_candidate(state) && !gets_payloads(state));
+        if let Some(cheapest) = others.min_by_key(|state| state.cost()) {
+            cheapest.is_backup = true;
         }
     }
 }

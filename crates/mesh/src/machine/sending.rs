@@ -127,8 +127,8 @@ impl Mesh {
 
     /// The node is about to stop, and so will answer no request for its latest broadcasts.
     #[cfg(feature = "plain")]
-    pub(crate) fn send_last_words(&mut self, now: Time) {
-        self.broadcast.send_last_words(&mut self.cx, now);
+    pub(crate) fn push_before_close(&mut self, now: Time) {
+        self.broadcast.push_before_close(&mut self.cx, now);
         self.drain(now);
     }
 

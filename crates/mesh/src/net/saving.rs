@@ -87,7 +87,7 @@ impl MeshSocket {
 
     async fn close_now(&self) -> Result<(), SaveError> {
         // A node that has stopped reports that below.
-        let _ = self.call(|mesh, now| mesh.send_last_words(now));
+        let _ = self.call(|mesh, now| mesh.push_before_close(now));
         #[cfg(feature = "store")]
         if let Some(file) = self.file() {
             let (closing, node) = (file.clone(), self.node().clone());

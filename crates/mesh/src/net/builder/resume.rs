@@ -26,7 +26,7 @@ impl MeshBuilder {
             adopts,
             is_shortcut: self.is_shortcut,
         };
-        let parts = self.protocols.iter().filter_map(|it| it.part()).collect();
+        let parts = self.protocols.iter().filter_map(|protocol| protocol.part()).collect();
         let mut opened = Opened::new(path, placement, self.key.clone(), parts).await?;
         let file = &mut opened.file;
         self.keep_revocations(&file.revocations, adopts)?;
