@@ -60,7 +60,11 @@ pub(crate) fn join(
     let Some(last) = lasts.max_by(|one, two| one.cmp_as_last(two)).cloned() else {
         // A base with an overlay keeps that, so the winner is the record without one.
         let entries = table.entries_of(key).map(|(key, _)| (key, None)).collect();
-        return new.overlay.is_none().then(|| Joined { record: new.clone(), entries });
+        return if new.overlay.is_none() {
+            Some(Joined { record: new.clone(), entries })
+        } else {
+            None
+        };
     };
     let base_term = base.as_ref().map_or(0, |base| base.record.stamp.term);
     let expiries = overlays().filter_map(|overlay| overlay.expiry.as_ref());
@@ -97,7 +101,8 @@ pub(crate) fn resolve(
     let unchanged = held.filter(has_same_ground);
 
     // The entries that are still to be applied to the value, and those that change in the table.
-    let (mut deciding, mut entries) = (BTreeMap::new(), BTreeMap::new());
+    let mut deciding = BTreeMap::new();
+    let mut entries = BTreeMap::new();
     if unchanged.is_none() {
         // Another base or deadline can remove any entry that is held.
         for (key, held) in table.entries_of(key) {
@@ -121,6 +126,10 @@ pub(crate) fn resolve(
             deciding.insert(key, new);
         }
     }
+    debug_assert!(
+        deciding.values().all(|entry| entry.stamp.term > overlay.base_term()),
+        "only an entry above the base changes the value"
+    );
     let map = apply(&mut table.editor, &mut overlay, unchanged.and_then(Record::live), &deciding);
     let value = shown(&overlay, map);
     Joined { record: overlay.into_record(value, source), entries }
@@ -189,9 +198,14 @@ fn shown(overlay: &Overlay, map: RawValue) -> Option<RawValue> {
 pub(crate) fn outlasts(touch: &Touch, base: &Record) -> bool {
     let is_value = base.is_expired() || (base.live().is_some() && !base.is_placeholder());
     let term = base.stamp.term;
-    touch.stamp.term > term || (touch.stamp.term == term && touch.follows == Some(term) && is_value)
+    match touch.stamp.term.cmp(&term) {
+        Ordering::Greater => true,
+        Ordering::Equal => touch.follows == Some(term) && is_value,
+        Ordering::Less => false,
+    }
 }
 
+/// Rule 1: the higher term wins, then a base that has not expired, and then the higher stamp.
 fn join_bases(held: Base, new: Base) -> Base {
     let rank = |base: &Base| (base.record.stamp.term, !base.record.is_expired());
     if rank(&held) != rank(&new) {
@@ -204,24 +218,27 @@ fn join_bases(held: Base, new: Base) -> Base {
     let is_new = new.record.stamp.cmp(&held.record.stamp).then(theirs.cmp(&own)).is_gt();
     let (mut winner, loser) = if is_new { (new, held) } else { (held, new) };
     // Only a later write takes an entry out of a copy. So this needs no tombstone, however long ago that was.
-    if let Some((value, other)) = winner.record.live().zip(loser.record.live())
-        && own == theirs
-    {
-        let encoded = |(name, value)| (RawValue::canonical(&name), RawValue::canonical(&value));
-        let kept: Vec<_> = entries_of(other).map(encoded).collect();
-        let kept: BTreeMap<_, _> =
-            kept.iter().map(|(name, value)| (name.as_bytes(), value)).collect();
-        let gone = entries_of(value).filter(|entry| {
-            let (name, value) = encoded(*entry);
-            kept.get(name.as_bytes()) != Some(&&value)
-        });
-        let gone: Vec<_> = gone.map(|(name, _)| (name, None)).collect();
-        if !gone.is_empty() {
-            let rest = RawValue::with_entries(Some(value), gone);
-            winner.shrink(rest);
-        }
+    if own == theirs {
+        keep_common_entries(&mut winner, &loser);
     }
     winner
+}
+
+/// Takes the entries out of a base that another copy of the same `set` has lost.
+fn keep_common_entries(base: &mut Base, copy: &Base) {
+    let (Some(value), Some(other)) = (base.record.live(), copy.record.live()) else { return };
+    let encoded = |(name, value)| (RawValue::canonical(&name), RawValue::canonical(&value));
+    let kept: Vec<_> = entries_of(other).map(encoded).collect();
+    let kept: BTreeMap<_, _> = kept.iter().map(|(name, value)| (name.as_bytes(), value)).collect();
+    let gone = entries_of(value).filter(|entry| {
+        let (name, value) = encoded(*entry);
+        kept.get(name.as_bytes()) != Some(&&value)
+    });
+    let gone: Vec<_> = gone.map(|(name, _)| (name, None)).collect();
+    if !gone.is_empty() {
+        let rest = RawValue::with_entries(Some(value), gone);
+        base.shrink(rest);
+    }
 }
 
 fn is_same(one: &Record, other: &Record) -> bool {

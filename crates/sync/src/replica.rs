@@ -1,5 +1,9 @@
 //! The replicated dictionary as a protocol on a mesh: passes messages, timers and the calls of users to the
 //! modules that handle them.
+//!
+//! A write of this node goes from `replica/write.rs` to a [`Writer`]. One of another node goes from
+//! `on_message` to [`Remote`], which relays it and [joins](crate::merge_rule) it with what is held. Both end in
+//! [`Store::put`]. What a broadcast has not brought, [`Comparisons`] fetch.
 
 pub(crate) mod export;
 mod locks;
@@ -122,6 +126,33 @@ impl Replica {
         }
     }
 
+    /// Passes a message to the module that handles it.
+    fn dispatch(&mut self, cx: &mut Context<'_, Self>, received: &Received) {
+        let is_broadcast = received.kind() == MainFlag::Broadcast;
+        let Self { store, legacy, comparisons, .. } = self;
+        let compares = comparisons.includes(received.neighbour());
+        let mut remote = Remote { store, legacy, comparisons };
+        match received.sub_flag() {
+            Some(SubFlag::Store) => remote.on_store(cx, received),
+            Some(SubFlag::Delta) => remote.on_delta(cx, received),
+            Some(SubFlag::Other(LEASES)) if is_broadcast => remote.on_leases(cx, received),
+            // Records are an update or a batch if they are broadcast, and otherwise answer a fetch.
+            Some(SubFlag::Other(RECORDS)) if is_broadcast => remote.on_update(cx, received),
+            Some(SubFlag::Other(RECORDS)) if compares => remote.on_records(cx, received),
+            // A comparison is between two: a broadcast would make every node answer.
+            Some(SubFlag::Other(flag @ (STATE | ASK | HASHES))) if !is_broadcast && compares => {
+                remote.on_comparison(cx, received, flag);
+            }
+            Some(SubFlag::Other(LOCKS)) => {
+                let is_well_formed = self.locks.on_message(cx, received);
+                if !is_well_formed {
+                    self.store.counts.malformed += 1;
+                }
+            }
+            _ => self.store.counts.malformed += 1,
+        }
+    }
+
     /// Undoes what a wrong clock has done, once it is right.
     fn repair_dates(&mut self, cx: &mut Context<'_, Self>) {
         let is_corrected = self.clock_repair.is_corrected(cx);
@@ -177,6 +208,7 @@ impl Protocol for Replica {
         // Each value is a broadcast, with its key, names and times.
         let largest = config.max_value.saturating_add(config.max_key).saturating_add(AROUND_VALUE);
         mesh.max_broadcast = mesh.max_broadcast.max(largest);
+        // The replica relays writes itself, because not every peer can read each of them.
         mesh.relayed_above.extend([SubFlag::Store, SubFlag::Delta]);
         mesh.relayed_above.extend([STATE, ASK, HASHES].map(SubFlag::Other));
     }
@@ -229,31 +261,10 @@ impl Protocol for Replica {
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, received: &Received) {
-        let is_broadcast = received.kind() == MainFlag::Broadcast;
-        let Self { store, legacy, comparisons, .. } = self;
         // Own writes that still wait are older than whatever this message causes.
-        store.send_batch(cx);
-        store.on_time_of_peer(cx, received.time());
-        let compares = comparisons.includes(received.neighbour());
-        let mut remote = Remote { store, legacy, comparisons };
-        match received.sub_flag() {
-            Some(SubFlag::Store) => remote.on_store(cx, received),
-            Some(SubFlag::Delta) => remote.on_delta(cx, received),
-            Some(SubFlag::Other(LEASES)) if is_broadcast => remote.on_leases(cx, received),
-            Some(SubFlag::Other(RECORDS)) if is_broadcast => remote.on_update(cx, received),
-            Some(SubFlag::Other(RECORDS)) if compares => remote.on_records(cx, received),
-            // A comparison is between two: a broadcast would make every node answer.
-            Some(SubFlag::Other(flag @ (STATE | ASK | HASHES))) if !is_broadcast && compares => {
-                remote.on_comparison(cx, received, flag);
-            }
-            Some(SubFlag::Other(LOCKS)) => {
-                let is_well_formed = self.locks.on_message(cx, received);
-                if !is_well_formed {
-                    self.store.counts.malformed += 1;
-                }
-            }
-            _ => self.store.counts.malformed += 1,
-        }
+        self.store.send_batch(cx);
+        self.store.on_time_of_peer(cx, received.time());
+        self.dispatch(cx, received);
         send_changed_maps(cx, &mut self.writer());
     }
 
@@ -262,7 +273,9 @@ impl Protocol for Replica {
         self.store.sources.insert(peer.id, Source::peer(peer.id));
         self.locks.on_connected(cx, peer);
         let compares = can(cx, peer.link, Self::CAPABILITY);
-        if compares && !can(cx, peer.link, Capability::ENTRIES) {
+        // A release that knows no entries compares whole maps, which this node keeps in a mirror.
+        let is_older_release = compares && !can(cx, peer.link, Capability::ENTRIES);
+        if is_older_release {
             if self.store.older_peers.is_empty() {
                 self.store.met_older = (clock(cx), self.store.synced);
             }
@@ -309,7 +322,9 @@ impl Protocol for Replica {
 
     fn flush(&mut self, cx: &mut Context<'_, Self>) {
         // Answers and the mirror must get no record without its signature.
-        if self.comparisons.busy() > 0 || (self.store.signs && !self.store.older_peers.is_empty()) {
+        let is_comparing = self.comparisons.busy() > 0;
+        let has_signed_mirror = self.store.signs && !self.store.older_peers.is_empty();
+        if is_comparing || has_signed_mirror {
             self.store.send_batch(cx);
         }
         // Values can have expired while the node was offline.

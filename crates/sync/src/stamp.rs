@@ -123,8 +123,10 @@ impl Stamp {
 
     /// Whether its author certainly had not seen a write that it beats.
     pub(crate) fn is_unaware_of(&self, other: &Self) -> bool {
+        if self.term == other.term {
+            return true;
+        }
         match self.to_start() {
-            _ if self.term == other.term => true,
             Start::Seen(second) => self.is_first() || second < other.written(),
             Start::Rank => false,
         }
@@ -182,34 +184,41 @@ impl Write<'_> {
     pub(crate) fn over(&self, held: &Stamp, is_alike: bool) -> Stamp {
         let is_own = held.owner == *self.owner;
         let time = if is_own { self.time.max(held.time) } else { self.time };
-        let tick = first_term(time, self.lease > 0);
         // Only an unbroken run of this owner's plain writes is counted.
         let seq = if is_own && held.marks() == 0 { held.next_seq(time).unwrap_or(0) } else { 0 };
+        // The rest of a burst shares a term, so that the terms of a busy key do not run ahead of the clock.
         if is_alike && seq >= BURST {
             return self.stamp(held.term, held.start, time, seq);
         }
-        self.stamp(tick.max(held.term.saturating_add(1)), held.time.min(time), time, seq)
+        // This is the step of the hybrid logical clock.
+        let term = first_term(time, self.lease > 0).max(held.term.saturating_add(1));
+        let start = held.time.min(time);
+        self.stamp(term, start, time, seq)
     }
 
     /// The stamp of a new lease of the same value: it wins over `held`, by as little as the order allows.
     pub(crate) fn renewal(&self, held: &Stamp) -> Stamp {
-        let (time, kind) = (self.time.max(held.time), held.marks());
+        let time = self.time.max(held.time);
+        let marks = held.marks();
         if held.owner == *self.owner {
             return match held.next_seq(time) {
                 Some(seq) => self.stamp(held.term, held.start, time, seq),
-                None => self.stamp(held.term, held.start, time + 1, kind),
+                // No higher `seq` is left in this second, so the next second has to win.
+                None => self.stamp(held.term, held.start, time + 1, marks),
             };
         }
-        Stamp { seq: kind | BORROWED, ..self.just_over(held, true) }
+        Stamp { seq: marks | BORROWED, ..self.just_over(held, true) }
     }
 
     /// The stamp of a write that wins over `held` within its term. A placeholder must not count as borrowed, because
     /// rs2p 0.1.0 would then repeat the deletion that it replaces.
     pub(crate) fn just_over(&self, held: &Stamp, is_borrowed: bool) -> Stamp {
-        let (time, seq) = (self.time.max(held.time), if is_borrowed { BORROWED } else { 0 });
+        let time = self.time.max(held.time);
+        let seq = if is_borrowed { BORROWED } else { 0 };
         match held.start.checked_sub(1) {
+            // Within a term, the lower start wins.
             Some(start) => self.stamp(held.term, start, time, seq),
-            // After a billion of these, or from a faulty author.
+            // The start is 0 only after a billion such writes, or if its author is faulty.
             None => self.stamp(held.term.saturating_add(1), time, time, seq),
         }
     }
@@ -218,7 +227,8 @@ impl Write<'_> {
     pub(crate) fn redated(&self, held: &Stamp, highest: u64) -> Stamp {
         let borrowed = if held.owner == *self.owner { 0 } else { BORROWED };
         // In a higher term, it could beat a write that has replaced it elsewhere.
-        let (term, start) = (held.term.min(highest), held.start.min(REDATED).min(self.time));
+        let term = held.term.min(highest);
+        let start = held.start.min(REDATED).min(self.time);
         self.stamp(term, start, self.time, held.marks() | borrowed)
     }
 

@@ -194,41 +194,60 @@ impl Store {
     pub(crate) fn put(&mut self, cx: &mut Cx<'_>, key: &[u8], new: impl Into<Joined>) {
         let Joined { mut record, mut entries } = new.into();
         debug_assert!(!is_reserved(key), "an entry changes together with its map");
-        debug_assert!(record.stamps().all(|stamp| stamp.start <= stamp.time));
         debug_assert!(
-            entries.values().flatten().all(|entry| entry.stamp.term > record.base_term())
+            record.stamps().all(|stamp| stamp.start <= stamp.time),
+            "a write starts no later than it is dated"
+        );
+        debug_assert!(
+            entries.values().flatten().all(|entry| entry.stamp.term > record.base_term()),
+            "a base removes the entries up to its term"
         );
         let expires = record.expiry().is_some();
+        // A value can have expired on its way, and then no reader may see it.
         record.expire_at(key, clock(cx));
         let held = self.table.get(key);
         let held = held.as_ref();
-        if record.overlay.is_none() && held.is_some_and(|held| held.overlay.is_some()) {
+        let replaces_overlay =
+            record.overlay.is_none() && held.is_some_and(|held| held.overlay.is_some());
+        if replaces_overlay {
+            // A `set` or a deletion replaces the whole map, so all its entries go.
             entries = self.table.entries_of(key).map(|(key, _)| (key, None)).collect();
         }
+
         self.on_replacing(key, held, &record);
         let key = self.table.own_key(key);
         let is_deferred = self.report_change(cx, &key, held, &record);
         self.dates.note(record.latest(), record.stamps().any(|stamp| self.is_own(stamp)));
+
         let removes = entries
             .values()
             .any(|entry| entry.as_ref().is_none_or(|record| record.value.is_none()));
         let is_saved = self.note_overlay(&key, held, &record, removes);
-        let is_dead = record.live().is_none();
+        let has_value = record.live().is_some();
         self.hold(&key, record, is_saved);
         if is_deferred {
             self.table.report_later(&key);
         }
+        self.put_entries(entries);
+
+        // A value also takes the room of expired records that wait.
+        self.forget_deletions(cx);
+        if expires && has_value {
+            // This value can be the next one to expire, so the timer is set anew.
+            self.expire(cx);
+        }
+    }
+
+    /// Holds the entries that change with their map, and removes those that are `None`.
+    fn put_entries(&mut self, entries: BTreeMap<Key, Option<Record>>) {
         for (key, entry) in entries {
             self.on_replacing_entry(&key, entry.as_ref());
             match entry {
                 Some(entry) => self.hold(&key, entry, false),
-                None => drop(self.remove(&key)),
+                None => {
+                    self.remove(&key);
+                }
             }
-        }
-        // A value also takes the room of expired records that wait.
-        self.forget_deletions(cx);
-        if expires && !is_dead {
-            self.expire(cx);
         }
     }
 
@@ -251,6 +270,7 @@ impl Store {
         let is_same_write = held.is_some_and(|held| {
             held.stamp.is_of(&new.stamp.owner, new.stamp.time) && held.stamp.seq == new.stamp.seq
         });
+        // A release keeps the value, and is reported once.
         if is_same_value && new.is_released() {
             let is_known = is_same_write && held.is_some_and(Record::is_released);
             if !is_known {
@@ -273,7 +293,8 @@ impl Store {
         false
     }
 
-    /// `is_saved`: the row of this key stays as it is.
+    /// Puts a record into the table, and notes the change for running fetches and for the file. If it `is_saved`,
+    /// its row in the file stays as it is.
     fn hold(&mut self, key: &Key, record: Record, is_saved: bool) {
         if let Some(changed) = &mut self.changed {
             changed.push(position(key));
@@ -396,9 +417,12 @@ impl Store {
             }
             // A record from the future has replaced others, which this node does not know any more.
             Some(held) => held.stamp.term,
+            // Other nodes can still hold a deletion of the key that this node has forgotten.
             None => self.forgotten,
         };
-        let (stamp, highest) = (write.first(), ceiling(clock(cx), self.config.leasing));
+        let stamp = write.first();
+        // The replaced term can lie in the future, and peers would refuse a write above it.
+        let highest = ceiling(clock(cx), self.config.leasing);
         Stamp { term: stamp.term.max(replaced.min(highest) + 1), ..stamp }
     }
 

@@ -1,4 +1,9 @@
-//! Writes of this node.
+//! Makes the writes of this node. [`Writer::write`] shows their path:
+//!
+//! 1. `begin` checks that the node can send.
+//! 2. `prepare` checks the lease and the limits, and gives the write its [stamp](crate::stamp).
+//! 3. `send_store` broadcasts it, which also signs it.
+//! 4. [`Store::put`] holds it. That comes last, so a write that cannot be sent changes no record.
 
 mod delta;
 mod redate;
@@ -67,7 +72,9 @@ impl Writer<'_> {
         check_peers_read(cx)?;
         let mut record = self.prepare(cx, key, &edit, options)?;
         // Legacy peers only read single writes.
-        if self.legacy.has_peers() || !self.store.add_to_batch(cx, key, &record) {
+        let is_batched = !self.legacy.has_peers() && self.store.add_to_batch(cx, key, &record);
+        if !is_batched {
+            // The writes that wait in the batch are older, so they leave first.
             self.store.send_batch(cx);
             self.send_store(cx, key, &mut record)?;
             self.store.put(cx, key, record);
@@ -76,6 +83,7 @@ impl Writer<'_> {
         Ok(())
     }
 
+    /// Sets a key, or deletes it if the value is `nil`.
     pub(crate) fn write_value(
         &mut self,
         cx: &mut Cx<'_>,
@@ -87,6 +95,7 @@ impl Writer<'_> {
         self.write(cx, key, &edit, options)
     }
 
+    /// Writes several keys in one message, all or none.
     pub(crate) fn update_with(
         &mut self,
         cx: &mut Cx<'_>,
@@ -94,39 +103,61 @@ impl Writer<'_> {
         options: &WriteOptions,
     ) -> Result<(), WriteError> {
         self.begin(cx)?;
-        let mut records = Vec::with_capacity(items.len());
-        let (mut keys, mut bytes) = (0, 0);
-        for (key, value) in items {
-            let edit = edit_to(cx, value)?;
-            let record = self.prepare(cx, key, &edit, options)?;
-            let held = self.store.table.get(key).filter(|held| held.live().is_some());
-            if held.is_none() && record.value.is_some() {
-                keys += 1;
-            }
-            bytes += record.size(key).saturating_sub(held.map_or(0, |held| held.size(key)));
-            records.push((Key::from(&key[..]), record));
-        }
-        self.store.check_own_room(keys, bytes)?;
+        let mut records = self.prepare_update(cx, items, options)?;
         if records.is_empty() {
             return Ok(());
         }
-        self.store.sign_together(cx, &mut records);
-        let mut sent = broadcast_update(cx, &records);
-        if sent.is_err() && records.iter().any(|(_, record)| record.shares_signature()) {
-            // With a signature for each record, the message is shorter.
-            for (key, record) in &mut records {
-                self.store.sign(cx, key, record);
-            }
-            sent = broadcast_update(cx, &records);
-        }
-        sent?;
+        self.send_update(cx, &mut records)?;
         for (key, record) in records {
             self.store.counts.written += 1;
+            // Legacy peers do not read the message, so they get each key on its own.
             let before = self.legacy.before_change(self.store, &key);
             self.store.put(cx, &key, record);
             self.legacy.pass_on(self.store, &key, before, None);
         }
         Ok(())
+    }
+
+    /// The records of an update, if this node may write each of them, and has room for all together.
+    fn prepare_update(
+        &mut self,
+        cx: &mut Cx<'_>,
+        items: &BTreeMap<Bytes, Value>,
+        options: &WriteOptions,
+    ) -> Result<Vec<(Key, Record)>, WriteError> {
+        let mut records = Vec::with_capacity(items.len());
+        let mut new_keys = 0;
+        let mut growth = 0;
+        for (key, value) in items {
+            let edit = edit_to(cx, value)?;
+            let record = self.prepare(cx, key, &edit, options)?;
+            let held = self.store.table.get(key).filter(|held| held.live().is_some());
+            if held.is_none() && record.value.is_some() {
+                new_keys += 1;
+            }
+            growth += record.size(key).saturating_sub(held.map_or(0, |held| held.size(key)));
+            records.push((Key::from(&key[..]), record));
+        }
+        self.store.check_own_room(new_keys, growth)?;
+        Ok(records)
+    }
+
+    /// Signs the records of an update, and broadcasts them.
+    fn send_update(
+        &mut self,
+        cx: &mut Cx<'_>,
+        records: &mut [(Key, Record)],
+    ) -> Result<(), SendError> {
+        self.store.sign_together(cx, records);
+        let sent = broadcast_update(cx, records);
+        if sent.is_ok() || !records.iter().any(|(_, record)| record.shares_signature()) {
+            return sent;
+        }
+        // With a signature for each record, the message is shorter.
+        for (key, record) in records.iter_mut() {
+            self.store.sign(cx, key, record);
+        }
+        broadcast_update(cx, records)
     }
 
     /// Makes a write here, and sends it to all nodes.
@@ -171,15 +202,27 @@ impl Writer<'_> {
         let (me, clock) = (self.store.me(cx), clock(cx));
         let write =
             Write { owner: &me, time, lease: self.lease_of(key, options.lease, clock), ttl };
-        // A placeholder and its deletion beat no write of a user that this node has not seen.
-        let is_of_lock =
-            value.as_ref().or(live.and_then(Record::live)).is_some_and(placeholder::is);
+        let is_of_lock = match &value {
+            Some(value) => placeholder::is(value),
+            None => live.is_some_and(Record::is_placeholder),
+        };
         let known = held.as_ref().filter(|held| !self.store.is_misdated(cx, held));
         let stamp = match known {
+            // A placeholder and its deletion beat no write of a user that this node has not seen.
             Some(known) if is_of_lock => write.just_over(&known.stamp, value.is_none()),
             None if is_of_lock && held.is_none() => write.lowest(self.store.forgotten),
             _ => self.store.stamp(cx, key, &write, false),
         };
+        debug_assert!(
+            known.is_none_or(|known| stamp.term >= known.stamp.term),
+            "a write has at least the term of the record that its author holds"
+        );
+        debug_assert_eq!(
+            stamp.lease > 0,
+            self.store.config.leasing,
+            "peers refuse a write whose lease does not fit the network"
+        );
+        debug_assert!(value.is_some() || stamp.ttl == 0, "peers refuse a deletion that expires");
         Ok(Record::new(value, stamp, Source::OWN))
     }
 
@@ -202,17 +245,19 @@ impl Writer<'_> {
         let (me, clock) = (self.store.me(cx), clock(cx));
         let known = held.filter(|held| !self.store.is_misdated(cx, held));
         let time = self.time_of_write(known, &me, clock);
-        if let Some(known) = known.filter(|known| !self.store.may_write(known, &me, time))
-            && !force
-            && !self.store.is_ahead(known, clock)
-            && !is_revoked(cx, &known.stamp.owner)
-        {
-            let (key, owner) = (Bytes::copy_from_slice(key), known.stamp.owner.clone());
-            let end = known.stamp.lease_end();
-            let until = Time::from_secs(known.expiry().map_or(end, |expiry| expiry.min(end)));
-            return Err(WriteError::Leased { key, owner, until });
+        let Some(known) = known else { return Ok(time) };
+        if force || self.store.may_write(known, &me, time) {
+            return Ok(time);
         }
-        Ok(time)
+        // A record from the future has no lease, and a revocation ends all leases of a node.
+        if self.store.is_ahead(known, clock) || is_revoked(cx, &known.stamp.owner) {
+            return Ok(time);
+        }
+        // The key also becomes free when its value expires.
+        let end = known.stamp.lease_end();
+        let until = Time::from_secs(known.expiry().map_or(end, |expiry| expiry.min(end)));
+        let owner = known.stamp.owner.clone();
+        Err(WriteError::Leased { key: Bytes::copy_from_slice(key), owner, until })
     }
 
     /// The lease of a write, in seconds. If this node has locked the key, it lasts at least as long as the lock. By
@@ -221,6 +266,7 @@ impl Writer<'_> {
         let Store { config, locked, .. } = &*self.store;
         // The position is a hash, and most nodes hold no lock.
         let end = if locked.is_empty() { None } else { locked.get(&position(key)) };
+        // A lease ends one second after its duration: see `Stamp::lease_end`.
         let of_lock = end.and_then(|end| end.checked_sub(clock + 1)).map(Duration::from_secs);
         let lease = asked.max(of_lock).unwrap_or(config.lease);
         if config.leasing { seconds(lease).min(LONGEST_LEASE) } else { 0 }
@@ -233,10 +279,10 @@ impl Writer<'_> {
         key: &[u8],
         record: &mut Record,
     ) -> Result<(), WriteError> {
-        let told = record.value.as_ref().map_or(WriteKind::Deletion, WriteKind::Value);
+        let write_kind = record.value.as_ref().map_or(WriteKind::Deletion, WriteKind::Value);
         let mut writer = cx.mesh().begin_broadcast(record.stamp.time, 3, record.size(key) + 64);
         write_store(&mut writer, key, record);
-        let signature = self.send_write(cx, key, told, &record.stamp, writer)?;
+        let signature = self.send_write(cx, key, write_kind, &record.stamp, writer)?;
         record.signature = signature.map(Proof::single);
         Ok(())
     }
@@ -246,22 +292,23 @@ impl Writer<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
-        told: WriteKind<'_>,
+        write_kind: WriteKind<'_>,
         stamp: &Stamp,
         writer: MessageWriter,
     ) -> Result<Option<Signature>, WriteError> {
         let now = cx.now();
-        let reads =
-            |id: NodeId| told.is_read_by_older() || !self.store.older_peers.contains_key(&id);
+        let can_read =
+            |id: NodeId| write_kind.is_read_by_older() || !self.store.older_peers.contains_key(&id);
         let message = if self.legacy.has_peers() {
+            // Some writes would harm a legacy peer, which therefore does not get them.
             let hazards =
-                Hazards::of(key, told, self.store.table.get(key), &stamp.owner, stamp.time);
-            let may = |id, kind| reads(id) && hazards.may(kind, self.legacy.hand_overs.get(&id));
+                Hazards::of(key, write_kind, self.store.table.get(key), &stamp.owner, stamp.time);
+            let may = |id, kind| can_read(id) && hazards.may(kind, self.legacy.hand_overs.get(&id));
             let message = cx.mesh().finish_broadcast(now, writer, may)?;
-            self.legacy.on_told(key, &hazards);
+            self.legacy.on_broadcast(key, &hazards);
             message
         } else {
-            cx.mesh().finish_broadcast(now, writer, |id, _| reads(id))?
+            cx.mesh().finish_broadcast(now, writer, |id, _| can_read(id))?
         };
         if !self.store.signs {
             return Ok(None);
@@ -274,12 +321,12 @@ impl Writer<'_> {
         let Some(held) = held.map(|held| &held.stamp) else { return clock };
         let time = clock.max(held.time);
         // Without leases, legacy peers prefer the smaller owner in the same second.
-        let loses = !self.store.config.leasing && time == held.time && held.owner < *me;
+        let would_lose = !self.store.config.leasing && time == held.time && held.owner < *me;
         // But a key that changes hands many times in a second does not get ahead of the clock.
-        if loses && time <= clock + 1 { time + 1 } else { time }
+        if would_lose && time <= clock + 1 { time + 1 } else { time }
     }
 
-    /// Whether there is room for a value.
+    /// Checks that a value is not too large, and that the replica has room for it.
     fn check_size(
         &self,
         cx: &mut Cx<'_>,
@@ -294,7 +341,8 @@ impl Writer<'_> {
         let held = self.store.table.get(key).filter(|held| held.live().is_some());
         let size = key.len() + length;
         let growth = size.saturating_sub(held.as_ref().map_or(0, |held| held.size(key)));
-        self.store.check_own_room(usize::from(held.is_none()), growth)
+        let new_keys = if held.is_none() { 1 } else { 0 };
+        self.store.check_own_room(new_keys, growth)
     }
 }
 
@@ -302,7 +350,7 @@ fn broadcast_update(cx: &mut Cx<'_>, records: &[(Key, Record)]) -> Result<(), Se
     broadcast_records(cx, &Vec::from_iter(records.iter().map(|(key, record)| (&key[..], record))))
 }
 
-/// Setting a value, or deleting the key if it is `nil`.
+/// The edit that sets a value, or deletes the key if the value is `nil`.
 pub(crate) fn edit_to(cx: &mut Cx<'_>, value: &Value) -> Result<Edit, WriteError> {
     Ok(if value.is_nil() { Edit::Delete } else { Edit::Set(fit::encode(value, &limits(cx))?) })
 }
@@ -325,13 +373,14 @@ pub(crate) fn ttl_of(cx: &Cx<'_>, expiry: Expiry, time: u64, live: Option<&Recor
 /// so both are rounded up.
 fn ttl_from_now(cx: &Cx<'_>, duration: Duration) -> u32 {
     let whole = seconds(duration.saturating_add(Duration::new(0, 999_999_999)));
-    whole.saturating_add(has_second_begun(cx).into())
+    if has_second_begun(cx) { whole.saturating_add(1) } else { whole }
 }
 
 /// The choice and the time to live that a restart of a value keeps. That time was rounded up when it was set, and must
 /// not grow each time.
 pub(crate) fn restart(cx: &Cx<'_>, live: Option<&Record>) -> (Option<Choice>, u32) {
     match live.and_then(Record::restart) {
+        // A single second would end with the current one.
         Some((choice, 1)) if has_second_begun(cx) => (Some(choice), 2),
         Some((choice, ttl)) => (Some(choice), ttl),
         None => (None, 0),

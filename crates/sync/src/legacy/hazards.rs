@@ -58,7 +58,7 @@ impl Hazards {
     /// Of a write of a key, by `owner` at `time`, while `held` is there.
     pub(crate) fn of(
         key: &[u8],
-        told: WriteKind<'_>,
+        write_kind: WriteKind<'_>,
         held: Option<Record>,
         owner: &Owner,
         time: u64,
@@ -69,13 +69,13 @@ impl Hazards {
         });
         Self {
             position: position(key),
-            is_deletion: matches!(told, WriteKind::Deletion),
-            js_survives: match told {
+            is_deletion: matches!(write_kind, WriteKind::Deletion),
+            js_survives: match write_kind {
                 WriteKind::Value(value) => js_survives(key, value),
                 WriteKind::Delta | WriteKind::Entries => js_knows(key),
                 WriteKind::Deletion | WriteKind::Touch => false,
             },
-            is_missing: match told {
+            is_missing: match write_kind {
                 WriteKind::Value(_) => false,
                 WriteKind::Deletion => live.is_none(),
                 WriteKind::Touch => true,

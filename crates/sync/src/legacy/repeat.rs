@@ -125,7 +125,7 @@ impl Legacy {
     }
 
     /// Legacy peers have received this write by a broadcast, so they need no repetition of the key.
-    pub(crate) fn on_told(&mut self, key: &[u8], hazards: &Hazards) {
+    pub(crate) fn on_broadcast(&mut self, key: &[u8], hazards: &Hazards) {
         if self.repeats.is_empty() && !hazards.is_deletion() {
             return;
         }

@@ -29,7 +29,10 @@ impl Proof {
         digests: &[Hash],
         sign: impl FnOnce(Hash) -> Option<Signature>,
     ) -> Option<Vec<Self>> {
-        debug_assert!((2..=MAX_SHARING).contains(&digests.len()));
+        debug_assert!(
+            (2..=MAX_SHARING).contains(&digests.len()),
+            "a signature is shared by 2 to `MAX_SHARING` records"
+        );
         // Node `n` has the children `2n` and `2n + 1`, and the leaves are the second half.
         let leaves = digests.len();
         let mut tree = [vec![Hash::default(); leaves], digests.to_vec()].concat();

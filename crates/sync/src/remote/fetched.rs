@@ -3,7 +3,8 @@
 use rs2p_base::NodeId;
 use rs2p_mesh::Received;
 
-use super::{Maps, Remote};
+use super::Remote;
+use super::records::{Delivery, Maps, Way};
 use crate::compare::{Fetched, Outcome};
 use crate::context::Cx;
 use crate::difference::DifferenceCause;
@@ -27,10 +28,14 @@ impl Remote<'_> {
         }
     }
 
+    /// Holds the records that a fetch has staged, and tells the comparison what has become of them.
     fn apply(&mut self, cx: &mut Cx<'_>, peer: NodeId, Fetched { mut messages, is_last }: Fetched) {
+        debug_assert!(!self.store.applies_fetch, "one fetch is applied at a time");
         // Tombstones among the records can move the horizon. That says nothing about the others.
         let horizon = self.store.horizon.clone();
-        let (mut taken, unsigned) = (0, self.store.counts.unsigned);
+        let delivery = Delivery { peer, way: Way::Fetch(&horizon) };
+        let unsigned_before = self.store.counts.unsigned;
+        let mut taken = 0;
         self.store.rejection = None;
         self.store.applies_fetch = true;
         // Only a first fetch can be undone after a crash, so only that one is saved in batches.
@@ -38,20 +43,23 @@ impl Remote<'_> {
         let mut maps = Maps::new();
         while let Some(message) = messages.pop() {
             self.store.defers_events = taken >= EVENTS_AT_ONCE;
-            match self.take_records(cx, &message, peer, Some(&horizon), &mut maps) {
+            match self.take_records(cx, &message, delivery, &mut maps) {
                 Some(count) => taken += count,
                 None => self.store.counts.malformed += 1,
             }
         }
-        self.store.defers_events |= maps.len() as u64 >= EVENTS_AT_ONCE;
-        taken += self.take_maps(cx, maps, peer, true);
+        if maps.len() as u64 >= EVENTS_AT_ONCE {
+            self.store.defers_events = true;
+        }
+        taken += self.take_maps(cx, maps, delivery);
         self.store.defers_events = false;
         self.store.journal.is_fetching = false;
         self.store.applies_fetch = false;
         self.store.forget_deletions(cx);
         send_changed_maps(cx, &mut Writer { store: self.store, legacy: self.legacy });
         self.store.counts.repaired += taken;
-        let forged = (self.store.counts.unsigned > unsigned).then_some(DifferenceCause::Unsigned);
+        let was_any_forged = self.store.counts.unsigned > unsigned_before;
+        let forged = if was_any_forged { Some(DifferenceCause::Unsigned) } else { None };
         let outcome = Outcome { taken, rejection: self.store.rejection.or(forged) };
         self.comparisons.on_applied(cx, self.store, peer, is_last, outcome);
     }

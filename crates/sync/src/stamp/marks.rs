@@ -86,7 +86,7 @@ impl Stamp {
             Kind::Written => self.count(),
             Kind::Borrowed => BORROWED | self.count(),
             Kind::WholeMap { base, is_borrowed } => {
-                debug_assert!(base < BASES);
+                debug_assert!(base < BASES, "the digest of a base fits into its bits of `seq`");
                 let borrowed = if is_borrowed { BORROWED } else { 0 };
                 DELTA | borrowed | (base * COUNTS) | self.short_count()
             }

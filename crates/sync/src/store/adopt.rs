@@ -48,13 +48,8 @@ impl Store {
         }
         let new = (&record, entries.clone());
         let Some(joined) = join(&mut self.table, key, held.as_ref(), new, clock) else {
-            let is_held = |(key, entry): &Entry| {
-                self.table.get(key).is_some_and(|held| order_of_entries(entry, &held).is_eq())
-            };
-            let is_known = held.is_some_and(|held| {
-                order(&record, &held).is_eq() || held.stamps().any(|stamp| *stamp == record.stamp)
-            });
-            let is_known = is_known || entries.iter().any(is_held);
+            // The writes change nothing.
+            let is_known = self.holds_any(held.as_ref(), &record, &entries);
             return if is_known { Verdict::Known } else { Verdict::Lost };
         };
         if !is_proven && !self.verify(cx, key, &record, &entries) {
@@ -63,7 +58,18 @@ impl Store {
         self.take(cx, key, joined)
     }
 
-    /// Writes as this network holds them, unless they make no sense, are dated in the future, or lack a signature.
+    /// Whether a record is `held` or a part of it, or one of these entries is in the table.
+    fn holds_any(&self, held: Option<&Record>, record: &Record, entries: &[Entry]) -> bool {
+        let holds_record = held.is_some_and(|held| {
+            order(record, held).is_eq() || held.stamps().any(|stamp| *stamp == record.stamp)
+        });
+        let holds_entry = |(key, entry): &Entry| {
+            self.table.get(key).is_some_and(|held| order_of_entries(entry, &held).is_eq())
+        };
+        holds_record || entries.iter().any(holds_entry)
+    }
+
+    /// Returns writes as this network holds them, unless they make no sense, are dated in the future, or lack a signature.
     pub(crate) fn check(
         &mut self,
         cx: &mut Cx<'_>,
@@ -72,38 +78,46 @@ impl Store {
         is_proven: bool,
     ) -> Result<Writes, Verdict> {
         let record = self.as_held(record);
-        let entries = entries.into_iter().map(|(key, entry)| match entry.is_expired() {
-            true => (key.clone(), entry.to_lapsed(&key, self.signs)),
-            false => (key, self.as_held(entry)),
-        });
-        let entries: Vec<_> = entries.collect();
-        let is_of_map = |(name, entry): &Entry| {
-            user_key(name) == key
-                && entry::is_well_formed(name, entry)
-                && self.is_well_formed(entry)
-        };
-        if is_reserved(key) || !self.is_well_formed(&record) || !entries.iter().all(is_of_map) {
+        let entries = Vec::from_iter(entries.into_iter().map(|entry| self.entry_as_held(entry)));
+        if !self.are_well_formed(key, &record, &entries) {
             self.counts.malformed += 1;
             return Err(Verdict::Refused);
         }
-        let latest = self.latest(clock(cx));
-        let highest = Choice::first_term(latest.saturating_add(2));
-        let touches = record.overlay.iter().flat_map(|overlay| overlay.touches());
-        let is_chosen_ahead = touches
-            .filter_map(|touch| touch.choice)
-            .any(|choice| choice.term > highest || choice.since > latest);
-        if record.latest() > latest
-            || record.is_early(latest)
-            || record.stamp.term > highest_term(latest, self.config.leasing)
-            || is_chosen_ahead
-            || entries.iter().any(|(_, entry)| entry.stamp.time > latest)
-        {
+        if self.is_from_the_future(clock(cx), &record, &entries) {
             return Err(self.refuse_ahead(cx, record.source));
         }
         if !is_proven && !self.verify(cx, key, &record, &entries) {
             return Err(Verdict::Forged);
         }
         Ok((record, entries))
+    }
+
+    /// Whether a record belongs to a key of users, the entries belong to its map, and all make sense.
+    fn are_well_formed(&self, key: &[u8], record: &Record, entries: &[Entry]) -> bool {
+        let is_of_map = |(name, entry): &Entry| {
+            user_key(name) == key
+                && entry::is_well_formed(name, entry)
+                && self.is_well_formed(entry)
+        };
+        !is_reserved(key) && self.is_well_formed(record) && entries.iter().all(is_of_map)
+    }
+
+    /// Whether any date or term of some writes is further ahead than a clock may be. Such a write would beat the
+    /// honest ones until its time has come.
+    fn is_from_the_future(&self, clock: u64, record: &Record, entries: &[Entry]) -> bool {
+        let latest = self.latest(clock);
+        let is_dated_ahead =
+            record.latest() > latest || entries.iter().any(|(_, entry)| entry.stamp.time > latest);
+        let has_expired_early = record.is_early(latest);
+        let is_term_ahead = record.stamp.term > highest_term(latest, self.config.leasing);
+
+        let highest_choice = Choice::first_term(latest.saturating_add(2));
+        let touches = record.overlay.iter().flat_map(|overlay| overlay.touches());
+        let is_expiry_chosen_ahead = touches
+            .filter_map(|touch| touch.choice)
+            .any(|choice| choice.term > highest_choice || choice.since > latest);
+
+        is_dated_ahead || has_expired_early || is_term_ahead || is_expiry_chosen_ahead
     }
 
     /// Whether all writes have their signatures, if the network signs. Counts them if not.
@@ -114,12 +128,15 @@ impl Store {
         record: &Record,
         entries: &[Entry],
     ) -> bool {
+        if !self.signs {
+            return true;
+        }
         let local = cx.mesh().local();
         let mut all =
             [(key, record)].into_iter().chain(entries.iter().map(|(key, entry)| (&key[..], entry)));
         let (context, limits) = (local.protocol_text(), &local.config().limits);
-        let is_proven = !self.signs
-            || all.all(|(key, record)| self.prover.is_signed(key, record, context, limits));
+        let is_proven =
+            all.all(|(key, record)| self.prover.is_signed(key, record, context, limits));
         if !is_proven {
             self.counts.unsigned += 1;
         }
@@ -128,6 +145,7 @@ impl Store {
 
     /// Holds a write of another node, if it is within the limits.
     pub(crate) fn take(&mut self, cx: &mut Cx<'_>, key: &[u8], joined: Joined) -> Verdict {
+        // A tombstone that would be forgotten at once is as good as held.
         if self.would_forget(key, &joined.record) {
             return Verdict::Known;
         }
@@ -136,6 +154,7 @@ impl Store {
             self.counts.no_room += 1;
             return Verdict::Refused;
         }
+        // A conflict shows in the record that is about to be replaced, but its event follows that of the change.
         let conflict = self.conflict(key, &joined);
         self.put(cx, key, joined);
         if let Some(event) = conflict {
@@ -144,6 +163,17 @@ impl Store {
         Verdict::Taken
     }
 
+    fn entry_as_held(&self, (key, entry): Entry) -> Entry {
+        // The digest of an expired entry follows from its stamp, so the one that the peer has sent is not used.
+        let entry = if entry.is_expired() {
+            entry.to_lapsed(&key, self.signs)
+        } else {
+            self.as_held(entry)
+        };
+        (key, entry)
+    }
+
+    /// Adapts a record to whether this network signs.
     fn as_held(&self, mut record: Record) -> Record {
         if !self.signs {
             // An unverified signature would count as valid once the network signs.
@@ -163,9 +193,9 @@ impl Store {
             overlay.last.stamp.term >= overlay.base_term()
                 && overlay.expiry.as_ref().is_none_or(|touch| touch.choice.is_some())
         });
-        record.stamps().all(is_sound)
-            && is_above_base
-            && deletion.is_none_or(|base| base.stamp.ttl == 0 && !base.is_released())
+        // A deletion has no value that could expire or be released.
+        let is_plain_deletion = |base: &Record| base.stamp.ttl == 0 && !base.is_released();
+        record.stamps().all(is_sound) && is_above_base && deletion.is_none_or(is_plain_deletion)
     }
 
     /// The event for a write of this node that is about to lose. The stamps of older releases do not tell.

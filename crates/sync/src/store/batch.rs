@@ -34,10 +34,16 @@ impl Store {
     pub(crate) fn add_to_batch(&mut self, cx: &mut Cx<'_>, key: &[u8], record: &Record) -> bool {
         let (now, size) = (cx.now(), record.size(key));
         let is_first = self.batch.records.is_empty();
-        if size > SMALL || (is_first && self.batch.last_sent.replace(now) != Some(now)) {
+        if size > SMALL {
             return false;
         }
         if is_first {
+            // A write that follows a pause does not wait for others.
+            let follows_pause = self.batch.last_sent != Some(now);
+            self.batch.last_sent = Some(now);
+            if follows_pause {
+                return false;
+            }
             cx.set_timer_due(Timer::Batch);
         }
         self.put(cx, key, record.clone());
@@ -46,9 +52,11 @@ impl Store {
         if self.batch.bytes >= FULL {
             self.send_batch(cx);
         }
+        debug_assert!(self.batch.bytes < FULL, "a full batch does not wait");
         true
     }
 
+    /// Signs and broadcasts the writes that wait, if there are any.
     pub(crate) fn send_batch(&mut self, cx: &mut Cx<'_>) {
         if self.batch.records.is_empty() {
             return;
@@ -58,21 +66,30 @@ impl Store {
         let mut records = std::mem::replace(&mut self.batch, next).records;
         self.sign_together(cx, &mut records);
         if self.signs {
-            for (key, record) in &records {
-                // A later write of the batch can have replaced it, and it can have expired.
-                let held = self.table.get(key);
-                if held.is_some_and(|held| held.stamp == record.stamp && !held.is_expired()) {
-                    self.hold(key, record.clone(), false);
-                }
-            }
+            self.hold_signed(&records);
         }
         let limits = room_in_broadcast(&limits(cx), &self.config);
         let records = Vec::from_iter(records.iter().map(|(key, record)| (&key[..], record)));
         let mut rest = &records[..];
         while !rest.is_empty() {
-            let records;
-            (records, rest) = rest.split_at(records_in_message(rest, &limits));
-            self.has_unsent |= broadcast_records(cx, records).is_err();
+            let (first, others) = rest.split_at(records_in_message(rest, &limits));
+            debug_assert!(!first.is_empty(), "each message takes at least one record");
+            rest = others;
+            // The writes are held already and cannot fail any more, so peers have to fetch them.
+            if broadcast_records(cx, first).is_err() {
+                self.has_unsent = true;
+            }
+        }
+    }
+
+    /// Replaces the records of a batch in the table by their signed forms.
+    fn hold_signed(&mut self, records: &[(Key, Record)]) {
+        for (key, record) in records {
+            // A later write of the batch can have replaced it, and it can have expired.
+            let held = self.table.get(key);
+            if held.is_some_and(|held| held.stamp == record.stamp && !held.is_expired()) {
+                self.hold(key, record.clone(), false);
+            }
         }
     }
 }

@@ -111,8 +111,8 @@ impl Writer<'_> {
         let stamp = &delta.touch.stamp;
         let mut writer = cx.mesh().begin_broadcast(stamp.time, 3, key.len() + delta.size());
         write_delta(&mut writer, key, delta);
-        let told = WriteKind::of(delta, self.store.table.get(key).as_ref());
-        self.send_write(cx, key, told, stamp, writer).map(drop)
+        let write_kind = WriteKind::of(delta, self.store.table.get(key).as_ref());
+        self.send_write(cx, key, write_kind, stamp, writer).map(drop)
     }
 
     fn hold_delta(&mut self, cx: &mut Cx<'_>, key: &[u8], delta: &Delta, joined: Joined) {

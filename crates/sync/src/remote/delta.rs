@@ -1,0 +1,135 @@
+//! Applies the deltas of other nodes, which change some entries of a map.
+
+use rs2p_mesh::Received;
+use rs2p_wire::{Element, Limits, Message, RawValue, Value};
+
+use super::Remote;
+use crate::context::{Cx, limits};
+use crate::key::is_reserved;
+use crate::legacy::{WriteKind, judge_legacy_delta};
+use crate::messages::{Delta, Trailer, read_delta};
+use crate::older::Older;
+use crate::record::{Record, Touch};
+use crate::store::Verdict;
+
+impl Remote<'_> {
+    /// Another node has merged entries into a map.
+    pub(crate) fn on_delta(&mut self, cx: &mut Cx<'_>, received: &Received) {
+        let limits = limits(cx);
+        let packets = read_packets(received.message(), &limits);
+        let (Some((key, raw_key, entries)), Some(owner)) = (packets, self.store.author(received))
+        else {
+            self.store.counts.malformed += 1;
+            return;
+        };
+        let delta = read_delta(received.message(), &limits, &owner, self.store.source(received));
+        let held = self.store.table.get(key);
+        let write_kind = match &delta {
+            Some((_, delta)) => WriteKind::of(delta, held.as_ref()),
+            None => WriteKind::Delta,
+        };
+        self.relay(cx, received, (key, &raw_key), write_kind, &owner);
+
+        // What follows the message shows its author: this release, an older one, or a legacy peer.
+        let verdict = if let Some((_, delta)) = delta {
+            if self.compare_if_late(cx, received) {
+                return;
+            }
+            self.on_entries(cx, received, key, delta)
+        } else if let Some(trailer) = Trailer::read(received.message(), &limits, &owner) {
+            self.on_older_delta(cx, received, (key, &RawValue::canonical(&entries)), trailer)
+        } else {
+            let Value::Map(entries) = entries.to_value() else { return };
+            Some(judge_legacy_delta(cx, self.store, key, &entries, &owner, received))
+        };
+        match verdict {
+            Some(verdict) => self.count_broadcast(key, verdict),
+            // Without the value that the delta has changed, readers would see a map that never existed.
+            None => self.comparisons.fetch_missing(cx, self.store, received.neighbour()),
+        }
+    }
+
+    /// Holds a delta. Returns `None` if it has changed a value that this node lacks, or that has expired here.
+    fn on_entries(
+        &mut self,
+        cx: &mut Cx<'_>,
+        received: &Received,
+        key: &[u8],
+        delta: Delta,
+    ) -> Option<Verdict> {
+        if lacks_base(self.store.table.get(key).as_ref(), &delta.touch) {
+            return None;
+        }
+        let before = self.legacy.before_delta(self.store, key, &delta);
+        let writes = (delta.to_record(self.store.source(received)), delta.entries);
+        let verdict = self.store.adopt_with(cx, key, writes, received.message().is_verified());
+        if verdict == Verdict::Taken {
+            self.legacy.pass_on(self.store, key, before, None);
+        }
+        Some(verdict)
+    }
+
+    /// As [`on_entries`](Self::on_entries), for the delta of an older release.
+    fn on_older_delta(
+        &mut self,
+        cx: &mut Cx<'_>,
+        received: &Received,
+        (key, entries): (&[u8], &RawValue),
+        trailer: Trailer,
+    ) -> Option<Verdict> {
+        // Legacy peers have rejected a delta that has crossed the lease of another node.
+        let has_crossed = self.store.table.get(key).is_some_and(|held| {
+            !self.store.may_write(&held, &trailer.stamp.owner, trailer.stamp.time)
+        });
+        let before = if has_crossed { self.legacy.before_change(self.store, key) } else { None };
+        let verdict =
+            Older { store: self.store }.on_delta(cx, received, (key, entries), trailer)?;
+        if verdict == Verdict::Taken {
+            self.legacy.pass_on(self.store, key, before, None);
+        }
+        Some(verdict)
+    }
+}
+
+/// Returns the key of a delta, the key as its author has encoded it, and the map of its entries.
+fn read_packets<'a>(
+    message: &'a Message,
+    limits: &Limits,
+) -> Option<(&'a [u8], Element<'a>, Element<'a>)> {
+    let mut payload = message.elements(limits).ok()?;
+    if payload.len() != 3 {
+        return None;
+    }
+    let (_sub_flag, raw_key, entries) = (payload.next()?, payload.next()?, payload.next()?);
+    let key = raw_key.text_bytes()?;
+    if is_reserved(key) || !matches!(entries, Element::Map(_)) {
+        return None;
+    }
+    Some((key, raw_key, entries))
+}
+
+/// Whether this node lacks values to which the author of a delta has applied it.
+fn lacks_base(held: Option<&Record>, touch: &Touch) -> bool {
+    let Some(held) = held else {
+        // Only a delta whose author knew nothing of the key either begins a map.
+        return touch.follows.is_some();
+    };
+    let base = Some(held.base_term());
+    if base < touch.follows {
+        return true;
+    }
+    if base > touch.follows {
+        // A whole map can sum up deltas that are known elsewhere, which must not get it as their base.
+        return held.is_whole_map();
+    }
+    // The base is the same, but values can have expired here that the author still had.
+    let ended = match &held.overlay {
+        Some(overlay) => Some(overlay.ended),
+        None if held.is_expired() => held.expiry(),
+        None => None,
+    };
+    match (touch.choice, ended) {
+        (Some(choice), Some(ended)) => choice.since < ended,
+        _ => false,
+    }
+}
