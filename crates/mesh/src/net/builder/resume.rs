@@ -26,7 +26,7 @@ impl MeshBuilder {
             adopts,
             is_shortcut: self.is_shortcut,
         };
-        let parts = self.protocols.iter().filter_map(|it| it.part()).collect();
+        let parts = self.protocols.iter().filter_map(|protocol| protocol.part()).collect();
         let mut opened = Opened::new(path, placement, self.key.clone(), parts).await?;
         let file = &mut opened.file;
         self.keep_revocations(&file.revocations, adopts)?;
@@ -53,7 +53,7 @@ impl MeshBuilder {
     /// with another administrator, whose lists end here.
     fn keep_revocations(&mut self, kept: &[u8], adopts: bool) -> Result<(), StartError> {
         let lists = Revocations::decode(kept).ok_or(StartError::Revocations)?;
-        let only = self.key.as_ref().and_then(NetworkKey::admin).filter(|_| adopts);
+        let only = if adopts { self.key.as_ref().and_then(NetworkKey::admin) } else { None };
         self.revoked
             .extend(lists.into_iter().filter(|list| only.is_none() || list.signer() == only));
         Ok(())
