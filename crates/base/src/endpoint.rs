@@ -143,8 +143,11 @@ impl Endpoint {
     fn read(host: &[u8], port: u64) -> Option<Self> {
         let host = std::str::from_utf8(host).ok()?;
         let port = u16::try_from(port).ok()?;
+        if port == 0 {
+            return None;
+        }
         // A zone would be an interface of the peer's machine.
-        Self::new(without_zone(host), port).ok().filter(|_| port != 0)
+        Self::new(without_zone(host), port).ok()
     }
 }
 

@@ -89,7 +89,8 @@ impl LimitLog {
         #[cfg(feature = "plain")]
         metrics::counter!("rs2p_limit_exceeded_total", "limit" => limit.name).increment(1);
         let mut report = LimitReport { limit, peer, count: 1, last: now };
-        let Some(index) = self.entries.iter().position(|it| it.report.limit.name == limit.name)
+        let Some(index) =
+            self.entries.iter().position(|entry| entry.report.limit.name == limit.name)
         else {
             self.entries.push(Entry { report, warned: now });
             return self.entries.last().map(|entry| &entry.report);

@@ -128,7 +128,10 @@ impl NetworkKey {
     #[doc(hidden)]
     #[must_use]
     pub fn capability(&self, signs: bool) -> Option<Capability> {
-        stated(signs).capability().filter(|_| self.kind != KeyKind::Format1)
+        if self.kind == KeyKind::Format1 {
+            return None;
+        }
+        stated(signs).capability()
     }
 
     /// Sets the administrator, who can [revoke](Self::revoke) nodes. It clears the existing
@@ -211,8 +214,8 @@ impl NetworkKey {
             }
             lines.extend(list.map(|list| format!("{REVOKED}{}", hex::encode(list.to_bytes()))));
         }
-        lines.extend(self.retired.iter().map(|it| format!("{RETIRED}{it}")));
-        lines.extend(self.rotating_to.map(|it| format!("{ROTATING}{it}")));
+        lines.extend(self.retired.iter().map(|fingerprint| format!("{RETIRED}{fingerprint}")));
+        lines.extend(self.rotating_to.map(|fingerprint| format!("{ROTATING}{fingerprint}")));
         lines.join("\n") + "\n"
     }
 
@@ -224,8 +227,9 @@ impl NetworkKey {
         let new = self.to_text();
         let mut secrets = new.lines().take(self.accepted().count());
         let mut rest = new.lines().skip(self.accepted().count());
-        let is_named =
-            |line: &str| [FORMAT, MEMBERS, ADMIN, REVOKED].iter().any(|it| line.starts_with(it));
+        let is_named = |line: &str| {
+            [FORMAT, MEMBERS, ADMIN, REVOKED].iter().any(|prefix| line.starts_with(prefix))
+        };
         let is_secret = |line: &str| !line.is_empty() && !line.starts_with('#') && !is_named(line);
         let mut places = lines(old).filter(|line| is_secret(line)).count();
         let mut text = Vec::new();
@@ -294,12 +298,12 @@ impl FromStr for NetworkKey {
 
 /// The kind that a text states. A line about members implies format 2.
 fn read_kind(text: &str) -> Result<KeyKind, NetworkKeyError> {
-    if let Some(later) = lines(text).filter_map(format_of).find(|it| *it > LATEST_FORMAT) {
+    if let Some(later) = lines(text).filter_map(format_of).find(|format| *format > LATEST_FORMAT) {
         return Err(NetworkKeyError::Format(later));
     }
     let mut kind = None;
     for (line, number) in lines(text).zip(1..).filter(|(line, _)| line.starts_with(MEMBERS)) {
-        let named = [true, false].map(stated).into_iter().find(|it| it.to_string() == line);
+        let named = [true, false].map(stated).into_iter().find(|kind| kind.to_string() == line);
         let named = named.filter(|named| kind.is_none_or(|earlier| earlier == *named));
         kind = Some(named.ok_or(NetworkKeyError::Members(number))?);
     }

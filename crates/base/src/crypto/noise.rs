@@ -106,7 +106,7 @@ pub fn accept(
         state.read_message(first, &mut [])?;
         Ok(state)
     };
-    let mut state = key.accepted().find_map(|it| accept(it).ok()).ok_or(NoiseError::Key)?;
+    let mut state = key.accepted().find_map(|secret| accept(secret).ok()).ok_or(NoiseError::Key)?;
     let mut answer = [0; MESSAGE];
     state.write_message(&[], &mut answer).map_err(|_| NoiseError::Random)?;
     Ok((Session::new(state)?, answer))

@@ -89,6 +89,8 @@ impl RevocationList {
 
 fn body(number: u64, nodes: &BTreeSet<NodeId>) -> Vec<u8> {
     let mut body = number.to_be_bytes().to_vec();
-    nodes.iter().for_each(|node| body.extend(node.to_bytes()));
+    for node in nodes {
+        body.extend(node.to_bytes());
+    }
     body
 }

@@ -174,11 +174,16 @@ impl Handshake {
                 writer.nil();
             }),
         }
-        writer.array(codes.len(), |writer| codes.iter().for_each(|code| writer.unsigned(*code)));
-        match wanted {
-            _ if !self.opening => {}
-            Some(wanted) => writer.base58(&wanted.to_text(), self.encoding),
-            None => writer.unsigned(Self::OPENING),
+        writer.array(codes.len(), |writer| {
+            for code in &codes {
+                writer.unsigned(*code);
+            }
+        });
+        if self.opening {
+            match wanted {
+                Some(wanted) => writer.base58(&wanted.to_text(), self.encoding),
+                None => writer.unsigned(Self::OPENING),
+            }
         }
         writer.finish(limits)
     }

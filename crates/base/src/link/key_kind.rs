@@ -29,8 +29,9 @@ impl KeyKind {
 
     /// The kind that a node with these capabilities announces.
     pub(crate) fn announced_by(capabilities: &[Capability]) -> Self {
-        let is_announced =
-            |kind: &Self| kind.capability().is_some_and(|it| capabilities.contains(&it));
+        let is_announced = |kind: &Self| {
+            kind.capability().is_some_and(|capability| capabilities.contains(&capability))
+        };
         [Self::Signing, Self::Trusting].into_iter().find(is_announced).unwrap_or(Self::Format1)
     }
 }

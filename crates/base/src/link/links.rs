@@ -283,7 +283,9 @@ impl Links {
     /// See [`Link::confirm_clock_skew`].
     #[doc(hidden)]
     pub fn confirm_clock_skew(&mut self, link: LinkId) {
-        self.links.get_mut(&link).into_iter().for_each(Link::confirm_clock_skew);
+        if let Some(link) = self.links.get_mut(&link) {
+            link.confirm_clock_skew();
+        }
     }
 
     /// Requests a peer's peers list.

@@ -128,28 +128,33 @@ impl Fanout {
 
     /// Its frame for links that use `method`.
     pub fn frame(&mut self, method: Option<Compression>) -> OutFrame {
-        let Some(method) = method.filter(|_| self.message.body().len() >= COMPRESS_FROM) else {
-            return self.message.clone().into();
-        };
-        self.packed(method, false)
+        match method {
+            Some(method) if self.is_worth_compressing() => self.packed(method, false),
+            _ => self.message.clone().into(),
+        }
     }
 
     /// Its frame for a js2p peer, which tries to decompress every frame first: an uncompressed one must
     /// not begin like a compressed one.
     pub fn frame_for_js2p(&mut self, method: Option<Compression>) -> OutFrame {
-        match method.filter(|_| begins_like_compressed(&self.message)) {
-            Some(method) => self.packed(method, true),
-            None => self.frame(method),
+        match method {
+            Some(method) if begins_like_compressed(&self.message) => self.packed(method, true),
+            _ => self.frame(method),
         }
     }
 
     /// As [`frame`](Self::frame), for the last link.
     #[inline]
     pub(crate) fn into_frame(mut self, method: Option<Compression>) -> OutFrame {
-        match method.filter(|_| self.message.body().len() >= COMPRESS_FROM) {
-            Some(method) => self.packed(method, false),
-            None => self.message.into(),
+        match method {
+            Some(method) if self.is_worth_compressing() => self.packed(method, false),
+            _ => self.message.into(),
         }
+    }
+
+    #[inline]
+    fn is_worth_compressing(&self) -> bool {
+        self.message.body().len() >= COMPRESS_FROM
     }
 
     fn packed(&mut self, method: Compression, always: bool) -> OutFrame {

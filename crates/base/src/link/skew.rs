@@ -28,7 +28,10 @@ impl Link {
     /// From now on, pings an rs2p peer whose clock seems to fall back.
     #[doc(hidden)]
     pub fn confirm_clock_skew(&mut self) {
-        self.confirmed_skew = self.clock_skew.filter(|_| self.is_rs2p()).map(ConfirmedSkew::new);
+        self.confirmed_skew = match self.clock_skew {
+            Some(skew) if self.is_rs2p() => Some(ConfirmedSkew::new(skew)),
+            _ => None,
+        };
     }
 
     #[inline]
@@ -76,13 +79,16 @@ impl ConfirmedSkew {
         if reading >= self.known.saturating_sub(USUAL_DELAY) {
             self.known = reading;
             // A peer that corrects its clock does so in whispers, but not in pongs.
-            self.doubted.take_if(|_| !is_pong);
+            if !is_pong {
+                self.doubted = None;
+            }
             return false;
         }
         match self.doubted {
             Some(_) if self.pongs_due > 0 => false,
             Some(doubted) if doubted.abs_diff(reading) <= INEXACT => {
-                (self.known, self.doubted) = (reading, None);
+                self.known = reading;
+                self.doubted = None;
                 false
             }
             _ => {

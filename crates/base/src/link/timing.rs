@@ -69,7 +69,10 @@ impl Link {
 
     /// When to ask an rs2p peer for a sign of life, or to give it up after that.
     fn ping_deadline(&self) -> Option<Time> {
-        let keepalive = self.local.config().keepalive_interval.filter(|_| self.is_rs2p())?;
+        if !self.is_rs2p() {
+            return None;
+        }
+        let keepalive = self.local.config().keepalive_interval?;
         // Counted from the ping itself: a node that has slept past both deadlines still gives the
         // peer time to answer.
         let since = if self.is_pinged { self.cold.pinged } else { self.last_heard };

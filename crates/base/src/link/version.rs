@@ -90,7 +90,8 @@ impl ProtocolVersion {
             return None;
         }
         if !announces_versions(peer) {
-            return (self.unannounced)(peer).map(|it| Self { version: it, oldest: it, ..*self });
+            let version = (self.unannounced)(peer)?;
+            return Some(Self { version, oldest: version, ..*self });
         }
         let tag = self.code() >> 16;
         let announced = peer.methods.iter().filter(|code| **code >> 16 == tag).map(|code| {
@@ -122,7 +123,9 @@ impl ProtocolVersion {
     }
 
     fn common(&self, other: &Self) -> Option<u8> {
-        Some(self.version.min(other.version)).filter(|it| *it >= self.oldest.max(other.oldest))
+        let newest = self.version.min(other.version);
+        let oldest = self.oldest.max(other.oldest);
+        if newest >= oldest { Some(newest) } else { None }
     }
 }
 
@@ -155,7 +158,8 @@ impl fmt::Display for VersionMismatch {
             None => write!(f, "the node {node}")?,
         }
         if *is_setting {
-            let [theirs, ours] = [theirs, ours].map(|it| if *it == 0 { "off" } else { "on" });
+            let [theirs, ours] =
+                [theirs, ours].map(|setting| if *setting == 0 { "off" } else { "on" });
             return write!(
                 f,
                 " has {protocol} {theirs}, and this node has it {ours}: use the same on all nodes"

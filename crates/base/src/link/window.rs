@@ -43,7 +43,8 @@ impl Window {
     pub(crate) fn admit(&mut self, now: Time, frame: OutFrame) -> Option<OutFrame> {
         if self.pending.is_empty() && self.asked.is_none() {
             if now.since(self.last_sent) >= Self::READ_BY {
-                (self.unread, self.is_ahead) = (0, false);
+                self.unread = 0;
+                self.is_ahead = false;
             }
             if self.fits(&frame) {
                 self.count(now, &frame);

@@ -79,8 +79,9 @@ impl Clock {
     /// Follows the system's clock, and returns the time since `started` by the node's own runtime.
     #[cold]
     fn compare(&self) -> u64 {
-        let is_exiting = Handle::try_current().is_err_and(|it| it.is_thread_local_destroyed());
-        let _entered = self.runtime.as_ref().filter(|_| !is_exiting).map(Handle::enter);
+        let is_exiting =
+            Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed());
+        let _entered = if is_exiting { None } else { self.runtime.as_ref().map(Handle::enter) };
         if self.is_virtual.load(Ordering::Relaxed) || is_time_virtual() {
             self.is_virtual.store(true, Ordering::Relaxed);
             self.look.store(0, Ordering::Relaxed);

@@ -157,7 +157,9 @@ where
     }
 
     fn give_up(&self) {
-        self.subscribers.borrow().iter().for_each(|subscriber| subscriber.give_up());
+        for subscriber in self.subscribers.borrow().iter() {
+            subscriber.give_up();
+        }
     }
 
     fn is_borrowed(&self) -> bool {
@@ -165,7 +167,9 @@ where
     }
 
     fn close(&self) {
-        self.subscribers.take().iter().for_each(|subscriber| subscriber.close());
+        for subscriber in &self.subscribers.take() {
+            subscriber.close();
+        }
         self.waiting.take();
     }
 }

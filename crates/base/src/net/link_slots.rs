@@ -95,7 +95,9 @@ impl LinkSlots {
             } else if is_full || table.sockets.len() >= self.max_sockets {
                 Some((&limits::LINKS, table.silent_of_largest_source().ok_or(Refused::Total)?))
             } else if table.silent().count() >= self.max_without_handshake {
-                table.silent_of_largest_source().map(|it| (&limits::LINKS_WITHOUT_HANDSHAKE, it))
+                table
+                    .silent_of_largest_source()
+                    .map(|number| (&limits::LINKS_WITHOUT_HANDSHAKE, number))
             } else {
                 None
             };

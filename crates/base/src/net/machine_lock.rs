@@ -48,7 +48,10 @@ impl<H> Guarded<H> {
 impl Guarded {
     /// The right to change the node; `None` while a caller on this thread reads or changes it.
     pub(super) fn exclusive(&self) -> Option<State<'_>> {
-        let wiring = self.wiring.try_borrow_mut().ok().filter(|_| !self.hosted.is_borrowed())?;
+        let wiring = self.wiring.try_borrow_mut().ok()?;
+        if self.hosted.is_borrowed() {
+            return None;
+        }
         Some(State { wiring, hosted: &self.hosted })
     }
 

@@ -31,7 +31,7 @@ fn memory(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let mut bytes = total.trim().parse::<u64>().ok()?.saturating_mul(1 << 10);
     for line in read(Path::new("/proc/self/limits")).unwrap_or_default().lines() {
         let limits = line.strip_prefix("Max data size").or(line.strip_prefix("Max address space"));
-        let soft = limits.and_then(|it| it.split_whitespace().next()?.parse().ok());
+        let soft = limits.and_then(|columns| columns.split_whitespace().next()?.parse().ok());
         bytes = soft.unwrap_or(bytes).min(bytes);
     }
     for line in read(Path::new("/proc/self/cgroup")).unwrap_or_default().lines() {
@@ -43,7 +43,7 @@ fn memory(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
         for group in Path::new(group.trim_start_matches('/')).ancestors() {
             for file in files {
                 let limit = read(&Path::new(root).join(group).join(file));
-                bytes = limit.and_then(|it| it.trim().parse().ok()).unwrap_or(bytes).min(bytes);
+                bytes = limit.and_then(|text| text.trim().parse().ok()).unwrap_or(bytes).min(bytes);
             }
         }
     }

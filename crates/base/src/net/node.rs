@@ -363,7 +363,7 @@ where
         map: impl Fn(Cow<'_, M::Event>) -> Option<T> + Send + 'static,
         weigh: impl Fn(&T) -> usize + Send + 'static,
     ) -> Result<EventStream<T>, Stopped> {
-        self.subscribe_sized(config, move |event| map(event).map(|it| (weigh(&it), it)))
+        self.subscribe_sized(config, move |event| map(event).map(|value| (weigh(&value), value)))
     }
 
     /// Like [`subscribe_owned`](Self::subscribe_owned), for a `map` that also returns the size.

@@ -176,7 +176,8 @@ impl Problems {
         let mut current = self.lock();
         let failed = Instant::now();
         if let Some(known) = current.iter_mut().find(|known| known.problem.fault == fault) {
-            (known.failed, known.works) = (failed, false);
+            known.failed = failed;
+            known.works = false;
             if !std::mem::replace(&mut known.is_reported, true) {
                 warn!("{}", known.problem);
                 self.publish(&current);

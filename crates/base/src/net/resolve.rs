@@ -65,7 +65,9 @@ fn in_zone(ip: &str, zone: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let unknown = |_| invalid(&format!("there is no network interface `{zone}`"));
     let mut found: Vec<SocketAddr> = found.map_err(unknown)?.collect();
     let ip = ip.parse().map_err(io::Error::other)?;
-    found.iter_mut().for_each(|address| address.set_ip(ip));
+    for address in &mut found {
+        address.set_ip(ip);
+    }
     Ok(found)
 }
 

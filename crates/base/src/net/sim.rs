@@ -215,7 +215,9 @@ fn simulate<T>(seed: u64, options: Options, test: impl AsyncFnOnce(Sim) -> T) ->
             result = Supervised::new(&process, Code::Test, Box::pin(async { test(sim.clone()).await })) => Ok(result),
         };
         // Stores close before their folder is removed.
-        sim.hosts.take().iter().for_each(Host::end);
+        for host in &sim.hosts.take() {
+            host.end();
+        }
         (result, world.network().traffic.packets.take().unwrap_or_default())
     };
     let (result, packets) = scheduler.run(&runtime, pin!(whole));

@@ -96,7 +96,10 @@ impl NetworkKey {
     /// The secret that is about to replace the others. The lines of a text can have been moved or
     /// removed by hand, so they decide how far the rotation is.
     fn new_secret(&self) -> Option<&Secret> {
-        let wanted = self.rotating_to.as_ref().filter(|_| !self.others.is_empty())?;
+        if self.others.is_empty() {
+            return None;
+        }
+        let wanted = self.rotating_to.as_ref()?;
         self.accepted().find(|secret| Fingerprint::of(secret) == *wanted)
     }
 }

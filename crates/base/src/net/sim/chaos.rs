@@ -112,7 +112,9 @@ impl Chaos {
         );
         let (world, start) = (self.hosts[0].process().world.clone(), Instant::now());
         let (drawn, offset) = (self.draw(), world.elapsed());
-        self.hosts.iter().for_each(&self.start);
+        for host in &self.hosts {
+            (self.start)(host);
+        }
         let mut conditions = vec![Condition::default(); self.hosts.len()];
         for now in BTreeSet::from_iter(drawn.iter().flat_map(|fault| [fault.from, fault.until])) {
             sleep_until(start + now).await;

@@ -38,10 +38,18 @@ impl Socket {
             from.set_ip(host.source(to));
         }
         let arrival = network.transmit(*host, peer, &datagrams.concat());
-        let kept = Vec::from_iter(datagrams.iter().filter(|_| !network.loses_datagram()).cloned());
+        let mut kept = Vec::new();
+        for datagram in datagrams {
+            if !network.loses_datagram() {
+                kept.push(datagram.clone());
+            }
+        }
         world.runtime.spawn(async move {
             sleep_until(arrival).await;
-            kept.into_iter().for_each(|datagram| _ = queue.try_send((from, datagram)));
+            for datagram in kept {
+                // A port whose queue is full loses the datagram.
+                let _ = queue.try_send((from, datagram));
+            }
         });
     }
 

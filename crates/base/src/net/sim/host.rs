@@ -109,9 +109,9 @@ impl Host {
     #[must_use]
     #[expect(clippy::expect_used, reason = "it fails a test")]
     pub fn path(&self, name: impl AsRef<Path>) -> PathBuf {
-        let within = name.as_ref().components().filter(|it| matches!(it, Component::Normal(_)));
+        let within = name.as_ref().components().filter(|part| matches!(part, Component::Normal(_)));
         let folder = self.process().world.folder().map(|all| all.join(self.ip().to_string()));
-        let folder = folder.and_then(|it| std::fs::create_dir_all(&it).map(|()| it));
+        let folder = folder.and_then(|path| std::fs::create_dir_all(&path).map(|()| path));
         folder.expect("cannot create a temporary folder").join(PathBuf::from_iter(within))
     }
 

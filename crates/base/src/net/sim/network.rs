@@ -119,7 +119,7 @@ impl Network {
     pub(super) fn heal(&mut self) {
         self.sides.clear();
         self.cuts.clear();
-        self.stalled.drain(..).for_each(Waker::wake);
+        self.wake_stalled();
     }
 
     pub(super) fn disturb(&mut self, number: usize, disturbance: Option<Disturbance>) {
@@ -128,7 +128,13 @@ impl Network {
 
     pub(super) fn end_disturbance(&mut self, number: usize) {
         self.disturbances.remove(&number);
-        self.stalled.drain(..).for_each(Waker::wake);
+        self.wake_stalled();
+    }
+
+    fn wake_stalled(&mut self) {
+        for waker in self.stalled.drain(..) {
+            waker.wake();
+        }
     }
 
     pub(super) fn is_blocked(&self, from: HostId, to: HostId) -> bool {
@@ -250,7 +256,11 @@ impl<T> Ports<T> {
     }
 
     fn unbind(&mut self, host: HostId) {
-        self.bound.values_mut().filter(|port| port.host == host).for_each(|port| port.queue = None);
+        for port in self.bound.values_mut() {
+            if port.host == host {
+                port.queue = None;
+            }
+        }
     }
 }
 

@@ -165,7 +165,9 @@ impl Process {
 
     pub(super) fn resume(&self) {
         self.is_paused.store(false, Relaxed);
-        self.held_back.lock().drain(..).for_each(Waker::wake);
+        for waker in self.held_back.lock().drain(..) {
+            waker.wake();
+        }
         self.world.request_turn();
     }
 
@@ -218,8 +220,12 @@ impl Process {
         let Some(owned) = self.owned.lock().take() else { return };
         self.is_alive.store(false, Relaxed);
         self.world.network().on_crash(self.host);
-        owned.on_crash.into_iter().for_each(|act| act());
-        owned.tasks.iter().for_each(AbortHandle::abort);
+        for act in owned.on_crash {
+            act();
+        }
+        for task in &owned.tasks {
+            task.abort();
+        }
         self.resume();
     }
 }

@@ -244,7 +244,8 @@ impl HostRuntime {
                 if poll == spawned_at {
                     return poll > 0;
                 }
-                (marker, spawned_at) = (tokio::spawn(async {}), poll + 1);
+                marker = tokio::spawn(async {});
+                spawned_at = poll + 1;
             }
         }
         self.is_unfinished.set(true);

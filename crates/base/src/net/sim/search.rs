@@ -47,7 +47,8 @@ pub fn explore(seeds: RangeInclusive<u64>, test: impl AsyncFn(Sim) + Sync) {
         let outcome = hosts::quietly(|| run(seed, Some(kept.iter().copied().collect())));
         let is_same = matches!((&outcome.result, &smallest.result), (Err(new), Err(old)) if new.location == old.location);
         if is_same {
-            (smallest, repeats) = (outcome, true);
+            smallest = outcome;
+            repeats = true;
         }
         is_same
     });

@@ -43,8 +43,12 @@ pub(in crate::net) async fn connect(
     out.travel().await;
     back.travel().await;
     process.check_alive()?;
-    let queue =
-        world.network().listeners.find(host, to).filter(|it| it.host == peer).and_then(Port::queue);
+    let queue = world
+        .network()
+        .listeners
+        .find(host, to)
+        .filter(|port| port.host == peer)
+        .and_then(Port::queue);
     let queue = queue.ok_or(ErrorKind::ConnectionRefused)?;
     let remote = SocketAddr::new(host.source(to), world.network().listeners.pick());
     let ((their_reader, writer), (reader, their_writer)) = (out.open(), back.open());

@@ -43,9 +43,10 @@ impl<F: Future + Unpin> Future for Supervised<F> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
         let Self { process, code, future, relay } = self.get_mut();
-        let Some(running) = future.as_mut().filter(|_| !process.holds_back(cx.waker())) else {
+        let Some(running) = future.as_mut() else { return Poll::Pending };
+        if process.holds_back(cx.waker()) {
             return Poll::Pending;
-        };
+        }
         let _entered = process.enter();
         let mut poll = |cx: &mut Context<'_>| {
             panics::supervised(|| {

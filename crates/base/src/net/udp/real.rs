@@ -175,8 +175,8 @@ mod linux {
                 *slice = IoSlice::new(datagram);
             }
             let segment = datagrams.first().map_or(0, Bytes::len) as u16;
-            let source = self.sources().iter().find_map(|it| it.get(&to).copied());
-            let from = source.as_ref().map(|it| match it {
+            let source = self.sources().iter().find_map(|sources| sources.get(&to).copied());
+            let from = source.as_ref().map(|source| match source {
                 Source::V4(info) => ControlMessage::Ipv4PacketInfo(info),
                 Source::V6(info) => ControlMessage::Ipv6PacketInfo(info),
             });
@@ -187,7 +187,9 @@ mod linux {
                 Ok(_) => Ok(()),
                 // The machine may have lost that address.
                 Err(Errno::EINVAL | Errno::ENETUNREACH) if source.is_some() => {
-                    self.sources().iter_mut().for_each(|it| _ = it.remove(&to));
+                    for sources in self.sources().iter_mut() {
+                        sources.remove(&to);
+                    }
                     self.send(socket, to, datagrams)
                 }
                 Err(error) => {

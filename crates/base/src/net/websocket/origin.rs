@@ -88,8 +88,8 @@ impl FromStr for WebOrigin {
             "*" => Ok(Self(None)),
             // The address bar of a browser adds the slash.
             text => {
-                Site::parse(text.strip_suffix('/').filter(|it| !it.ends_with('/')).unwrap_or(text))
-                    .map(|site| Self(Some(site)))
+                let trimmed = text.strip_suffix('/').filter(|rest| !rest.ends_with('/'));
+                Site::parse(trimmed.unwrap_or(text)).map(|site| Self(Some(site)))
             }
         }
     }
@@ -143,7 +143,8 @@ impl Site {
 
 /// Whether a text consists of letters, digits and these signs.
 fn is_word(text: &str, signs: &[u8]) -> bool {
-    !text.is_empty() && text.bytes().all(|it| it.is_ascii_alphanumeric() || signs.contains(&it))
+    !text.is_empty()
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || signs.contains(&byte))
 }
 
 #[cfg(test)]
