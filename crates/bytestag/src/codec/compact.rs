@@ -141,7 +141,9 @@ impl Query {
             Self::Digests { salt, ranges } => {
                 out.put_u8(1);
                 out.put_u64(*salt);
-                ranges.iter().for_each(|keys| put_keys(out, keys));
+                for keys in ranges {
+                    put_keys(out, keys);
+                }
             }
             Self::Probe(items) => {
                 out.put_u8(2);
@@ -209,7 +211,7 @@ impl Report {
                 out.extend([2, u8::from(*is_full)]);
                 for digest in digests {
                     out.put_u8(digest.is_some().into());
-                    out.extend(digest.iter().flat_map(|it| it.to_be_bytes()));
+                    out.extend(digest.iter().flat_map(|digest| digest.to_be_bytes()));
                 }
             }
             Self::Holdings(all) => {
@@ -234,7 +236,7 @@ impl Report {
 /// The digest of a set, in any order; 0 if it is empty. A third party that lacks the salt cannot
 /// choose values whose digest equals that of others.
 pub(crate) fn digest(salt: u64, ids: impl Iterator<Item = ValueId>) -> u64 {
-    let word = |key: Key| key.as_bytes().last_chunk().map_or(0, |it| u64::from_be_bytes(*it));
+    let word = |key: Key| key.as_bytes().last_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
     ids.fold(0, |sum, id| sum.wrapping_add(mix(mix(salt ^ word(id.key)) ^ word(id.index))))
 }
 
@@ -273,9 +275,10 @@ impl<'a> Reader<'a> {
         Some(match self.byte()? {
             0 if self.rest() == [0; PADDING] => Query::Hello,
             1 => Query::Digests { salt: self.u64()?, ranges: self.list(Self::keys)? },
-            2 => Query::Probe(self.list(|it| {
-                let offer = |it: &mut Self| Some((u32::from_be_bytes(it.array()?), it.i64()?));
-                Some(Item { id: it.id()?, value: it.optional(offer)? })
+            2 => Query::Probe(self.list(|reader| {
+                let offer =
+                    |reader: &mut Self| Some((u32::from_be_bytes(reader.array()?), reader.i64()?));
+                Some(Item { id: reader.id()?, value: reader.optional(offer)? })
             })?),
             3 => Query::Push {
                 stamp: self.i64()?,
@@ -303,9 +306,9 @@ impl<'a> Reader<'a> {
             1 => Report::SeenFrom(self.array::<16>()?.into()),
             2 => Report::Digests {
                 is_full: self.flag()?,
-                digests: self.list(|it| it.optional(Self::u64))?,
+                digests: self.list(|reader| reader.optional(Self::u64))?,
             },
-            3 => Report::Holdings(self.list(|it| match it.byte()? {
+            3 => Report::Holdings(self.list(|reader| match reader.byte()? {
                 0 => Some(Holding::Has),
                 1 => Some(Holding::Lacks),
                 code => Decline::ALL.get(code - 2).copied().map(Holding::Declines),

@@ -171,8 +171,8 @@ impl Codec {
             self.text.resize(length, b' ');
         }
         self.packed.clear();
-        if let Some(length) =
-            u16::try_from(self.text.len()).ok().filter(|_| self.text.len() <= stored)
+        if self.text.len() <= stored
+            && let Ok(length) = u16::try_from(self.text.len())
         {
             self.packed.extend([0x78, 0x01, 0x01]);
             self.packed.extend(length.to_le_bytes());

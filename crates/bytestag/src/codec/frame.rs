@@ -142,7 +142,9 @@ impl Frame {
             }
             Self::Ack(Ack { newest, earlier }) => {
                 datagram.put_u32(*newest);
-                earlier.iter().for_each(|word| datagram.put_u64(*word));
+                for word in earlier {
+                    datagram.put_u64(*word);
+                }
             }
             Self::End { transfer, .. } | Self::Refused { transfer, .. } => {
                 datagram.put_slice(transfer.as_bytes());

@@ -207,21 +207,24 @@ impl FileInfo {
     /// The same with the hashes of the parts, which were elsewhere. It need not fit into a value.
     #[cfg(feature = "plain")]
     pub(crate) fn with_parts(mut self, parts: Vec<Key>) -> Self {
-        (self.parts, self.elsewhere) = (parts, None);
+        self.parts = parts;
+        self.elsewhere = None;
         self
     }
 
     /// The same with size and name. It need not fit into a value.
     #[cfg(feature = "plain")]
     pub(crate) fn named(mut self, size: u64, names: Vec<String>) -> Self {
-        (self.size, self.filename) = (Some(size), Some(names));
+        self.size = Some(size);
+        self.filename = Some(names);
         self
     }
 
     /// The same as it refers to another description of the file, with this index.
     #[cfg(feature = "plain")]
     pub(crate) fn described_in(mut self, index: Key) -> Self {
-        (self.parts, self.elsewhere) = (Vec::new(), Some(PartsIn::Description(index)));
+        self.parts = Vec::new();
+        self.elsewhere = Some(PartsIn::Description(index));
         self
     }
 

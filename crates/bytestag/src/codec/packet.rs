@@ -344,7 +344,9 @@ pub(crate) fn request(
     if extended.is_some_and(|extended| extended.is_client) {
         object.insert(CLIENT.into(), true.into());
     }
-    if let Some(extended) = extended.filter(|_| *ask != Ask::Ping) {
+    if let Some(extended) = extended
+        && *ask != Ask::Ping
+    {
         object.insert(EXTENDED.into(), PROTOCOL_VERSION.into());
         if extended.ip_versions == IpVersions::BOTH {
             object.insert(BOTH.into(), true.into());

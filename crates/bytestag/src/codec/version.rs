@@ -33,5 +33,6 @@ pub(crate) fn announced(packet: &Object) -> Option<u64> {
 
 /// The version of the sender of an answer. Each answer of version 2 names the address of its receiver.
 pub(crate) fn of_answer(body: &Object) -> Option<u64> {
-    announced(body).map(|it| if it == 1 && body.contains_key(SEEN_FROM) { 2 } else { it })
+    announced(body)
+        .map(|version| if version == 1 && body.contains_key(SEEN_FROM) { 2 } else { version })
 }

@@ -44,7 +44,8 @@ impl Announcements {
         let is_server = cx.config.extended && !cx.config.is_client;
         let is_free = self.surveys.is_empty() && self.deliveries.len() < MAX_DELIVERIES;
         let is_large = || cx.table.len() >= cx.config.lookup.k.get().div_ceil(2);
-        cx.store.announcer.poll_timeout().filter(|_| is_server && is_free && is_large())
+        let due = cx.store.announcer.poll_timeout()?;
+        if is_server && is_free && is_large() { Some(due) } else { None }
     }
 
     pub(crate) fn start_due(&mut self, cx: &mut Context) {
@@ -64,7 +65,8 @@ impl Announcements {
         node: &Contact,
         response: Response<'_>,
     ) {
-        let Some(at) = self.surveys.iter().position(|it| it.survey.request() == request) else {
+        let Some(at) = self.surveys.iter().position(|running| running.survey.request() == request)
+        else {
             return;
         };
         let mut announcement = self.surveys.swap_remove(at);

@@ -90,7 +90,10 @@ impl Call {
         request_id: Key,
         token: Token,
     ) -> Option<(Self, Bytes)> {
-        let request = Compact::read(&self.datagram).filter(|_| !self.has_new_token)?;
+        if self.has_new_token {
+            return None;
+        }
+        let request = Compact::read(&self.datagram)?;
         let datagram = Compact { request_id, token, ..request }.write();
         let call = Self {
             sent: now,

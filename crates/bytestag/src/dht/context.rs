@@ -159,7 +159,7 @@ impl Context {
         let ask = Ask::GetValue { id, transfer: transfer.clone(), offset };
         // A peer of version 1 would answer any announced version with its own windowed transfer.
         let is_plain = self.peers.other_version(&from).is_some() && !is_extended;
-        let extensions = self.extensions(&from).filter(|_| !is_plain);
+        let extensions = if is_plain { None } else { self.extensions(&from) };
         let datagram = packet::request(&self.id, &ask, None, extensions);
         let first = if is_extended { self.config.timeouts } else { self.config.chunk_timeouts };
         let waits = [first[0], self.config.idle];

@@ -66,12 +66,12 @@ impl Direct {
         to: (SocketAddr, Option<Key>),
         task: Task,
     ) {
-        let ask = match task.file_key().filter(|_| !cx.peers.is_extended(&to.0)) {
-            Some(key) => {
+        let ask = match task.file_key() {
+            Some(key) if !cx.peers.is_extended(&to.0) => {
                 self.sparing.insert(request);
                 Ask::FindNode { key }
             }
-            None => task.ask(),
+            _ => task.ask(),
         };
         let purpose =
             if ask == Ask::Ping { Purpose::TimedPing(request) } else { Purpose::Direct(request) };
@@ -183,7 +183,10 @@ impl Direct {
             (Some(Some(size)), _) if offset > size => Err(AskError::PastEnd { offset, size }),
             (Some(Some(size)), _) if offset == size && size > 0 => Ok(Bytes::new()),
             (Some(size), None) => {
-                let length = size.filter(|_| offset > 0).map(|size| size - offset);
+                let length = match size {
+                    Some(size) if offset > 0 => Some(size - offset),
+                    _ => None,
+                };
                 let is_extended = answer.extended;
                 let read = Read { from, is_extended, id, offset, length, tries: 0 };
                 self.reading.insert(request, read);

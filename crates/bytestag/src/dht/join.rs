@@ -362,7 +362,7 @@ impl Joiner {
         let is_small = cx.table.len() < cx.config.lookup.k.get();
         let interval = if is_small { PROBE_OF_FEW } else { PROBE_OF_MANY };
         let wait = interval.mul_f64(cx.rng.random_range(0.5..1.0));
-        self.next = Some(cx.now + wait).filter(|_| !self.bootstrap.is_empty());
+        self.next = if self.bootstrap.is_empty() { None } else { Some(cx.now + wait) };
     }
 
     fn schedule_retry(&mut self, cx: &mut Context) {

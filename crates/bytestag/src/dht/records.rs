@@ -98,7 +98,7 @@ impl Records {
         let is_renewal =
             |round: &Round| matches!(&round.task, Task::Write(it) if it.request.is_none());
         let has_room =
-            || self.rounds.values().filter(|it| is_renewal(it)).count() < RENEWED_AT_ONCE;
+            || self.rounds.values().filter(|round| is_renewal(round)).count() < RENEWED_AT_ONCE;
         self.renewals.next().filter(|at| !cx.table.is_empty() && (*at > cx.now || has_room()))
     }
 
@@ -141,7 +141,7 @@ impl Records {
         answer: Option<&Answer>,
     ) {
         let Some(round) = self.rounds.get_mut(&id) else { return };
-        match (&mut round.task, answer.and_then(|it| it.report.as_ref())) {
+        match (&mut round.task, answer.and_then(|answer| answer.report.as_ref())) {
             (Task::Read(read), Some(report)) => {
                 if let Some(query) = read.on_report(cx, node, report) {
                     return cx.ask(node, &Ask::Compact(query), Purpose::Record(id));
@@ -208,8 +208,11 @@ impl Records {
             let (closest, ask) =
                 (search.found(cx.config.lookup.k.get()).nodes, Ask::Compact(query));
             round.capable.retain(|node| closest.contains(node));
-            round.capable.iter().for_each(|node| cx.ask(node, &ask, Purpose::Record(id)));
-            (round.search, round.closest) = (None, closest.len());
+            for node in &round.capable {
+                cx.ask(node, &ask, Purpose::Record(id));
+            }
+            round.search = None;
+            round.closest = closest.len();
         }
         if round.capable.is_empty()
             && let Some(round) = self.rounds.remove(&id)

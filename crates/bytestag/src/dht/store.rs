@@ -76,7 +76,7 @@ pub(crate) type Loaded = Result<Bytes, Refusal>;
 
 impl Store {
     pub(crate) fn new(config: &DhtConfig, id: &Key) -> Self {
-        let grid = Grid(id.as_bytes().last_chunk().map_or(0, |it| u32::from_be_bytes(*it)));
+        let grid = Grid(id.as_bytes().last_chunk().map_or(0, |bytes| u32::from_be_bytes(*bytes)));
         Self {
             values: Values::new(Box::new(MemoryContents::default())),
             publisher: Schedule::new(config.republish, grid),
@@ -124,7 +124,8 @@ impl Store {
         reader: Option<Arc<dyn Library>>,
         submit: Box<dyn FnMut(Read) + Send>,
     ) {
-        (self.reader, self.reads) = (reader, Some(Reads::new(submit)));
+        self.reader = reader;
+        self.reads = Some(Reads::new(submit));
     }
 
     /// Reads a value. Returns nothing if the driver does that: then the result comes from
@@ -273,9 +274,9 @@ impl Store {
     /// The timestamp with which other nodes should have a value. An own value without copies has none.
     pub(crate) fn stamp_of(&self, id: &ValueId) -> Option<Time> {
         if self.values.is_original(id) {
-            self.confirmation(id).map(|it| it.stamp)
+            self.confirmation(id).map(|confirmation| confirmation.stamp)
         } else {
-            self.values.record(id).map(|it| it.stamp)
+            self.values.record(id).map(|record| record.stamp)
         }
     }
 
@@ -287,7 +288,7 @@ impl Store {
         stamp: Time,
         holders: Vec<Contact>,
     ) {
-        if self.confirmation(&id).is_some_and(|it| it.stamp == stamp) {
+        if self.confirmation(&id).is_some_and(|confirmation| confirmation.stamp == stamp) {
             if holders.is_empty() {
                 self.publisher.add(now, id);
             }
@@ -300,7 +301,9 @@ impl Store {
     pub(crate) fn on_gone(&mut self, now: Time, node: &Contact) -> Option<usize> {
         let (lost, others): (Vec<_>, Vec<_>) =
             self.confirmed.lose(node).into_iter().partition(|(_, left)| *left == 0);
-        lost.into_iter().for_each(|(id, _)| self.publisher.add(now, id));
+        for (id, _) in lost {
+            self.publisher.add(now, id);
+        }
         others.into_iter().map(|(_, left)| left).min()
     }
 
@@ -311,8 +314,9 @@ impl Store {
             None => (self.unpublished() == 0).then(|| self.confirmed.all().collect()),
         };
         let all = all.unwrap_or_default();
-        let until = all.iter().map(|it| it.stamp.whole_secs() + self.expire).min();
-        match (all.iter().map(|it| it.holders.len()).min(), until) {
+        let until =
+            all.iter().map(|confirmation| confirmation.stamp.whole_secs() + self.expire).min();
+        match (all.iter().map(|confirmation| confirmation.holders.len()).min(), until) {
             (Some(copies), Some(until)) if now < until => {
                 Availability { copies, until: Some(self.clock(until)) }
             }
@@ -321,7 +325,10 @@ impl Store {
     }
 
     fn confirmation(&self, id: &ValueId) -> Option<&Confirmation> {
-        self.confirmed.get(id).filter(|_| !self.publisher.is_fresh(id))
+        if self.publisher.is_fresh(id) {
+            return None;
+        }
+        self.confirmed.get(id)
     }
 
     /// Schedules the next publication of an own value, unless it was withdrawn. `attempt` has the

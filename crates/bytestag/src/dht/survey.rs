@@ -86,8 +86,9 @@ impl Survey {
             }
             let (key, k) = (self.search.key(), cx.config.lookup.k.get());
             let found: Vec<_> = self.search.nearest().take(candidates(cx)).copied().collect();
-            let reach =
-                found.get(..k).and_then(|it| it.iter().map(|it| key.common_prefix(&it.id)).min());
+            let reach = found
+                .get(..k)
+                .and_then(|closest| closest.iter().map(|node| key.common_prefix(&node.id)).min());
             self.nodes.extend(found.iter().map(|node| (node.id, *node)));
             match (self.depth, reach) {
                 (None, None) if cx.table.len() < k => self.keys = ALL_KEYS,
@@ -110,7 +111,8 @@ impl Survey {
                     asked: self.search.asked(),
                 });
             };
-            (self.owner.1, self.depth) = (cx.next_request(), Some(depth));
+            self.owner.1 = cx.next_request();
+            self.depth = Some(depth);
             self.search = Search::new(cx, self.owner, key, self.wants);
         }
     }
@@ -171,7 +173,8 @@ pub(crate) fn lanes(cx: &Context) -> Vec<Keys> {
 
 /// The keys that two ranges have in common, if any.
 pub(crate) fn intersection(one: &Keys, other: &Keys) -> Option<Keys> {
-    Some(*one.start().max(other.start())..=*one.end().min(other.end())).filter(|it| !it.is_empty())
+    Some(*one.start().max(other.start())..=*one.end().min(other.end()))
+        .filter(|keys| !keys.is_empty())
 }
 
 /// The keys that share `depth` leading bits with `key`.

@@ -63,10 +63,12 @@ impl Upkeep {
 
     /// When [`start_due`](Self::start_due) has something to do.
     pub(crate) fn next_due(&self, cx: &Context) -> Option<Time> {
+        if cx.table.is_empty() {
+            return None;
+        }
         let waiting = (!self.due.is_empty() && !self.is_running(Duty::Publish)).then_some(cx.now);
-        let check = self.next_check.filter(|_| !self.is_running(Duty::Check));
-        let next = [cx.store.next_due(), waiting, check].into_iter().flatten().min();
-        next.filter(|_| !cx.table.is_empty())
+        let check = if self.is_running(Duty::Check) { None } else { self.next_check };
+        [cx.store.next_due(), waiting, check].into_iter().flatten().min()
     }
 
     /// Plans the next check, if the node holds anything.
@@ -126,7 +128,7 @@ impl Upkeep {
         request: RequestId,
         answer: Option<&Answer>,
     ) {
-        let report = answer.and_then(|it| it.report.as_ref());
+        let report = answer.and_then(|answer| answer.report.as_ref());
         self.resume(cx, puts, |cx, memory, stage| match stage {
             Stage::Working(batch, _) => batch.on_report(cx, memory, request, report),
             _ => false,
@@ -168,7 +170,7 @@ impl Upkeep {
         mut handle: impl FnMut(&mut Context, &mut Memory, &mut Stage) -> bool,
     ) {
         if let Some(at) =
-            self.sweeps.iter_mut().position(|it| handle(cx, &mut self.memory, &mut it.stage))
+            self.sweeps.iter_mut().position(|sweep| handle(cx, &mut self.memory, &mut sweep.stage))
         {
             let sweep = self.sweeps.swap_remove(at);
             self.advance(cx, puts, sweep);
@@ -200,9 +202,11 @@ impl Upkeep {
                     if !batch.advance(cx, puts, &self.memory) {
                         break Stage::Working(batch, surveyed);
                     }
-                    match batch.into_region().filter(|_| cx.now.since(surveyed) < SURVEY_LASTS) {
-                        Some(region) => self.next_batch(cx, (duty, &mut left), region, surveyed),
-                        None => Stage::Between,
+                    match batch.into_region() {
+                        Some(region) if cx.now.since(surveyed) < SURVEY_LASTS => {
+                            self.next_batch(cx, (duty, &mut left), region, surveyed)
+                        }
+                        _ => Stage::Between,
                     }
                 }
             };
@@ -217,7 +221,7 @@ impl Upkeep {
         region: Region,
         surveyed: Time,
     ) -> Stage {
-        let Some(keys) = left.as_ref().and_then(|it| intersection(it, &region.keys)) else {
+        let Some(keys) = left.as_ref().and_then(|keys| intersection(keys, &region.keys)) else {
             return Stage::Between;
         };
         let (mut ids, mut weight) = (Vec::<ValueId>::new(), 0);
@@ -231,7 +235,7 @@ impl Upkeep {
                     .store
                     .values()
                     .get(&id)
-                    .and_then(|it| it.size)
+                    .and_then(|entry| entry.size)
                     .map_or(0, |size| size >> 12)
                     .max(16),
             };
@@ -242,7 +246,9 @@ impl Upkeep {
             .as_ref()
             .and_then(|keys| intersection(keys, &(successor(last.key)?..=*keys.end())));
         if duty == Duty::Publish {
-            ids.iter().for_each(|id| _ = self.due.remove(id));
+            for id in &ids {
+                self.due.remove(id);
+            }
         }
         Stage::Working(Box::new(Batch::new(cx, duty, region, &ids)), surveyed)
     }

@@ -40,7 +40,8 @@ impl Located {
     /// has no holder. Size and timestamp are counted separately. In a tie, the closest holder wins.
     #[must_use]
     pub fn common_entry(&self, id: &ValueId) -> Option<Entry> {
-        let of_holder = |holder: &Holder| holder.values.iter().find(|it| it.id == *id).copied();
+        let of_holder =
+            |holder: &Holder| holder.values.iter().find(|entry| entry.id == *id).copied();
         let entries = self.holders.iter().filter_map(of_holder);
         let size = most_common(entries.clone().map(|entry| entry.size))?;
         let stamp = most_common(entries.map(|entry| entry.stamp.map(f64::to_bits)))?;

@@ -67,7 +67,9 @@ impl<'a> Bencode<'a> {
             Self::Bytes(bytes) => write_bytes(out, bytes),
             Self::List(values) => {
                 out.push(b'l');
-                values.iter().for_each(|value| value.write(out));
+                for value in values {
+                    value.write(out);
+                }
                 out.push(b'e');
             }
             Self::Dictionary(members) => {

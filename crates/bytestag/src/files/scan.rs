@@ -119,7 +119,9 @@ impl Scan {
             return Self::new(notes, Vec::new(), false);
         };
         if let Some(listed) = listed.map(BTreeSet::from_iter) {
-            for candidate in candidates.extract_if(.., |it| !listed.contains(&it.path)) {
+            for candidate in
+                candidates.extract_if(.., |candidate| !listed.contains(&candidate.path))
+            {
                 notes.add(candidate.path, SkipReason::Unlisted);
             }
         }
@@ -208,7 +210,10 @@ fn hash(
     let Candidate { path, times, .. } = candidate;
     let mark = mark_of(path, &head);
     let shared = SharedFile::new(path.clone(), *times, part_size, hasher.finish(), mark);
-    shared.filter(|_| is_whole).map(ControlFlow::Continue).ok_or(SkipReason::Changed)
+    match shared {
+        Some(shared) if is_whole => Ok(ControlFlow::Continue(shared)),
+        _ => Err(SkipReason::Changed),
+    }
 }
 
 fn mark_of(path: &Path, head: &[u8]) -> Option<Mark> {

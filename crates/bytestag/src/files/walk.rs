@@ -190,8 +190,10 @@ pub(super) fn candidates(
         Selection { config, notes, on_directory: &mut on_directory, candidates, paths };
     for root in roots {
         let mut walk = Walk::default();
-        (walk.follows_links, walk.hidden) = (true, root.hidden);
-        (walk.max_names, walk.max_depth) = (config.max_files, config.max_depth);
+        walk.follows_links = true;
+        walk.hidden = root.hidden;
+        walk.max_names = config.max_files;
+        walk.max_depth = config.max_depth;
         let path = absolute(&root.path).unwrap_or_else(|_| root.path.clone());
         match Status::at(&path).and_then(|status| Ok((status, fs::canonicalize(&path)?))) {
             Ok((status, real)) if status.kind == Kind::Directory => {

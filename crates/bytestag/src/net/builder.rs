@@ -263,10 +263,12 @@ impl DhtNodeBuilder {
                 identity: Arc::new(identity),
                 throttle: None,
                 #[cfg(feature = "upnp")]
-                port_mapping: self
-                    .port_mapping
-                    .filter(|_| !System::current().is_simulated())
-                    .map(|config| Arc::new(PortMapping::open(address, config))),
+                port_mapping: match self.port_mapping {
+                    Some(config) if !System::current().is_simulated() => {
+                        Some(Arc::new(PortMapping::open(address, config)))
+                    }
+                    _ => None,
+                },
             };
             node.resume_sharing()?;
             watch::start(&node.node, &node.shares)?;
@@ -331,7 +333,9 @@ impl Saved {
         dht = blocking(move || {
             let stored = contents.records()?.into_iter().map(|(_, record)| record);
             let stored = stored.filter(|record| !record.original).map(|record| record.size);
-            if let Some(room) = contents.room(stored.sum()).filter(|_| !has_capacity) {
+            if let Some(room) = contents.room(stored.sum())
+                && !has_capacity
+            {
                 dht.set_capacity(room);
             }
             // A node without a clock yet has published nothing: whatever is due is due at once.

@@ -101,7 +101,9 @@ impl Contents for DiskContents {
         record: &Record,
         value: Option<&Bytes>,
     ) -> Result<(), ContentsError> {
-        if let Some(value) = value.filter(|_| !record.original) {
+        if let Some(value) = value
+            && !record.original
+        {
             if let Some(problem) = &*self.writer.problems().borrow() {
                 return Err(ContentsError::Store(problem.to_string()));
             }
@@ -222,7 +224,10 @@ struct Disk {
 impl Disk {
     fn of(file: &Path) -> Option<Self> {
         let is_known = cfg!(unix) && !System::current().is_simulated();
-        let Space { all, free, .. } = Space::of(file).filter(|_| is_known)?;
+        if !is_known {
+            return None;
+        }
+        let Space { all, free, .. } = Space::of(file)?;
         Some(Self { all, free })
     }
 

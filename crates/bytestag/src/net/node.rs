@@ -120,7 +120,7 @@ impl DhtNode {
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
     {
-        let names = addresses.into_iter().map(|it| it.try_into().map_err(Into::into));
+        let names = addresses.into_iter().map(|address| address.try_into().map_err(Into::into));
         let names = names.collect::<Result<Vec<Endpoint>, _>>()?;
         let addresses = self.on_runtime(background::resolve(names.iter().cloned())).await;
         if addresses.is_empty() && !names.is_empty() {

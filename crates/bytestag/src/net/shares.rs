@@ -136,9 +136,12 @@ impl Shares {
     /// The link to a root; `None` if it has no files.
     pub(crate) fn magnet(&self, root: &Path) -> Option<Result<Magnet, InfoError>> {
         match self.collections.get(root) {
-            Some(collection) => {
-                Some(collection.as_ref().map(|it| it.magnet.clone()).map_err(Clone::clone))
-            }
+            Some(collection) => Some(
+                collection
+                    .as_ref()
+                    .map(|collection| collection.magnet.clone())
+                    .map_err(Clone::clone),
+            ),
             None => self.catalog.file(root).map(|file| Ok(magnet_of(file))),
         }
     }
@@ -153,10 +156,14 @@ impl Shares {
             changed: self
                 .changed
                 .range(path.clone()..)
-                .take_while(|it| it.starts_with(path))
+                .take_while(|file| file.starts_with(path))
                 .count(),
             stable: None,
-            lost: self.lost.range(path.clone()..).take_while(|it| it.0.starts_with(path)).count(),
+            lost: self
+                .lost
+                .range(path.clone()..)
+                .take_while(|(file, _)| file.starts_with(path))
+                .count(),
         };
         self.roots.keys().map(summary).collect()
     }
@@ -167,26 +174,30 @@ impl Shares {
             let there = self
                 .catalog
                 .files_under(root)
-                .map(|it| it.path())
-                .find(|it| !self.missing.contains(*it));
+                .map(|file| file.path())
+                .find(|path| !self.missing.contains(*path));
             [
-                there.map(|it| (it.to_owned(), true)),
-                self.missing_under(root).next().map(|it| (it.clone(), false)),
+                there.map(|path| (path.to_owned(), true)),
+                self.missing_under(root).next().map(|path| (path.clone(), false)),
             ]
         };
         self.roots.keys().flat_map(of_root).flatten().collect()
     }
 
     fn missing_under(&self, root: &Path) -> impl Iterator<Item = &PathBuf> {
-        self.missing.range(root.to_owned()..).take_while(move |it| it.starts_with(root))
+        self.missing.range(root.to_owned()..).take_while(move |path| path.starts_with(root))
     }
 
     /// The values that the link of a root needs.
     pub(crate) fn values_of(&self, root: &Path) -> Vec<ValueId> {
-        let documents =
-            self.collections.get(root).into_iter().flatten().flat_map(|it| &it.documents);
+        let documents = self
+            .collections
+            .get(root)
+            .into_iter()
+            .flatten()
+            .flat_map(|collection| &collection.documents);
         let of_files = self.catalog.files_under(root).flat_map(|file| file.values());
-        of_files.chain(documents.map(|it| ValueId::of(it))).collect()
+        of_files.chain(documents.map(|document| ValueId::of(document))).collect()
     }
 
     /// Replaces the files of one root by those of a scan, and adds no others. Without files, the path
@@ -197,7 +208,8 @@ impl Shares {
             return Changes::default();
         }
         self.roots.remove(path);
-        let overlaps = |it: &ScanRoot| it.path.starts_with(path) || path.starts_with(&it.path);
+        let overlaps =
+            |other: &ScanRoot| other.path.starts_with(path) || path.starts_with(&other.path);
         let others: Vec<_> = self.roots().filter(overlaps).collect();
         let mut of_others = Scan::preview(&others, &ScanConfig::default()).paths;
         of_others.sort_unstable();
@@ -220,7 +232,9 @@ impl Shares {
     /// Replaces all files by those of a scan of all roots.
     pub(crate) fn replace_all(&mut self, mut scan: Scan) -> Changes {
         // A root may have been removed during the scan.
-        scan.files.retain(|file| file.path().ancestors().any(|it| self.roots.contains_key(it)));
+        scan.files.retain(|file| {
+            file.path().ancestors().any(|ancestor| self.roots.contains_key(ancestor))
+        });
         let changes = std::mem::take(&mut self.migration);
         self.apply(scan, |_| true, changes)
     }
@@ -289,7 +303,9 @@ impl Shares {
         let size = |id: ValueId| catalog.locate(&id).map(|source| (id, source.size()));
         let mut values: BTreeMap<_, _> = catalog.originals().filter_map(size).collect();
         let mut documents = BTreeMap::new();
-        for document in self.collections.values().flatten().flat_map(|it| &it.documents) {
+        for document in
+            self.collections.values().flatten().flat_map(|collection| &collection.documents)
+        {
             let id = ValueId::of(document);
             values.insert(id, document.len() as u64);
             documents.insert(id.key, document.clone());

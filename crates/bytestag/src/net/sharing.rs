@@ -209,8 +209,9 @@ impl DhtNode {
             self.node.call(|dht, now| dht.renew(now, &earlier))?;
             let stable = self.linked(&path)?.map(|_| self.stable_link(&path));
             let shares = self.lock_shares();
-            let Some(magnet) = shares.magnet(&path).filter(|_| !is_empty) else {
-                return Err(ShareError::Nothing { path, notes });
+            let magnet = match shares.magnet(&path) {
+                Some(magnet) if !is_empty => magnet,
+                _ => return Err(ShareError::Nothing { path, notes }),
             };
             let files: Vec<_> = shares.catalog().files_under(&path).map(with_magnet).collect();
             let magnet =
@@ -353,7 +354,7 @@ impl DhtNode {
 
     fn current_link(&self, root: &Path) -> Option<Vec<u8>> {
         let shares = self.lock_shares();
-        shares.roots().find(|it| it.path == root)?;
+        shares.roots().find(|shared| shared.path == root)?;
         Some(shares.magnet(root)?.ok()?.to_string().into())
     }
 

@@ -25,7 +25,7 @@ async fn run(node: Weak<Node<Dht>>, shares: Arc<Mutex<Shares>>, mut failures: Ev
     let mut next_full = Instant::now();
     loop {
         let now = Instant::now();
-        if !shares.try_lock().is_ok_and(|it| it.roots().next().is_none()) {
+        if !shares.try_lock().is_ok_and(|shares| shares.roots().next().is_none()) {
             let (node, shares, is_full) = (node.clone(), Arc::clone(&shares), next_full <= now);
             if is_full {
                 next_full = now + ALL_FILES;
@@ -53,8 +53,10 @@ pub(crate) fn look(node: &Weak<Node<Dht>>, shares: &Mutex<Shares>, is_full: bool
     let (mut missing, mut changed, mut doubtful) =
         (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for file in catalog.files() {
-        let found =
-            file.path().metadata().map(|it| (it.len(), it.modified().ok().map(Modified::from)));
+        let found = file
+            .path()
+            .metadata()
+            .map(|metadata| (metadata.len(), metadata.modified().ok().map(Modified::from)));
         let affected = if found.is_err() { &mut missing } else { &mut changed };
         if found.ok() != Some((file.size(), Some(file.modified()))) || file.is_outdated() {
             affected.insert(file.path().to_owned());
@@ -82,7 +84,8 @@ pub(crate) fn look(node: &Weak<Node<Dht>>, shares: &Mutex<Shares>, is_full: bool
             first.display()
         );
     }
-    (shares.missing, shares.changed) = (missing, changed);
+    shares.missing = missing;
+    shares.changed = changed;
     if let Some(node) = node.upgrade() {
         let _ = node.call(|dht, now| dht.set_doubtful(now, doubtful));
     }

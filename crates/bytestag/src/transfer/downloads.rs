@@ -311,7 +311,11 @@ impl Downloads {
     pub(crate) fn on_piece(&mut self, now: Time, from: SocketAddr, piece: &Piece) -> bool {
         let open = self.by_transfer.get(&(piece.transfer, from)).copied();
         let name = || (piece.transfer.to_base64(), from);
-        let ended = if open.is_none() { self.finished.get(&name()).map(|it| it.1) } else { None };
+        let ended = if open.is_none() {
+            self.finished.get(&name()).map(|(_, is_right)| *is_right)
+        } else {
+            None
+        };
         if open.is_none() && ended.is_none() {
             return false;
         }
@@ -434,9 +438,10 @@ impl Downloads {
     pub(crate) fn wait_again(&mut self, now: Time) {
         for (id, download) in &mut self.open {
             download.ends = now + LONGEST;
-            let request =
-                download.request.as_ref().filter(|_| matches!(download.body, Body::Empty));
-            let wait = request.map_or(download.idle, |request| request.timeout);
+            let wait = match (&download.request, &download.body) {
+                (Some(request), Body::Empty) => request.timeout,
+                _ => download.idle,
+            };
             self.deadlines.set(*id, Some(now + wait));
         }
     }
@@ -475,7 +480,9 @@ impl Downloads {
                 Purpose::Get(request, _) => Some(request),
                 Purpose::Store(..) => download.adopter,
             };
-            if let Some(request) = request.filter(|_| new < GOOD_SPEED) {
+            if let Some(request) = request
+                && new < GOOD_SPEED
+            {
                 self.slow.push_back((request, download.name.0.clone()));
             }
             self.checks.set(id, Some(now + CHECK_SPEED));

@@ -117,8 +117,12 @@ impl Path {
     /// Nothing if the acknowledgement cannot be the receiver's.
     pub(crate) fn on_ack(&mut self, now: Time, ack: &Ack) -> Option<Fates> {
         let behind = (self.next as u32).wrapping_sub(ack.newest());
+        if behind == 0 {
+            // It names the sequence number that the next piece will get.
+            return None;
+        }
         let first = self.next - self.sent.len() as u64;
-        let newest = self.next.checked_sub(u64::from(behind)).filter(|_| behind > 0)?;
+        let newest = self.next.checked_sub(u64::from(behind))?;
         if newest + u64::from(Ack::SPAN) < first {
             return None;
         }
@@ -179,7 +183,8 @@ impl Path {
 
     /// Forgets what is in flight, and returns it.
     pub(crate) fn restart(&mut self, now: Time) -> Vec<PieceId> {
-        (self.in_flight, self.timeouts) = (0, 0);
+        self.in_flight = 0;
+        self.timeouts = 0;
         self.wait(now);
         self.sent.drain(..).flatten().map(|sent| sent.piece).collect()
     }

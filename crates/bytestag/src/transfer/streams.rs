@@ -356,7 +356,9 @@ impl Streams {
                 self.paths.remove(&to);
                 let of_path = self.open.iter().filter(|(_, stream)| stream.to == to);
                 let lost: Vec<_> = of_path.map(|(id, _)| *id).collect();
-                lost.into_iter().for_each(|id| self.end(id, Outcome::Lost));
+                for id in lost {
+                    self.end(id, Outcome::Lost);
+                }
                 continue;
             }
             let lost = route.path.on_timeout(now);

@@ -166,8 +166,9 @@ impl Answer {
 
     /// The entries that a request for values has asked for. Legacy peers also list other indices.
     pub(crate) fn entries_of(&self, key: Key, index: Option<Key>) -> impl Iterator<Item = Entry> {
-        let is_wanted =
-            move |entry: &Entry| entry.id.key == key && index.is_none_or(|it| it == entry.id.index);
+        let is_wanted = move |entry: &Entry| {
+            entry.id.key == key && index.is_none_or(|index| index == entry.id.index)
+        };
         self.entries.iter().flatten().copied().filter(is_wanted)
     }
 
@@ -177,7 +178,7 @@ impl Answer {
         let version = version::of_answer(body);
         // A later version may give these members another meaning.
         let is_later = version > Some(PROTOCOL_VERSION);
-        let extension = |member| body.get(member).filter(|_| !is_later);
+        let extension = |member| if is_later { None } else { body.get(member) };
         Self {
             nodes: match extension(NODES) {
                 Some(nodes) => read_compact(nodes, body.get(NODES_V6)),

@@ -59,7 +59,9 @@ impl Dht {
     #[doc(hidden)]
     pub fn renew(&mut self, now: Time, ids: &[ValueId]) {
         let store = &mut self.cx.at(now).store;
-        ids.iter().for_each(|id| store.renew(now, *id));
+        for id in ids {
+            store.renew(now, *id);
+        }
         self.pump();
     }
 

@@ -68,7 +68,8 @@ impl Dht {
     ) -> RequestId {
         let request = self.cx.next_request();
         let begun = match self.is_busy() {
-            None => lifetime.and_then(|it| self.records.set(self.cx.at(now), request, entry, it)),
+            None => lifetime
+                .and_then(|lifetime| self.records.set(self.cx.at(now), request, entry, lifetime)),
             Some(limit) => Err(SignedError::Busy(limit)),
         };
         if let Err(error) = begun {

@@ -61,7 +61,7 @@ impl Tally {
     /// The nodes that have confirmed a copy.
     pub(super) fn holders(&self) -> Vec<Contact> {
         let has = |outcome| matches!(outcome, StoreOutcome::Stored | StoreOutcome::Had);
-        self.stores.iter().filter(|it| has(it.1)).map(|it| it.0).collect()
+        self.stores.iter().filter(|(_, outcome)| has(*outcome)).map(|(node, _)| *node).collect()
     }
 
     pub(super) fn placement(mut self) -> Placement {

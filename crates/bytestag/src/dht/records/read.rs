@@ -75,7 +75,8 @@ impl Read {
             self.add(&held.record);
         }
         let (clock, answered) = (cx.store.clock(cx.now), self.answered);
-        let records: Vec<_> = self.newest.into_values().filter(|it| it.is_live(clock)).collect();
+        let records: Vec<_> =
+            self.newest.into_values().filter(|record| record.is_live(clock)).collect();
         let too_few_nodes = are_too_few(answered, closest);
         let result = if too_few_nodes && records.is_empty() {
             Err(shortage(answered, closest))
@@ -87,7 +88,7 @@ impl Read {
 
     /// Returns `false` if the record is forged, or was not asked for.
     fn add(&mut self, record: &SignedRecord) -> bool {
-        if record.key() != self.key || self.author.is_some_and(|it| it != record.author()) {
+        if record.key() != self.key || self.author.is_some_and(|author| author != record.author()) {
             return false;
         }
         if self.newest.get(&record.author()).is_none_or(|known| record.is_newer_than(known)) {

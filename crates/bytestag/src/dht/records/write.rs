@@ -53,7 +53,9 @@ impl Write {
             (Some(Holding::Declines(reason)), _) => self.declined = Some(reason),
             (_, Report::Records { records, .. }) => {
                 let newest = self.newer.as_ref().map_or(&self.record, |held| &held.record);
-                if let Some(record) = records.first().filter(|it| it.supersedes(newest)).cloned() {
+                if let Some(record) =
+                    records.first().filter(|record| record.supersedes(newest)).cloned()
+                {
                     self.newer = Some(Box::new(Held {
                         record,
                         place: Place::Named,
@@ -72,8 +74,10 @@ impl Write {
             let is_own =
                 newer.record.sequence() == sequence && newer.record.value() == self.record.value();
             let may_outbid = (self.request.is_some() || is_own) && self.attempts < ATTEMPTS;
-            let next = newer.record.sequence().checked_add(1).filter(|_| may_outbid);
-            return next.map_or(Next::Yield(newer), Next::Outbid);
+            return match newer.record.sequence().checked_add(1) {
+                Some(next) if may_outbid => Next::Outbid(next),
+                _ => Next::Yield(newer),
+            };
         }
         let kept = std::mem::take(&mut self.kept);
         let too_few_nodes = are_too_few(kept, closest);

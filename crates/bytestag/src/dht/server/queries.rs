@@ -26,7 +26,9 @@ pub(super) fn answer(
         Query::Hello => return Report::SeenFrom(from.ip()),
         Query::Digests { salt, ranges } => return digests(cx, &node, salt, &ranges),
         Query::Probe(items) => {
-            return Report::Holdings(items.iter().map(|it| probe(cx, &node, it, shift)).collect());
+            return Report::Holdings(
+                items.iter().map(|item| probe(cx, &node, item, shift)).collect(),
+            );
         }
         Query::Push { stamp, id, value } => {
             let offer = (value.len() as i64, stamp.saturating_add(shift));
@@ -84,7 +86,9 @@ fn probe(cx: &mut Context, node: &Contact, item: &Item, shift: i64) -> Holding {
 
 fn announce(cx: &mut Context, sharers: &mut Sharers, node: Contact, keys: &[Key]) -> Holding {
     cx.rates.charge_datagrams(cx.now, node.address, keys.len() / ANNOUNCED_FOR_ONE);
-    keys.iter().for_each(|key| sharers.insert(cx.now, *key, node));
+    for key in keys {
+        sharers.insert(cx.now, *key, node);
+    }
     Holding::Has
 }
 
@@ -95,7 +99,8 @@ fn set_record(
     record: SignedRecord,
 ) -> Holding {
     let clock = cx.store.clock(cx.now);
-    let theirs = time.and_then(|it| u64::try_from(it).ok()).map_or(clock, Time::from_secs);
+    let theirs =
+        time.and_then(|seconds| u64::try_from(seconds).ok()).map_or(clock, Time::from_secs);
     // An author whose clock is behind must not believe that readers get its record.
     let is_behind = !record.is_live(clock) && record.is_live(theirs + record.lifetime() / 2);
     if !record.is_timely(clock) || is_behind {
@@ -122,7 +127,7 @@ fn set_record(
 /// Includes expired records, which show a reader that earlier ones are outdated.
 fn page(cx: &Context, location: Key, after: Option<NodeId>) -> Report {
     let (mut records, mut length) = (Vec::new(), 0);
-    for held in cx.store.signed().at(location).filter(|it| Some(it.record.author()) > after) {
+    for held in cx.store.signed().at(location).filter(|held| Some(held.record.author()) > after) {
         length += 2 + held.record.as_bytes().len();
         if length > Report::PAGE {
             return Report::Records { has_more: true, records };

@@ -42,8 +42,11 @@ impl Sharers {
         self.expire(now);
         let network = Publisher::from(node.address);
         let renewed = self.of_key(&key).find(|(_, old)| old.node.address == node.address);
-        if let Some(number) = renewed.map(|it| it.0).or_else(|| self.displaced_under(&key, network))
-        {
+        let replaced = match renewed {
+            Some((number, _)) => Some(number),
+            None => self.displaced_under(&key, network),
+        };
+        if let Some(number) = replaced {
             self.remove(number);
         }
         if let Some(number) = self.displaced_by(network) {
@@ -70,8 +73,8 @@ impl Sharers {
             return (Vec::new(), 0);
         };
         let records = numbers.iter().filter_map(|number| self.records.get(number));
-        let own = records.filter(|it| it.node == *node && keys.contains(&it.key));
-        (own.map(|it| it.key).collect(), numbers.len())
+        let own = records.filter(|record| record.node == *node && keys.contains(&record.key));
+        (own.map(|record| record.key).collect(), numbers.len())
     }
 
     /// The record of `key` that has to make room for a new one of `network`.
@@ -83,7 +86,7 @@ impl Sharers {
         // If only seniors fill the places of a network, it gets one more: a sharer that has
         // restarted on another port must not be hidden by its own earlier records.
         let own = juniors.clone().find(|(_, old)| is_crowded && is_own(old));
-        let any = juniors.next().filter(|_| all.len() >= MAX_SHARERS);
+        let any = if all.len() >= MAX_SHARERS { juniors.next() } else { None };
         own.or(any).map(|(number, _)| *number)
     }
 
@@ -103,7 +106,7 @@ impl Sharers {
     /// The record of any key that has to make room for one more of `network`.
     fn displaced_by(&self, network: Publisher) -> Option<u64> {
         let own = self.by_network.get(&network).filter(|own| own.len() >= PER_NETWORK);
-        let largest = self.by_count.last().filter(|_| self.records.len() >= TOTAL);
+        let largest = if self.records.len() >= TOTAL { self.by_count.last() } else { None };
         own.or_else(|| self.by_network.get(&largest?.1))?.first().copied()
     }
 

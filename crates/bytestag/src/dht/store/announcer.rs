@@ -92,7 +92,9 @@ impl Announcer {
             self.round = self.grid.before(now + EVERY, EVERY / 5);
         }
         let ids: Vec<_> = self.due(now).filter(|id| keys.contains(&id.key)).collect();
-        ids.iter().for_each(|id| self.due.set(*id, Some(self.round)));
+        for id in &ids {
+            self.due.set(*id, Some(self.round));
+        }
         ids
     }
 

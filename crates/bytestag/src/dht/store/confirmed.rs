@@ -26,11 +26,11 @@ pub(super) struct Confirmation {
 
 impl Confirmed {
     pub(super) fn get(&self, id: &ValueId) -> Option<&Confirmation> {
-        self.by_value.get(id).map(|it| &**it)
+        self.by_value.get(id).map(|confirmation| &**confirmation)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Confirmation> {
-        self.groups.keys().map(|it| &**it)
+        self.groups.keys().map(|confirmation| &**confirmation)
     }
 
     pub(super) fn set(&mut self, id: ValueId, stamp: Time, mut holders: Vec<Contact>) {
@@ -47,7 +47,9 @@ impl Confirmed {
         let group = self.groups.entry(Arc::new(new));
         self.by_value.insert(id, Arc::clone(group.key()));
         let values = group.or_insert_with_key(|new| {
-            new.holders.iter().for_each(|node| *self.holders.entry(*node).or_default() += 1);
+            for node in &new.holders {
+                *self.holders.entry(*node).or_default() += 1;
+            }
             BTreeSet::new()
         });
         values.insert(id);
@@ -76,7 +78,8 @@ impl Confirmed {
         let groups = self.groups.iter().filter(|(group, _)| group.holders.contains(node));
         let groups: Vec<_> = groups.map(|(group, ids)| (Arc::clone(group), ids.clone())).collect();
         for (group, ids) in groups {
-            let others: Vec<_> = group.holders.iter().filter(|it| *it != node).copied().collect();
+            let others: Vec<_> =
+                group.holders.iter().filter(|holder| *holder != node).copied().collect();
             for id in ids {
                 self.set(id, group.stamp, others.clone());
                 affected.push((id, others.len()));

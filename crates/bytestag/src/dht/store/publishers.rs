@@ -49,7 +49,8 @@ impl Publishers {
         for (other, publisher) in self.of_key(&id.key) {
             all += 1;
             let (count, latest) = counts.entry(*publisher).or_insert((0, *other));
-            (*count, *latest) = (*count + 1, *other);
+            *count += 1;
+            *latest = *other;
         }
         let own = counts.get(&Some(publisher)).map_or(0, |(count, _)| *count);
         if own >= of_publisher {

@@ -124,7 +124,7 @@ impl Signed {
             return Err(ContentsError::Full);
         }
         let mut lists: BTreeMap<Publisher, Vec<&Held>> = BTreeMap::new();
-        for (source, held) in self.at(location).filter_map(|it| Some((it.source?, it))) {
+        for (source, held) in self.at(location).filter_map(|held| Some((held.source?, held))) {
             lists.entry(source.into()).or_default().push(held);
         }
         if lists.values().map(Vec::len).sum::<usize>() < Self::PER_KEY {
@@ -188,7 +188,7 @@ impl Held {
 
     /// The format, the place, the length of the source, the source as text, and the record.
     fn encode(&self) -> Vec<u8> {
-        let source = self.source.map(|it| it.to_string()).unwrap_or_default();
+        let source = self.source.map(|address| address.to_string()).unwrap_or_default();
         [&[FORMAT, self.place as u8, source.len() as u8], source.as_bytes(), self.record.as_bytes()]
             .concat()
     }

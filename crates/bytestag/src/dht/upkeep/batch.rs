@@ -128,7 +128,7 @@ impl Batch {
     }
 
     pub(super) fn on_gone(&mut self, node: &Contact) {
-        if let Some(at) = self.region.nodes.iter().position(|it| it == node) {
+        if let Some(at) = self.region.nodes.iter().position(|member| member == node) {
             self.has_failed[at] = true;
         }
     }

@@ -44,7 +44,7 @@ impl Memory {
 
     fn salt(&self, node: &Contact) -> u64 {
         let hash = sha1_of(&[b"salt", &self.secret.to_be_bytes()[..], node.id.as_bytes()].concat());
-        hash.as_bytes().first_chunk().map_or(0, |it| u64::from_be_bytes(*it))
+        hash.as_bytes().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
     }
 }
 
@@ -127,7 +127,7 @@ impl Comparison {
         if self.ranges.is_empty() && self.probes.is_empty() {
             // The widest ranges come last, and are forgotten last.
             for (range, ours, theirs) in self.differing.drain(..).rev() {
-                if holdings[range].iter().all(|it| *it == Some(Holding::Has)) {
+                if holdings[range].iter().all(|holding| *holding == Some(Holding::Has)) {
                     memory.contained.insert(ours, theirs);
                 }
             }
@@ -142,7 +142,7 @@ impl Comparison {
         range: Range<usize>,
         (theirs, is_full): (Option<u64>, bool),
     ) {
-        let ours = compact::digest(self.salt, items[range.clone()].iter().map(|it| it.id));
+        let ours = compact::digest(self.salt, items[range.clone()].iter().map(|item| item.id));
         match theirs {
             Some(theirs) if theirs == ours || memory.contained.get(&ours) == Some(&theirs) => {
                 holdings[range].fill(Some(Holding::Has));

@@ -191,7 +191,8 @@ impl Tally {
 
     /// Everything was there before.
     pub(super) fn complete(&mut self) {
-        (self.files_done, self.bytes_done) = (self.files, self.bytes);
+        self.files_done = self.files;
+        self.bytes_done = self.bytes;
     }
 
     fn add(

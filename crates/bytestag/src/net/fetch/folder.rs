@@ -102,7 +102,9 @@ fn is_complete(directory: &Path, files: &[FileInfo], names: &[PathBuf]) -> bool 
     // Sizes tell most directories apart without reading the files.
     all().all(|(info, path)| {
         let there = fs::symlink_metadata(path);
-        there.is_ok_and(|it| it.is_file() && info.size().is_none_or(|size| size == it.len()))
+        there.is_ok_and(|metadata| {
+            metadata.is_file() && info.size().is_none_or(|size| size == metadata.len())
+        })
     }) && all().all(|(info, path)| {
         let hash = File::open(path).and_then(hash_of);
         hash.is_ok_and(|(hash, _)| hash == *info.hash())

@@ -68,7 +68,7 @@ impl DhtNode {
                 let whole = u64::from(PART_SIZE.get());
                 let size = info
                     .size()
-                    .map_or(whole, |it| it.saturating_sub(part as u64 * whole).min(whole));
+                    .map_or(whole, |size| size.saturating_sub(part as u64 * whole).min(whole));
                 tasks.spawn(async move {
                     if let Some(throttle) = &node.throttle {
                         throttle.admit(size).await;

@@ -73,7 +73,8 @@ impl DhtNode {
             Meaning::Collection(collection) => (self.files_of(collection).await?, None),
         };
         let (staging, files) = blocking(move || {
-            Staging::open((&path, name), is_folder, &files, &*approve).map(|it| (it, files))
+            Staging::open((&path, name), is_folder, &files, &*approve)
+                .map(|staging| (staging, files))
         })
         .await?;
         let lacking = Vec::from_iter(staging.lacking.iter().map(|index| files[*index].clone()));
