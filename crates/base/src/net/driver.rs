@@ -1,5 +1,9 @@
 //! Connects a state machine to its links: delivers its inputs and executes its outputs.
 //!
+//! A message takes this path: `read_link` cuts it from the socket, `driver/inputs.rs` passes it to
+//! the machine, `driver/outputs.rs` queues the frames that the machine sends, and `write_link`
+//! writes them. This file has the lock, and opens and closes links.
+//!
 //! - **Calls run on the caller's thread**, under a mutex that is never held across an `await`. A
 //!   task that owned the machine would add microseconds to reads that take nanoseconds. The mutex
 //!   is reentrant, so a user's closure can read the node. A panic stops the node only if it
@@ -19,6 +23,8 @@
 //! - **Idle links share one read buffer** for each thread. Idle queues allocate nothing, and every
 //!   task ends with its node.
 
+mod inputs;
+mod outputs;
 mod timer;
 
 use std::fmt;
@@ -30,11 +36,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::ReentrantMutexGuard;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
-use tokio::task::{AbortHandle, JoinHandle};
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -42,7 +47,7 @@ use tracing::{Instrument as _, debug, debug_span, error, info, warn};
 
 use super::clock::Clock;
 use super::config::NetConfig;
-use super::hosted::{AnyHosted, Emitted, Hosted};
+use super::hosted::{AnyHosted, Hosted};
 use super::limits::{self, LimitReports};
 use super::link_slots::{LinkSlots, Refused, Slot};
 use super::machine_lock::{Guarded, MachineLock, OpenLink, State, refuse_nested_use};
@@ -50,19 +55,18 @@ use super::observe::{self, Traffic};
 use super::problems::{NetFault, Problems};
 use super::read_link::Inbound;
 use super::receive_memory::ReceiveMemory;
-use super::send_queue::{Full, Queued, SendMemory, SendQueue};
+use super::send_queue::{SendMemory, SendQueue};
 use super::stop::StopCause;
 use super::system::System;
 use super::transport::{Connection, Transport};
-use super::udp::{Batch, Udp};
+use super::udp::Udp;
 use super::verification::Verification;
 use super::write_link::Outbound;
 use crate::endpoint::Endpoint;
 use crate::limit::PeerLimit;
 use crate::link::out_frame::OutFrame;
-use crate::machine::{CloseReason, DialError, Input, Output};
+use crate::machine::{CloseReason, DialError, Input};
 use rs2p_machine::{DialId, LinkId, Machine, Origin, Time};
-use rs2p_wire::RawFrame;
 
 /// What a node's tasks and handles share. Only [`TypedDriver`] names the type of the machine.
 pub(super) struct Driver<H: ?Sized = dyn AnyHosted> {
@@ -75,14 +79,15 @@ pub(super) struct Driver<H: ?Sized = dyn AnyHosted> {
     send_memory: Arc<SendMemory>,
     /// Frames that are large, or can become so, are decompressed one by one.
     pub(super) decompressions: Semaphore,
-    /// Told when a paced stream of events has room again.
+    /// It is notified when a paced stream of events has room again.
     pub(super) room: Arc<Notify>,
-    /// Told when frames have left a send queue, and when a link is gone.
+    /// It is notified when frames have left a send queue, and when a link is gone.
     pub(super) flushed: Notify,
     pub(super) stop: CancellationToken,
-    /// Set under the lock, when the node stops.
+    /// It is set under the lock, when the node stops.
     cause: OnceLock<StopCause>,
     pub(super) tasks: TaskTracker,
+    /// It wakes the timer task when the machine has an earlier deadline.
     timer: Notify,
     pub(super) transport: Arc<dyn Transport>,
     datagrams: Vec<Arc<Udp>>,
@@ -90,6 +95,7 @@ pub(super) struct Driver<H: ?Sized = dyn AnyHosted> {
     pub(super) limits: LimitReports,
     pub(super) runtime: Handle,
     system: System,
+    /// Whether a paced stream of events is full. Tasks read it without the lock.
     congested: AtomicBool,
     /// When the log last warned of a rejected peer.
     warned: Mutex<Option<Time>>,
@@ -147,8 +153,15 @@ where
 
     /// Runs `act`, which may change the machine, then carries out its outputs.
     pub(super) fn with<R>(&self, act: impl FnOnce(&Hosted<M>, Time) -> R) -> Option<R> {
-        let (typed, mut act, mut result) = (self.typed.state.lock(), Some(act), None);
-        self.any.with(&mut |_, now| result = act.take().map(|act| act(&typed.hosted, now)));
+        let typed = self.typed.state.lock();
+        // `Driver::with` is not generic, so it takes an `FnMut`, which it calls at most once.
+        let mut act = Some(act);
+        let mut result = None;
+        self.any.with(&mut |_, now| {
+            if let Some(act) = act.take() {
+                result = Some(act(&typed.hosted, now));
+            }
+        });
         result
     }
 
@@ -164,7 +177,12 @@ impl<H: ?Sized> Driver<H> {
     /// Keeps other threads out of the node; `None` if it has stopped.
     pub(super) fn lock(&self) -> Option<ReentrantMutexGuard<'_, Guarded<H>>> {
         let guarded = self.state.lock();
-        self.cause.get().map(StopCause::publish).is_none().then_some(guarded)
+        if let Some(cause) = self.cause.get() {
+            // The caller may return `Stopped`, whose text names the published cause.
+            cause.publish();
+            return None;
+        }
+        Some(guarded)
     }
 
     pub(super) fn stop_cause(&self) -> Option<&StopCause> {
@@ -177,27 +195,32 @@ impl<H: ?Sized> Driver<H> {
 }
 
 impl Driver {
-    /// Runs `act`, which may change the machine. A panic stops the node, so that nobody waits for a machine that is
-    /// in pieces.
+    /// Runs `act`, which may change the machine. A panic stops the node, so that nobody waits for a
+    /// machine that is in pieces.
     fn change<R>(&self, act: impl FnOnce(&mut State) -> R) -> Option<R> {
         let guarded = self.lock()?;
         let Some(mut state) = guarded.exclusive() else { return refuse_nested_use() };
         #[cfg(feature = "sim")]
         let _entered = self.system.enter();
-        Some(catch_unwind(AssertUnwindSafe(|| act(&mut state))).unwrap_or_else(|panic| {
-            let cause = StopCause::of_panic(&*panic);
-            error!("a node has stopped: {cause}");
-            self.end(&mut state, cause);
-            resume_unwind(panic)
-        }))
+        match catch_unwind(AssertUnwindSafe(|| act(&mut state))) {
+            Ok(result) => Some(result),
+            Err(panic) => {
+                let cause = StopCause::of_panic(&*panic);
+                error!("a node has stopped: {cause}");
+                self.end(&mut state, cause);
+                resume_unwind(panic)
+            }
+        }
     }
 
     /// Runs `act` at once, or in a task if this thread is within the node.
     pub(super) fn now_or_later(&self, act: Box<dyn FnOnce() + Send>) {
-        if self.lock().is_none_or(|guarded| guarded.exclusive().is_some()) {
-            return act();
+        let is_within_node = self.lock().is_some_and(|guarded| guarded.exclusive().is_none());
+        if is_within_node {
+            self.runtime.spawn(async { act() });
+        } else {
+            act();
         }
-        self.runtime.spawn(async { act() });
     }
 
     /// Lets the node stop without a word to its peers when its simulated host crashes.
@@ -218,8 +241,12 @@ impl Driver {
         self.cause.get_or_init(|| cause).publish();
         self.congested.store(false, Ordering::Relaxed);
         self.stop.cancel();
-        state.links.values().for_each(|link| link.queue.close());
-        state.dials.values().for_each(AbortHandle::abort);
+        for link in state.links.values() {
+            link.queue.close();
+        }
+        for dial in state.dials.values() {
+            dial.abort();
+        }
         state.hosted.close();
         self.tasks.close();
         self.flushed.notify_waiters();
@@ -233,148 +260,6 @@ impl Driver {
             act(state, now);
             self.drain(state, now);
         });
-    }
-
-    /// Runs `act`, which passes inputs or the time to the machine, and then what has to follow those.
-    fn feed<R>(&self, act: impl FnOnce(&mut State) -> R) -> Option<R> {
-        let guarded = self.lock()?;
-        let result = self.change(act);
-        if let Some(follow) = guarded.after_inputs.get() {
-            #[cfg(feature = "sim")]
-            let _entered = self.system.enter();
-            follow();
-        }
-        result
-    }
-
-    pub(super) fn input(self: &Arc<Self>, input: Input) {
-        self.feed(|state| {
-            let now = self.clock.now();
-            state.hosted.handle_input(now, input);
-            self.drain(state, now);
-        });
-    }
-
-    /// Hands over what arrived on a link, and returns how much is left: at most as much work is done at
-    /// a time as others can wait for, and none while a paced stream of events is full.
-    pub(super) fn inputs(
-        self: &Arc<Self>,
-        link: LinkId,
-        inputs: &mut std::vec::IntoIter<Input>,
-    ) -> usize {
-        /// Inputs and outputs together, a few hundred microseconds.
-        const MAX_WORK: usize = 512;
-        let Some(guarded) = self.lock() else { return 0 };
-        let is_single = guarded.after_inputs.get().is_some();
-        let mut work = 0;
-        let mut hand_over = |state: &mut State| {
-            let now = self.clock.now();
-            while !self.is_congested() && state.links.contains_key(&link) && work < MAX_WORK {
-                let Some(input) = inputs.next() else { break };
-                if let Input::Malformed { error, .. } = &input
-                    && let (Some(limit), Some(open)) =
-                        (limits::of_message(error), state.links.get(&link))
-                {
-                    self.limits.note(now, limit, open.remote.clone());
-                }
-                state.hosted.handle_input(now, input);
-                work += 1 + self.drain(state, now);
-                if is_single {
-                    return None;
-                }
-            }
-            Some(if state.links.contains_key(&link) { inputs.len() } else { 0 })
-        };
-        loop {
-            if let Some(left) = self.feed(&mut hand_over).unwrap_or(Some(0)) {
-                return left;
-            }
-        }
-    }
-
-    /// Drops frames whose message is known, and returns how many.
-    pub(super) fn drop_duplicates(&self, frames: &mut Vec<RawFrame>) -> usize {
-        let before = frames.len();
-        self.change(|state| state.hosted.drop_duplicates(frames));
-        before - frames.len()
-    }
-
-    /// Whether the peer on a link has completed its handshake.
-    pub(super) fn is_established(&self, link: LinkId) -> bool {
-        self.change(|state| state.hosted.is_established(link)) == Some(true)
-    }
-
-    /// Hands over datagrams of one sender.
-    pub(super) fn datagrams(self: &Arc<Self>, from: SocketAddr, datagrams: Bytes, length: usize) {
-        let mut rest = datagrams;
-        self.with(&mut |state, now| {
-            while !rest.is_empty() {
-                let data = rest.split_to(length.clamp(1, rest.len()));
-                state.hosted.handle_input(now, Input::Datagram { from, data });
-            }
-        });
-    }
-
-    /// Carries out what the machine wants, and returns the number of its outputs.
-    fn drain(self: &Arc<Self>, state: &mut State, now: Time) -> usize {
-        let mut batch = Batch::default();
-        let mut outputs = 0;
-        while let Some(output) = state.hosted.poll_output() {
-            outputs += 1;
-            match output {
-                Output::Datagram { to, data } => {
-                    if !batch.takes(to, &data) {
-                        self.send_datagrams(&mut batch);
-                    }
-                    batch.push(to, data);
-                }
-                Output::Send { link, frame, gather } => {
-                    let Some(open) = state.links.get(&link) else { continue };
-                    let pushed = open.queue.push(Queued::new(frame, gather));
-                    if let Err(Full { queued, limit }) = pushed {
-                        let reason = CloseReason::SlowReader { queued, limit };
-                        self.close(state, now, link, reason);
-                    }
-                }
-                Output::Close { link, reason } => self.close(state, now, link, reason),
-                Output::Dial { dial, to } => self.dial(state, dial, to),
-                Output::CancelDial { dial } => {
-                    if let Some(task) = state.dials.remove(&dial) {
-                        task.abort();
-                    }
-                }
-                Output::Event(Emitted { is_congested }) => {
-                    self.congested.store(is_congested, Ordering::Relaxed);
-                }
-            }
-        }
-        self.send_datagrams(&mut batch);
-        let deadline = state.hosted.poll_timeout();
-        if deadline.is_some_and(|at| state.timer_at.is_none_or(|timer_at| at < timer_at)) {
-            self.timer.notify_one();
-        }
-        outputs
-    }
-
-    /// Sends datagrams, or drops them: a protocol over datagrams expects some to get lost.
-    fn send_datagrams(self: &Arc<Self>, batch: &mut Batch) {
-        let datagrams = std::mem::take(&mut batch.datagrams);
-        let (Some(to), false) = (batch.to, datagrams.is_empty()) else { return };
-        let fits = |socket: &&Arc<Udp>| socket.address().is_ipv4() == to.is_ipv4();
-        let Some(socket) = self.datagrams.iter().find(fits) else {
-            return observe::datagrams_dropped(datagrams.len());
-        };
-        let (sent, result) = socket.send(to, &datagrams);
-        if sent > 0 {
-            observe::datagrams_sent(sent);
-            self.problems.works(&[NetFault::NoRoute]);
-        }
-        if let Err(error) = result {
-            observe::datagrams_dropped(datagrams.len() - sent);
-            if let Some(fault) = NetFault::of(&error) {
-                self.failed(fault, &error);
-            }
-        }
     }
 
     /// Runs a task, which a node that shuts down waits for.
@@ -408,19 +293,27 @@ impl Driver {
         let room = self.room.notified();
         tokio::pin!(room);
         room.as_mut().enable();
-        if self.update_congestion(false) {
-            let waited = tokio::time::timeout(self.config.backpressure_timeout, room).await;
-            self.update_congestion(waited.is_err());
+        if !self.update_congestion() {
+            return;
+        }
+        let waited = tokio::time::timeout(self.config.backpressure_timeout, room).await;
+        if waited.is_err() {
+            self.give_up_on_readers();
+        } else {
+            self.update_congestion();
         }
     }
 
-    /// Whether the node should stop reading from its links. `give_up` ends the wait for the readers
-    /// that cause it.
-    fn update_congestion(&self, give_up: bool) -> bool {
+    /// Lets the node continue without the readers whose streams are full.
+    fn give_up_on_readers(&self) {
+        let Some(state) = self.lock() else { return };
+        state.hosted.give_up();
+        self.congested.store(state.hosted.is_congested(), Ordering::Relaxed);
+    }
+
+    /// Checks whether the node should stop reading from its links, and returns the result.
+    fn update_congestion(&self) -> bool {
         let Some(state) = self.lock() else { return false };
-        if give_up {
-            state.hosted.give_up();
-        }
         let congested = state.hosted.is_congested();
         self.congested.store(congested, Ordering::Relaxed);
         congested
@@ -435,6 +328,21 @@ impl Driver {
         let Some(open) = state.links.remove(&link) else { return };
         let OpenLink { queue, remote, is_dialled } = open;
         queue.close();
+        self.report_closed(now, link, &remote, is_dialled, &reason);
+        state.hosted.handle_input(now, Input::Closed { link, reason });
+        // A caller that waits for room in this link's queue has to try again.
+        self.flushed.notify_waiters();
+    }
+
+    /// Logs and counts the end of a link.
+    fn report_closed(
+        &self,
+        now: Time,
+        link: LinkId,
+        remote: &Endpoint,
+        is_dialled: bool,
+        reason: &CloseReason,
+    ) {
         let is_foreign = matches!(
             reason,
             CloseReason::OtherTransport { .. }
@@ -442,19 +350,16 @@ impl Driver {
                 | CloseReason::Impersonation
         );
         if is_foreign && !is_dialled {
-            self.rejected(&remote, &reason);
+            self.rejected(remote, reason);
         }
-        if let Some(limit) = limits::of_close(&reason, is_dialled) {
+        if let Some(limit) = limits::of_close(reason, is_dialled) {
             self.limits.note(now, limit, remote.clone());
         }
         debug!(link = link.0, %remote, %reason, "link closed");
-        observe::link_closed(&reason);
-        state.hosted.handle_input(now, Input::Closed { link, reason });
-        // Who waits for room waits for this link no more.
-        self.flushed.notify_waiters();
+        observe::link_closed(reason);
     }
 
-    /// A link's task has found the end of it.
+    /// Closes a link for one of its tasks, which has found that the connection cannot continue.
     pub(super) fn lost(self: &Arc<Self>, link: LinkId, reason: CloseReason) {
         self.feed(|state| {
             let now = self.clock.now();
@@ -463,6 +368,7 @@ impl Driver {
         });
     }
 
+    /// Starts the task of a dial. The machine can cancel it for as long as it is in `state.dials`.
     fn dial(self: &Arc<Self>, state: &mut State, dial: DialId, to: Endpoint) {
         let span = debug_span!("dial", %to);
         let (driver, stop) = (self.clone(), self.stop.clone());
@@ -473,40 +379,53 @@ impl Driver {
         state.dials.insert(dial, task.abort_handle());
     }
 
+    /// Connects, and tells the machine the result.
     async fn attempt(self: &Arc<Self>, dial: DialId, to: Endpoint) {
         /// How much longer than its deadline a transport may take.
         const GRACE: Duration = Duration::from_millis(500);
         let deadline = Instant::now() + self.config.dial_timeout;
         let dialling = self.transport.dial(&to, deadline);
         let opened = tokio::time::timeout_at(deadline + GRACE, dialling).await;
-        let error = match opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+        match opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
             Ok(connection) => {
                 self.problems.works(&[NetFault::NoDescriptors, NetFault::NoRoute]);
                 self.problems.is_resolved(&to);
-                return self.open(Origin::Dialled(dial), connection, None);
+                self.open(Origin::Dialled(dial), connection, None);
             }
-            Err(error) => error,
-        };
+            Err(error) => {
+                self.report_failed_dial(&to, &error);
+                self.fail_dial(dial, to, &error);
+            }
+        }
+    }
+
+    /// Logs and counts a failed dial, and lists a problem if the fault is local.
+    fn report_failed_dial(self: &Arc<Self>, to: &Endpoint, error: &io::Error) {
         debug!(%error, "dial failed");
-        observe::dial_failed(&error);
-        let fault = NetFault::of_dial(&to, &error);
+        observe::dial_failed(error);
+        let fault = NetFault::of_dial(to, error);
         if !matches!(fault, Some(NetFault::Name(_))) {
-            self.problems.is_resolved(&to);
+            self.problems.is_resolved(to);
         }
         match fault {
             // Most machines have no route to some addresses, such as those of IPv6.
             Some(NetFault::NoRoute) if self.links() > 0 => {}
-            Some(fault) => self.failed(fault, &error),
+            Some(fault) => self.failed(fault, error),
             None => {}
-        }
-        // Held, so that the machine cannot cancel the dial in between.
-        let _guarded = self.lock();
-        if self.change(|state| state.dials.remove(&dial).is_some()) == Some(true) {
-            self.input(Input::DialFailed { dial, error: DialError::new(to, &error) });
         }
     }
 
-    /// A byte stream is open: makes it a link.
+    /// Tells the machine that a dial has failed, unless it has cancelled the dial.
+    fn fail_dial(self: &Arc<Self>, dial: DialId, to: Endpoint, error: &io::Error) {
+        // The lock keeps the machine from cancelling the dial between the two steps.
+        let _guarded = self.lock();
+        let was_pending = self.change(|state| state.dials.remove(&dial).is_some());
+        if was_pending == Some(true) {
+            self.input(Input::DialFailed { dial, error: DialError::new(to, error) });
+        }
+    }
+
+    /// Makes an open connection a link: starts its two tasks, and tells the machine.
     pub(super) fn open(
         self: &Arc<Self>,
         origin: Origin,
@@ -526,20 +445,17 @@ impl Driver {
         if let Origin::Dialled(dial) = origin
             && state.dials.remove(&dial).is_none()
         {
+            // The machine has cancelled the dial while the connection was opening.
             return;
         }
         let link = LinkId(state.next_link);
         state.next_link += 1;
         let Connection { reader, writer, remote, peer } = connection;
         let queue = Arc::new(SendQueue::new(self.config.hard_send_limit, self.send_memory.clone()));
-        state.links.insert(
-            link,
-            OpenLink {
-                queue: queue.clone(),
-                remote: remote.clone(),
-                is_dialled: origin.is_outgoing(),
-            },
-        );
+        let is_dialled = origin.is_outgoing();
+        let open = OpenLink { queue: queue.clone(), remote: remote.clone(), is_dialled };
+        let replaced = state.links.insert(link, open);
+        debug_assert!(replaced.is_none(), "the id of a link is never used again");
         debug!(link = link.0, %remote, ?origin, "link opened");
         observe::link_opened(origin);
         let read = Inbound::new(link, self.clone(), queue.clone(), reader, peer, slot);
@@ -557,7 +473,7 @@ impl Driver {
         self.lock().map_or(0, |guarded| guarded.links())
     }
 
-    /// Gives a peer that has opened a socket its place.
+    /// Assigns a slot to a peer that has opened a socket, if the limits on links allow it.
     pub(super) fn admit(&self, from: SocketAddr) -> Result<Slot, Refused> {
         self.slots.admit(from, self.links() >= self.config.max_links)
     }
@@ -567,7 +483,8 @@ impl Driver {
         self.limits.note(self.clock.now(), limit, peer.into());
     }
 
-    /// Reports a peer that uses another transport, or has no access. Whoever scans ports causes many.
+    /// Reports a peer that uses another transport, or has no access. Whoever scans ports causes
+    /// many.
     pub(super) fn rejected(&self, remote: &Endpoint, error: &dyn fmt::Display) {
         const WARN_EVERY: Duration = Duration::from_secs(60);
         observe::link_rejected(self.transport.encryption());

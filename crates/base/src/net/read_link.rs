@@ -1,6 +1,14 @@
 //! The task that reads from a link.
 //!
-//! Framing, decompression and hashing happen here, not under the lock of the machine.
+//! Framing, decompression and hashing happen here, not under the lock of the machine. Each turn of
+//! [`Inbound::read`] takes these steps:
+//!
+//! 1. `fill` reads bytes from the socket.
+//! 2. `split_frames` cuts the complete frames from them.
+//! 3. `verify_and_deliver` drops duplicates, decompresses and verifies the other frames, and parses
+//!    their messages.
+//! 4. `deliver` passes the messages to the machine.
+//! 5. `reserve` waits for memory if a large frame has begun.
 
 use std::cell::RefCell;
 use std::future::{pending, poll_fn};
@@ -29,15 +37,16 @@ use rs2p_machine::{LinkId, Time};
 
 type Reader = Box<dyn AsyncRead + Send + Unpin>;
 
-/// Most that is read at a time. While a node is busy, each link can hold as much.
-const CHUNK: usize = 32 << 10;
-/// The largest frame for which no memory is reserved. Each link can hold as much of an unfinished one.
-const SMALL: usize = 16 << 10;
+/// The most bytes that are read at a time. While a node is busy, each link can hold as much.
+const MAX_READ: usize = 32 << 10;
+/// The largest frame for which no memory is reserved. Each link can hold as much of an unfinished
+/// one.
+const SMALL_FRAME: usize = 16 << 10;
 /// Frames that are handed to the machine at a time, and the bytes after which fewer are.
-const BATCH: usize = 64;
+const BATCH_FRAMES: usize = 64;
 const BATCH_BYTES: usize = 256 << 10;
 /// Frames that can decompress to more take turns.
-const LARGE: usize = 1 << 20;
+const LARGE_DECOMPRESSION: usize = 1 << 20;
 /// How often the machine is informed of a peer that sends no complete or new message.
 const HEARD_EVERY: Duration = Duration::from_secs(1);
 
@@ -47,7 +56,7 @@ pub(super) struct Inbound {
     driver: Arc<Driver>,
     queue: Arc<SendQueue>,
     reader: Reader,
-    /// Held for as long as the socket is open, if the peer opened it.
+    /// An accepted socket holds its slot for as long as it is open.
     slot: Option<Slot>,
     /// What has been read and not yet been handed over.
     buffer: BytesMut,
@@ -56,9 +65,11 @@ pub(super) struct Inbound {
     /// When the unfinished frame began.
     frame_began: Option<Instant>,
     decompression: DecompressionBudget,
+    /// Whether the machine has accepted the peer's handshake.
     is_established: bool,
-    /// Whether there has been a frame.
+    /// Whether the peer has sent a complete frame.
     has_frames: bool,
+    /// When the machine last got an [`Input::Heard`].
     last_heard: Time,
     authentication: Authentication,
 }
@@ -92,6 +103,7 @@ impl Inbound {
         }
     }
 
+    /// Reads until either side ends the link, and then lingers until the peer has closed its end.
     pub(super) async fn run(mut self) {
         let (queue, slot) = (self.queue.clone(), self.slot.take());
         let displaced = wait_until_displaced(slot.as_ref());
@@ -99,12 +111,12 @@ impl Inbound {
             biased;
             () = queue.closed() => None,
             () = displaced => {
-                // Without waiting for the peer: a flood of such sockets must not occupy the places.
+                // The task does not linger: a flood of such sockets must not occupy the slots.
                 return self.driver.lost(self.link, CloseReason::Displaced);
             }
             reason = self.read(slot.as_ref()) => Some(reason),
         };
-        (self.buffer, self.reserved) = (BytesMut::new(), None);
+        self.release_buffer();
         if let Some(reason) = reason {
             self.driver.lost(self.link, reason);
         }
@@ -131,34 +143,49 @@ impl Inbound {
     async fn read(&mut self, slot: Option<&Slot>) -> CloseReason {
         loop {
             if self.driver.is_congested() {
-                // Boxed, as is everything rare: otherwise each task would reserve memory for it.
+                // Rare futures are boxed, because each task would otherwise reserve memory for
+                // them.
                 Box::pin(self.driver.wait_for_room()).await;
-                // The peer could not continue its frame.
-                self.frame_began = None;
-                if let Some(reserved) = &self.reserved {
-                    reserved.progress(self.driver.clock.now());
-                }
+                self.restart_frame_deadline();
             }
-            // A stream that always has data must not keep the task from noticing that the link ends.
+            // A stream that always has data must not keep the task from noticing that the link
+            // ends.
             consume_budget().await;
             if let Err(reason) = self.fill().await {
                 return reason;
             }
             match self.take_frames(slot).await {
+                // A message shows the machine that the peer is alive. Other bytes have to be
+                // reported.
                 Ok(true) => {}
                 Ok(false) => self.report_alive(),
                 Err(reason) => return reason,
             }
             if self.reserved.is_none()
                 && let Some(length) = RawFrame::announced_len(&self.buffer)
-                && length > SMALL
+                && length > SMALL_FRAME
             {
                 Box::pin(self.reserve(length)).await;
             }
         }
     }
 
-    /// Reads what has arrived, at least a byte.
+    /// The peer could not continue its frame while this node did not read, so that time does not
+    /// count.
+    fn restart_frame_deadline(&mut self) {
+        self.frame_began = None;
+        if let Some(reserved) = &self.reserved {
+            reserved.progress(self.driver.clock.now());
+        }
+    }
+
+    /// Frees the buffer, and the memory that was reserved for a large frame in it.
+    fn release_buffer(&mut self) {
+        self.buffer = BytesMut::new();
+        self.reserved = None;
+    }
+
+    /// Reads what has arrived, at least a byte. Only a frame that has begun has a deadline.
     async fn fill(&mut self) -> Result<(), CloseReason> {
         let before = self.buffer.len();
         let length = RawFrame::announced_len(&self.buffer).unwrap_or(0);
@@ -176,19 +203,13 @@ impl Inbound {
                 }
             }
         };
-        match read {
-            Ok(1..) => {}
-            // Many peers end a stream without the goodbye of its transport. Frames have digests.
-            Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => {
-                return Err(CloseReason::Io(error.to_string().into()));
+        check_read(read, before)?;
+        if let Some(reserved) = &self.reserved {
+            let has_completed_step =
+                before / ReceiveMemory::STEP != self.buffer.len() / ReceiveMemory::STEP;
+            if has_completed_step {
+                reserved.progress(self.driver.clock.now());
             }
-            _ if before == 0 => return Err(CloseReason::PeerClosed),
-            _ => return Err(CloseReason::PeerClosedInFrame { bytes: before }),
-        }
-        if let Some(reserved) = &self.reserved
-            && before / ReceiveMemory::STEP != self.buffer.len() / ReceiveMemory::STEP
-        {
-            reserved.progress(self.driver.clock.now());
         }
         Ok(())
     }
@@ -196,38 +217,45 @@ impl Inbound {
     /// Hands all complete frames to the machine, including those before an invalid one. Returns
     /// whether there were any messages.
     async fn take_frames(&mut self, slot: Option<&Slot>) -> Result<bool, CloseReason> {
-        let mut any = false;
+        let mut has_delivered = false;
         loop {
             // What a peer may send depends on whether its handshake has been handled.
-            let max = if self.is_established { BATCH } else { 1 };
-            let (frames, end) = self.split_frames(max);
+            let max = if self.is_established { BATCH_FRAMES } else { 1 };
+            let (frames, invalid) = self.split_frames(max);
             let is_last = frames.len() < max;
             if !frames.is_empty() {
                 self.has_frames = true;
                 self.frame_began = None;
-                any |= self.verify_and_deliver(frames).await?;
+                has_delivered |= self.verify_and_deliver(frames).await?;
                 if self.reserved.is_some() {
-                    // The large frame was all there was, and its memory is no longer needed.
-                    (self.buffer, self.reserved) = (BytesMut::new(), None);
+                    debug_assert!(self.buffer.is_empty(), "nothing is read beyond a large frame");
+                    self.release_buffer();
                 }
-                if !self.is_established && self.driver.is_established(self.link) {
-                    self.is_established = true;
-                    if let Some(slot) = slot {
-                        slot.establish();
-                    }
-                }
+                self.check_established(slot);
             }
-            if let Some(error) = end {
-                return Err(error);
+            if let Some(reason) = invalid {
+                return Err(reason);
             }
             if is_last {
-                return Ok(any);
+                return Ok(has_delivered);
             }
             consume_budget().await;
         }
     }
 
-    /// The next complete frames, up to `max`, and why there can be no more.
+    /// Asks the machine whether it has accepted the peer's handshake. From then on, the peer may
+    /// send large and compressed frames, and cannot be displaced.
+    fn check_established(&mut self, slot: Option<&Slot>) {
+        if !self.is_established && self.driver.is_established(self.link) {
+            self.is_established = true;
+            if let Some(slot) = slot {
+                slot.establish();
+            }
+        }
+    }
+
+    /// Cuts up to `max` complete frames from the buffer. If an invalid one follows them, it also
+    /// returns why the link has to close.
     fn split_frames(&mut self, max: usize) -> (Vec<RawFrame>, Option<CloseReason>) {
         let limits = self.limits();
         let mut frames = Vec::new();
@@ -235,43 +263,59 @@ impl Inbound {
             match RawFrame::split_from(&mut self.buffer, &limits) {
                 Ok(Some(frame)) => frames.push(frame),
                 Ok(None) => break,
-                Err(FrameError::TooLong { length, .. })
-                    if length <= self.driver.config.limits.frame =>
-                {
-                    return (frames, Some(CloseReason::TooEarly));
-                }
-                Err(_) if !self.is_established && !self.has_frames => {
-                    let unknown = "an unknown protocol, perhaps encrypted with a network key";
-                    let transport = transport::recognize(&self.buffer).unwrap_or(unknown);
-                    return (frames, Some(CloseReason::OtherTransport { transport }));
-                }
-                Err(error) => return (frames, Some(error.into())),
+                Err(error) => return (frames, Some(self.explain_invalid_frame(error))),
             }
         }
         (frames, None)
+    }
+
+    /// Returns why the link closes if the buffer does not begin with a valid frame.
+    fn explain_invalid_frame(&self, error: FrameError) -> CloseReason {
+        match error {
+            // The frame only exceeds the lower limit that applies before the handshake.
+            FrameError::TooLong { length, .. } if length <= self.driver.config.limits.frame => {
+                CloseReason::TooEarly
+            }
+            // A peer whose first bytes are no frame probably speaks another protocol.
+            _ if !self.is_established && !self.has_frames => {
+                let unknown = "an unknown protocol, perhaps encrypted with a network key";
+                let transport = transport::recognize(&self.buffer).unwrap_or(unknown);
+                CloseReason::OtherTransport { transport }
+            }
+            error => error.into(),
+        }
     }
 
     /// What the peer may send now: only small frames before its handshake.
     fn limits(&self) -> Limits {
         let mut limits = self.driver.config.limits;
         if !self.is_established {
-            limits.frame = limits.frame.min(SMALL as u32 - 4);
+            // The limit does not count the four bytes of a frame's length.
+            limits.frame = limits.frame.min(SMALL_FRAME as u32 - 4);
         }
         limits
     }
 
-    async fn verify_and_deliver(&mut self, mut frames: Vec<RawFrame>) -> Result<bool, CloseReason> {
+    /// Drops the frames whose message is known, and counts all of them as received.
+    fn count_and_drop_duplicates(&mut self, frames: &mut Vec<RawFrame>) {
         let received: usize = frames.iter().map(RawFrame::wire_len).sum();
-        let duplicates = self.driver.drop_duplicates(&mut frames);
+        let duplicates = self.driver.drop_duplicates(frames);
         let count = frames.len() + duplicates;
         self.driver.traffic.received(count as u64, received as u64, duplicates as u64);
-        let now = self.driver.clock.now();
-        self.decompression.fill(now, received);
-        let any = !frames.is_empty();
+        // Each received byte allows the peer some decompressed ones.
+        self.decompression.fill(self.driver.clock.now(), received);
+    }
+
+    /// Passes the messages in `frames` to the machine, up to the first invalid frame. Returns
+    /// whether any frame was no duplicate.
+    async fn verify_and_deliver(&mut self, mut frames: Vec<RawFrame>) -> Result<bool, CloseReason> {
+        self.count_and_drop_duplicates(&mut frames);
+        let has_new_frames = !frames.is_empty();
         let mut inputs = Vec::with_capacity(frames.len());
         let mut bytes = 0;
         for mut frame in frames {
             if self.authentication.has_peer() {
+                // The transport has authenticated these bytes, so the frame may omit its digest.
                 frame.authenticate();
             }
             let verified = match frame.into_plain() {
@@ -295,23 +339,24 @@ impl Inbound {
             }
         }
         self.deliver(inputs).await;
-        Ok(any)
+        Ok(has_new_frames)
     }
 
-    /// Decompresses a frame that is not plain at sight, and verifies its digest.
+    /// Decompresses a frame that did not verify as a plain one, and verifies its digest.
     async fn decompress(&mut self, frame: RawFrame) -> Result<Frame, CloseReason> {
         let mut limits = self.driver.config.limits;
         let budget = self.decompression.left();
-        let is_budget = budget < limits.decompressed;
+        let is_limited_by_budget = budget < limits.decompressed;
         limits.decompressed = limits.decompressed.min(budget);
         let methods = if self.is_established { Compression::AVAILABLE } else { &[] };
         let is_compressed = frame.sniff().is_some();
-        let _turn = match frame.max_decompressed_len(&limits) > LARGE {
-            true => self.driver.decompressions.acquire().await.ok(),
-            false => None,
-        };
+        let may_be_large = frame.max_decompressed_len(&limits) > LARGE_DECOMPRESSION;
+        let _turn =
+            if may_be_large { self.driver.decompressions.acquire().await.ok() } else { None };
         frame.decompress(methods, &limits).map_err(|error| match error {
-            FrameError::Decompressed { .. } if is_budget => CloseReason::Decompression,
+            FrameError::Decompressed { .. } if is_limited_by_budget => CloseReason::Decompression,
+            // No method was tried before the handshake, so the digest of a compressed frame is
+            // wrong.
             FrameError::Digest { .. } if is_compressed && !self.is_established => {
                 CloseReason::TooEarly
             }
@@ -323,33 +368,38 @@ impl Inbound {
     fn read_message(&mut self, frame: Frame) -> Result<(Input, usize), CloseReason> {
         let (link, limits) = (self.link, &self.driver.config.limits);
         let length = frame.plain().len();
-        // A small frame must not keep the buffer allocated that it was read into.
         let frame = match frame.compression() {
             Some(_) => {
                 self.decompression.spend(length);
                 frame
             }
+            // A large frame has a buffer of its own.
             None if self.reserved.is_some() => frame,
+            // A small frame is copied, so that it does not keep the whole read buffer allocated.
             None => frame.detach(),
         };
         let input = match Message::parse(frame).and_then(|message| message.into_validated(limits)) {
-            Ok(message) => {
-                self.authentication.check(&message, limits)?;
-                // The id of a broadcast is needed several times: compute it once, outside the lock.
-                let is_whisper = message.kind() == MainFlag::Whisper;
-                let message = if is_whisper { message } else { message.with_digest() };
-                let message = match &self.driver.verification {
-                    Some(verification) => verification.mark(message, limits),
-                    None => message,
-                };
-                Input::Message { link, message }
-            }
+            Ok(message) => Input::Message { link, message: self.authenticate(message)? },
             Err(error) => {
                 self.driver.traffic.malformed();
                 Input::Malformed { link, error }
             }
         };
         Ok((input, length))
+    }
+
+    /// Checks who has sent a message, and does the hashing that would otherwise happen under the
+    /// lock.
+    fn authenticate(&mut self, message: Message) -> Result<Message, CloseReason> {
+        let limits = &self.driver.config.limits;
+        self.authentication.check(&message, limits)?;
+        // The id of a broadcast is needed several times, so it is computed once, here.
+        let is_whisper = message.kind() == MainFlag::Whisper;
+        let message = if is_whisper { message } else { message.with_digest() };
+        match &self.driver.verification {
+            Some(verification) => Ok(verification.mark(message, limits)),
+            None => Ok(message),
+        }
     }
 
     /// Hands inputs to the machine. Other tasks get their turn in between.
@@ -364,10 +414,11 @@ impl Inbound {
         }
     }
 
-    /// Reserves memory for a large frame, and moves its beginning there. If there is none, waits until
-    /// other frames are complete, and closes links whose frames do not progress.
+    /// Reserves memory for a large frame, and moves its beginning there. If there is none, waits
+    /// until other frames are complete, and closes links whose frames do not progress.
     async fn reserve(&mut self, length: usize) {
         const RETRY_AFTER: Duration = Duration::from_millis(250);
+        debug_assert!(self.buffer.len() < length, "complete frames have been taken");
         let memory = self.driver.receive_memory.clone();
         let request = memory.request(self.link, length);
         let reserved = loop {
@@ -392,6 +443,7 @@ impl Inbound {
         self.buffer = frame;
     }
 
+    /// Tells the machine that the peer is sending, at most once in [`HEARD_EVERY`].
     fn report_alive(&mut self) {
         let now = self.driver.clock.now();
         if now.since(self.last_heard) >= HEARD_EVERY {
@@ -401,7 +453,22 @@ impl Inbound {
     }
 }
 
-/// Waits until the socket's place is needed for another peer.
+/// Returns why the link ends if a read has brought no bytes. `buffered` bytes of a frame came
+/// before.
+fn check_read(read: io::Result<usize>, buffered: usize) -> Result<(), CloseReason> {
+    match read {
+        Ok(1..) => Ok(()),
+        Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => {
+            Err(CloseReason::Io(error.to_string().into()))
+        }
+        // Many peers end a stream without the goodbye of its transport, so an unexpected end counts
+        // as a normal one. Frames have digests.
+        Ok(0) | Err(_) if buffered == 0 => Err(CloseReason::PeerClosed),
+        Ok(0) | Err(_) => Err(CloseReason::PeerClosedInFrame { bytes: buffered }),
+    }
+}
+
+/// Waits until the socket's slot is needed for another peer. A dialled socket has no slot.
 async fn wait_until_displaced(slot: Option<&Slot>) {
     match slot {
         Some(slot) => slot.displaced().await,
@@ -428,15 +495,15 @@ async fn read_into(
             let mut rest = (&mut *buffer).limit(missing);
             return tokio_util::io::poll_read_buf(reader, cx, &mut rest);
         }
-        if !buffer.try_reclaim(CHUNK) {
+        if !buffer.try_reclaim(MAX_READ) {
             let mut shared = SHARED.take();
             shared.clear();
-            shared.reserve(SMALL + CHUNK);
+            shared.reserve(SMALL_FRAME + MAX_READ);
             shared.extend_from_slice(buffer);
             *buffer = shared;
         }
         let read =
-            tokio_util::io::poll_read_buf(reader.as_mut(), cx, &mut (&mut *buffer).limit(CHUNK));
+            tokio_util::io::poll_read_buf(reader.as_mut(), cx, &mut (&mut *buffer).limit(MAX_READ));
         if read.is_pending() {
             // While it waits, a link only keeps what belongs to an unfinished frame.
             let rest = BytesMut::from(&buffer[..]);

@@ -2,6 +2,7 @@
 
 use std::future::ready;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use super::udp::{Received, Udp};
 use super::{limits, observe};
 use rs2p_machine::Origin;
 
-/// Accepts peers.
+/// Accepts peers at one listener until the node stops.
 pub(super) async fn accept(driver: Arc<Driver>, mut listener: Box<dyn Listener>) {
     let mut failures = Failures::default();
     loop {
@@ -45,7 +46,8 @@ pub(super) async fn watch_relay(driver: Arc<Driver>) {
     driver.stop.run_until_cancelled(driver.transport.watch_relay(&report)).await;
 }
 
-/// Makes a peer's stream a link, once it is open.
+/// Admits a peer, and starts a task that completes the handshake of the transport, such as Noise or
+/// TLS. If that succeeds, the connection becomes a link.
 pub(super) fn open(driver: &Arc<Driver>, incoming: Incoming) {
     let slot = match driver.admit(incoming.remote) {
         Ok(slot) => slot,
@@ -66,36 +68,39 @@ pub(super) fn open(driver: &Arc<Driver>, incoming: Incoming) {
             opened = driver.stop.run_until_cancelled(opening) => opened,
             () = slot.displaced() => None,
         };
-        match opened {
-            Some(Ok(Ok(connection))) => {
-                // iroh also authenticates its peers, but admits any.
+        // The node has stopped, or needs the slot for another peer.
+        let Some(in_time) = opened else { return };
+        match in_time {
+            Ok(Ok(connection)) => {
+                // Only Noise proves the network key: iroh also authenticates its peers, but admits
+                // any.
                 if connection.peer.is_some() && driver.transport.encryption() == "noise" {
                     slot.prove_member();
                 }
                 driver.open(Origin::Accepted, connection, Some(slot));
             }
-            Some(Ok(Err(error))) => match NetFault::of_rejection(&error) {
-                // The start of the problem is the one warning, however many pages follow.
-                Some(fault) => {
-                    observe::link_rejected(driver.transport.encryption());
-                    info!(remote = %incoming.remote, %error, "rejected a connection");
-                    driver.failed(fault, &error);
-                }
-                None => match limits::of_rejection(&error) {
-                    Some(limit) => {
-                        observe::link_rejected(driver.transport.encryption());
-                        driver.limited(limit, incoming.remote);
-                    }
-                    None => driver.rejected(&incoming.remote.into(), &error),
-                },
-            },
-            Some(Err(_)) => driver.limited(&limits::HANDSHAKE_TIMEOUT, incoming.remote),
-            None => {}
+            Ok(Err(error)) => report_rejection(&driver, incoming.remote, &error),
+            Err(_elapsed) => driver.limited(&limits::HANDSHAKE_TIMEOUT, incoming.remote),
         }
     });
 }
 
-/// Receives datagrams.
+/// Reports a peer that has failed the handshake of the transport.
+fn report_rejection(driver: &Arc<Driver>, remote: SocketAddr, error: &io::Error) {
+    if let Some(fault) = NetFault::of_rejection(error) {
+        // The start of the problem is the one warning, however many web pages are refused after it.
+        observe::link_rejected(driver.transport.encryption());
+        info!(%remote, %error, "rejected a connection");
+        driver.failed(fault, error);
+    } else if let Some(limit) = limits::of_rejection(error) {
+        observe::link_rejected(driver.transport.encryption());
+        driver.limited(limit, remote);
+    } else {
+        driver.rejected(&remote.into(), error);
+    }
+}
+
+/// Passes the datagrams of one socket to the machine until the node stops.
 pub(super) async fn receive(driver: Arc<Driver>, socket: Arc<Udp>) {
     let mut buffer = vec![0; 1 << 16];
     let mut failures = Failures::default();
@@ -117,7 +122,7 @@ pub(super) async fn receive(driver: Arc<Driver>, socket: Arc<Udp>) {
     }
 }
 
-/// Failures of a socket in a row.
+/// The exponential backoff of a socket that keeps failing.
 #[derive(Default)]
 struct Failures {
     /// How long to wait after the next one; zero when the last attempt worked.

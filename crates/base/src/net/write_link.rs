@@ -1,5 +1,7 @@
 //! The task that writes to a link.
 //!
+//! The task takes all frames that wait in the link's send queue, compresses them, and gathers small
+//! ones into one write. After each write, it tells the machine how many bytes have left the queue.
 //! Compression happens here, not under the lock of the machine.
 
 use std::collections::VecDeque;
@@ -24,8 +26,8 @@ use rs2p_machine::LinkId;
 
 type Writer = Box<dyn AsyncWrite + Send + Unpin>;
 
-/// Most that is gathered into one write.
-const CHUNK: usize = 64 << 10;
+/// The most bytes that are gathered into one write.
+const MAX_GATHERED: usize = 64 << 10;
 /// A larger frame leaves in parts of this size, so that the machine sees its peer read.
 const PART: usize = 256 << 10;
 
@@ -48,6 +50,7 @@ impl Outbound {
         Self { link, driver, queue, writer, compression: CompressionTime::default() }
     }
 
+    /// Writes until the link closes. The frames that are queued then have `flush_timeout` to leave.
     pub(super) async fn run(mut self) {
         let queue = self.queue.clone();
         let flush = self.driver.config.flush_timeout;
@@ -79,6 +82,8 @@ impl Outbound {
         let mut batch = VecDeque::new();
         while self.queue.take(&mut batch).await {
             self.write_batch(&mut batch).await?;
+            debug_assert!(batch.is_empty(), "`take` swaps the batch with the queue");
+            // A link does not keep the memory of a burst.
             if batch.capacity() > 64 {
                 batch = VecDeque::new();
             }
@@ -86,31 +91,36 @@ impl Outbound {
         self.writer.shutdown().await
     }
 
+    /// Writes frames in their order. Only those with `gather` share a write, which legacy peers do
+    /// not support.
     async fn write_batch(&mut self, batch: &mut VecDeque<Queued>) -> io::Result<()> {
         let mut gathered = BytesMut::new();
         let mut sent = Sent::default();
         while let Some(queued) = batch.pop_front() {
             let Queued { frame, gather, .. } = &queued;
-            let bytes = acceptable(frame, self.compression.encode(frame));
+            let bytes = within_ratio_limit(frame, self.compression.encode(frame));
             let next = Sent {
                 frames: 1,
                 bytes: bytes.len(),
                 weight: frame.weight(),
                 unshared: queued.unshared(),
             };
-            let fits = *gather && gathered.len() + bytes.len() <= CHUNK;
-            if !fits && !gathered.is_empty() {
+            let joins_gathered = *gather && gathered.len() + bytes.len() <= MAX_GATHERED;
+            if !joins_gathered && !gathered.is_empty() {
                 self.writer.write_all(&gathered).await?;
                 self.report(std::mem::take(&mut sent)).await?;
                 gathered.clear();
             }
+            // A frame that would be alone in its write is not worth a copy.
             let is_alone = gathered.is_empty() && batch.is_empty();
-            if *gather && bytes.len() < CHUNK && !is_alone {
+            let is_gathered = *gather && bytes.len() < MAX_GATHERED && !is_alone;
+            if is_gathered {
                 if gathered.capacity() == 0 {
-                    let rest = batch.iter().map(|it| it.frame.weight()).sum::<usize>();
-                    gathered.reserve(CHUNK.min(bytes.len() + rest));
+                    let rest: usize = batch.iter().map(|queued| queued.frame.weight()).sum();
+                    gathered.reserve(MAX_GATHERED.min(bytes.len() + rest));
                 }
                 gathered.extend_from_slice(bytes);
+                debug_assert!(gathered.len() <= MAX_GATHERED, "a full buffer is written first");
                 sent.add(next);
             } else if bytes.len() > PART {
                 Box::pin(self.write_in_parts(bytes, next)).await?;
@@ -143,6 +153,7 @@ impl Outbound {
         self.report(left).await
     }
 
+    /// Flushes a write, and tells the queue, the machine and waiting senders that there is room.
     async fn report(&mut self, sent: Sent) -> io::Result<()> {
         self.writer.flush().await?;
         self.queue.written(sent.weight, sent.unshared);
@@ -153,7 +164,8 @@ impl Outbound {
     }
 }
 
-/// Writes what the socket takes without waiting, if the runtime drops the task. That happens when `main` returns.
+/// Writes what the socket takes without waiting, if the runtime drops the task. That happens when
+/// `main` returns.
 struct LastWrite<'a, F: Future> {
     write: Pin<&'a mut F>,
     queue: &'a SendQueue,
@@ -180,8 +192,11 @@ impl<F: Future> Drop for LastWrite<'_, F> {
 #[derive(Clone, Copy, Default)]
 struct Sent {
     frames: u64,
+    /// The bytes on the wire.
     bytes: usize,
+    /// The bytes before compression, which the send queue and the machine count.
     weight: usize,
+    /// The part of the weight that counts towards the memory that all queues share.
     unshared: usize,
 }
 
@@ -196,8 +211,8 @@ impl Sent {
 
 /// Limits the share of time that a link spends on compression.
 ///
-/// A link that waits for the network, or for something to send, has time to compress. One that is busy
-/// sends uncompressed frames in between: they take more bytes, but less time.
+/// A link that waits for the network, or for something to send, has time to compress. One that is
+/// busy sends uncompressed frames in between: they take more bytes, but less time.
 #[derive(Debug, Default)]
 struct CompressionTime {
     /// When it may compress again.
@@ -234,15 +249,15 @@ impl CompressionTime {
     }
 }
 
-/// Receivers take a large broadcast that compresses too well for an attack, so it is sent uncompressed.
-fn acceptable<'a>(frame: &'a OutFrame, bytes: &'a Bytes) -> &'a Bytes {
+/// Receivers take a large broadcast that compresses too well for an attack, so it is sent
+/// uncompressed.
+fn within_ratio_limit<'a>(frame: &'a OutFrame, bytes: &'a Bytes) -> &'a Bytes {
     /// Broadcasts of up to so many bytes can have any ratio.
     const SMALL: usize = 64 << 10;
     let plain = frame.message().frame().plain();
-    let is_refused = plain.len() > SMALL
-        && plain.len() as u64 / DecompressionBudget::RATIO > bytes.len() as u64
-        && frame.message().kind() == MainFlag::Broadcast;
-    if is_refused && !frame.is_always_compressed() { plain } else { bytes }
+    let is_large_broadcast = plain.len() > SMALL && frame.message().kind() == MainFlag::Broadcast;
+    let exceeds_ratio = plain.len() as u64 / DecompressionBudget::RATIO > bytes.len() as u64;
+    if is_large_broadcast && exceeds_ratio && !frame.is_always_compressed() { plain } else { bytes }
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Tests of the driver with a minimal state machine.
 
 use super::*;
+use crate::machine::Output;
 use crate::net::events::{StreamConfig, stream};
 use crate::net::memory::Memory;
 
