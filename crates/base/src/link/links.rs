@@ -43,14 +43,14 @@ pub struct Links {
     output: VecDeque<Output<LinkEvent>>,
 }
 
-/// What a dial on its way is known to lead to.
+/// What is known about the peer of a dial in progress.
 #[derive(Debug)]
 enum Expected {
     /// Nothing is known.
     Anyone,
-    /// A peer that writes ids so.
+    /// The peer uses this encoding of ids.
     Encoding(IdEncoding),
-    /// This node.
+    /// The peer should be the node with this id.
     Node(Box<NodeId>),
 }
 
@@ -105,7 +105,7 @@ pub enum LinkEvent {
 }
 
 impl Links {
-    /// Peers that are heard at about the same time are thought of at the same time.
+    /// A timeout also updates the deadlines that are due within this time.
     const SOON: Duration = Duration::from_secs(1);
 
     /// Creates an empty set of links.
@@ -213,8 +213,8 @@ impl Links {
         }
     }
 
-    /// As [`send_by`](Self::send_by), for the last or only receiver of a message. Saves the allocation
-    /// that sharing a message takes.
+    /// As [`send_by`](Self::send_by), for the last or only receiver of a message. Saves the
+    /// allocation that sharing a message takes.
     pub fn send_last<E>(
         &mut self,
         now: Time,
@@ -260,7 +260,7 @@ impl Links {
         let links: Vec<LinkId> = self.links.keys().copied().collect();
         for link in links {
             if let Some(via) = self.links.get_mut(&link) {
-                via.introduce_again(now, self.local.clone());
+                via.readvertise(now, self.local.clone());
                 self.drain(link);
             }
         }
@@ -304,10 +304,11 @@ impl Links {
     /// Handles a message, and returns it if it is for the layer above. This is a fast path without
     /// the output queue, for layers that match [`Input::Message`] themselves.
     pub fn handle_message(&mut self, now: Time, link: LinkId, message: Message) -> Option<Message> {
-        // Hearing from a peer only puts its deadlines off: they are looked at again when due.
+        // A message only postpones the link's deadline, so `deadlines` keeps the old one until it
+        // is due.
         let from = self.links.get_mut(&link)?;
         let message = from.handle_message(now, message);
-        if message.is_none() || from.has_more_to_do() {
+        if message.is_none() || from.has_pending_output() {
             self.drain(link);
         }
         message
@@ -327,11 +328,13 @@ impl Links {
         }
     }
 
-    /// A link that is there to stay.
+    /// The link with this id, unless it is closing.
     fn live(links: &mut VecMap<LinkId, Link>, link: LinkId) -> Option<&mut Link> {
         links.get_mut(&link).filter(|link| !link.is_closing())
     }
 
+    /// Returns the output that sends the result of `frame`, unless the link is closing or holds it
+    /// back.
     fn frame<E>(
         &mut self,
         link: LinkId,
@@ -340,16 +343,49 @@ impl Links {
         let via = Self::live(&mut self.links, link)?;
         let had_room = via.check_room().is_ok();
         let Some(frame) = frame(via) else {
+            // The link may have asked its peer for an acknowledgement, or closed.
             self.drain(link);
             return None;
         };
         let gather = via.is_rs2p();
         if had_room && via.check_room().is_err() {
+            // The queue has become full, which starts the timeout for slow readers.
             self.deadlines.set(link, via.poll_timeout());
         }
         Some(Output::Send { link, frame, gather })
     }
 
+    /// Creates the state of a link that the driver has opened.
+    fn on_opened(&mut self, now: Time, link: LinkId, origin: Origin, remote: Endpoint) {
+        let expected = match origin {
+            Origin::Dialled(dial) => self.dials.remove(&dial),
+            Origin::Accepted => None,
+        };
+        let (encoding, wanted) = match expected {
+            None | Some(Expected::Anyone) => (None, None),
+            Some(Expected::Encoding(encoding)) => (Some(encoding), None),
+            Some(Expected::Node(node)) => (None, Some(*node)),
+        };
+        let opened =
+            Link::open_for(now, link, (origin, remote), self.local.clone(), encoding, wanted);
+        self.links.insert(link, opened);
+        self.drain(link);
+    }
+
+    /// Removes a link that the driver has closed, whichever side wanted that.
+    fn on_closed(&mut self, id: LinkId, reason: CloseReason) {
+        let Some(link) = self.links.remove(&id) else { return };
+        self.deadlines.set(id, None);
+        self.output.push_back(Output::Event(LinkEvent::Closed {
+            link: id,
+            origin: link.origin(),
+            remote: link.remote().clone(),
+            peer: link.into_peer(),
+            reason,
+        }));
+    }
+
+    /// Moves the outputs of a link to those of this machine, and updates its deadline.
     fn drain(&mut self, id: LinkId) {
         let Some(link) = self.links.get_mut(&id) else { return };
         while let Some(output) = link.poll_output() {
@@ -373,22 +409,9 @@ impl Machine for Links {
 
     fn handle_input(&mut self, now: Time, input: Input) {
         match input {
-            Input::Opened { link, origin, remote } => {
-                let expected = match origin {
-                    Origin::Dialled(dial) => self.dials.remove(&dial),
-                    Origin::Accepted => None,
-                };
-                let (encoding, wanted) = match expected {
-                    None | Some(Expected::Anyone) => (None, None),
-                    Some(Expected::Encoding(encoding)) => (Some(encoding), None),
-                    Some(Expected::Node(node)) => (None, Some(*node)),
-                };
-                let (ends, local) = ((origin, remote), self.local.clone());
-                let opened = Link::open_for(now, link, ends, local, encoding, wanted);
-                self.links.insert(link, opened);
-                self.drain(link);
-            }
+            Input::Opened { link, origin, remote } => self.on_opened(now, link, origin, remote),
             Input::DialFailed { dial, error } => {
+                // A cancelled dial has no event.
                 if self.dials.remove(&dial).is_some() {
                     self.output.push_back(Output::Event(LinkEvent::DialFailed { dial, error }));
                 }
@@ -404,21 +427,9 @@ impl Machine for Links {
                     self.output.push_back(Output::Event(LinkEvent::Malformed { link, error }));
                 }
             }
-            Input::Heard { link } => {
-                self.handle_heard(now, link);
-            }
+            Input::Heard { link } => self.handle_heard(now, link),
             Input::Flushed { link, bytes } => self.handle_flushed(now, link, bytes),
-            Input::Closed { link: id, reason } => {
-                let Some(link) = self.links.remove(&id) else { return };
-                self.deadlines.set(id, None);
-                self.output.push_back(Output::Event(LinkEvent::Closed {
-                    link: id,
-                    origin: link.origin(),
-                    remote: link.remote().clone(),
-                    peer: link.into_peer(),
-                    reason,
-                }));
-            }
+            Input::Closed { link, reason } => self.on_closed(link, reason),
             Input::Datagram { .. } => {}
         }
     }
@@ -433,7 +444,8 @@ impl Machine for Links {
             }
             self.drain(id);
         }
-        // Deadlines that were put off meanwhile need no timeout of their own to find that out.
+        // Messages may have postponed the next deadlines. Updating them now saves a timeout for
+        // each.
         let soon: Vec<LinkId> = self.deadlines.until(now + Self::SOON).collect();
         for id in soon {
             if let Some(link) = self.links.get(&id) {
@@ -445,7 +457,7 @@ impl Machine for Links {
     #[inline]
     fn poll_output(&mut self) -> Option<Output<LinkEvent>> {
         let output = self.output.pop_front();
-        // A node has nothing to do most of the time.
+        // A node is idle most of the time, and keeps no allocation for its outputs then.
         if self.output.is_empty() && self.output.capacity() > 0 {
             self.output = VecDeque::new();
         }

@@ -1,4 +1,8 @@
 //! One link, from the handshake until it closes: see `docs/protocol/handshake.md`.
+//!
+//! This file has the state of a [`Link`], and sorts the messages that arrive. `negotiation.rs`
+//! exchanges the handshakes, `sending.rs` makes and counts frames, and `timing.rs` has the
+//! timeouts.
 
 pub(crate) mod handshake;
 pub(crate) mod key_kind;
@@ -11,13 +15,13 @@ pub(crate) mod window;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use rs2p_wire::{Compression, IdEncoding, MainFlag, Message, SubFlag, Value};
+use rs2p_wire::{Compression, IdEncoding, MainFlag, Message, SubFlag};
 use thiserror::Error;
 
 use crate::endpoint::Endpoint;
 use crate::link::handshake::Handshake;
 use crate::link::local_node::LocalNode;
-use crate::link::out_frame::{Fanout, OutFrame};
+use crate::link::out_frame::OutFrame;
 use crate::link::skew::ConfirmedSkew;
 use crate::link::window::Window;
 use crate::machine::CloseReason;
@@ -25,7 +29,8 @@ use crate::node_id::NodeId;
 use rs2p_machine::Time;
 use rs2p_machine::{LinkId, Origin};
 
-mod greeting;
+mod negotiation;
+mod sending;
 mod skew;
 mod timing;
 
@@ -46,10 +51,13 @@ pub struct Link {
     id: LinkId,
     local: Arc<LocalNode>,
     last_heard: Time,
+    /// The peer's latest handshake. The link is established once there is one.
     peer: Option<Arc<Handshake>>,
+    /// The bytes that wait to be sent, before compression.
     queued: usize,
-    /// Whether the peer has been sent a handshake that it understands, whatever it is.
-    greeted: bool,
+    /// Whether the peer has been sent a handshake that it understands. An opening handshake only
+    /// counts once the peer turns out to run rs2p.
+    has_sent_handshake: bool,
     /// Whether this node's address has changed while the link waited for the peer's handshake.
     has_moved: bool,
     closing: bool,
@@ -67,30 +75,31 @@ pub struct Link {
     confirmed_skew: Option<ConfirmedSkew>,
     /// Whether the send queue is full.
     was_full: bool,
-    /// Whether there is a window.
+    /// Whether `cold.window` is there. With this copy, most messages do not touch `cold`.
     has_window: bool,
-    /// How many peers lists have been requested and have not arrived. A handshake is a request, too.
+    /// How many peers lists have been requested and have not arrived. A handshake is a request,
+    /// too.
     lists_due: u8,
     cold: Box<ColdState>,
 }
 
-/// What most messages on a link do without: the rest lies close together, for nodes with many links
-/// and simulations of many nodes.
+/// The state that most messages do not need. It is boxed, so that the rest lies close together in
+/// memory, which helps nodes with many links and simulations of many nodes.
 #[derive(Debug)]
 struct ColdState {
     origin: Origin,
     remote: Endpoint,
     opened: Time,
-    /// What came before the handshake.
+    /// The messages that arrived before the handshake.
     early: Vec<Message>,
     /// When the peer was last asked for a sign of life.
     pinged: Time,
     /// Since when the send queue has been full, if it is.
     full_since: Time,
-    /// Bytes that have left since then.
-    left_since: usize,
-    /// When the last of them left.
-    left_at: Time,
+    /// The bytes that the driver has written since then.
+    flushed_while_full: usize,
+    /// When it wrote the last of them.
+    last_flushed: Time,
     /// For a py2p peer: what it cannot be sent yet.
     window: Option<Box<Window>>,
     /// The last frame, which a legacy peer can request again.
@@ -136,7 +145,7 @@ impl Link {
     /// a driver's queue takes by default.
     const MAX_HELD: usize = 16 << 20;
     /// Largest frame, in bytes, that is kept in order to be repeated.
-    const MAX_REPEATED: usize = 64 << 10;
+    const MAX_RESENT: usize = 64 << 10;
 
     /// Creates a link that has just opened. If the peer's id `encoding` is already known, the link
     /// sends its handshake immediately.
@@ -169,7 +178,7 @@ impl Link {
             last_heard: now,
             peer: None,
             queued: 0,
-            greeted: false,
+            has_sent_handshake: false,
             has_moved: false,
             closing: false,
             is_rs2p: false,
@@ -187,19 +196,22 @@ impl Link {
                 early: Vec::new(),
                 pinged: now,
                 full_since: now,
-                left_since: 0,
-                left_at: now,
+                flushed_while_full: 0,
+                last_flushed: now,
                 window: None,
                 last_sent: None,
                 output: VecDeque::new(),
             }),
         };
         match (known_encoding, origin) {
-            (Some(encoding), _) => link.greet(now, encoding),
+            (Some(encoding), _) => link.send_handshake(now, encoding),
+            // An rs2p peer answers the opening handshake. A legacy peer ignores it, and sends its
+            // own.
             (None, Origin::Dialled(_)) => {
                 let opening = link.local.handshake(link.local.default_encoding(), true);
-                link.send_handshake(now, &opening, wanted);
+                link.queue_handshake(now, &opening, wanted);
             }
+            // The peer's handshake will show which encoding it needs.
             (None, Origin::Accepted) => {}
         }
         link
@@ -275,75 +287,6 @@ impl Link {
         self.closing
     }
 
-    /// Checks whether the send queue has room for a message of this node.
-    ///
-    /// # Errors
-    /// The send queue is full.
-    pub fn check_room(&self) -> Result<(), QueueFull> {
-        if !self.is_full() {
-            return Ok(());
-        }
-        let limit = self.local.config().soft_send_limit;
-        Err(QueueFull { link: self.id, queued: self.queued, limit })
-    }
-
-    /// Since when the send queue has been full; `None` if it has room. The time restarts whenever
-    /// the peer has read a full queue's worth of bytes, because such a peer is slow but not
-    /// stalled.
-    #[must_use]
-    pub fn full_since(&self) -> Option<Time> {
-        self.was_full.then_some(self.cold.full_since)
-    }
-
-    /// Since when the full send queue has made no progress; `None` if it has room. To keep a
-    /// stalled peer from delaying others, close its link if this lasts while other peers read.
-    #[must_use]
-    pub fn stalled_since(&self) -> Option<Time> {
-        self.was_full.then_some(self.cold.left_at)
-    }
-
-    /// Returns the frame of `fanout`'s message for this link, and counts it as queued. Returns
-    /// `None` if the send window of a py2p peer is full: the link then emits the frame later, as
-    /// [`LinkOutput::Send`].
-    pub fn frame(&mut self, now: Time, fanout: &mut Fanout) -> Option<OutFrame> {
-        fanout.add_digest();
-        if self.repeats() {
-            self.keep_to_repeat(fanout.message());
-        }
-        let frame = if self.is_js2p() {
-            fanout.frame_for_js2p(self.compression)
-        } else {
-            fanout.frame(self.compression)
-        };
-        self.queue(now, frame.weight());
-        if !self.has_window {
-            return Some(frame);
-        }
-        let Some(window) = &mut self.cold.window else { return Some(frame) };
-        let frame = window.admit(now, frame);
-        if frame.is_none() && self.queued > Self::MAX_HELD {
-            let (queued, limit) = (self.queued, Self::MAX_HELD);
-            self.end(CloseReason::SlowReader { queued, limit });
-            return None;
-        }
-        self.ask_what_is_read(now);
-        frame
-    }
-
-    /// As [`frame`](Self::frame), for the last receiver of a message.
-    #[inline]
-    pub(crate) fn last_frame(&mut self, now: Time, mut fanout: Fanout) -> Option<OutFrame> {
-        if !self.is_rs2p() || self.repeats() || self.has_window {
-            return self.frame(now, &mut fanout);
-        }
-        if !fanout.message().frame().has_digest() && !self.omits_digests() {
-            fanout.add_digest();
-        }
-        let frame = fanout.into_frame(self.compression);
-        self.queue(now, frame.weight());
-        Some(frame)
-    }
-
     /// When the peer was pinged, if it has sent nothing since.
     #[doc(hidden)]
     #[must_use]
@@ -358,18 +301,10 @@ impl Link {
         if self.is_rs2p() && !self.closing {
             self.is_pinged = true;
             self.cold.pinged = now;
-            self.confirmed_skew.iter_mut().for_each(ConfirmedSkew::on_pinged);
-            self.send_sign(now, MainFlag::Ping);
-        }
-    }
-
-    /// Requests the peers list. For py2p, the response also acknowledges the send window. Responses
-    /// carry no request id, so a py2p peer gets one request at a time.
-    pub fn request_peers(&mut self, now: Time) {
-        let is_open = self.peer.is_some() && !self.closing;
-        let is_asked = self.cold.window.as_ref().is_some_and(|window| window.is_asked());
-        if is_open && !is_asked {
-            self.ask(now);
+            if let Some(skew) = &mut self.confirmed_skew {
+                skew.on_pinged();
+            }
+            self.send_keepalive(now, MainFlag::Ping);
         }
     }
 
@@ -378,25 +313,7 @@ impl Link {
     /// The link sends its handshake first if it has not yet: py2p never recovers from a listed peer
     /// that closes before its handshake.
     pub fn close(&mut self, now: Time, reason: CloseReason) {
-        self.refuse_in(now, self.encoding(), reason);
-    }
-
-    /// Records that the driver has written bytes from the send queue.
-    ///
-    /// A peer that has read a full queue's worth of bytes does not count as stalled, because a
-    /// large frame can take long on a slow line.
-    pub fn handle_flushed(&mut self, now: Time, bytes: usize) {
-        self.queued = self.queued.saturating_sub(bytes);
-        if !self.was_full {
-            return;
-        }
-        self.was_full = self.is_full();
-        self.cold.left_since = self.cold.left_since.saturating_add(bytes);
-        self.cold.left_at = now;
-        if self.cold.left_since >= self.local.config().soft_send_limit {
-            self.cold.full_since = now;
-            self.cold.left_since = 0;
-        }
+        self.refuse(now, self.encoding(), reason);
     }
 
     /// Handles a message, and returns it unless it concerns only the link. Before the handshake,
@@ -408,40 +325,47 @@ impl Link {
             return None;
         }
         self.read_clock(now, &message);
-        match message.kind() {
-            MainFlag::Renegotiate => {
-                self.on_renegotiate(now, &message);
-                return None;
-            }
-            MainFlag::Ping if self.is_rs2p() => {
-                self.send_sign(now, MainFlag::Pong);
-                return None;
-            }
-            MainFlag::Pong if self.is_rs2p() => return None,
-            _ => {}
-        }
-        if message.sub_flag() == Some(SubFlag::Handshake) && Handshake::is_in(&message) {
-            // A relayed handshake would assign this link to another node's id.
-            if message.kind() == MainFlag::Whisper {
-                self.on_handshake(now, &message);
-            }
+        if self.handle_control(now, &message) {
             return None;
         }
-        if self.peer.is_some() {
-            if self.has_window
-                && self.cold.window.as_mut().is_some_and(|it| it.is_answer(message.sub_flag()))
-            {
-                self.on_read(now);
-            }
-            return Some(message);
+        if self.peer.is_none() {
+            self.buffer_early(now, message);
+            return None;
         }
+        if self.has_window {
+            self.check_window_ack(now, &message);
+        }
+        Some(message)
+    }
+
+    /// Handles a message that concerns only the link. Returns `false` for any other message.
+    #[inline]
+    fn handle_control(&mut self, now: Time, message: &Message) -> bool {
+        match message.kind() {
+            MainFlag::Renegotiate => self.on_renegotiate(now, message),
+            MainFlag::Ping if self.is_rs2p() => self.send_keepalive(now, MainFlag::Pong),
+            // A pong has done its work as a sign of life.
+            MainFlag::Pong if self.is_rs2p() => {}
+            kind if message.sub_flag() == Some(SubFlag::Handshake) && Handshake::is_in(message) => {
+                // A relayed handshake would assign this link to another node's id.
+                if kind == MainFlag::Whisper {
+                    self.on_handshake(now, message);
+                }
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// Keeps a message until the handshake arrives, or closes the link if the peer has sent too
+    /// much.
+    fn buffer_early(&mut self, now: Time, message: Message) {
         let early = &mut self.cold.early;
         early.push(message);
         let bytes: usize = early.iter().map(|message| message.body().len()).sum();
         if early.len() > Self::MAX_EARLY || bytes > Self::MAX_EARLY_BYTES {
             self.close(now, CloseReason::TooEarly);
         }
-        None
     }
 
     /// Records activity of the peer that produced no message, such as a partial frame.
@@ -449,10 +373,13 @@ impl Link {
         self.on_sign_of_life(now);
     }
 
-    /// Whether there is something to do or to tell besides a message that was handed back.
-    pub(crate) fn has_more_to_do(&self) -> bool {
-        // It can only be about what waits for a py2p peer, or the ping that checks a clock.
-        (self.has_window || self.closing || self.is_pinged) && !self.cold.output.is_empty()
+    /// Whether there are outputs after [`handle_message`](Self::handle_message) has returned a
+    /// message.
+    pub(crate) fn has_pending_output(&self) -> bool {
+        // Such a message can only release frames for a py2p peer, close the link, or cause the ping
+        // that checks a clock. The flags are tested first, because the outputs are in `cold`.
+        let may_have_output = self.has_window || self.closing || self.is_pinged;
+        may_have_output && !self.cold.output.is_empty()
     }
 
     /// Returns the next output.
@@ -460,6 +387,7 @@ impl Link {
     pub fn poll_output(&mut self) -> Option<LinkOutput> {
         let output = self.cold.output.pop_front();
         if self.cold.output.is_empty() {
+            // An idle link keeps no allocation for its outputs.
             self.cold.output = VecDeque::new();
         }
         output
@@ -470,119 +398,27 @@ impl Link {
         self.is_pinged = false;
     }
 
-    /// A py2p peer has read what it was sent: sends what has waited for that.
-    fn on_read(&mut self, now: Time) {
-        let Some(window) = &mut self.cold.window else { return };
-        let released = window.on_read(now);
-        self.cold.output.extend(released.into_iter().map(LinkOutput::Send));
-        self.ask_what_is_read(now);
-    }
-
-    fn ask_what_is_read(&mut self, now: Time) {
-        if self.cold.window.as_ref().is_some_and(|window| window.wants_to_ask()) {
-            self.ask(now);
-        }
-    }
-
-    /// Whether a peers list that has arrived was requested.
-    pub(crate) fn take_requested_list(&mut self) -> bool {
-        let is_due = self.lists_due > 0;
-        self.lists_due = self.lists_due.saturating_sub(1);
-        is_due
-    }
-
-    fn ask(&mut self, now: Time) {
-        self.lists_due = self.lists_due.saturating_add(1);
-        if let Some(window) = &mut self.cold.window {
-            window.on_asked(now);
-        }
-        // py2p understands the star only as binary.
-        let payload = [SubFlag::Request.into(), self.encoding().value("*")];
-        self.tell(now, MainFlag::Whisper, self.encoding(), &payload);
-    }
-
-    /// A sign of life, or the wish for one, between rs2p nodes.
-    fn send_sign(&mut self, now: Time, kind: MainFlag) {
-        self.tell(now, kind, IdEncoding::Bin, &[]);
-    }
-
-    /// Sends a message about the link itself, whatever waits.
-    fn tell(&mut self, now: Time, kind: MainFlag, encoding: IdEncoding, payload: &[Value]) {
-        let local = &self.local;
-        let (id, limits) = (local.id_text(), &local.config().limits);
-        match Message::encode(kind, encoding, id, now.as_secs(), payload, limits) {
-            Ok(message) => self.send(now, message),
-            Err(error) => self.end(CloseReason::Limits(error)),
-        }
-    }
-
-    fn refuse_in(&mut self, now: Time, encoding: IdEncoding, reason: CloseReason) {
-        if !self.greeted && !self.closing {
-            self.greet(now, encoding);
+    /// Closes the link, after a handshake in `encoding` if the peer has none yet: see
+    /// [`close`](Self::close).
+    fn refuse(&mut self, now: Time, encoding: IdEncoding, reason: CloseReason) {
+        if !self.has_sent_handshake && !self.closing {
+            self.send_handshake(now, encoding);
         }
         self.end(reason);
     }
 
+    /// Closes the link without a handshake. The first reason counts.
     fn end(&mut self, reason: CloseReason) {
-        if !self.closing {
-            self.closing = true;
-            self.has_window = false;
-            let ColdState { early, window, output, .. } = &mut *self.cold;
-            *early = Vec::new();
-            let held = window.take().map(|mut window| window.empty()).unwrap_or_default();
-            output.extend(held.into_iter().map(LinkOutput::Send));
-            output.push_back(LinkOutput::Close(reason));
-        }
-    }
-
-    /// js2p takes a plain frame for a zlib stream when its digest happens to begin like one, and
-    /// unpacks it without checking: it drops the link then, or hangs.
-    fn is_js2p(&self) -> bool {
-        self.encoding() == IdEncoding::Str && !self.is_rs2p()
-    }
-
-    fn send(&mut self, now: Time, message: Message) {
-        let frame = if self.is_js2p() {
-            Fanout::new(message).frame_for_js2p(self.compression)
-        } else {
-            message.into()
-        };
-        self.queue(now, frame.weight());
-        self.cold.output.push_back(LinkOutput::Send(frame));
-    }
-
-    fn queue(&mut self, now: Time, weight: usize) {
-        self.queued += weight;
-        if self.is_full() && !self.was_full {
-            self.was_full = true;
-            self.cold.full_since = now;
-            self.cold.left_since = 0;
-            self.cold.left_at = now;
-        }
-    }
-
-    /// A frame is taken whatever its size when nothing else waits.
-    fn is_full(&self) -> bool {
-        self.queued > 0 && self.queued >= self.local.config().soft_send_limit
-    }
-
-    fn keep_to_repeat(&mut self, message: &Message) {
-        // One that is too large takes the place of the one before all the same: repeating an older
-        // frame could undo what the last one did.
-        if message.frame().plain().len() > Self::MAX_REPEATED {
-            self.cold.last_sent = None;
+        if self.closing {
             return;
         }
-        // A copy, so that the driver sees which frames only wait for this peer.
-        let message = message.clone().detach();
-        match &mut self.cold.last_sent {
-            Some(last_sent) => **last_sent = message,
-            None => self.cold.last_sent = Some(Box::new(message)),
+        self.closing = true;
+        self.has_window = false;
+        self.cold.early = Vec::new();
+        // The frames that the window has held back leave before the link closes.
+        if let Some(mut window) = self.cold.window.take() {
+            self.cold.output.extend(window.empty().into_iter().map(LinkOutput::Send));
         }
-    }
-
-    /// Whether the peer may ask to repeat the last frame.
-    fn repeats(&self) -> bool {
-        !self.is_rs2p()
+        self.cold.output.push_back(LinkOutput::Close(reason));
     }
 }

@@ -17,25 +17,28 @@ impl Link {
     /// The next deadline.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Time> {
-        let config = self.local.config();
         if self.closing {
-            None
-        } else if self.peer.is_some() {
-            let window = self.cold.window.as_ref().and_then(|window| window.poll_timeout());
-            let deadlines =
-                [window, self.full_deadline(), self.idle_deadline(), self.ping_deadline()];
-            deadlines.into_iter().flatten().min()
-        } else {
-            let handshake = self.opened() + config.handshake_timeout;
-            let encoding_timeout = (!self.greeted).then(|| self.opened() + config.encoding_timeout);
-            Some(
-                encoding_timeout
-                    .map_or(handshake, |encoding_timeout| encoding_timeout.min(handshake)),
-            )
+            return None;
         }
+        if self.peer.is_some() {
+            let deadlines = [
+                self.window_deadline(),
+                self.full_deadline(),
+                self.idle_deadline(),
+                self.ping_deadline(),
+            ];
+            return deadlines.into_iter().flatten().min();
+        }
+        let config = self.local.config();
+        let give_up = self.opened() + config.handshake_timeout;
+        if self.has_sent_handshake {
+            return Some(give_up);
+        }
+        // The link waits only so long to learn the peer's encoding, and then uses the default.
+        Some(give_up.min(self.opened() + config.encoding_timeout))
     }
 
-    /// Acts on the first deadline, which has passed: greets, pings, or closes.
+    /// Acts on the first deadline, which has passed: sends the handshake, pings, or closes.
     fn on_deadline(&mut self, now: Time) {
         let config = self.local.config();
         let is_past = |deadline: Option<Time>| deadline.is_some_and(|deadline| deadline <= now);
@@ -44,10 +47,10 @@ impl Link {
                 let seconds = config.handshake_timeout.as_secs();
                 self.close(now, CloseReason::NoHandshake { seconds });
             } else {
-                self.greet(now, self.local.default_encoding());
+                self.send_handshake(now, self.local.default_encoding());
             }
-        } else if is_past(self.cold.window.as_ref().and_then(|window| window.poll_timeout())) {
-            self.on_read(now);
+        } else if is_past(self.window_deadline()) {
+            self.reopen_window(now);
         } else if is_past(self.full_deadline()) {
             let (queued, limit) = (self.queued, config.soft_send_limit);
             self.end(CloseReason::SlowReader { queued, limit });
@@ -57,6 +60,10 @@ impl Link {
         } else {
             self.ping(now);
         }
+    }
+
+    fn window_deadline(&self) -> Option<Time> {
+        self.cold.window.as_ref()?.poll_timeout()
     }
 
     fn full_deadline(&self) -> Option<Time> {
