@@ -131,21 +131,31 @@ impl Context {
         purpose: Purpose,
     ) {
         let request_id = Key::random(&mut self.rng);
-        let mut ask = ask.clone();
-        if let Ask::Store { stamp, .. } = &mut ask {
-            *stamp = stamp.saturating_sub(self.store.stamps().lead());
-        }
-        let mut extensions = self.extensions(&to.0);
-        if let (Ask::Compact(_), Some(extensions)) = (&ask, &mut extensions) {
-            extensions.time = Some(self.store.stamps().to_wire(self.now));
-        }
-        let datagram = packet::request(&self.id, &ask, Some(&request_id), extensions);
+        let datagram = self.encode_request(&to.0, ask, &request_id);
         let timeouts =
             if purpose.is_quick() { self.peers.timeouts(&to.0, longest) } else { longest };
         let call = Call::new(self.now, to, (purpose, datagram.clone()), timeouts, longest);
         self.calls.open(request_id, call);
         self.peers.note_informed(to.0);
         self.send_request(to.0, datagram);
+    }
+
+    /// Encodes a request with the extensions for its receiver, and with times by the system's
+    /// clock.
+    fn encode_request(&self, to: &SocketAddr, ask: &Ask, request_id: &Key) -> Bytes {
+        let mut ask = ask.clone();
+        if let Ask::Store { stamp, .. } = &mut ask {
+            // The node's time is ahead of the system's clock if that was set back.
+            *stamp = stamp.saturating_sub(self.store.stamps().lead());
+        }
+        let mut extensions = self.extensions(to);
+        if let Ask::Compact(_) = ask
+            && let Some(extensions) = &mut extensions
+        {
+            // Each compact request has a field for the sender's clock.
+            extensions.time = Some(self.store.stamps().to_wire(self.now));
+        }
+        packet::request(&self.id, &ask, Some(request_id), extensions)
     }
 
     /// Requests a value from an offset on. Its transfer ends with an event for `request`.
@@ -161,9 +171,12 @@ impl Context {
         let is_plain = self.peers.other_version(&from).is_some() && !is_extended;
         let extensions = if is_plain { None } else { self.extensions(&from) };
         let datagram = packet::request(&self.id, &ask, None, extensions);
-        let first = if is_extended { self.config.timeouts } else { self.config.chunk_timeouts };
-        let waits = [first[0], self.config.idle];
-        let (name, purpose) = ((transfer.clone(), from), downloads::Purpose::Get(request, id));
+        let timeouts = if is_extended { self.config.timeouts } else { self.config.chunk_timeouts };
+        // The first wait is for the first piece, and the second for each further one.
+        let waits = [timeouts[0], self.config.idle];
+        let name = (transfer.clone(), from);
+        let purpose = downloads::Purpose::Get(request, id);
+        // Only the request to an rs2p node is repeated under the same name.
         let repeated = is_extended.then(|| datagram.clone());
         self.transfers.downloads.expect(self.now, name, purpose, waits, repeated);
         self.send_request(from, datagram);
@@ -176,12 +189,15 @@ impl Context {
         self.out.send(to, datagram);
     }
 
-    /// What requests to a node contain besides, unless this one is to speak as a legacy peer.
+    /// The extensions for a request to `to`; `None` if this node acts as a legacy peer.
     pub(crate) fn extensions(&self, to: &SocketAddr) -> Option<Extensions> {
         let DhtConfig { ip_versions, is_client, extended, .. } = self.config;
+        if !extended {
+            return None;
+        }
         let token = self.peers.token(self.now, to);
         let time = self.peers.is_extended(to).then(|| self.store.stamps().to_wire(self.now));
-        extended.then_some(Extensions { ip_versions, is_client, token, time })
+        Some(Extensions { ip_versions, is_client, token, time })
     }
 
     /// Reads the values that transfers wait for, and sends the datagrams that they have queued.

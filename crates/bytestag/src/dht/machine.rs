@@ -43,7 +43,7 @@ use crate::dht::upkeep::Upkeep;
 use crate::error::ContentsError;
 use crate::event::DhtEvent;
 use crate::transfer::TransferEvent;
-use crate::transfer::downloads::Purpose;
+use crate::transfer::downloads::{Ended, Purpose};
 
 /// A node of Bytestag's Kademlia DHT, as a state machine without I/O.
 ///
@@ -70,9 +70,10 @@ pub struct Dht {
     upkeep: Upkeep,
     announcements: Announcements,
     server: Server,
+    /// Whether the node has announced its shutdown. It ignores all input from then on.
     has_left: bool,
     /// When the driver last called.
-    called: Time,
+    last_called: Time,
 }
 
 impl Dht {
@@ -97,7 +98,7 @@ impl Dht {
             announcements: Announcements::default(),
             server: Server::new(seed),
             has_left: false,
-            called: Time::default(),
+            last_called: Time::default(),
             cx: Context::new(id, config, seed),
         }
     }
@@ -126,7 +127,7 @@ impl Dht {
 
     /// Starts the node, which joins through the configured seeds, if any.
     pub fn start(&mut self, now: Time) {
-        self.called = now;
+        self.last_called = now;
         self.joiner.look_for_others(self.cx.at(now), &mut self.refresh);
         self.pump();
     }
@@ -134,29 +135,34 @@ impl Dht {
     /// Begins a call of the driver. A deadline that passed long ago shows that the process was
     /// stopped, or its machine asleep. That says nothing about other nodes, but they may have
     /// dropped this one.
-    fn wake(&mut self, now: Time) {
+    fn detect_pause(&mut self, now: Time) {
         let late = self.poll_timeout().map_or(Duration::ZERO, |due| now.since(due));
-        let paused = late.min(now.since(std::mem::replace(&mut self.called, now)));
+        // The process ran at the last call, however old the deadline is.
+        let paused = late.min(now.since(self.last_called));
+        self.last_called = now;
         let cx = self.cx.at(now);
-        if paused >= LATE {
+        if paused >= PAUSE {
             debug!(?paused, "this node was stopped for a while");
             cx.calls.wait_again(now);
             cx.transfers.wait_again(now);
             cx.store.wait_again(now);
         }
-        if paused >= GIVEN_UP {
+        if paused >= LONG_PAUSE {
             self.refresh.postpone(now);
             self.network_changed(now);
         }
     }
 
+    /// Sorts a datagram by its format: a frame of a windowed transfer, a compact call, or a packet.
     fn on_datagram(&mut self, from: SocketAddr, data: &Bytes) {
         let cx = &mut self.cx;
         cx.peers.on_datagram(cx.now, from);
         self.keep_alive.on_heard(cx.now);
-        // What belongs to no transfer is dropped at once, and costs less than to keep count of it.
+        // Compact calls begin with the same byte as frames.
         let is_compact = cx.config.extended && Compact::is_one(data);
         if Frame::is_one(data) && !is_compact {
+            // Frames have no rate limit. Dropping one that belongs to no transfer is cheaper than
+            // counting it.
             cx.out.counts.received += 1;
             return self.on_frame(from, data);
         }
@@ -166,8 +172,17 @@ impl Dht {
         }
         cx.out.counts.received += 1;
         if is_compact {
-            return self.on_compact(from, data);
+            self.on_compact(from, data);
+        } else {
+            self.on_packet(from, data);
         }
+    }
+
+    /// Handles a datagram in Bytestag's own format, which is compressed JSON.
+    fn on_packet(&mut self, from: SocketAddr, data: &Bytes) {
+        let cx = &mut self.cx;
+        // The work of decompression counts towards the sender's rate, also if the result is
+        // invalid.
         let mut inflated = 0;
         let object = datagram::decode_counting(data, &mut inflated);
         cx.rates.charge(cx.now, from, inflated);
@@ -181,6 +196,8 @@ impl Dht {
         }
     }
 
+    /// Handles a binary request or reply of an rs2p node. A request takes the same path as a
+    /// packet.
     fn on_compact(&mut self, from: SocketAddr, data: &[u8]) {
         let Some(Compact { request_id, token, sender, body }) = Compact::read(data) else {
             self.cx.out.counts.unreadable += 1;
@@ -206,9 +223,15 @@ impl Dht {
         }
     }
 
+    /// Handles a datagram of a windowed transfer.
     fn on_frame(&mut self, from: SocketAddr, data: &Bytes) {
         let Context { now, config, transfers, peers, out, .. } = &mut self.cx;
-        match Frame::read(data).filter(|_| config.extended) {
+        if !config.extended {
+            // This node acts as a legacy peer, which has no windowed transfers.
+            out.counts.unreadable += 1;
+            return;
+        }
+        match Frame::read(data) {
             Some(Frame::Piece(piece)) => {
                 if !transfers.downloads.on_piece(*now, from, &piece) {
                     out.counts.unexpected += 1;
@@ -237,6 +260,7 @@ impl Dht {
         let mut budget = self.server.verify(cx, from, &mut request, length);
         match request.sender.map(|id| Contact::new(id, from)) {
             Some(node) if node.id == cx.id => {
+                // Either this node's own request has come back, or another node may have its id.
                 let is_own = self.same_id.on_request(cx, from, &request);
                 if !is_own {
                     budget.save_for_later_ping();
@@ -244,26 +268,30 @@ impl Dht {
             }
             Some(node) if request.ask == Ask::Leave => {
                 self.upkeep.on_gone(cx, &node);
-                // It is not tried again: where no other node is known, that would never end.
+                // The node is not tried again. If no other node is known, that would never end.
                 if self.contacts.on_leave(cx, &node) {
                     self.joiner.on_removed(cx);
                 }
                 return;
             }
             Some(node) if !request.is_client => {
-                if request.token.is_some() || cx.table.get(&node.id) == Some(&node) {
-                    self.learn(node);
+                // The source address can be forged. An unknown sender without a token has to answer
+                // a ping before it becomes a contact.
+                let is_proven = request.token.is_some() || cx.table.get(&node.id) == Some(&node);
+                if is_proven {
+                    self.on_proven_node(node);
                 } else {
                     budget.add_ping(self.contacts.greet(cx, &node));
                 }
             }
+            // A client, or a sender without an id, is answered but does not become a contact.
             _ => {}
         }
         self.server.on_request(&mut self.cx, from, request, budget);
     }
 
     /// A node has proved its address. The first contact starts the parts that need one.
-    fn learn(&mut self, node: Contact) {
+    fn on_proven_node(&mut self, node: Contact) {
         let cx = &mut self.cx;
         if self.contacts.learn(cx, node) {
             self.joiner.on_first_contact(cx.now);
@@ -271,34 +299,19 @@ impl Dht {
         }
     }
 
-    /// Passes on the results of transfers, until nothing is left to do.
+    /// Runs the work that an input has made possible, until none is left.
+    ///
+    /// Each step can cause further work, so the loop starts again after each. Running operations
+    /// come before those that are due to start.
     fn pump(&mut self) {
-        let Self { cx, direct, gets, puts, records, upkeep, announcements, .. } = self;
-        cx.store.announcer.set_contacts(cx.table.len());
+        self.cx.store.announcer.set_contacts(self.cx.table.len());
         loop {
+            let Self { cx, direct, gets, puts, records, upkeep, announcements, .. } = self;
             cx.flush_transfers();
             if let Some(event) = cx.transfers.poll_event(cx.now) {
-                match event {
-                    TransferEvent::Sent(job, outcome) => puts.on_sent(cx, job, outcome),
-                    TransferEvent::Received(ended) => match ended.purpose {
-                        Purpose::Get(request, _) if direct.is_reading(request) => {
-                            direct.on_received(cx, request, ended)
-                        }
-                        Purpose::Get(request, _) if puts.is_running(request) => {
-                            puts.on_probed(cx, request, &ended);
-                        }
-                        Purpose::Get(request, _) => gets.on_received(cx, puts, request, ended),
-                        Purpose::Store(id, record) => {
-                            let adopted = ended.adopter.map(|request| (request, ended.clone()));
-                            server::on_received(cx, ended, id, record);
-                            if let Some((request, ended)) = adopted {
-                                gets.on_received(cx, puts, request, ended);
-                            }
-                        }
-                    },
-                    TransferEvent::Slow(request, transfer) => gets.on_slow(cx, request, &transfer),
-                }
+                self.on_transfer_event(event);
             } else if let Some(waiting) = cx.load.take_waiting() {
+                // A peer has room again. Each part ignores the ids of the other parts.
                 for request in waiting {
                     direct.advance(cx, request);
                     gets.advance(cx, request);
@@ -313,8 +326,42 @@ impl Dht {
             } else if announcements.next_due(cx).is_some_and(|due| due <= cx.now) {
                 announcements.start_due(cx);
             } else {
-                return upkeep.schedule(cx);
+                break;
             }
+        }
+        self.upkeep.schedule(&mut self.cx);
+    }
+
+    fn on_transfer_event(&mut self, event: TransferEvent) {
+        match event {
+            TransferEvent::Sent(job, outcome) => self.puts.on_sent(&mut self.cx, job, outcome),
+            TransferEvent::Received(ended) => self.on_download_ended(ended),
+            TransferEvent::Slow(request, transfer) => {
+                self.gets.on_slow(&mut self.cx, request, &transfer);
+            }
+        }
+    }
+
+    /// Passes a download to the part that waits for it.
+    fn on_download_ended(&mut self, ended: Ended) {
+        let Self { cx, direct, gets, puts, .. } = self;
+        match ended.purpose {
+            Purpose::Get(request, _) if direct.is_reading(request) => {
+                direct.on_received(cx, request, ended);
+            }
+            // A put requests the end of its value to check that a legacy peer has stored it.
+            Purpose::Get(request, _) if puts.is_running(request) => {
+                puts.on_probed(cx, request, &ended);
+            }
+            Purpose::Get(request, _) => gets.on_received(cx, puts, request, ended),
+            Purpose::Store(id, record) => match ended.adopter {
+                // A get has waited for this transfer instead of requesting the same value.
+                Some(request) => {
+                    server::on_received(cx, ended.clone(), id, record);
+                    gets.on_received(cx, puts, request, ended);
+                }
+                None => server::on_received(cx, ended, id, record),
+            },
         }
     }
 }
@@ -324,11 +371,11 @@ impl Machine for Dht {
     type Event = DhtEvent;
 
     fn handle_input(&mut self, now: Time, input: Input) {
-        // An answer would have others believe that a node that leaves is back.
+        // An answer would make other nodes believe that this one is back.
         if self.has_left {
             return;
         }
-        self.wake(now);
+        self.detect_pause(now);
         if let Input::Datagram { from, data } = input {
             let from = address::canonical(from);
             self.on_datagram(from, &data);
@@ -338,7 +385,7 @@ impl Machine for Dht {
     }
 
     fn handle_timeout(&mut self, now: Time) {
-        self.wake(now);
+        self.detect_pause(now);
         while let Some(late) = self.cx.calls.pop_late(now) {
             self.on_late(late);
         }
@@ -387,17 +434,19 @@ impl Machine for Dht {
             DhtEvent::Found { found, .. } => {
                 size_of_val(&*found.nodes) + size_of_val(&*found.values)
             }
-            DhtEvent::Answered { result: Ok(it), .. } => {
-                size_of_val(&*it.nodes) + size_of_val(&*it.values)
+            DhtEvent::Answered { result: Ok(answer), .. } => {
+                size_of_val(&*answer.nodes) + size_of_val(&*answer.values)
             }
-            DhtEvent::Located { result: Ok(it), .. } => {
-                let values = it.holders.iter().map(|holder| size_of_val(&*holder.values));
-                size_of_val(&*it.nodes) + values.sum::<usize>()
+            DhtEvent::Located { result: Ok(located), .. } => {
+                let values = located.holders.iter().map(|holder| size_of_val(&*holder.values));
+                size_of_val(&*located.nodes) + values.sum::<usize>()
             }
-            DhtEvent::Republished { result: Ok(it), .. } => size_of_val(&*it.stores),
-            DhtEvent::RecordsFound { result: Ok(it), .. } => {
-                it.records.iter().map(|it| size_of_val(it) + it.as_bytes().len()).sum()
-            }
+            DhtEvent::Republished { result: Ok(placement), .. } => size_of_val(&*placement.stores),
+            DhtEvent::RecordsFound { result: Ok(found), .. } => found
+                .records
+                .iter()
+                .map(|record| size_of_val(record) + record.as_bytes().len())
+                .sum(),
             _ => 0,
         }
     }
@@ -421,7 +470,7 @@ impl Machine for Dht {
 }
 
 /// A deadline that passed so long ago was missed because the process did not run.
-const LATE: Duration = Duration::from_secs(2);
+const PAUSE: Duration = Duration::from_secs(2);
 
 /// After so long a pause, other nodes may have dropped this one from their tables.
-const GIVEN_UP: Duration = Duration::from_secs(10);
+const LONG_PAUSE: Duration = Duration::from_secs(10);

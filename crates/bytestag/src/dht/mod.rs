@@ -16,8 +16,11 @@
 //! | `server` | answers the requests of peers, and accepts their values |
 //! | `search` | the lookup on which joins, refreshes, announcements and operations build |
 //!
-//! `machine/operations.rs` has the public operations. A datagram takes this path, which begins in
-//! `on_datagram` in `machine.rs`:
+//! `machine/operations.rs` has the public operations. A put or a get first runs a `search` for the
+//! nodes closest to its key, and then exchanges the value with them. Each request leaves through
+//! `Context::call`.
+//!
+//! A datagram that arrives takes this path, which begins in `on_datagram` in `machine.rs`:
 //!
 //! 1. A frame goes to the transfers. Any other datagram is checked against the rate of its address,
 //!    and decoded.

@@ -1,4 +1,8 @@
 //! Answers the requests of other nodes.
+//!
+//! [`Server::verify`] checks the token of a request, which decides the [`Budget`] of the answer.
+//! [`Server::answer`] then has one arm for each kind of request. `server/storing.rs` decides which
+//! values the node accepts, and `server/queries.rs` answers compact calls.
 
 mod queries;
 mod sharers;
@@ -20,9 +24,10 @@ use crate::codec::compact::{Query, Report};
 use crate::codec::datagram::MAX_SENT;
 use crate::codec::frame::{Frame, Refusal};
 use crate::codec::packet::{
-    Answer, Ask, Contact, MAX_ANSWER, MAX_ENTRIES, MAX_INLINE, MAX_NODES, Request, TransferId,
+    Answer, Ask, Contact, Entry, MAX_ANSWER, MAX_ENTRIES, MAX_INLINE, MAX_NODES, Request,
+    TransferId,
 };
-use crate::codec::tokens::Tokens;
+use crate::codec::tokens::{Token, Tokens};
 use crate::codec::value::ValueId;
 use crate::codec::version::PROTOCOL_VERSION;
 use crate::dht::context::Context;
@@ -52,8 +57,8 @@ struct Unsent {
     budget: Budget,
 }
 
-/// What may be sent for a request. The source of a datagram can be forged, so that all of it would go to a
-/// third party.
+/// What may be sent for a request. The source of a datagram can be forged, so that all of it would
+/// go to a third party.
 #[derive(Debug)]
 pub(crate) struct Budget {
     bytes: usize,
@@ -65,8 +70,24 @@ pub(crate) struct Budget {
 struct Asker {
     id: Option<Key>,
     address: SocketAddr,
-    /// What it can reach.
+    /// The IP versions that it can reach.
     ip_versions: IpVersions,
+    /// Whether both nodes use the same version of the extension.
+    is_extended: bool,
+    /// A valid token, which proves its address.
+    token: Option<Token>,
+    /// Its clock, in seconds.
+    time: Option<i64>,
+    request_id: Value,
+}
+
+/// The content of [`Ask::Store`].
+struct StoreRequest {
+    id: ValueId,
+    size: i64,
+    stamp: i64,
+    value: Option<Bytes>,
+    wants_nodes: bool,
 }
 
 impl Budget {
@@ -82,19 +103,23 @@ impl Budget {
 
     fn send(&mut self, cx: &mut Context, to: SocketAddr, request_id: &Value, mut answer: Answer) {
         if let Some(datagram) = self.write(&cx.id, request_id, &mut answer) {
+            debug_assert!(datagram.len() <= self.bytes, "an answer stays within its budget");
             cx.out.send(to, datagram);
             check_listed(cx, answer.nodes.as_deref().unwrap_or_default());
         }
     }
 
-    /// An answer that leaves room for the ping, or takes it if it needs it.
+    /// Encodes an answer so that it leaves room for the ping. If that is impossible, the ping is
+    /// dropped.
     fn write(&mut self, own: &Key, request_id: &Value, answer: &mut Answer) -> Option<Bytes> {
-        let rest = self.ping.as_ref().and_then(|ping| self.bytes.checked_sub(ping.len()));
-        let datagram = rest.and_then(|rest| answer.write_within(own, request_id, rest));
-        datagram.or_else(|| {
-            self.ping = None;
-            answer.write_within(own, request_id, self.bytes)
-        })
+        if let Some(ping) = &self.ping
+            && let Some(rest) = self.bytes.checked_sub(ping.len())
+            && let Some(datagram) = answer.write_within(own, request_id, rest)
+        {
+            return Some(datagram);
+        }
+        self.ping = None;
+        answer.write_within(own, request_id, self.bytes)
     }
 }
 
@@ -160,6 +185,7 @@ impl Server {
         }
     }
 
+    /// Does what a request asks for, and sends its answer if it has one.
     fn answer(
         &mut self,
         cx: &mut Context,
@@ -167,109 +193,192 @@ impl Server {
         request: Request,
         budget: &mut Budget,
     ) {
-        let token = request.token;
-        let extended = request.version == Some(PROTOCOL_VERSION) && cx.config.extended;
-        if extended {
+        let asker = Asker {
+            id: request.sender,
+            address: from,
+            ip_versions: if request.both_ip_versions {
+                IpVersions::BOTH
+            } else {
+                IpVersions::of(&from)
+            },
+            is_extended: request.version == Some(PROTOCOL_VERSION) && cx.config.extended,
+            token: request.token,
+            time: request.time,
+            request_id: request.request_id,
+        };
+        if asker.is_extended {
             cx.peers.note_informed(from);
         }
-        let ip_versions =
-            if request.both_ip_versions { IpVersions::BOTH } else { IpVersions::of(&from) };
-        let asker = Asker { id: request.sender, address: from, ip_versions };
-        let issued = Some(self.tokens.issue(cx.now, from)).filter(|issued| token != Some(*issued));
-        let seen_from = Some(from.ip());
-        let plain = Answer {
-            extended,
-            knows_compact: extended,
-            seen_from,
-            token: issued,
-            ..Answer::default()
-        };
-        let answer = match request.ask {
-            Ask::Ping => Answer { extended: false, ..plain },
+        match request.ask {
+            Ask::Ping => {
+                let answer = Answer { extended: false, ..self.empty_answer(cx, &asker) };
+                budget.send(cx, from, &asker.request_id, answer);
+            }
             Ask::FindNode { key } => {
                 let nodes = Some(nearest(cx, &key, &asker));
-                Answer { nodes, ..plain }
+                let answer = Answer { nodes, ..self.empty_answer(cx, &asker) };
+                budget.send(cx, from, &asker.request_id, answer);
             }
             Ask::FindValue { key, index, wants_nodes } => {
-                let mut answer = on_find_value(cx, key, index, plain);
-                if answer.entries.is_none() || wants_nodes && extended {
-                    answer.nodes = Some(nearest(cx, &key, &asker));
-                }
-                let stamps = cx.store.stamps();
-                answer.shift_stamps(-stamps.lead());
-                answer.time = answer.entries.is_some().then(|| stamps.to_wire(cx.now));
-                let is_usable = |node: &Contact| is_for(&node.address, &from, ip_versions);
-                answer.sharers = Some(self.sharers.of(cx.now, &key).filter(is_usable).collect());
-                // A node that looks for a place for the value has it already.
-                let is_wanted = extended && index.is_some() && !wants_nodes;
-                if let Some(id) = short_value(&answer).filter(|_| is_wanted) {
-                    let budget = Budget { bytes: budget.bytes, ping: budget.ping.take() };
-                    let unsent =
-                        Unsent { to: from, request_id: request.request_id, answer, budget };
-                    return self.send_with_value(cx, id, unsent);
-                }
-                answer
+                self.answer_find_value(cx, asker, key, index, wants_nodes, budget);
             }
             Ask::GetValue { id, transfer, offset } => {
-                let is_windowed = extended && transfer.parse::<Key>().is_ok();
-                if is_windowed && token.is_none() {
-                    return self.send_token(cx, from, &transfer);
-                }
-                let (name, ping) = ((from, transfer), budget.ping.as_ref());
-                let rest = budget.bytes.saturating_sub(ping.map_or(0, Bytes::len));
-                return on_get_value(cx, name, (id, offset), rest, is_windowed);
+                self.answer_get_value(cx, &asker, transfer, (id, offset), budget);
             }
             Ask::Store { id, size, stamp, value, wants_nodes } => {
-                let name = (from, request.request_id.to_string());
-                if let Some((_, answer)) = self.remembered.get(&name) {
-                    if answer.len() <= budget.bytes {
-                        budget.ping = None;
-                        cx.out.send(from, answer.clone());
-                    }
-                    return;
-                }
-                let value = value.filter(|_| extended).map(|value| (value, token.is_some()));
-                let time = request.time.filter(|_| extended);
-                let stamp = stamp.saturating_add(cx.store.stamps().correction(cx.now, time));
-                let mut answer = storing::on_store(cx, from, id, (size, stamp), value, plain);
-                if wants_nodes && extended {
-                    answer.nodes = Some(nearest(cx, &id.key, &asker));
-                }
-                let Some(datagram) = budget.write(&cx.id, &request.request_id, &mut answer) else {
-                    return;
-                };
-                if request.request_id != Value::Null {
-                    self.remembered.expire(|(at, _)| cx.now.since(*at) >= MEMORY);
-                    self.remembered.insert(name, (cx.now, datagram.clone()));
-                }
-                cx.out.send(from, datagram);
-                return check_listed(cx, answer.nodes.as_deref().unwrap_or_default());
+                let store = StoreRequest { id, size, stamp, value, wants_nodes };
+                self.answer_store(cx, &asker, store, budget);
             }
             Ask::Announce { key } => {
                 // The token proves the address, so no node can name a third party.
-                if let (Some(id), Some(_), true) = (request.sender, token, extended) {
+                if asker.is_extended
+                    && asker.token.is_some()
+                    && let Some(id) = asker.id
+                {
                     self.sharers.insert(cx.now, key, Contact::new(id, from));
                 }
-                return;
             }
-            Ask::Compact(query) => {
-                let report = match request.sender {
-                    Some(id) if token.is_some() || query == Query::Hello => queries::answer(
-                        cx,
-                        &mut self.sharers,
-                        (Contact::new(id, from), request.time),
-                        query,
-                    ),
-                    _ => Report::WrongToken,
-                };
-                Answer { report: Some(report), token: issued.or(token), ..plain }
-            }
-            Ask::Leave | Ask::Unknown => return,
-        };
-        budget.send(cx, from, &request.request_id, answer);
+            Ask::Compact(query) => self.answer_compact(cx, &asker, query, budget),
+            Ask::Leave | Ask::Unknown => {}
+        }
     }
 
-    /// Asks for a request for a value once more, with a valid token.
+    /// The members that all answers have. They include the current token if the asker lacks it.
+    fn empty_answer(&self, cx: &Context, asker: &Asker) -> Answer {
+        let current = self.tokens.issue(cx.now, asker.address);
+        Answer {
+            extended: asker.is_extended,
+            knows_compact: asker.is_extended,
+            seen_from: Some(asker.address.ip()),
+            token: if asker.token == Some(current) { None } else { Some(current) },
+            ..Answer::default()
+        }
+    }
+
+    /// Lists the values under a key, or else the closest nodes, and the sharers of the key.
+    fn answer_find_value(
+        &mut self,
+        cx: &mut Context,
+        asker: Asker,
+        key: Key,
+        index: Option<Key>,
+        wants_nodes: bool,
+        budget: &mut Budget,
+    ) {
+        let mut answer = self.empty_answer(cx, &asker);
+        answer.entries = list_values(cx, key, index);
+        if answer.entries.is_none() || (wants_nodes && asker.is_extended) {
+            answer.nodes = Some(nearest(cx, &key, &asker));
+        }
+        // Timestamps on the wire follow the system's clock.
+        let stamps = cx.store.stamps();
+        answer.shift_stamps(-stamps.lead());
+        answer.time = answer.entries.is_some().then(|| stamps.to_wire(cx.now));
+        let is_usable = |node: &Contact| is_for(&node.address, &asker.address, asker.ip_versions);
+        answer.sharers = Some(self.sharers.of(cx.now, &key).filter(is_usable).collect());
+
+        // A node that also wants nodes looks for a place for the value, so it has the value
+        // already.
+        let wants_value = asker.is_extended && index.is_some() && !wants_nodes;
+        match short_value(&answer) {
+            Some(id) if wants_value => {
+                // The answer can wait for the disk, and the ping has to follow it.
+                let budget = Budget { bytes: budget.bytes, ping: budget.ping.take() };
+                let unsent =
+                    Unsent { to: asker.address, request_id: asker.request_id, answer, budget };
+                self.send_with_value(cx, id, unsent);
+            }
+            _ => budget.send(cx, asker.address, &asker.request_id, answer),
+        }
+    }
+
+    /// Starts the transfer of a value from an offset on. Its first piece is the answer.
+    fn answer_get_value(
+        &self,
+        cx: &mut Context,
+        asker: &Asker,
+        transfer: TransferId,
+        wanted: (ValueId, u64),
+        budget: &Budget,
+    ) {
+        let is_windowed = asker.is_extended && transfer.parse::<Key>().is_ok();
+        if is_windowed && asker.token.is_none() {
+            // A windowed transfer sends far more than the budget of an unproven address.
+            return self.send_token(cx, asker.address, &transfer);
+        }
+        let ping = budget.ping.as_ref().map_or(0, Bytes::len);
+        let limit = budget.bytes.saturating_sub(ping);
+        start_upload(cx, (asker.address, transfer), wanted, limit, is_windowed);
+    }
+
+    /// Accepts or declines a value. A duplicate of the request gets the same answer.
+    fn answer_store(
+        &mut self,
+        cx: &mut Context,
+        asker: &Asker,
+        store: StoreRequest,
+        budget: &mut Budget,
+    ) {
+        let name = (asker.address, asker.request_id.to_string());
+        if let Some((_, earlier)) = self.remembered.get(&name) {
+            if earlier.len() <= budget.bytes {
+                budget.ping = None;
+                cx.out.send(asker.address, earlier.clone());
+            }
+            return;
+        }
+        let mut answer = self.decide_store(cx, asker, store);
+        let Some(datagram) = budget.write(&cx.id, &asker.request_id, &mut answer) else {
+            return;
+        };
+        // Requests without an id cannot be distinguished from each other.
+        if asker.request_id != Value::Null {
+            self.remembered.expire(|(at, _)| cx.now.since(*at) >= MEMORY);
+            self.remembered.insert(name, (cx.now, datagram.clone()));
+        }
+        cx.out.send(asker.address, datagram);
+        check_listed(cx, answer.nodes.as_deref().unwrap_or_default());
+    }
+
+    /// Handles a request to store that is no duplicate, and returns its answer.
+    fn decide_store(&self, cx: &mut Context, asker: &Asker, store: StoreRequest) -> Answer {
+        let StoreRequest { id, size, stamp, value, wants_nodes } = store;
+        // The value and the sender's clock are members of the extension.
+        let (value, time) = if asker.is_extended { (value, asker.time) } else { (None, None) };
+        let is_proven = asker.token.is_some();
+        let value = value.map(|value| (value, is_proven));
+        let stamp = stamp.saturating_add(cx.store.stamps().correction(cx.now, time));
+        let empty = self.empty_answer(cx, asker);
+        let mut answer = storing::on_store(cx, asker.address, id, (size, stamp), value, empty);
+        if wants_nodes && asker.is_extended {
+            answer.nodes = Some(nearest(cx, &id.key, asker));
+        }
+        answer
+    }
+
+    /// Answers a compact call. All but `Hello` need a valid token.
+    fn answer_compact(
+        &mut self,
+        cx: &mut Context,
+        asker: &Asker,
+        query: Query,
+        budget: &mut Budget,
+    ) {
+        let empty = self.empty_answer(cx, asker);
+        let is_allowed = asker.token.is_some() || query == Query::Hello;
+        let report = match asker.id {
+            Some(id) if is_allowed => {
+                let node = Contact::new(id, asker.address);
+                queries::answer(cx, &mut self.sharers, (node, asker.time), query)
+            }
+            _ => Report::WrongToken,
+        };
+        // Each compact reply has a token, also if the asker knows it.
+        let answer = Answer { report: Some(report), token: empty.token.or(asker.token), ..empty };
+        budget.send(cx, asker.address, &asker.request_id, answer);
+    }
+
+    /// Tells a node to repeat its request for a value with a valid token.
     fn send_token(&self, cx: &mut Context, to: SocketAddr, transfer: &TransferId) {
         let Ok(transfer) = transfer.parse() else { return };
         let token = self.tokens.issue(cx.now, to);
@@ -313,19 +422,18 @@ fn check_listed(cx: &mut Context, listed: &[Contact]) {
     }
 }
 
-fn on_find_value(cx: &Context, key: Key, index: Option<Key>, plain: Answer) -> Answer {
-    let wanted = index.map(|index| ValueId { key, index });
-    if let Some(entry) = wanted.and_then(|id| cx.store.values().get(&id)) {
-        return Answer { entries: Some(vec![entry]), ..plain };
+/// The entries for the value with `index`, or for all values under `key`; `None` if there are none.
+fn list_values(cx: &Context, key: Key, index: Option<Key>) -> Option<Vec<Entry>> {
+    let values = cx.store.values();
+    if let Some(index) = index {
+        // Legacy peers take any value of the key for the one that they asked for, and would not
+        // store it here. A node that names an index is therefore told of no other values.
+        let entry = values.get(&ValueId { key, index })?;
+        return Some(vec![entry]);
     }
-    // Legacy peers take any value of the key for the one that they asked for, and would not
-    // store it here. Whoever names one is told of no others, and of nodes instead.
-    if index.is_some() {
-        return plain;
-    }
-    let under_key = cx.store.values().listed(&key).take(MAX_ENTRIES);
-    let entries: Vec<_> = under_key.filter_map(|id| cx.store.values().get(&id)).collect();
-    Answer { entries: Some(entries).filter(|all| !all.is_empty()), ..plain }
+    let under_key = values.listed(&key).take(MAX_ENTRIES);
+    let entries: Vec<_> = under_key.filter_map(|id| values.get(&id)).collect();
+    if entries.is_empty() { None } else { Some(entries) }
 }
 
 /// The value of an answer's first entry, if it fits into the answer.
@@ -334,7 +442,9 @@ fn short_value(answer: &Answer) -> Option<ValueId> {
     (entry.size? as usize <= MAX_INLINE).then_some(entry.id)
 }
 
-fn on_get_value(
+/// Sends a value in a windowed transfer, or in Bytestag's chunks, the first of at most `limit`
+/// bytes.
+fn start_upload(
     cx: &mut Context,
     (from, transfer): (SocketAddr, TransferId),
     (id, offset): (ValueId, u64),
@@ -358,11 +468,11 @@ fn on_get_value(
     }
 }
 
-/// Answers to stores that are remembered, to be repeated word by word.
+/// The most answers to stores that are remembered for duplicate requests.
 const REMEMBERED: usize = 1_024;
 
 /// How long an answer to a store is remembered: a sender asks twice within 10 s.
 const MEMORY: Duration = Duration::from_secs(20);
 
-/// Contacts that are asked for one answer at most, so that a question does not cause a flood.
+/// The most contacts that are checked for one answer, so that a request does not cause a flood.
 const CHECKED_AT_ONCE: usize = 3;

@@ -1,4 +1,7 @@
 //! The async handle to a node.
+//!
+//! An async operation calls the method of [`Dht`] with the same name under the driver's lock, and
+//! then waits for the [`DhtEvent`] that carries its request id.
 
 mod nodes;
 mod records;
@@ -253,6 +256,7 @@ impl DhtNode {
         value: impl Into<Bytes>,
     ) -> Result<(ValueId, Copies), DhtError> {
         let value = value.into();
+        // The driver only passes on the request id, so the closure saves the id of the value.
         let mut id = None;
         let begun = self.node.request(|dht, now| {
             let (request, named) = dht.put(now, key, value)?;
@@ -262,7 +266,7 @@ impl DhtNode {
         let (DhtEvent::Published { result, .. }, Some(id)) = (begun?.await?, id) else {
             return Err(Stopped.into());
         };
-        // A value that other nodes have can wait for the disk.
+        // A failed write is only an error if no other node has the value either.
         #[cfg(feature = "net")]
         if let Some(writer) = &self.writer
             && let (Err(PutError::Nowhere { .. }), Err(problem)) = (&result, writer.flush().await)
@@ -444,6 +448,7 @@ impl DhtNode {
         on_runtime(self.node.runtime(), future)
     }
 
+    /// Starts an operation of the machine, and waits for the event that completes it.
     async fn request(
         &self,
         start: impl FnOnce(&mut Dht, Time) -> RequestId,
@@ -464,7 +469,8 @@ impl fmt::Debug for DhtNode {
 /// within that time.
 const JOINING: Duration = Duration::from_secs(10);
 
-/// A future whose code is compiled once, with this crate, and not again in each crate that awaits it.
+/// A future whose code is compiled once, with this crate, and not again in each crate that awaits
+/// it.
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Calls `act` where it may wait for the disk.

@@ -34,7 +34,7 @@ impl Dht {
         if self.has_left {
             return;
         }
-        self.wake(now);
+        self.detect_pause(now);
         if let Some((waiter, id, value)) = self.cx.store.on_read(done, &mut self.cx.out) {
             self.on_read(waiter, id, value);
         }

@@ -1,4 +1,7 @@
 //! The operations and accessors that the user calls.
+//!
+//! An operation checks the limit on operations, and starts the part that runs it. That part emits
+//! the result later, as an event with the operation's request id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -170,8 +173,8 @@ impl Dht {
         self.cx.store.availability(now, ids)
     }
 
-    /// Limits the bytes per second of all transfers from this node. Less than 32 KiB counts as that,
-    /// because receivers drop slower senders. Requests and their answers are not limited.
+    /// Limits the bytes per second of all transfers from this node. Less than 32 KiB counts as
+    /// that, because receivers drop slower senders. Requests and their answers are not limited.
     pub fn set_upload_rate(&mut self, bytes_per_second: u64) {
         self.cx.transfers.set_rate(bytes_per_second);
     }
@@ -256,9 +259,11 @@ impl Dht {
 
     pub(super) fn start_get(&mut self, now: Time, wanted: Wanted) -> RequestId {
         let request = self.cx.next_request();
-        match self.is_busy().map(GetError::Busy) {
+        match self.is_busy() {
             None => self.gets.start(self.cx.at(now), request, wanted),
-            Some(error) => self.cx.out.emit(DhtEvent::Got { request, result: Err(error) }),
+            Some(limit) => {
+                self.cx.out.emit(DhtEvent::Got { request, result: Err(GetError::Busy(limit)) });
+            }
         }
         request
     }
@@ -272,6 +277,7 @@ impl Dht {
         request
     }
 
+    /// Checks that the node may start an operation, and can send to at least one of `addresses`.
     pub(super) fn check_reach(&self, addresses: &[SocketAddr]) -> Result<(), ReachError> {
         let ip_versions = self.cx.config.ip_versions;
         match self.is_busy() {

@@ -14,25 +14,28 @@ use crate::dht::machine::Dht;
 use crate::dht::search::Response;
 
 impl Dht {
+    /// Handles a reply in Bytestag's format: the receipt for a piece of a transfer, or the answer
+    /// to a call or to a ping.
     pub(super) fn on_reply(&mut self, from: SocketAddr, reply: &Reply) {
         let cx = &mut self.cx;
         if cx.transfers.on_confirmed(cx.now, &mut cx.rng, &cx.config, (from, &reply.request_id)) {
             return;
         }
         let Some(call) = cx.calls.close(&reply.request_id, from) else {
+            // The ping for an unknown sender of a request has no call. Its id proves the address.
             match reply.sender {
                 Some(id) if self.contacts.is_greeting(cx.now, from, &reply.request_id) => {
-                    self.learn(Contact::new(id, from));
+                    self.on_proven_node(Contact::new(id, from));
                 }
                 _ => cx.out.counts.unexpected += 1,
             }
             return;
         };
         let version = version::of_answer(&reply.body);
-        self.on_answer(call, (reply.sender, version), Answer::read(&reply.body));
+        self.on_answer(call, reply.sender, version, Answer::read(&reply.body));
     }
 
-    /// The reply to a compact call.
+    /// Handles the reply to a compact call.
     pub(super) fn on_report(
         &mut self,
         node: Contact,
@@ -45,23 +48,35 @@ impl Dht {
             return;
         };
         if report == Report::WrongToken {
-            let request_id = Key::random(&mut cx.rng);
-            let Some((call, datagram)) = call.with_token(cx.now, request_id, token) else {
-                return self.on_ended(&call, None);
-            };
-            cx.calls.open(request_id, call);
-            return cx.send_request(node.address, datagram);
+            return self.repeat_with_token(&call, token);
         }
-        self.on_answer(call, (Some(node.id), None), Answer::of_report(report, token));
+        self.on_answer(call, Some(node.id), None, Answer::of_report(report, token));
     }
 
+    /// Repeats a compact call with the token that its receiver has issued, or ends it the second
+    /// time.
+    fn repeat_with_token(&mut self, call: &Call, token: Token) {
+        let cx = &mut self.cx;
+        let request_id = Key::random(&mut cx.rng);
+        match call.with_token(cx.now, request_id, token) {
+            Some((repeated, datagram)) => {
+                cx.calls.open(request_id, repeated);
+                cx.send_request(call.to, datagram);
+            }
+            None => self.on_ended(call, None),
+        }
+    }
+
+    /// Learns what any answer shows about its sender, and then ends the call.
     fn on_answer(
         &mut self,
         call: Call,
-        (sender, version): (Option<Key>, Option<u64>),
+        sender: Option<Key>,
+        version: Option<u64>,
         mut answer: Answer,
     ) {
         let (cx, from) = (&mut self.cx, call.to);
+        // Only an answer that needs no work measures the round trip.
         if call.purpose.is_quick() {
             cx.peers.on_answer(cx.now, from, cx.now.since(call.sent));
         }
@@ -69,7 +84,7 @@ impl Dht {
         let Some(id) = sender.or(call.node) else { return self.on_silent(&call) };
         let node = Contact::new(id, from);
         let is_stranger = id != cx.id && cx.table.get(&id).is_none();
-        self.learn(node);
+        self.on_proven_node(node);
         if call.node.is_some_and(|expected| expected != id) {
             // Another node lives at this address now.
             if let Purpose::Direct(request) = call.purpose {
@@ -78,10 +93,12 @@ impl Dht {
             return self.on_silent(&call);
         }
         let cx = &mut self.cx;
+        // From here on, the timestamps of the answer are in this node's time.
         answer.shift_stamps(cx.store.stamps().correction(cx.now, answer.time));
         if id == cx.id {
             self.same_id.on_reply(cx, from);
         } else if self.own_address.on_answer(cx, from, &answer) {
+            // Peers see this node at a new address.
             self.joiner.on_network_changed(cx, &mut self.refresh);
             cx.store.announcer.restart();
         }
@@ -95,10 +112,11 @@ impl Dht {
         self.on_ended(&call, Some((node, &answer)));
     }
 
+    /// Handles a deadline of a call: see the table in `calls.rs`.
     pub(super) fn on_late(&mut self, late: Late) {
         let cx = &mut self.cx;
         match late {
-            // The request that it follows may have been forged.
+            // This ping is not repeated, because the request that caused it may have been forged.
             Late::Again(call, _) if call.purpose == Purpose::SameId => {}
             Late::Again(call, datagram) => {
                 cx.send_request(call.to, datagram);
@@ -132,7 +150,8 @@ impl Dht {
 
     /// A call has ended, with or without a response.
     fn on_ended(&mut self, call: &Call, response: Option<(Contact, &Answer)>) {
-        let (cx, (node, answer)) = (&mut self.cx, response.unzip());
+        let cx = &mut self.cx;
+        let (node, answer) = response.unzip();
         match (call.purpose, call.node) {
             (Purpose::Ping(request), _) => self.pings.on_ended(cx, request, call.to, node),
             (Purpose::TimedPing(request) | Purpose::Direct(request), _) => {
@@ -155,7 +174,10 @@ impl Dht {
             (Purpose::Verify(request), Some(id)) => {
                 self.puts.on_verified(cx, (request, id), answer);
             }
-            _ => {}
+            // These calls always go to a node whose id is known.
+            (Purpose::Record(_) | Purpose::Store(_) | Purpose::Verify(_), None) => {}
+            // No operation waits for these.
+            (Purpose::Probe | Purpose::KeepAlive | Purpose::SameId | Purpose::Check, _) => {}
         }
     }
 
