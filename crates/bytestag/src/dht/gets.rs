@@ -22,16 +22,16 @@ use crate::event::{DhtEvent, Got};
 use crate::transfer::downloads::Ended;
 use crate::transfer::load::Way;
 
-/// Nodes that are tried for one value at most.
+/// The most nodes that are tried for one value.
 const MAX_HOLDERS: usize = 64;
 
-/// Nodes that are asked besides those near to the key, since they had something like it.
+/// The most nodes of [`Wanted::from`] that are asked besides those closest to the key.
 const MAX_HINTS: usize = 3;
 
-/// Nodes that the same value is fetched from at a time, while each of them is slow.
+/// The most nodes from which one value is fetched at a time, while each of them is slow.
 const MAX_PARALLEL: usize = 4;
 
-/// How often one node is asked for a value: a question that was lost looks like a busy node.
+/// How often one node is asked for a value: a request that was lost looks like a busy node.
 const TRIES: u32 = 3;
 
 /// The same if it sends wrong data.
@@ -62,17 +62,17 @@ struct Get {
     request: RequestId,
     /// Which value is fetched, once that is known.
     wanted: Option<ValueId>,
-    /// Any value of the key would do.
-    is_any: bool,
+    /// Whether any value of the key will do.
+    accepts_any: bool,
     /// Values of the key that could not be had.
     given_up: BTreeSet<ValueId>,
     search: Search,
-    /// Who says it has the wanted value and is still to be tried.
+    /// The nodes that have listed the wanted value, and are still to be tried.
     holders: VecDeque<Holder>,
-    /// All who ever said so.
+    /// All nodes that have ever been among the holders.
     known: BTreeSet<Key>,
-    /// When it was last published, by the earliest time that anybody told: a liar cannot make it
-    /// live longer.
+    /// The earliest timestamp that a holder has listed, so that a liar cannot extend the life of a
+    /// cached copy.
     stamp: Option<Time>,
     /// The nearest node that answered and lacks it.
     lacks: Option<Contact>,
@@ -81,8 +81,9 @@ struct Get {
     parallel: usize,
     /// The longest beginning of the value that has arrived.
     data: Vec<u8>,
-    /// Who sent what is there so far.
+    /// The nodes that have sent parts of `data`.
     contributors: BTreeSet<Key>,
+    /// The number of nodes that were given up for sending wrong data.
     wrong: usize,
     /// Nodes whose file with the value has changed.
     changed: usize,
@@ -108,6 +109,7 @@ struct Holder {
     has_pushed: bool,
 }
 
+/// A running transfer from one holder.
 #[derive(Debug)]
 struct Fetching {
     holder: Holder,
@@ -115,8 +117,7 @@ struct Fetching {
     /// Bytes of [`Get::data`] that come before what it sends.
     offset: usize,
     tries: u32,
-    /// It sent something of another SHA-1 once. Legacy peers leave holes, so it gets a second
-    /// chance.
+    /// Whether it has sent data with a wrong SHA-1. Legacy peers leave holes, so they get a retry.
     was_wrong: bool,
 }
 
@@ -152,19 +153,23 @@ impl Gets {
         let Wanted { key, index, from, link } = wanted;
         let wanted = index.map(|index| ValueId { key, index });
         let mut search = Search::new(cx, (Searcher::Get, request), key, Wants::Values(index));
-        let (own, mut holders) = (cx.id, VecDeque::new());
+        let own = cx.id;
+        let mut holders = VecDeque::new();
         for node in from.into_iter().filter(|node| node.id != own).take(MAX_HINTS) {
-            // An rs2p node says so if it lacks the value. Others are asked first whether they have it.
+            // An rs2p node says so if it lacks the value. Others are asked first whether they have
+            // it.
             if wanted.is_some() && cx.peers.is_extended(&node.address) {
                 holders.push_back(Holder { node, extended: true, has_pushed: false });
             } else {
                 search.ask_also(cx, &node);
             }
         }
+        let is_wanted = |id: ValueId| wanted.is_none_or(|wanted| wanted == id);
+        let was_here = cx.store.values().ids_of(&key).any(is_wanted);
         let get = Get {
             request,
             wanted,
-            is_any: index.is_none(),
+            accepts_any: index.is_none(),
             given_up: BTreeSet::new(),
             search,
             known: holders.iter().map(|holder| holder.node.id).collect(),
@@ -179,11 +184,12 @@ impl Gets {
             changed: 0,
             is_unreadable: false,
             link: link.filter(|link| *link != key),
-            was_here: cx.store.values().ids_of(&key).any(|id| wanted.is_none_or(|it| it == id)),
+            was_here,
             failure: None,
             declines: None,
         };
-        self.running.insert(request, Box::new(get));
+        let replaced = self.running.insert(request, Box::new(get));
+        debug_assert!(replaced.is_none(), "a get is removed before it starts again");
         self.advance(cx, request);
     }
 
@@ -191,8 +197,12 @@ impl Gets {
     /// is left to try.
     pub(crate) fn advance(&mut self, cx: &mut Context, request: RequestId) {
         let Some(get) = self.running.get_mut(&request) else { return };
-        let has_arrived = |id: &ValueId| !get.was_here && cx.store.values().get(id).is_some();
-        if let Some(id) = get.wanted.filter(|id| get.fetching.is_empty() && has_arrived(id)) {
+        if let Some(id) = get.wanted
+            && get.fetching.is_empty()
+            && !get.was_here
+            && cx.store.values().get(&id).is_some()
+        {
+            // The value has arrived in the store meanwhile, so the get starts again with that copy.
             let wanted =
                 Wanted { key: id.key, index: Some(id.index), from: vec![], link: get.link };
             self.remove(cx, request);
@@ -249,32 +259,26 @@ impl Gets {
             cx.transfers.downloads.close(&ended, true);
         }
         let Some(get) = self.running.get_mut(&request) else { return };
-        let current = get.fetching.iter().position(|it| it.transfer == ended.transfer);
-        let (Some(current), Some(id)) = (current, get.wanted) else {
-            return;
-        };
+        let is_ended = |fetching: &Fetching| fetching.transfer == ended.transfer;
+        let Some(current) = get.fetching.iter().position(is_ended) else { return };
+        let Some(id) = get.wanted else { return };
         let mut fetching = get.fetching.remove(current);
         let node = fetching.holder.node;
         let settled = get.settle(id, &mut fetching, &mut ended);
-        // What others send has no beginning any more if that was wrong.
-        let length = get.data.len();
-        for orphan in get.fetching.extract_if(.., |fetching| fetching.offset > length) {
-            orphan.stop(cx);
-            get.holders.push_front(orphan.holder);
-        }
+        get.stop_orphans(cx);
         match settled {
-            Settled::Right => {
+            Settled::Complete => {
                 cx.load.give_back(node.address, Way::Fetched);
                 let value = Bytes::from(std::mem::take(&mut get.data));
                 self.succeed(cx, puts, request, (id, value), node);
             }
-            Settled::Again => get.ask_for_bytes(cx, id, fetching),
-            Settled::Leave => {
+            Settled::Retry => get.request_rest(cx, id, fetching),
+            Settled::GiveUp => {
                 if is_adopted {
-                    // It has not been asked for the value yet.
+                    // Only its push has failed. The node has not been asked for the value yet.
                     get.holders.push_front(Holder { has_pushed: true, ..fetching.holder });
                 } else {
-                    get.leave();
+                    get.try_next_value();
                 }
                 cx.load.give_back(node.address, Way::Fetched);
                 self.advance(cx, request);
@@ -282,6 +286,7 @@ impl Gets {
         }
     }
 
+    /// Ends a get with its value, and caches the value on the closest node that lacks it.
     fn succeed(
         &mut self,
         cx: &mut Context,
@@ -295,10 +300,14 @@ impl Gets {
         for fetching in &get.fetching {
             fetching.stop(cx);
         }
+        // A lookup for the sharers of a link passes nodes that are not close to the value's key.
         let caches = cx.config.caches && get.failure.is_none();
-        let lacks = get.lacks.filter(|node| caches && node.id != from.id);
-        // Without a time stamp it was only at its owner, who publishes it.
-        if let (Some(node), Some(stamp)) = (lacks, get.stamp) {
+        // A value without a timestamp was only at its owner, who publishes it.
+        if caches
+            && let Some(stamp) = get.stamp
+            && let Some(node) = get.lacks
+            && node.id != from.id
+        {
             puts.cache(cx, (id, stamp), value.clone(), node);
         }
         let result = Ok(Got { id, value, from: Some(from) });
@@ -326,15 +335,20 @@ impl Fetching {
     }
 }
 
+/// What follows from a transfer that has ended.
 enum Settled {
-    Right,
-    Again,
-    Leave,
+    /// [`Get::data`] is the whole value, and has the right SHA-1.
+    Complete,
+    /// The same holder is asked again.
+    Retry,
+    GiveUp,
 }
 
 impl Get {
     /// Fetches from further holders, or looks for some. Fails if nothing is left to try.
     fn advance(&mut self, cx: &mut Context) -> Result<(), GetError> {
+        debug_assert!(self.fetching.len() <= self.parallel, "a retry replaces its transfer");
+        debug_assert!(self.wanted.is_some() || self.holders.is_empty(), "holders have one value");
         while self.fetching.len() < self.parallel {
             if let Some(id) = self.wanted
                 && let Some(holder) = self.next_holder(cx)
@@ -342,27 +356,31 @@ impl Get {
                 self.fetch(cx, id, holder);
                 continue;
             }
-            if self.holders.is_empty() {
-                self.search.step(cx);
-                if self.search.is_done() && self.fetching.is_empty() {
-                    let error = self.error();
-                    let Some((link, id)) = self.link.take().zip(self.wanted) else {
-                        return Err(error);
-                    };
-                    let owner = (Searcher::Get, self.request);
-                    self.search = Search::new(cx, owner, link, Wants::Linked(id));
-                    self.failure = Some(error);
-                    continue;
-                }
-            } else {
+            if !self.holders.is_empty() {
+                // All holders are busy with other transfers of this node.
                 cx.load.wait(self.request);
+                break;
             }
-            break;
+            self.search.step(cx);
+            if !self.search.is_done() || !self.fetching.is_empty() {
+                break;
+            }
+            self.search_sharers_of_link(cx)?;
         }
         Ok(())
     }
 
-    /// The next node to fetch from that is not busy with us.
+    /// Starts the last resort, a search for the sharers of the value's link. Fails if there is
+    /// none.
+    fn search_sharers_of_link(&mut self, cx: &Context) -> Result<(), GetError> {
+        let error = self.error();
+        let (Some(link), Some(id)) = (self.link.take(), self.wanted) else { return Err(error) };
+        self.search = Search::new(cx, (Searcher::Get, self.request), link, Wants::Linked(id));
+        self.failure = Some(error);
+        Ok(())
+    }
+
+    /// Takes the next holder that has room for another transfer to this node.
     fn next_holder(&mut self, cx: &Context) -> Option<Holder> {
         let free =
             |holder: &Holder| cx.load.has_room(holder.node.address, Way::Fetched, holder.extended);
@@ -376,17 +394,31 @@ impl Get {
             cx.overlap.begin_fetch(id);
         }
         cx.load.take(holder.node.address, Way::Fetched);
-        let value = (holder.extended && !holder.has_pushed).then_some((holder.node.address, id));
-        let adopted = value.and_then(|it| cx.transfers.downloads.adopt(cx.now, it, self.request));
-        let (transfer, offset) = (String::new(), 0);
-        let fetching = Fetching { holder, transfer, offset, tries: 0, was_wrong: false };
+        // If the holder is already storing the value here, the get waits for that transfer.
+        let adopted = if holder.extended && !holder.has_pushed {
+            cx.transfers.downloads.adopt(cx.now, (holder.node.address, id), self.request)
+        } else {
+            None
+        };
+        let fetching =
+            Fetching { holder, transfer: String::new(), offset: 0, tries: 0, was_wrong: false };
         match adopted {
             Some(transfer) => self.fetching.push(Fetching { transfer, ..fetching }),
-            None => self.ask_for_bytes(cx, id, fetching),
+            None => self.request_rest(cx, id, fetching),
         }
     }
 
-    fn ask_for_bytes(&mut self, cx: &mut Context, id: ValueId, mut fetching: Fetching) {
+    /// Stops the transfers that continue discarded data. Their holders are the next to be tried.
+    fn stop_orphans(&mut self, cx: &mut Context) {
+        let length = self.data.len();
+        for orphan in self.fetching.extract_if(.., |fetching| fetching.offset > length) {
+            orphan.stop(cx);
+            self.holders.push_front(orphan.holder);
+        }
+    }
+
+    /// Requests the bytes that follow those which have arrived.
+    fn request_rest(&mut self, cx: &mut Context, id: ValueId, mut fetching: Fetching) {
         let from = (fetching.holder.node.address, fetching.holder.extended);
         fetching.transfer = cx.request_value(self.request, from, (id, self.data.len() as u64));
         fetching.offset = self.data.len();
@@ -411,8 +443,9 @@ impl Get {
             None => !entries.is_empty(),
         };
         self.search.on_answer(cx, node, answer, has_it);
-        self.learn(*node, answer);
-        self.wanted.zip(answer.value.clone()).filter(|(id, value)| id.fits(value))
+        self.note_holding(*node, answer);
+        let (id, value) = (self.wanted?, answer.value.as_ref()?);
+        if id.fits(value) { Some((id, value.clone())) } else { None }
     }
 
     fn error(&self) -> GetError {
@@ -430,7 +463,7 @@ impl Get {
     }
 
     /// Records the holders that a node's answer reports.
-    fn learn(&mut self, node: Contact, answer: &Answer) {
+    fn note_holding(&mut self, node: Contact, answer: &Answer) {
         if self.wanted.is_none() {
             self.wanted = self.search.likely(|id| self.given_up.contains(id));
         }
@@ -455,15 +488,17 @@ impl Get {
         }
     }
 
-    /// Takes in what came, and decides what to make of its sender.
+    /// Takes in the data of a transfer, and decides whether to ask its sender again.
     fn settle(&mut self, id: ValueId, fetching: &mut Fetching, ended: &mut Ended) -> Settled {
         if let Some(reason) = ended.refusal {
-            self.changed += usize::from(reason == Refusal::Changed);
-            self.is_unreadable |= reason == Refusal::Unreadable;
-            return Settled::Leave;
+            match reason {
+                Refusal::Changed => self.changed += 1,
+                Refusal::Unreadable => self.is_unreadable = true,
+                _ => {}
+            }
+            return Settled::GiveUp;
         }
-        let node = fetching.holder.node.id;
-        let is_alone = fetching.offset == 0 || self.contributors.iter().all(|id| *id == node);
+
         let mut data = std::mem::take(&mut ended.data);
         if fetching.offset > 0 {
             data.splice(..0, self.data.iter().take(fetching.offset).copied());
@@ -471,39 +506,55 @@ impl Get {
         // The value is complete if only the end marker was lost.
         if id.fits(&data) {
             self.data = data;
-            return Settled::Right;
+            return Settled::Complete;
         }
         if !ended.is_whole && data.len() <= MAX_VALUE {
-            // It fell silent, after several requests if it is an rs2p node. What has come is kept, and
-            // the next one goes on from there.
-            if data.len() > self.data.len() {
-                if fetching.offset == 0 {
-                    self.contributors.clear();
-                }
-                self.contributors.insert(node);
-                self.data = data;
-            }
-            let is_last = fetching.tries >= TRIES || fetching.holder.extended;
-            return if is_last { Settled::Leave } else { Settled::Again };
+            self.on_partial_data(fetching, data)
+        } else {
+            self.on_wrong_data(fetching, ended.is_stream)
         }
-        if !is_alone {
-            // Nobody can tell which bytes are wrong, so all are fetched again, from this node alone.
+    }
+
+    /// A holder has fallen silent. The longest beginning is kept, and the next request continues
+    /// it.
+    fn on_partial_data(&mut self, fetching: &Fetching, data: Vec<u8>) -> Settled {
+        if data.len() > self.data.len() {
+            if fetching.offset == 0 {
+                self.contributors.clear();
+            }
+            self.contributors.insert(fetching.holder.node.id);
+            self.data = data;
+        }
+        // The transfer has already repeated its request to an rs2p node.
+        let is_last = fetching.tries >= TRIES || fetching.holder.extended;
+        if is_last { Settled::GiveUp } else { Settled::Retry }
+    }
+
+    /// The data has a wrong SHA-1. Its sender is only to blame if it has sent all of it.
+    fn on_wrong_data(&mut self, fetching: &mut Fetching, is_stream: bool) -> Settled {
+        let node = fetching.holder.node.id;
+        let is_only_sender = fetching.offset == 0 || self.contributors.iter().all(|id| *id == node);
+        if !is_only_sender {
+            // Nobody can tell which bytes are wrong, so all are fetched again, from this node
+            // alone.
             self.data.clear();
             self.contributors.clear();
         }
-        if is_alone && (ended.is_stream || fetching.was_wrong) || fetching.tries >= MAX_TRIES {
+        let is_to_blame = is_only_sender && (is_stream || fetching.was_wrong);
+        if is_to_blame || fetching.tries >= MAX_TRIES {
             self.wrong += 1;
-            return Settled::Leave;
+            return Settled::GiveUp;
         }
-        fetching.was_wrong |= is_alone;
-        Settled::Again
+        fetching.was_wrong |= is_only_sender;
+        Settled::Retry
     }
 
-    /// Lets a node be. When that was the last one of a value, and any of the key would do, the next
-    /// one is looked for.
-    fn leave(&mut self) {
+    /// Gives up a value after its last holder, if another value of the key will do and was listed.
+    fn try_next_value(&mut self) {
         let is_last = self.holders.is_empty() && self.fetching.is_empty();
-        if let (true, true, Some(id)) = (self.is_any, is_last, self.wanted)
+        if self.accepts_any
+            && is_last
+            && let Some(id) = self.wanted
             && self.search.likely(|other| *other == id || self.given_up.contains(other)).is_some()
         {
             self.given_up.insert(id);

@@ -1,4 +1,8 @@
 //! Publishes a value: finds the closest nodes that lack it, then transfers it to each.
+//!
+//! [`Puts`] starts each put, and passes it the responses and transfers that belong to it. After
+//! each of these, [`Puts::advance`] lets the put continue. `puts/exchange.rs` has the steps of one
+//! put.
 
 mod exchange;
 mod tally;
@@ -83,19 +87,30 @@ struct Put {
     cause: Cause,
     /// Whether the value goes along with the request to store it.
     is_short: bool,
+    /// The lookup of the closest nodes, while it runs.
     search: Option<Search>,
-    /// The nodes that already have the value, and whether their timestamp is current. The others
-    /// receive the new one.
-    holders: BTreeMap<Key, bool>,
+    /// The nodes that already have the value.
+    holders: BTreeMap<Key, HeldCopy>,
     /// The nodes to store it on next, nearest first; empty until the search is done.
     targets: VecDeque<Contact>,
+    /// The nodes with which an exchange is running.
     in_flight: BTreeMap<Key, Target>,
     /// The nodes that were asked for the end of the value, by transfer: see [`Put::verify`].
     probes: BTreeMap<TransferId, Key>,
     tally: Tally,
     /// A reason that a node gave for its refusal.
     declined: Option<Unpublished>,
+    /// The number of copies that the put aims for.
     wanted: usize,
+}
+
+/// The copy of the value that a node has listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum HeldCopy {
+    /// The node needs nothing.
+    Current,
+    /// The node is to receive the new timestamp.
+    Stale,
 }
 
 /// Why a value is published.
@@ -107,7 +122,7 @@ enum Cause {
     Direct(SocketAddr),
     /// The user wants it for a value that is here: this node's own, or another's.
     Republish { is_own: bool },
-    /// It is this node's own, and it is time.
+    /// It is this node's own, and its republication is due.
     Publisher,
     /// A check has not found it on all nodes.
     Replicator,
@@ -115,17 +130,18 @@ enum Cause {
     Cache,
 }
 
+/// The exchange with one node that is to store the value.
 #[derive(Clone, Copy, Debug)]
 struct Target {
     node: Contact,
     /// The value was transferred to it.
     was_sent: bool,
     /// It lost the value on the way once.
-    is_second: bool,
+    is_retry: bool,
     /// It has sent a new token instead of storing the value.
-    has_renewed: bool,
+    has_new_token: bool,
     /// It is a legacy peer, and is being asked whether it needs the value.
-    is_asked: bool,
+    is_precheck: bool,
 }
 
 impl Puts {
@@ -155,7 +171,7 @@ impl Puts {
         }
     }
 
-    /// Such a value was read, or cannot be. It may have been removed meanwhile.
+    /// Continues a put whose value was read from the store, or cannot be read.
     pub(crate) fn on_read(
         &mut self,
         cx: &mut Context,
@@ -164,11 +180,15 @@ impl Puts {
         data: Option<Bytes>,
     ) {
         if let Some(put) = self.running.get_mut(&request) {
+            // The put of a sweep reads its value while it runs.
             put.on_read(cx, data);
             return self.advance(cx, request);
         }
         self.reading.remove(&request);
-        if let Some(data) = data.filter(|_| cx.store.values().get(&id).is_some()) {
+        // The value may have been removed during the read.
+        if let Some(data) = data
+            && cx.store.values().get(&id).is_some()
+        {
             let cause = Cause::Republish { is_own: cx.store.values().is_original(&id) };
             self.publish(cx, request, id, data, cause);
         } else {
@@ -186,7 +206,7 @@ impl Puts {
         (node, answer): (Contact, &Answer),
     ) {
         let mut put = self.new_put(cx, request, value, data, Cause::Direct(node.address));
-        put.learn(cx, &node, answer);
+        put.note_holding(cx, &node, answer);
         self.run(cx, Put { targets: VecDeque::from([node]), wanted: 1, ..put });
     }
 
@@ -198,18 +218,24 @@ impl Puts {
         self.reports
     }
 
-    /// Stores a value for a sweep, unless it has gone. [`poll_placed`](Self::poll_placed) reports the end.
+    /// Stores a value for a sweep, unless it has gone. [`poll_placed`](Self::poll_placed) reports
+    /// the end.
     pub(crate) fn place(&mut self, cx: &mut Context, order: Order) -> Option<RequestId> {
         let Order { duty, id, size, stamp, is_doubtful, nodes, silent, wanted } = order;
+        // The value may have gone since the sweep listed it.
         cx.store.values().get(&id)?;
-        let cause = if duty == Duty::Publish { Cause::Publisher } else { Cause::Replicator };
+        let cause = match duty {
+            Duty::Publish => Cause::Publisher,
+            Duty::Check => Cause::Replicator,
+        };
         let request = cx.next_request();
-        // The limit of the rate applies to transfers.
+        // The upload rate only limits transfers, so a node with such a limit pushes no values.
         let is_short = size <= Query::MAX_PUSHED && cx.config.extended && !cx.transfers.is_paced();
         let empty = self.new_put(cx, request, (id, stamp), Bytes::new(), cause);
         let mut put = Put { data: Data::Unread, size, is_short, wanted, ..empty };
         put.tally.add_unreached(silent);
-        if is_doubtful || nodes.iter().any(|(_, holding)| *holding == Some(Holding::Lacks)) {
+        let is_lacking = nodes.iter().any(|(_, holding)| *holding == Some(Holding::Lacks));
+        if is_doubtful || is_lacking {
             put.read(cx);
         }
         for (node, holding) in nodes {
@@ -246,7 +272,8 @@ impl Puts {
     /// Does what can be done now for the put with this id, if there is one, and ends it if nothing
     /// is left.
     pub(crate) fn advance(&mut self, cx: &mut Context, request: RequestId) {
-        let is_over = self.running.get_mut(&request).is_some_and(|put| put.advance(cx));
+        let Some(put) = self.running.get_mut(&request) else { return };
+        let is_over = put.advance(cx);
         if is_over && let Some(put) = self.running.remove(&request) {
             if put.cause.is_sweep() {
                 self.placed.push_back(request);
@@ -265,7 +292,7 @@ impl Puts {
     ) {
         let Some(put) = self.running.get_mut(&request) else { return };
         if let Response::Answer(answer) = response {
-            put.learn(cx, node, answer);
+            put.note_holding(cx, node, answer);
         }
         if let Some(search) = &mut put.search {
             search.on_response(cx, node, response);
@@ -288,6 +315,7 @@ impl Puts {
         let Some((put, target)) = self.find(job) else { return };
         match outcome {
             Outcome::Sent => {
+                // A legacy peer does not confirm that it has kept the value.
                 put.in_flight.insert(job.1, Target { was_sent: true, ..target });
                 return put.verify(cx, &target.node);
             }
@@ -302,7 +330,7 @@ impl Puts {
     pub(crate) fn on_verified(&mut self, cx: &mut Context, job: Job, answer: Option<&Answer>) {
         let Some((put, target)) = self.find(job) else { return };
         match answer {
-            Some(answer) if target.is_asked => put.on_asked(cx, target, answer),
+            Some(answer) if target.is_precheck => put.on_prechecked(cx, target, answer),
             Some(answer) => {
                 let has_it = answer.entries.iter().flatten().any(|entry| entry.id == put.id);
                 put.on_verified(cx, target, has_it);
@@ -318,11 +346,9 @@ impl Puts {
 
     /// A legacy peer has sent the end of the value, or nothing.
     pub(crate) fn on_probed(&mut self, cx: &mut Context, request: RequestId, ended: &Ended) {
-        let probed =
-            self.running.get_mut(&request).and_then(|it| it.probes.remove(&ended.transfer));
-        let Some((put, target)) = probed.and_then(|node| self.find((request, node))) else {
-            return;
-        };
+        let Some(put) = self.running.get_mut(&request) else { return };
+        let Some(node) = put.probes.remove(&ended.transfer) else { return };
+        let Some(&target) = put.in_flight.get(&node) else { return };
         put.on_verified(cx, target, ended.is_whole && ended.refusal.is_none());
         self.advance(cx, request);
     }
@@ -340,8 +366,11 @@ impl Puts {
         data: Bytes,
         cause: Cause,
     ) {
-        let record = cx.store.values().record(&id).filter(|_| !cause.renews());
-        let stamp = record.map_or(cx.now, |record| record.stamp);
+        let stamp = match cx.store.values().record(&id) {
+            // Only the publisher of a value extends its life.
+            Some(record) if !cause.renews() => record.stamp,
+            _ => cx.now,
+        };
         let mut put = self.new_put(cx, request, (id, stamp), data, cause);
         let owner = (Searcher::Put, put.request);
         let wants = if id.may_name_file(put.size) {
@@ -350,7 +379,7 @@ impl Puts {
             Wants::Placement(id.index)
         };
         put.search = Some(if put.is_short {
-            Search::offering(cx, owner, (id.key, wants), put.question(true))
+            Search::offering(cx, owner, (id.key, wants), put.store_request(true))
         } else {
             Search::new(cx, owner, id.key, wants)
         });

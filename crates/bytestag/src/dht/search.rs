@@ -1,4 +1,8 @@
 //! Lookups of the nodes closest to a key, and of the values under it.
+//!
+//! [`Lookup`] decides which node to ask next. A [`Search`] sends the requests, and collects the
+//! values and sharers that the answers list. Its owner passes it each response, and then calls
+//! [`Search::step`], until [`Search::is_done`].
 
 mod named;
 
@@ -16,11 +20,11 @@ use crate::dht::calls::{Purpose, Searcher};
 use crate::dht::context::Context;
 use crate::event::Found;
 
-/// Nodes that one lookup asks at most. An honest network of a million nodes needs some sixty; what
-/// needs more is led on by liars.
+/// The most nodes that one lookup asks. An honest network of a million nodes needs about sixty, so
+/// a lookup that needs more is being misled.
 const MAX_ASKED: usize = 400;
 
-/// Different entries of values that one lookup takes note of.
+/// The most different entries of values that one lookup keeps.
 const MAX_ENTRIES: usize = 1_024;
 
 /// A lookup under way.
@@ -35,10 +39,12 @@ pub(crate) struct Search {
     answers: usize,
     /// Nodes that are waited for, at the addresses at which they were asked.
     waiting: BTreeSet<Contact>,
-    /// Those of them whose answer is late.
+    /// The nodes whose answer is late while no node has answered. The first answer ends the wait
+    /// for them.
     overdue: Vec<Contact>,
     /// The nodes that were asked for nodes instead of values, as they may be legacy peers.
-    spared: BTreeSet<Contact>,
+    nodes_only: BTreeSet<Contact>,
+    /// The listed values under the key, each with how often it was listed.
     entries: Vec<(Entry, usize)>,
     /// The nodes that have listed entries.
     listing: BTreeSet<Contact>,
@@ -52,6 +58,7 @@ struct Offer {
     ask: Ask,
     /// How far from the key a node may be; anywhere while fewer nodes are known than are wanted.
     within: Option<Distance>,
+    /// The nodes that were offered the value.
     made: BTreeSet<Key>,
 }
 
@@ -73,7 +80,7 @@ pub(crate) enum Wants {
 impl Wants {
     /// Whether legacy peers are only asked for nodes. One that shares a file with the key hangs at
     /// a `findval` for an index that it lacks (D2d in `docs/protocol/bytestag.md`).
-    const fn spares_legacy_peers(self) -> bool {
+    const fn could_hang_legacy_peers(self) -> bool {
         matches!(self, Self::FilePlacement(_) | Self::Linked(_))
     }
 }
@@ -108,7 +115,7 @@ impl Search {
             answers: 0,
             waiting: BTreeSet::new(),
             overdue: Vec::new(),
-            spared: BTreeSet::new(),
+            nodes_only: BTreeSet::new(),
             entries: Vec::new(),
             listing: BTreeSet::new(),
             sharers: Named::default(),
@@ -116,16 +123,16 @@ impl Search {
         }
     }
 
-    /// A lookup for a place for a short value, which nodes that are near enough to be among the
-    /// nearest are offered right away.
+    /// Creates a lookup that stores a short value on its way: a node that is probably among the
+    /// closest gets `offer` instead of the usual request.
     pub(crate) fn offering(
         cx: &Context,
         owner: (Searcher, RequestId),
         (key, wants): (Key, Wants),
         offer: Ask,
     ) -> Self {
-        // As far from the key as one's own neighbourhood reaches. Nodes are spread evenly, so that
-        // is about as many as a value is stored on.
+        // Ids are spread evenly, so the radius that contains this node's `copies` closest
+        // neighbours contains about as many nodes around the key.
         let neighbours = cx.table.closest(&cx.id).nth(cx.config.copies - 1);
         let within = neighbours.map(|farthest| cx.id.distance(&farthest.id));
         let mut search = Self::new(cx, owner, key, wants);
@@ -149,7 +156,8 @@ impl Search {
         *self.lookup.target()
     }
 
-    fn ask(&self) -> Ask {
+    /// The usual request of this search.
+    fn query(&self) -> Ask {
         let key = self.key();
         match self.wants {
             Wants::Nodes => Ask::FindNode { key },
@@ -164,27 +172,36 @@ impl Search {
 
     /// Asks those whose turn it is: the closest nodes, and then the sharers that these have named.
     pub(crate) fn step(&mut self, cx: &mut Context) {
+        self.ask_closest(cx);
+        match self.wants {
+            Wants::Values(index) => self.ask_sharers(cx, self.key(), index),
+            Wants::Linked(id) => self.ask_sharers(cx, id.key, Some(id.index)),
+            Wants::Nodes => self.note_explored(cx),
+            Wants::Placement(_) | Wants::FilePlacement(_) => {}
+        }
+    }
+
+    fn ask_closest(&mut self, cx: &mut Context) {
         while self.asked < MAX_ASKED {
             let Some(node) = self.lookup.next() else { break };
             self.asked += 1;
             self.waiting.insert(node);
-            let ask = self.ask_of(cx, &node);
+            let ask = self.query_for(cx, &node);
             if cx.peers.is_overdue(&node.address) {
                 // It is probably gone, so others are asked at the same time.
                 self.lookup.delayed(&node.id);
             }
             cx.ask(&node, &ask, self.purpose);
         }
-        let (key, index) = match self.wants {
-            Wants::Values(index) => (self.key(), index),
-            Wants::Linked(id) => (id.key, Some(id.index)),
-            Wants::Nodes => return self.note_explored(cx),
-            Wants::Placement(_) | Wants::FilePlacement(_) => return,
-        };
+    }
+
+    /// Asks the named sharers for a value, once the closest nodes have answered.
+    fn ask_sharers(&mut self, cx: &mut Context, key: Key, index: Option<Key>) {
         while self.has_found_closest()
             && let Some(node) = self.sharers.pop()
         {
-            if node.id == cx.id || key == self.key() && self.listing.contains(&node) {
+            let has_listed_values = key == self.key() && self.listing.contains(&node);
+            if node.id == cx.id || has_listed_values {
                 self.sharers.on_ended(&node);
             } else {
                 self.asked += 1;
@@ -193,42 +210,43 @@ impl Search {
         }
     }
 
-    /// In a small network, each lookup asks all neighbours. Legacy peers do not report their closest
-    /// contacts (D7 in `docs/protocol/bytestag.md`), so a lookup among them proves less.
+    /// Records that this lookup has asked all neighbours of this node, if it has.
+    ///
+    /// In a small network, each lookup asks all neighbours. Legacy peers do not report their
+    /// closest contacts (D7 in `docs/protocol/bytestag.md`), so a lookup among them proves less.
     fn note_explored(&self, cx: &mut Context) {
         let is_near = self.key() == cx.id || cx.table.len() < cx.config.lookup.k.get();
-        if is_near
-            && self.answers > 0
-            && self.is_done()
-            && self.nearest().all(|node| cx.peers.is_extended(&node.address))
-        {
+        let has_succeeded = self.answers > 0 && self.is_done();
+        let are_all_rs2p = || self.nearest().all(|node| cx.peers.is_extended(&node.address));
+        if is_near && has_succeeded && are_all_rs2p() {
             cx.explored = Some(cx.now);
         }
     }
 
-    fn ask_of(&mut self, cx: &Context, node: &Contact) -> Ask {
+    /// Chooses the request for one node, and remembers an unusual choice.
+    fn query_for(&mut self, cx: &Context, node: &Contact) -> Ask {
         let distance = self.key().distance(&node.id);
-        match &mut self.offer {
-            Some(offer)
-                if cx.peers.token(cx.now, &node.address).is_some()
-                    && offer.within.is_none_or(|within| distance <= within) =>
-            {
+        if let Some(offer) = &mut self.offer {
+            // A node only stores a short value from a request with its token.
+            let has_token = cx.peers.token(cx.now, &node.address).is_some();
+            let is_near = offer.within.is_none_or(|within| distance <= within);
+            if has_token && is_near {
                 offer.made.insert(node.id);
-                offer.ask.clone()
+                return offer.ask.clone();
             }
-            _ if self.wants.spares_legacy_peers() && !cx.peers.is_extended(&node.address) => {
-                self.spared.insert(*node);
-                Ask::FindNode { key: self.key() }
-            }
-            _ => self.ask(),
         }
+        if self.wants.could_hang_legacy_peers() && !cx.peers.is_extended(&node.address) {
+            self.nodes_only.insert(*node);
+            return Ask::FindNode { key: self.key() };
+        }
+        self.query()
     }
 
     /// Asks a node that need not be near to the key.
     pub(crate) fn ask_also(&mut self, cx: &mut Context, node: &Contact) {
         self.asked += 1;
         self.waiting.insert(*node);
-        let ask = self.ask_of(cx, node);
+        let ask = self.query_for(cx, node);
         cx.ask(node, &ask, self.purpose);
     }
 
@@ -242,28 +260,22 @@ impl Search {
         }
     }
 
-    /// A node answered. If it listed values instead of nodes, it is asked for nodes as well, unless
-    /// the values do. One that was spared the request for values gets it if it is an rs2p node.
+    /// Takes in the answer of a node. With `values_suffice`, a node that lists values instead of
+    /// nodes is not asked for nodes as well.
     pub(crate) fn on_answer(
         &mut self,
         cx: &mut Context,
         node: &Contact,
         answer: &Answer,
-        values_do: bool,
+        values_suffice: bool,
     ) {
         self.waiting.remove(node);
-        let is_new = answer.entries.is_some() && self.listing.insert(*node);
-        let entries = answer.entries.as_deref().filter(|_| is_new).unwrap_or_default();
-        let of_key = entries.iter().filter(|entry| entry.id.key == self.key());
-        let told: Vec<Entry> = of_key.copied().collect();
-        for entry in told {
-            match self.entries.iter().position(|(known, _)| *known == entry) {
-                Some(at) => self.entries[at].1 += 1,
-                None if self.entries.len() < MAX_ENTRIES => self.entries.push((entry, 1)),
-                None => {}
-            }
+        if let Some(entries) = &answer.entries {
+            self.count_entries(node, entries);
         }
-        if self.sharers.on_ended(node) {
+        let was_asked_as_sharer = self.sharers.on_ended(node);
+        if was_asked_as_sharer {
+            // Its answer does not continue the lookup of the closest nodes.
             return;
         }
         let reported = |told| address::reported(told, &node.address, self.ip_versions);
@@ -272,28 +284,47 @@ impl Search {
             // The lookup asks it at another address by now.
             return;
         }
-        if self.spared.remove(node) && answer.extended {
-            self.waiting.insert(*node);
-            return cx.ask(node, &self.ask(), self.purpose);
+        if self.nodes_only.remove(node) && answer.extended {
+            // It has turned out to be an rs2p node, which the request for values cannot hang.
+            return self.ask_again(cx, node, &self.query());
         }
-        match &answer.nodes {
-            Some(nodes) => {
+        match (&answer.nodes, &answer.entries) {
+            (Some(nodes), _) => {
                 self.on_success();
                 let reported = |told| address::reported(told, &node.address, self.ip_versions);
                 self.lookup.answered(&node.id, nodes.iter().filter_map(reported));
             }
-            None if answer.entries.is_some() && values_do => {
+            (None, Some(_)) if values_suffice => {
                 self.on_success();
                 self.lookup.answered(&node.id, []);
             }
-            None if answer.entries.is_some() => {
-                self.waiting.insert(*node);
-                cx.ask(node, &Ask::FindNode { key: self.key() }, self.purpose);
-            }
-            None => self.lookup.failed(&node.id),
+            (None, Some(_)) => self.ask_again(cx, node, &Ask::FindNode { key: self.key() }),
+            (None, None) => self.lookup.failed(&node.id),
         }
     }
 
+    /// Counts the entries under the key that a node has listed. Only its first list counts.
+    fn count_entries(&mut self, node: &Contact, entries: &[Entry]) {
+        if !self.listing.insert(*node) {
+            return;
+        }
+        let key = self.key();
+        for entry in entries.iter().filter(|entry| entry.id.key == key) {
+            match self.entries.iter().position(|(known, _)| known == entry) {
+                Some(at) => self.entries[at].1 += 1,
+                None if self.entries.len() < MAX_ENTRIES => self.entries.push((*entry, 1)),
+                None => {}
+            }
+        }
+    }
+
+    /// Sends a further request to a node that has answered. The lookup keeps waiting for the node.
+    fn ask_again(&mut self, cx: &mut Context, node: &Contact, ask: &Ask) {
+        self.waiting.insert(*node);
+        cx.ask(node, ask, self.purpose);
+    }
+
+    /// Counts a useful answer. It shows that the network works, so late nodes are given up.
     fn on_success(&mut self) {
         self.answers += 1;
         for node in std::mem::take(&mut self.overdue) {
@@ -308,6 +339,7 @@ impl Search {
             return;
         }
         if self.answers > 0 {
+            debug_assert!(self.overdue.is_empty(), "the first answer ends the wait for late nodes");
             self.on_silence(&node);
         } else {
             self.overdue.push(node);
@@ -331,7 +363,7 @@ impl Search {
         self.lookup.is_done() || self.waiting.is_empty()
     }
 
-    /// How many questions were asked.
+    /// How many nodes were asked.
     pub(crate) fn asked(&self) -> usize {
         self.asked
     }
@@ -341,8 +373,8 @@ impl Search {
         self.answers
     }
 
-    /// The index that a value under the key is fetched by: that which equals the key, else the one
-    /// told by most.
+    /// Chooses the value to fetch if any under the key will do: the one whose index equals the key,
+    /// or else the one that was listed most often.
     pub(crate) fn likely(&self, except: impl Fn(&ValueId) -> bool) -> Option<ValueId> {
         let told = self.entries.iter().filter(|(entry, _)| !except(&entry.id));
         let rank = |(entry, count): &&(Entry, usize)| (entry.id.key == entry.id.index, *count);
