@@ -34,7 +34,7 @@ impl Dht {
         if self.has_left {
             return;
         }
-        self.wake(now);
+        self.detect_pause(now);
         if let Some((waiter, id, value)) = self.cx.store.on_read(done, &mut self.cx.out) {
             self.on_read(waiter, id, value);
         }
@@ -59,7 +59,9 @@ impl Dht {
     #[doc(hidden)]
     pub fn renew(&mut self, now: Time, ids: &[ValueId]) {
         let store = &mut self.cx.at(now).store;
-        ids.iter().for_each(|id| store.renew(now, *id));
+        for id in ids {
+            store.renew(now, *id);
+        }
         self.pump();
     }
 
