@@ -33,7 +33,7 @@ pub(crate) const UNUSED_AFTER: Duration = Duration::from_secs(60);
 /// A sign of life is fresh, and a link that closes sooner has failed. Less than the time to become suspect.
 pub(crate) const RECENT: Duration = Duration::from_secs(1);
 /// A ping has waited behind large messages, and its line is compared with another.
-pub(crate) const CLOGGED: u32 = 4;
+pub(crate) const PING_BLOCKED: u32 = 4;
 
 // Claims
 

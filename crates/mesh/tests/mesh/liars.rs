@@ -8,7 +8,7 @@ use crate::mesh::harness::{MeshNet as _, Net};
 use crate::mesh::notices::{received, send};
 use crate::mesh::passive;
 
-const STANCE: u8 = 8;
+const TREE_STATE: u8 = 8;
 const HAVE: u8 = 9;
 const ASK: u8 = 10;
 const SUMMARY: u8 = 11;
@@ -30,7 +30,7 @@ fn join(net: &mut Net, number: u8) {
         [Capability::RS2P, Capability::NOTICES, Capability::TREE].into();
     net.dial_by_old(number, 1);
     net.run_for(1_000);
-    send(net, number, STANCE, [1, 1, number, 0, 0].map(Value::from).into());
+    send(net, number, TREE_STATE, [1, 1, number, 0, 0].map(Value::from).into());
     net.run_for(2_000);
 }
 
@@ -102,10 +102,10 @@ fn a_peer_that_names_ever_older_roots_is_not_followed_for_long() {
     let mut net = among(3);
     net.old_mut(3).clear();
     for instance in (0..1_000).rev() {
-        send(&mut net, 2, STANCE, [0, instance, 0, 0, 0].map(Value::from).into());
+        send(&mut net, 2, TREE_STATE, [0, instance, 0, 0, 0].map(Value::from).into());
     }
     net.run_for(5_000);
-    assert!((1..70).contains(&received(&net, 3, STANCE).len()));
+    assert!((1..70).contains(&received(&net, 3, TREE_STATE).len()));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::replica::message::Listed;
 use crate::space::Wire as _;
-use crate::timeouts::{CLOGGED, TICK};
+use crate::timeouts::{PING_BLOCKED, TICK};
 
 #[derive(Debug)]
 pub(super) struct Window {
@@ -49,7 +49,7 @@ impl Window {
     /// A page of so many records and bytes has arrived. The next requests ask for as many as fill a page.
     pub(super) fn on_page(&mut self, records: usize, bytes: usize, took: Duration) {
         // On a thin line, pings wait behind a page, and its sender would become suspect.
-        let most = if took >= TICK * CLOGGED {
+        let most = if took >= TICK * PING_BLOCKED {
             SMALL_PAGE
         } else if took < TICK || self.requests > 1 {
             PAGE_RECORDS
@@ -82,7 +82,7 @@ pub(crate) const MAX_REQUESTS: usize = 32;
 /// For the work of both nodes, which exceeds the round trip of a local network.
 const SLACK: Duration = Duration::from_millis(5);
 /// A longer wait would count as a clogged line.
-const LONGEST_TARGET: Duration = TICK.saturating_mul(CLOGGED - 1);
+const LONGEST_TARGET: Duration = TICK.saturating_mul(PING_BLOCKED - 1);
 
 #[cfg(test)]
 mod tests {

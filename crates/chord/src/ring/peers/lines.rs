@@ -7,7 +7,7 @@
 //! suspect, whatever the cause. It learns of that, and withdraws until its own probes pass.
 //!
 //! The probe begins after 0.5 s without a pong. The peer is too slow when the ping has waited for
-//! `CLOGGED` ticks, and `BACKLOG` times as long as the probe took. The ring has to be able to spare
+//! `PING_BLOCKED` ticks, and `BACKLOG` times as long as the probe took. The ring has to be able to spare
 //! the peer, so this needs three replicas, and no other sick peer.
 //!
 //! A line that drops large packets stops each connection at the first one, so no such news
@@ -25,7 +25,7 @@ use super::{Peer, Peers};
 use crate::context::{Cx, Timer};
 use crate::marks::Mark;
 use crate::ring::message::{RING, RingMessage};
-use crate::timeouts::{CLOGGED, LATE, RELAPSE, STALLED, SUSPECT, TICK};
+use crate::timeouts::{LATE, PING_BLOCKED, RELAPSE, STALLED, SUSPECT, TICK};
 
 /// The bandwidth probes of this node. One runs at a time.
 #[derive(Debug, Default)]
@@ -85,7 +85,7 @@ impl Stage {
         match self {
             Self::Small { limit, .. } => limit,
             // On a long line, 16 times the bytes take only a few more round trips.
-            Self::Large { small_took } => (TICK * CLOGGED).max(small_took * 6),
+            Self::Large { small_took } => (TICK * PING_BLOCKED).max(small_took * 6),
         }
     }
 
@@ -177,7 +177,7 @@ impl Peers {
             && probe.peer != id
             && cx.now.since(probe.ended) <= waited
         {
-            if ticks >= CLOGGED && waited >= probe.took * BACKLOG {
+            if ticks >= PING_BLOCKED && waited >= probe.took * BACKLOG {
                 self.report_slow(cx, id, neighbours);
             }
         } else if ticks >= LATE {
