@@ -22,7 +22,7 @@ use crate::event::{DhtEvent, Got};
 use crate::transfer::downloads::Ended;
 use crate::transfer::load::Way;
 
-/// The most nodes that are tried for one value.
+/// The most holders that a get tries, for all values of its key together.
 const MAX_HOLDERS: usize = 64;
 
 /// The most nodes of [`Wanted::from`] that are asked besides those closest to the key.
@@ -69,8 +69,8 @@ struct Get {
     search: Search,
     /// The nodes that have listed the wanted value, and are still to be tried.
     holders: VecDeque<Holder>,
-    /// All nodes that have ever been among the holders.
-    known: BTreeSet<Key>,
+    /// All nodes that have ever been among the holders, each with the value that it has listed.
+    known: BTreeSet<(Key, ValueId)>,
     /// The earliest timestamp that a holder has listed, so that a liar cannot extend the life of a
     /// cached copy.
     stamp: Option<Time>,
@@ -155,10 +155,14 @@ impl Gets {
         let mut search = Search::new(cx, (Searcher::Get, request), key, Wants::Values(index));
         let own = cx.id;
         let mut holders = VecDeque::new();
+        let mut known = BTreeSet::new();
         for node in from.into_iter().filter(|node| node.id != own).take(MAX_HINTS) {
             // An rs2p node says so if it lacks the value. Others are asked first whether they have
             // it.
-            if wanted.is_some() && cx.peers.is_extended(&node.address) {
+            if let Some(id) = wanted
+                && cx.peers.is_extended(&node.address)
+            {
+                known.insert((node.id, id));
                 holders.push_back(Holder { node, extended: true, has_pushed: false });
             } else {
                 search.ask_also(cx, &node);
@@ -172,7 +176,7 @@ impl Gets {
             accepts_any: index.is_none(),
             given_up: BTreeSet::new(),
             search,
-            known: holders.iter().map(|holder| holder.node.id).collect(),
+            known,
             holders,
             stamp: None,
             lacks: None,
@@ -278,7 +282,7 @@ impl Gets {
                     // Only its push has failed. The node has not been asked for the value yet.
                     get.holders.push_front(Holder { has_pushed: true, ..fetching.holder });
                 } else {
-                    get.try_next_value();
+                    get.try_next_value(cx);
                 }
                 cx.load.give_back(node.address, Way::Fetched);
                 self.advance(cx, request);
@@ -453,7 +457,8 @@ impl Get {
             Some(id) if self.changed > 0 => GetError::Changed { id },
             Some(id) if self.is_unreadable => GetError::Unreadable { id },
             Some(id) if !self.known.is_empty() => {
-                GetError::Unavailable { id, sources: self.known.len(), wrong: self.wrong }
+                let nodes = BTreeSet::from_iter(self.known.iter().map(|(node, _)| node));
+                GetError::Unavailable { id, sources: nodes.len(), wrong: self.wrong }
             }
             _ => self.failure.clone().unwrap_or(match self.search.answers() {
                 0 => GetError::Alone,
@@ -472,7 +477,7 @@ impl Get {
         if let Some(entry) = entries.iter().find(|entry| entry.id == wanted) {
             let told = entry.stamp.map(|stamp| Time::from_secs(stamp as u64));
             self.stamp = self.stamp.into_iter().chain(told).min();
-            if self.known.len() < MAX_HOLDERS && self.known.insert(node.id) {
+            if self.known.len() < MAX_HOLDERS && self.known.insert((node.id, wanted)) {
                 self.holders.push_back(Holder {
                     node,
                     extended: answer.extended,
@@ -550,15 +555,20 @@ impl Get {
     }
 
     /// Gives up a value after its last holder, if another value of the key will do and was listed.
-    fn try_next_value(&mut self) {
+    fn try_next_value(&mut self, cx: &Context) {
         let is_last = self.holders.is_empty() && self.fetching.is_empty();
         if self.accepts_any
             && is_last
             && let Some(id) = self.wanted
-            && self.search.likely(|other| *other == id || self.given_up.contains(other)).is_some()
+            && let Some(next) =
+                self.search.likely(|other| *other == id || self.given_up.contains(other))
         {
             self.given_up.insert(id);
-            self.wanted = None;
+            self.wanted = Some(next);
+            // A search does not keep which nodes have listed a value, so they are asked again.
+            self.search =
+                Search::new(cx, (Searcher::Get, self.request), id.key, Wants::Values(None));
+            self.lacks = None;
             self.stamp = None;
             self.data.clear();
             self.contributors.clear();

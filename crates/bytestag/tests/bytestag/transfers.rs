@@ -359,6 +359,33 @@ fn a_value_is_fetched_from_who_sends_it_right() {
     );
 }
 
+#[test]
+fn a_get_of_any_value_takes_the_next_one_if_the_first_cannot_be_had() {
+    let (lost, kept) = ([1; 900], [2; 900]);
+    let first = ValueId::of(&lost);
+    let second = ValueId { key: first.key, index: ValueId::of(&kept).index };
+    let mut bench = Bench::knowing(DhtConfig::default(), 2);
+    let request = bench.call(|dht, now| dht.get(now, first.key, None, []));
+    for _ in 0..2_000 {
+        for sent in bench.sent() {
+            if sent.is("findval") {
+                let values = [entry(&first, 900), entry(&second, 900)];
+                let members = json!({ "vals": values, "nodes": [listed(0), listed(1)] });
+                bench.answer(&sent, number_of(sent.to), members);
+            } else if sent.is("getval") {
+                // Both nodes answer each request with the second value.
+                send(&mut bench, &sent, Sends::Right, &kept);
+            }
+        }
+        if bench.ended(request).is_some() {
+            break;
+        }
+        bench.pass_millis(100);
+    }
+    let Some(DhtEvent::Got { result, .. }) = bench.ended(request) else { panic!("no end") };
+    assert_eq!(result.as_ref().unwrap().value, kept[..]);
+}
+
 /// Rule 8: what is not answered is asked again under another name.
 #[test]
 fn a_question_that_was_lost_is_asked_again_with_a_new_transfer() {
