@@ -65,6 +65,9 @@
 //! Connections over `net::Tcp` are not encrypted, and nodes do not authenticate each other. `net::Noise`
 //! does both. [`LinkConfig`] limits what a peer can send and how long it can stay silent.
 
+// Plain code: arguments have telling names, loops are `for`, and a function does one thing.
+#![warn(clippy::disallowed_names, clippy::needless_for_each, clippy::too_many_lines)]
+
 mod crypto;
 mod deprecated;
 mod endpoint;

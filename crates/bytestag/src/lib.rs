@@ -64,6 +64,9 @@
 //! address. An operation of the user that exceeds a limit fails. A request of a peer is refused or
 //! dropped, and counted in [`Counts`].
 
+// Plain code: arguments have telling names, loops are `for`, and a function does one thing.
+#![warn(clippy::disallowed_names, clippy::needless_for_each, clippy::too_many_lines)]
+
 mod codec;
 mod config;
 mod contents;

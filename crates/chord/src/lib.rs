@@ -98,6 +98,9 @@
 //! store. `docs/tutorial/chord.md` is the tutorial, and `docs/protocol/chord.md` describes the
 //! messages.
 
+// Plain code: arguments have telling names, loops are `for`, and a function does one thing.
+#![warn(clippy::disallowed_names, clippy::needless_for_each, clippy::too_many_lines)]
+
 // Modules depend on each other in one direction: see docs/architecture.md.
 mod client;
 mod clocks;

@@ -60,6 +60,9 @@
 //! py2p 0.7 and js2p 0.7 nodes can join the same network. `docs/tutorial/sync.md` is the tutorial,
 //! and `docs/protocol/sync.md` describes the messages.
 
+// Plain code: arguments have telling names, loops are `for`, and a function does one thing.
+#![warn(clippy::disallowed_names, clippy::needless_for_each, clippy::too_many_lines)]
+
 #[cfg(feature = "plain")]
 mod builder;
 mod catch_up;
