@@ -55,7 +55,7 @@ async fn campaign(node: &Node) -> Result<LockGuard, Box<dyn Error>> {
     }
 }
 
-/// A real service would ask for each request, and forward it with `node.send_to`.
+/// Prints the leader. A real service would look it up to forward a request with `node.send_to`.
 async fn follow(node: &Node) {
     loop {
         if let Ok(ring) = node.chord()
