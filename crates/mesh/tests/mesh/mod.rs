@@ -31,6 +31,7 @@ mod seeds;
 mod storms;
 mod strangers;
 mod surplus;
+mod thresholds;
 mod tree;
 mod versions;
 
