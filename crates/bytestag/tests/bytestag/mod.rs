@@ -24,6 +24,7 @@ mod recorded;
 mod records;
 mod sharers;
 mod slow_disk;
+mod thresholds;
 mod transcripts;
 mod transfers;
 mod upkeep;
