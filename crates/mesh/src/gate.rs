@@ -91,13 +91,14 @@ impl Gate {
 
     pub(crate) fn ban(&mut self, now: Time, target: PeerMatch, until: Time, may_connect: bool) {
         self.bans.retain(|_, ban| ban.until > now);
-        if self.bans.len() >= Self::MAX_BANS {
+        let target = target.normal();
+        if self.bans.len() >= Self::MAX_BANS && !self.bans.contains_key(&target) {
             let first = self.bans.iter().min_by_key(|(_, ban)| ban.until);
             if let Some(first) = first.map(|(target, _)| *target) {
                 self.bans.remove(&first);
             }
         }
-        self.bans.insert(target.normal(), Ban { until, may_connect });
+        self.bans.insert(target, Ban { until, may_connect });
     }
 
     pub(crate) fn is_banned(&self, now: Time, target: PeerMatch) -> bool {

@@ -5,11 +5,11 @@
 //! | `broadcast/admission`, `config` | `MAX_EXPANSION`, `FREE_EXPANSION`, `HEADERS` | `storms` |
 //! | `broadcast/backpressure` | `SKIPPED_FROM`, `STALLED`; `RELAYED_UP_TO`; `OFFERED_UP_TO` | `queue`; `gaps`; here |
 //! | `broadcast/fetching` | `MAX_BEHIND`; `LONGEST`, `MAX_OFFERS`, `MAX_ASKED` | `liars`; here |
-//! | `broadcast/gossip` | `OFFER_AFTER`; `START_WITHIN` | `tree`; `liars` |
+//! | `broadcast/gossip`; `broadcast/gossip/start` | `OFFER_AFTER`; `START_WITHIN` | `tree`; `liars` |
 //! | `broadcast/ledger` | `PATIENCE`, `OVERTAKEN`; `PATIENCE_WHILE_FETCHING` | `gaps`; here |
 //! | `broadcast/ledger` | `CURRENT`, `MAX_SERIES`, `MAX_GAPS`, `SERIES_PER_HASH` | its unit tests |
 //! | `broadcast/offering` | `MAX_KNOWN`, `MAX_RUNS` | here |
-//! | `broadcast/recent`, `broadcast/word` | `MAX_WEIGHT`, `MAX_ITEMS` | `gaps` |
+//! | `broadcast/recent`, `broadcast/control` | `MAX_WEIGHT`, `MAX_ITEMS` | `gaps` |
 //! | `broadcast/seen` | `WINDOW`; `KEEP`, `SUBSIDE`, `FRESH`, `AHEAD`, `BATCH` | `gaps`; its unit tests |
 //! | `broadcast/tree` | `DETACHED_FOR`, `MIN_USED`; `MAX_CHANGES`; `GRAFTED_FOR`, `FAR` | `tree`; `liars`; here |
 //! | `context/notice`, `gate` | `MAX_SEEDS`, `MAX_BANS` | here |
@@ -60,7 +60,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rs2p_base::{Capability, CloseReason};
-use rs2p_mesh::{Context, MeshConfig, MeshEvent, MeshInit, MeshNode, Protocol, Received};
+use rs2p_mesh::{
+    Context, MeshConfig, MeshEvent, MeshInit, MeshNode, PeerMatch, Protocol, Received,
+};
 use rs2p_simnet::{Network, Sim};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
@@ -535,4 +537,16 @@ fn a_link_does_not_give_way_while_it_carries_bulk_data_every_ten_seconds() {
     assert_eq!(link(&sim), Some(first));
     sim.run_for(HOUR);
     assert_ne!(link(&sim), Some(first));
+}
+
+#[test]
+fn a_ban_that_is_extended_at_the_limit_lifts_no_other() {
+    let mut net = Net::nodes([1]);
+    net.call(1, |mesh, now| {
+        mesh.ban(now, id(2), HOUR);
+        for number in (0..1_023).chain([0]) {
+            mesh.ban(now, banned_address(number), 3 * HOUR);
+        }
+    });
+    assert!(net.mesh(1).bans(net.now).any(|(target, _)| target == PeerMatch::Id(id(2))));
 }
