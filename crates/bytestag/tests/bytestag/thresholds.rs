@@ -20,6 +20,7 @@
 //! | `dht/machine` | `LATE`, `GIVEN_UP` | `presence` |
 //! | `dht/own_address` | `FORGET`; `MAX_REPORTS` | `presence`; here |
 //! | `dht/peers` | `MAX_PEERS`, `SHORTEST`, `SHORTEST_REPEATED`, `OLD`, `UNPROVEN`, `CHECK_AGAIN`; `MAX_INFORMED` | its unit tests; here |
+//! | `dht/peers/extended` | `MAX_PEERS` | here |
 //! | `dht/peers/heard`, `dht/peers/versions` | `MAX_ADDRESSES`, `ALIVE`, `MAX_PEERS` | their unit tests |
 //! | `dht/rates` | `WATCHED`, `CHARGED`; `MAX_EXPECTED` | its unit tests; here |
 //! | `dht/records`, `dht/records/read` | `RENEWED_AT_ONCE`, `PAGING` | here |
@@ -52,7 +53,6 @@
 //! | --- | --- | --- |
 //! | `dht/announcements` | `MAX_DELIVERIES` | 64 nodes that are slow to confirm announcements |
 //! | `dht/gets` | `MAX_TRIES` | several holders that spoil each other's parts of a value six times |
-//! | `dht/peers/extended` | `MAX_PEERS` | a fix: a full table forgets the token of a new peer with the lowest address, which then refuses short values |
 //! | `dht/records/write` | `ATTEMPTS` | a second node of the author that outbids three writes in a row |
 //! | `dht/store/signed` | `TOTAL` | 65,536 signatures from 16 networks: half a minute without optimization |
 //! | `dht/upkeep/batch` | `COMPARING` | a peer that answers the comparisons of one batch slowly for over a minute |
@@ -66,13 +66,14 @@
 mod transfers;
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use rs2p_base::{Input, Machine as _, Time};
+use rs2p_base::{Input, Machine as _, RequestId, Time};
 use rs2p_bytestag::{
     Catalog, CollectionInfo, Contact, Dht, DhtConfig, DhtEvent, GetError, Identity, InfoError, Key,
     Known, ReachError, ReadError, Scan, ScanConfig, ScanRoot, SignedError, SignedRecord,
@@ -508,4 +509,59 @@ fn a_folder_is_split_into_at_most_64_descriptions() {
     let largest = folder(64).unwrap();
     assert_eq!(CollectionInfo::from_bytes(&largest.to_bytes()), Ok(largest));
     assert_eq!(folder(65), Err(InfoError::Count { member: "collections", found: 65, limit: 64 }));
+}
+
+/// Passes the datagrams between a node and a second one at the lowest address, until its request ends.
+fn converse(node: &mut Bench, other: &mut Bench, request: RequestId) -> DhtEvent {
+    let pass = |from: &mut Bench, to: &mut Bench, [source, target]: [SocketAddr; 2]| {
+        for sent in from.sent().into_iter().filter(|sent| sent.to == target) {
+            if sent.json["rs2p"] == 2 {
+                to.say_unproven(source, &sent.json);
+            } else {
+                to.say_raw(source, &sent.raw);
+            }
+        }
+        from.pass_millis(10);
+    };
+    for _ in 0..3_000 {
+        pass(node, other, [address(9_000), address(0)]);
+        pass(other, node, [address(0), address(9_000)]);
+        if let Some(event) = node.ended(request) {
+            return event.clone();
+        }
+    }
+    panic!("no end");
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_node_that_has_met_4096_rs2p_peers_exchanges_values_and_records_with_a_further_one() {
+    let (mut node, long) = (Bench::new(DhtConfig::default()), Held::of(&[2; 5_000]));
+    let mut other = Bench::holding_as(peer(0), DhtConfig::default(), BEGIN, vec![long.clone()]);
+    // They share one id, so that they do not fill the routing table.
+    for number in 1..=4_096 {
+        node.call(|dht, now| dht.find_at(now, Contact::new(peer(1), address(number)), own()));
+        let question = node.sent().pop().unwrap();
+        node.answer(
+            &question,
+            1,
+            extended(json!({ "rs2p_token": "AAAAAAAAAAA=", "rs2p_calls": 1 })),
+        );
+    }
+    let request = node.call(|dht, now| dht.ping(now, address(0)));
+    converse(&mut node, &mut other, request);
+
+    let request = node.call(|dht, now| dht.get(now, long.id.key, Some(long.id.index), []));
+    let got = converse(&mut node, &mut other, request);
+    assert!(matches!(got, DhtEvent::Got { result: Ok(_), .. }), "{got:?}");
+    node.call(|dht, _| dht.set_identity(Identity::from_secret([1; 32])));
+    let request = node.call(|dht, now| dht.set_record(now, key(1), b"value", 60 * SECOND));
+    let set = converse(&mut node, &mut other, request);
+    assert!(matches!(set, DhtEvent::RecordSet { result: Ok(_), .. }), "{set:?}");
+    for size in [5_000, 10] {
+        let (request, id) = node.call(|dht, now| dht.put(now, None, vec![1; size].into())).unwrap();
+        let published = converse(&mut node, &mut other, request);
+        assert!(other.dht().has(&id), "{size} bytes: {published:?}");
+        assert!(matches!(published, DhtEvent::Published { result: Ok(_), .. }), "{published:?}");
+    }
 }

@@ -1,28 +1,25 @@
 //! Tracks the peers that support the extension, and their tokens.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use rs2p_base::Time;
 
 use crate::codec::tokens::{PERIOD, Token};
+use crate::recent::Recent;
 
 /// Nodes that support the extensions, with the tokens that they have issued for this node.
 #[derive(Debug, Default)]
-pub(crate) struct ExtendedPeers(BTreeMap<SocketAddr, Option<(Time, Token)>>);
+pub(crate) struct ExtendedPeers(Recent<SocketAddr, Option<(Time, Token)>, MAX_PEERS>);
 
 impl ExtendedPeers {
     /// A node has announced the extensions, and possibly sent a token.
     pub(crate) fn note(&mut self, now: Time, peer: SocketAddr, token: Option<Token>) {
-        let known = self.0.entry(peer).or_default();
-        *known = token.map(|token| (now, token)).or(*known);
-        if self.0.len() > MAX_PEERS {
-            self.0.pop_first();
-        }
+        let earlier = self.0.get(&peer).copied().flatten();
+        self.0.insert(peer, token.map(|token| (now, token)).or(earlier));
     }
 
     pub(crate) fn contains(&self, peer: &SocketAddr) -> bool {
-        self.0.contains_key(peer)
+        self.0.contains(peer)
     }
 
     /// The token for requests to a node, if it is still valid there.
