@@ -17,7 +17,7 @@
 //! | `dht/gets` | `TRIES`; `MAX_PARALLEL`; `MAX_HOLDERS`, `MAX_HINTS` | `transfers`; `attacks`; here |
 //! | `dht/join` | `LONGEST_RETRY`; `MAX_ADDRESSES`, `SAVED`, `PROBE_OF_MANY` | `joining`; here |
 //! | `dht/join/bootstrap` | `MAX_LOST`; `MAX_SEEDS` | its unit tests; here |
-//! | `dht/machine` | `LATE`, `GIVEN_UP` | `presence` |
+//! | `dht/machine` | `PAUSE`, `LONG_PAUSE` | `presence` |
 //! | `dht/own_address` | `FORGET`; `MAX_REPORTS` | `presence`; here |
 //! | `dht/peers` | `MAX_PEERS`, `SHORTEST`, `SHORTEST_REPEATED`, `OLD`, `UNPROVEN`, `CHECK_AGAIN`; `MAX_INFORMED` | its unit tests; here |
 //! | `dht/peers/extended` | `MAX_PEERS` | here |

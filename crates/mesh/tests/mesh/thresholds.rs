@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | `broadcast/admission`, `config` | `MAX_EXPANSION`, `FREE_EXPANSION`, `HEADERS` | `storms` |
 //! | `broadcast/backpressure` | `SKIPPED_FROM`, `STALLED`; `RELAYED_UP_TO`; `OFFERED_UP_TO` | `queue`; `gaps`; here |
-//! | `broadcast/fetching` | `MAX_BEHIND`; `LONGEST`, `MAX_OFFERS`, `MAX_ASKED` | `liars`; here |
+//! | `broadcast/fetching` | `MAX_BEHIND`; `LONGEST_WAIT`, `MAX_OFFERS`, `MAX_ASKED` | `liars`; here |
 //! | `broadcast/gossip`; `broadcast/gossip/start` | `OFFER_AFTER`; `START_WITHIN` | `tree`; `liars` |
 //! | `broadcast/ledger` | `PATIENCE`, `OVERTAKEN`; `PATIENCE_WHILE_FETCHING` | `gaps`; here |
 //! | `broadcast/ledger` | `CURRENT`, `MAX_SERIES`, `MAX_GAPS`, `SERIES_PER_HASH` | its unit tests |
