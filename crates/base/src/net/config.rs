@@ -130,7 +130,8 @@ pub struct NetConfig {
     pub flush_timeout: Duration,
     /// How long a closing link waits, after everything is written, for the peer to close its end.
     /// Closing with unread bytes would make the system discard what the peer has not read yet.
-    /// Default 1 s.
+    /// Default 1 s. If the node stops, it also waits one second for every 16 KiB that it has just
+    /// written, up to [`flush_timeout`](Self::flush_timeout).
     pub linger_timeout: Duration,
     /// How long a full event stream with [back-pressure](super::StreamConfig::backpressure) can
     /// delay the node's links and timers. The node receives nothing meanwhile, so keep it well

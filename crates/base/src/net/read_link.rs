@@ -122,11 +122,7 @@ impl Inbound {
         }
         // A socket that is closed with bytes unread resets the connection, and the peer may lose
         // what was sent to it last.
-        let linger = self.driver.config.linger_timeout;
-        let too_late = async {
-            queue.finished().await;
-            tokio::time::sleep(linger).await;
-        };
+        let too_late = linger(&self.driver, &queue);
         let displaced = wait_until_displaced(slot.as_ref());
         let end = async {
             tokio::select! {
@@ -450,6 +446,17 @@ impl Inbound {
             self.last_heard = now;
             self.driver.input(Input::Heard { link: self.link });
         }
+    }
+}
+
+/// Waits for as long as a peer may take to close its end of a link that has ended.
+async fn linger(driver: &Driver, queue: &SendQueue) {
+    let delivered_by = queue.finished().await;
+    tokio::time::sleep(driver.config.linger_timeout).await;
+    // A node that stops cannot repeat its last messages, so it also waits for a slow line to carry them.
+    if driver.stop.is_cancelled() && delivered_by > Instant::now() {
+        tokio::time::sleep_until(delivered_by).await;
+        tracing::warn!("the node has stopped, and a peer may not have received its last messages");
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::link::out_frame::OutFrame;
@@ -48,6 +49,8 @@ struct Inner {
     /// Those of them that count towards the common memory.
     unshared: usize,
     closed: bool,
+    /// When a slow line has carried all that was written. The writer sets it at its end.
+    delivered_by: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -127,14 +130,16 @@ impl SendQueue {
         self.closing.cancelled().await;
     }
 
-    /// Nothing more is written.
-    pub(super) fn finish(&self) {
+    /// Nothing more is written. What was written can be on its way until `delivered_by`.
+    pub(super) fn finish(&self, delivered_by: Instant) {
+        self.lock().delivered_by = Some(delivered_by);
         self.finished.notify_one();
     }
 
-    /// Waits until nothing more is written. For one task, once.
-    pub(super) async fn finished(&self) {
+    /// Waits until nothing more is written, and returns until when that can be on its way. For one task, once.
+    pub(super) async fn finished(&self) -> Instant {
         self.finished.notified().await;
+        self.lock().delivered_by.unwrap_or_else(Instant::now)
     }
 
     /// The bytes that were pushed, and are not written yet.

@@ -30,6 +30,8 @@ type Writer = Box<dyn AsyncWrite + Send + Unpin>;
 const MAX_GATHERED: usize = 64 << 10;
 /// A larger frame leaves in parts of this size, so that the machine sees its peer read.
 const PART: usize = 256 << 10;
+/// The bytes per second of the slowest line that a closing node waits for.
+const SLOW_LINE: u32 = 16 << 10;
 
 /// Writes to one link.
 pub(super) struct Outbound {
@@ -38,6 +40,8 @@ pub(super) struct Outbound {
     queue: Arc<SendQueue>,
     writer: Writer,
     compression: CompressionTime,
+    /// When a slow line has carried what the system has accepted so far, but at most `flush_timeout` after a write.
+    delivered_by: Instant,
 }
 
 impl Outbound {
@@ -47,7 +51,8 @@ impl Outbound {
         queue: Arc<SendQueue>,
         writer: Writer,
     ) -> Self {
-        Self { link, driver, queue, writer, compression: CompressionTime::default() }
+        let compression = CompressionTime::default();
+        Self { link, driver, queue, writer, compression, delivered_by: Instant::now() }
     }
 
     /// Writes until the link closes. The frames that are queued then have `flush_timeout` to leave.
@@ -72,9 +77,30 @@ impl Outbound {
             written
         };
         if let Err(error) = written {
-            self.driver.lost(self.link, CloseReason::Io(error.to_string().into()));
+            Box::pin(self.on_failure(error)).await;
         }
-        queue.finish();
+        queue.finish(self.delivered_by);
+    }
+
+    async fn on_failure(&mut self, error: io::Error) {
+        match error.kind() {
+            // The peer has closed its socket, but its last messages can still wait in that of this node. The task
+            // that reads ends the link when it has delivered them.
+            io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset => {
+                let _ = timeout(self.driver.config.flush_timeout, self.queue.closed()).await;
+            }
+            io::ErrorKind::TimedOut if self.driver.stop.is_cancelled() => {
+                let bytes = self.queue.unwritten();
+                tracing::warn!(
+                    bytes,
+                    "the node has stopped with messages that a peer has not read in time"
+                );
+                // The peer has had its time.
+                self.delivered_by = Instant::now();
+            }
+            _ => {}
+        }
+        self.driver.lost(self.link, CloseReason::Io(error.to_string().into()));
     }
 
     /// Writes until the queue is closed and empty.
@@ -156,6 +182,10 @@ impl Outbound {
     /// Flushes a write, and tells the queue, the machine and waiting senders that there is room.
     async fn report(&mut self, sent: Sent) -> io::Result<()> {
         self.writer.flush().await?;
+        let now = Instant::now();
+        let on_slow_line = Duration::from_secs(sent.bytes as u64) / SLOW_LINE;
+        let backlog = self.delivered_by.saturating_duration_since(now) + on_slow_line;
+        self.delivered_by = now + backlog.min(self.driver.config.flush_timeout);
         self.queue.written(sent.weight, sent.unshared);
         self.driver.traffic.sent(sent.frames, sent.bytes as u64);
         self.driver.input(Input::Flushed { link: self.link, bytes: sent.weight });

@@ -553,7 +553,7 @@ impl MeshSocket {
     }
 
     /// Closes the node's file, and stops the node with all its protocols after it has written its queued
-    /// messages, within [`NetConfig::flush_timeout`]. If the future is dropped, the shutdown continues in the
+    /// messages, within [`NetConfig::flush_timeout`]. Slow peers get as long again to receive them. If the future is dropped, the shutdown continues in the
     /// background. [`try_close`](Self::try_close) also reports failures.
     ///
     /// Services stop first, and their running handlers get 5 s to answer. `Service::stop` waits for longer ones.
