@@ -66,7 +66,7 @@ impl Update {
                 "the update would replace {doubt}. Choose another path, or add --force"
             ));
         }
-        Ok(Some(format!("the update covers {path:?}, {doubt}; --force confirms that")))
+        Ok(Some(format!("the update covers {path:?}, {doubt}; --force silences this warning")))
     }
 }
 
