@@ -62,7 +62,12 @@ pub(crate) enum Timer {
     Expiry(u64),
     /// The links of the open requests have to be kept for longer.
     Keep,
+    /// This asker has not been dialled in time, so relays carry its answers.
+    Relay(NodeId),
 }
+
+/// How long a large answer waits for a connection to an asker that may be behind a firewall.
+const DIALLED_WITHIN: Duration = Duration::from_secs(2);
 
 type Cx<'a> = Context<'a, Requests>;
 
@@ -160,10 +165,17 @@ impl Requests {
             Way::RelayedUpTo(limit)
                 if answer.size() <= limit && cx.mesh.route_of(asker, number) != Some(asker) =>
             {
-                let payload = relayed::write(cx.mesh, asker, answer);
-                cx.mesh.relay_answer(cx.now, (asker, number), payload);
+                relay(cx, asker, answer);
             }
-            _ => self.outbox.push_answer(asker, deadline, way, answer),
+            Way::RelayedUpTo(_) => {
+                self.outbox.push_answer(asker, deadline, way, answer);
+                if cx.timer(Timer::Relay(asker)).is_none() {
+                    // Half of the request's time is left for the relays.
+                    let wait = DIALLED_WITHIN.min(deadline.since(cx.now()) / 2);
+                    cx.set_timer(Timer::Relay(asker), wait);
+                }
+            }
+            Way::Connection | Way::Dialled => self.outbox.push_answer(asker, deadline, way, answer),
         }
     }
 
@@ -171,7 +183,17 @@ impl Requests {
         while let Some(outcome) = self.outbox.poll_outcome() {
             self.asking.on_outcome(cx, outcome);
         }
+        while let Some((asker, answer)) = self.outbox.poll_answer_to_relay() {
+            relay(cx, asker, answer);
+        }
     }
+}
+
+/// Sends an answer back along the route of its request.
+fn relay(cx: &mut Cx<'_>, asker: NodeId, answer: Answer) {
+    let number = answer.number;
+    let payload = relayed::write(cx.mesh, asker, answer);
+    cx.mesh.relay_answer(cx.now, (asker, number), payload);
 }
 
 impl Protocol for Requests {
@@ -216,6 +238,11 @@ impl Protocol for Requests {
                 }
             }
             Timer::Keep => self.asking.keep_links(cx),
+            Timer::Relay(asker) => {
+                if cx.mesh.link_to(asker).is_none() {
+                    self.outbox.give_up_dialling(asker);
+                }
+            }
         }
     }
 

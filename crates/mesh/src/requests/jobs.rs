@@ -46,7 +46,7 @@ pub(super) enum Way {
     Connection,
     /// On any connection, which this node dials if necessary.
     Dialled,
-    /// Along the route of its request if it has at most so many bytes, else as `Dialled`.
+    /// Along the route of its request if it has at most so many bytes, or if its asker cannot be dialled.
     RelayedUpTo(usize),
 }
 

@@ -20,6 +20,8 @@ pub(super) struct Outbox {
     /// The size of all answers.
     bytes: usize,
     outcomes: VecDeque<Outcome>,
+    /// Answers whose askers cannot be dialled, and that relays can carry instead.
+    to_relay: VecDeque<(NodeId, Answer)>,
 }
 
 /// A request has left the outbox: on a connection, or with an error.
@@ -40,21 +42,35 @@ struct Queue {
 struct Queued {
     message: Message,
     deadline: Time,
-    /// Whether the node looks for the receiver if it is not a peer.
-    is_worth_a_dial: bool,
+    way: Way,
 }
 
 impl Outbox {
     pub(super) fn push_request(&mut self, to: NodeId, deadline: Time, request: Request) {
-        self.push(
-            to,
-            Queued { message: Message::Request(request), deadline, is_worth_a_dial: true },
-        );
+        self.push(to, Queued { message: Message::Request(request), deadline, way: Way::Dialled });
     }
 
     pub(super) fn push_answer(&mut self, to: NodeId, deadline: Time, way: Way, answer: Answer) {
-        let is_worth_a_dial = way != Way::Connection;
-        self.push(to, Queued { message: Message::Answer(answer), deadline, is_worth_a_dial });
+        self.push(to, Queued { message: Message::Answer(answer), deadline, way });
+    }
+
+    /// Stops waiting for a connection to an asker, for those of its answers that relays can carry.
+    pub(super) fn give_up_dialling(&mut self, asker: NodeId) {
+        let Some(queue) = self.queues.get_mut(&asker) else { return };
+        for queued in std::mem::take(&mut queue.messages) {
+            match queued {
+                Queued { message: Message::Answer(answer), way: Way::RelayedUpTo(_), .. } => {
+                    queue.bytes -= answer.size();
+                    self.bytes -= answer.size();
+                    self.to_relay.push_back((asker, answer));
+                }
+                other => queue.messages.push_back(other),
+            }
+        }
+    }
+
+    pub(super) fn poll_answer_to_relay(&mut self) -> Option<(NodeId, Answer)> {
+        self.to_relay.pop_front()
     }
 
     /// Removes a request, if it has not been sent yet.
@@ -110,7 +126,7 @@ impl Outbox {
         let Some(queue) = self.queues.get_mut(&to) else { return };
         let (now, before) = (cx.now(), queue.bytes);
         if cx.mesh.link_to(to).is_none() {
-            queue.messages.retain(|queued| queued.is_worth_a_dial && queued.deadline > now);
+            queue.messages.retain(|queued| queued.way != Way::Connection && queued.deadline > now);
             queue.bytes = queue.messages.iter().map(|queued| queued.message.answer_size()).sum();
         } else if !queue.messages.is_empty() && cx.mesh.keep_link_to(now, to, now + KEPT_FOR) {
             while cx.mesh.has_room_for(to)
@@ -137,6 +153,7 @@ impl Outbox {
     }
 
     fn fail(&mut self, to: NodeId, error: &MeshError) {
+        self.give_up_dialling(to);
         let Some(queue) = self.queues.remove(&to) else { return };
         tracing::debug!(%to, %error, "requests or answers were not sent");
         self.bytes -= queue.bytes;

@@ -169,6 +169,29 @@ fn a_node_that_cannot_be_dialled_gets_all_answers() {
 }
 
 #[test]
+fn large_answers_reach_a_node_whose_address_cannot_be_dialled() {
+    // The first address refuses a connection, and the second one never answers.
+    for address in ["h0:9", "firewall:4444"] {
+        sim::run(1, async |sim| {
+            let servers = mesh::<10>(&sim).await;
+            sim.partition([&sim.host("firewall")]);
+            let builder = MeshSocket::builder().seeds(["h0:4444"]).advertise(address);
+            let asker = builder.start().await.unwrap();
+            sleep(10 * SECOND).await;
+            assert!(asker.peers().unwrap().len() < 8);
+            for server in &servers {
+                server.service("text").serve(async |_, length: usize| "x".repeat(length)).unwrap();
+            }
+            let service = asker.service::<usize, String>("text");
+            let mut answers = service.ask_all(&20_000).await.unwrap();
+            for _ in &servers {
+                assert_eq!(answers.next().await.unwrap().unwrap().1.len(), 20_000, "{address}");
+            }
+        });
+    }
+}
+
+#[test]
 fn a_relayed_answer_outlives_its_relay_and_one_that_is_too_large_is_an_error() {
     sim::run(1, async |sim| {
         let relay = start(&sim, "h0").await;

@@ -36,7 +36,7 @@
 //! | `presence` | `LATE`; `SPACING` | `tests/applications/presence.rs`; `tests/presence/faults.rs` |
 //! | `presence/message`, `presence/metadata` | `MAX_CALLED`, `MAX_BYTES`, `MAX_DEPTH` | the unit tests of the former |
 //! | `presence/roster` | `MAX`, `REMEMBERED`; `OVERTAKING` | its unit tests; `tests/presence/faults.rs` |
-//! | `requests/asking`, `requests/outbox` | `SMALL`, `KEPT_FOR` | `tests/applications/requests.rs` |
+//! | `requests`, `requests/asking`, `requests/outbox` | `DIALLED_WITHIN`, `SMALL`, `KEPT_FOR` | `tests/applications/requests.rs` |
 //! | `requests/jobs`, `requests/outbox` | `MAX_COST`, `MIN_COST`, `PAUSE_FROM`, `MAX_BYTES` | their unit tests |
 //! | `status` | `KEPT`; `UNRESOLVED_FOR` | `losses`; here |
 //! | `unicast` | `ASK_AGAIN`, `MAX_DIALS`; `SEARCH_EVERY`, `ANSWERED_WITHIN` | `reply`; here |
