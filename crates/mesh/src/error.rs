@@ -121,7 +121,9 @@ fn explain(error: Option<&ConnectError>) -> String {
 #[non_exhaustive]
 pub enum DeliverError {
     /// No node returned the receiver's address, or the dial did not succeed in time.
-    #[error("could not reach {to} within {seconds} s: it is offline, or has no address that can be dialled")]
+    #[error(
+        "could not reach {to} within {seconds} s: it is offline, or has no address that can be dialled"
+    )]
     NotFound {
         /// The receiver.
         to: NodeId,

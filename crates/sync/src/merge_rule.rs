@@ -131,7 +131,12 @@ pub(crate) fn resolve(
         "only an entry above the base changes the value"
     );
     let map = apply(&mut table.editor, &mut overlay, unchanged.and_then(Record::live), &deciding);
-    let value = shown(&overlay, map);
+    let has_expired_entry = || {
+        let is_kept = |key: &Key| !entries.contains_key(key);
+        entries.values().flatten().any(Record::is_expired)
+            || table.entries_of(key).any(|(key, entry)| entry.is_expired() && is_kept(&key))
+    };
+    let value = shown(&overlay, map, has_expired_entry);
     Joined { record: overlay.into_record(value, source), entries }
 }
 
@@ -180,14 +185,20 @@ fn apply(
 
 /// The value of the key. A map without entries exists only if a `set` has written it, or a delta whose author knew what
 /// it replaces.
-fn shown(overlay: &Overlay, map: RawValue) -> Option<RawValue> {
+fn shown(
+    overlay: &Overlay,
+    map: RawValue,
+    has_expired_entry: impl FnOnce() -> bool,
+) -> Option<RawValue> {
     let base = overlay.base();
     let value = base.filter(|base| !base.is_placeholder()).and_then(Record::live);
     if value.is_some_and(is_map) || entries_of(&map).next().is_some() {
         return Some(map);
     }
-    let awaits_values =
-        overlay.ended == 0 && overlay.deadline().is_some() && base.is_some_and(Record::is_expired);
+    // Values that have expired although the map has not were dropped too early, and other nodes can still have them.
+    let awaits_values = overlay.ended == 0
+        && overlay.deadline().is_some()
+        && (base.is_some_and(Record::is_expired) || has_expired_entry());
     let is_made = overlay.has_deltas()
         && overlay.last.base_term() == overlay.base_term()
         && overlay.last.stamp.written() >= overlay.ended;

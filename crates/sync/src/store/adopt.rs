@@ -46,6 +46,9 @@ impl Store {
         if held.is_some() && self.is_ahead(&record, clock) {
             return Verdict::Lost;
         }
+        if held.is_none() && self.awaits_redating(cx, key, &record) {
+            return Verdict::Lost;
+        }
         let new = (&record, entries.clone());
         let Some(joined) = join(&mut self.table, key, held.as_ref(), new, clock) else {
             // The writes change nothing.

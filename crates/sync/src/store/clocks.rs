@@ -29,6 +29,17 @@ impl Store {
         self.table.get(key)
     }
 
+    /// Whether the author of the misdated record that this node holds is about to redate it, and had replaced `record`
+    /// with it. Taking `record` meanwhile would bring back a replaced value.
+    pub(crate) fn awaits_redating(&self, cx: &mut Cx<'_>, key: &[u8], record: &Record) -> bool {
+        let Some(held) = self.table.get(key) else { return false };
+        let latest = self.latest(clock(cx));
+        // The start of a write is the time of the record that its author held.
+        let was_replaced = record.latest() == held.stamp.start;
+        let is_peer = |author| cx.mesh().link_to(author).is_some();
+        held.stamp.time > latest && was_replaced && held.stamp.owner.node_id().is_some_and(is_peer)
+    }
+
     /// Whether more peers agree with this node's network time than are ahead of it.
     pub(crate) fn is_clock_confirmed(&self, cx: &mut Cx<'_>) -> bool {
         let (now, mesh) = (cx.now(), cx.mesh());

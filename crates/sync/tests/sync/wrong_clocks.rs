@@ -307,6 +307,19 @@ fn a_map_that_has_expired_after_a_misdated_delta_does_not_return_in_part() {
 }
 
 #[test]
+fn a_map_whose_entries_a_wrong_clock_has_dropped_is_absent_and_not_empty() {
+    let mut node = start(1, BEGIN, None);
+    let hour = WriteOptions::new().expire_after(3_600 * SECOND);
+    node.call(|s, cx| put(s, cx, "a", 1)).unwrap();
+    node.call(|sync, cx| sync.expire(cx, "k", &hour)).unwrap();
+    let mut node = start(1, BEGIN + 7_200, Some(&node.save()));
+    node.seconds(60);
+    let mut node = start(1, BEGIN + 70, Some(&node.save()));
+    node.seconds(1);
+    assert_eq!(node.value("k"), None);
+}
+
+#[test]
 fn several_misdated_writes_in_a_backup_beat_what_they_had_seen_and_no_successor() {
     // More pauses than a node tells apart.
     let mut node = start(1, BEGIN - 10_000, None);
