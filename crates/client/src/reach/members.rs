@@ -103,9 +103,11 @@ impl First {
         let Affiliation { network: Some(network), ring } = &node.affiliation else {
             return Ok(node);
         };
-        let other = match (self.ring.get(), ring) {
-            _ if self.network.get().is_some_and(|first| first != network) => "network",
-            (Some(first), Some(ring)) if first != ring => "ring",
+        let (other, remedy) = match (self.ring.get(), ring) {
+            _ if self.network.get().is_some_and(|first| first != network) => {
+                ("network", "check the URLs")
+            }
+            (Some(first), Some(ring)) if first != ring => ("ring", OTHER_RING),
             (Some(_), None) => {
                 let text = format!("the node `{}` has not joined the ring yet", node.node);
                 return Err(Error::unreachable(text));
@@ -113,7 +115,7 @@ impl First {
             _ => return Ok(node),
         };
         let text = format!(
-            "the node `{}` belongs to another {other} than the first one: check the URLs",
+            "the node `{}` belongs to another {other} than the first one: {remedy}",
             node.node
         );
         Err(Error::new(ErrorKind::OtherNetwork, text))
@@ -140,3 +142,7 @@ const HEAD_START: Duration = Duration::from_millis(300);
 
 /// How often a client looks for a member that is ready.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// A ring that was created anew for a restore has the same URLs.
+const OTHER_RING: &str =
+    "if the ring was restored or created anew, start this client again; otherwise check the URLs";
