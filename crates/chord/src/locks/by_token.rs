@@ -62,9 +62,8 @@ impl ByToken {
         }
         let (request, name) = (cx.mesh.request_id(), Bytes::copy_from_slice(name));
         let (op, stage) = if step == LockStep::Release {
-            // No request for a lock has this ticket, because those of this node have its fingerprint.
-            let client = !Ticket::fingerprint(cx.id);
-            let ticket = Ticket { client, number: cx.incarnation.wrapping_add(request.0) };
+            // The record notes the release as a write of this client, so it differs from the node's other writers.
+            let ticket = Ticket { client: cx.incarnation ^ 4, number: request.0 };
             (lock_op(&name, ticket, step, Some(token)), Stage::ReleaseByToken)
         } else {
             (read_op(&name), Stage::Read)

@@ -19,7 +19,7 @@ use crate::limits;
 use crate::replica::Replica;
 use crate::route::{Answer, LockAnswer, LockStep, Op, Request, Route, Ticket};
 use crate::server::Owned;
-use crate::space::{Expiry, Record, Slot, Table, UNLIMITED, Version, lock_key};
+use crate::space::{Expiry, Record, Slot, Table, UNLIMITED, Version, WriteId, lock_key};
 
 #[derive(Debug, Default)]
 pub(crate) struct Grants {
@@ -300,13 +300,16 @@ impl Grants {
         token: u64,
         holder: Option<Holder>,
     ) -> Result<LockAnswer, Refusal> {
+        // If the answer gets lost, the next attempt has to get the same one, also from the next owner.
+        let id = WriteId { writer: release.client, number: release.number, after: None };
         if let Some(holder) = holder
             && holder.token == token
         {
-            self.release(cx, owned, holder.ticket, Some(holder))?;
-            // If the answer gets lost, the next attempt has to get the same one.
-            self.end(release);
-        } else if !self.ended.contains(&release) {
+            owned.delete_for(cx, id)?;
+            self.queues.remove(owned.slot(), holder.ticket);
+            self.nodes.remove(&holder.ticket);
+            self.end(holder.ticket);
+        } else if !owned.has_noted(id) {
             return Ok(LockAnswer::NotHeld);
         }
         Ok(LockAnswer::Held { token })

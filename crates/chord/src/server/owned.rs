@@ -9,7 +9,7 @@ use crate::context::Cx;
 use crate::error::Refusal;
 use crate::replica::{Permit, Replica};
 use crate::route::{Answer, Route};
-use crate::space::{Execution, Expiry, Record, Slot, Version, WriteId};
+use crate::space::{Execution, Expiry, Lookup, Record, Slot, Version, WriteId};
 use crate::storage::Held;
 
 /// A home for which this node may answer.
@@ -85,16 +85,33 @@ impl<'a> Owned<'a> {
 
     /// Deletes the value. With availability, another owner may have replaced it, and its write has to win.
     pub(crate) fn delete(&mut self, cx: &mut Cx<'_>) -> Result<(), Refusal> {
+        let record = self.tombstone(cx);
+        self.accept(cx, record)
+    }
+
+    /// As [`delete`](Self::delete), and notes the request in the record, where later owners find it.
+    pub(crate) fn delete_for(&mut self, cx: &mut Cx<'_>, id: WriteId) -> Result<(), Refusal> {
+        let mut record = self.tombstone(cx);
+        record.writers.insert(Execution::new(id, record.version, true, false));
+        self.accept(cx, record)
+    }
+
+    /// Whether the record has noted this request, or a later one of its writer, which has displaced it.
+    pub(crate) fn has_noted(&self, id: WriteId) -> bool {
+        let Some(record) = self.record() else { return false };
+        matches!(record.writers.lookup(id), Lookup::Executed(_) | Lookup::Outdated)
+    }
+
+    fn tombstone(&self, cx: &Cx<'_>) -> Record {
         // A tombstone has the time of its deletion.
         let now = cx.mesh.network_time(cx.now);
-        let record = match self.record() {
+        match self.record() {
             Some(mut record) if cx.config.partition == Partition::Availability => {
                 record.withdraw(now);
                 record
             }
             _ => Record { value: None, expiry: Some(Expiry::at(now)), ..self.next_version(cx) },
-        };
-        self.accept(cx, record)
+        }
     }
 
     /// See [`Record::amend`]. Only for a record with a small value.

@@ -423,3 +423,26 @@ fn a_request_that_is_cancelled_while_its_grant_is_under_way_frees_the_lock_at_on
     assert_eq!((record.version.counter, &record.value), (4, &None), "granted and released twice");
     assert_eq!(state(&net, cancelled), LockState::Ended);
 }
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_release_by_token_tells_whether_it_has_ended_the_lock_whenever_the_owner_crashes() {
+    for millis in (0..60).step_by(3) {
+        for was_held in [true, false] {
+            let (mut net, ring) = ring(3, 19);
+            let token = hand_out(&mut net, ring[1]);
+            if !was_held {
+                assert_eq!(release(&mut net, ring[1], token), LockState::Ended);
+            }
+            let begun = net.call(ring[1], |chord, cx| chord.release_lock(cx, "job", token));
+            net.run_for(Duration::from_millis(millis));
+            net.sim.crash(ring[0], Crash::Process);
+            let expected = if was_held { LockState::Ended } else { LockState::Lost };
+            assert_eq!(
+                outcome(&mut net, ring[1], begun.unwrap().unwrap()),
+                expected,
+                "{millis} ms"
+            );
+        }
+    }
+}
