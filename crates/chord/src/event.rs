@@ -1,5 +1,7 @@
 //! Events, and the results of operations.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use rs2p_base::{NodeId, RequestId, Time};
 use rs2p_wire::{Value, memory_size};
@@ -262,4 +264,7 @@ pub struct SortedKeys {
     pub until: Option<Bytes>,
     /// The point at which the next owner's part begins; `None` at the end of the ring.
     pub next: Option<NodeId>,
+    /// The bytes of the values that have to be read, as far as the owner has named them.
+    #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only a socket reads values"))]
+    pub(crate) sizes: BTreeMap<Bytes, usize>,
 }

@@ -207,7 +207,9 @@ fn is_listing_loading(store: &Store, from: NodeId, prefix: &[u8]) -> bool {
         if (Store::LARGE..=Op::SMALL).contains(&length) {
             is_first_loading = is_first_loading.or(Some(store.is_loading(slot)));
         }
-        bytes += length.min(Op::SMALL);
+        if length <= Op::SMALL {
+            bytes += length;
+        }
         if bytes >= PAGE_BYTES {
             break;
         }

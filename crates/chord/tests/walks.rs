@@ -47,7 +47,7 @@ async fn export(node: &ChordSocket, is_long: bool) -> BTreeMap<Bytes, Value> {
     let (mut all, mut after) = (BTreeMap::new(), None);
     loop {
         let page = if is_long {
-            node.long_page(after.as_deref()).await.unwrap()
+            node.long_page(after.as_deref(), 8 << 20).await.unwrap()
         } else {
             node.page(after.as_deref()).await.unwrap()
         };
@@ -114,4 +114,25 @@ fn pages_have_each_item_once_whatever_the_sizes_of_the_values() {
         assert_eq!(export(&members[1], true).await, all);
         assert_eq!(members[2].copy().await.unwrap(), all);
     });
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn listings_read_large_values_by_the_megabyte() {
+    for (count, bytes, most) in [(500, 4_200, 16.0), (400, 50_000, 36.0)] {
+        sim::run(1, async move |sim| {
+            let all = items("item/", count, |_| bytes);
+            let members = ring(&sim, &all).await;
+            let (exporting, exported) = round_trips("export", export(&members[1], true)).await;
+            assert_eq!(exported, all);
+            let (copying, copy) = round_trips("copy", members[2].copy()).await;
+            assert_eq!(copy.unwrap(), all);
+            let (sorting, page) =
+                round_trips("sorted", members[3].sorted_page("", None, 500)).await;
+            let page = page.unwrap();
+            assert!(page.items.len() * bytes < (4 << 20) + bytes);
+            assert_eq!(page.items, Vec::from_iter(all.into_iter().take(page.items.len())));
+            assert!(exporting <= most && copying <= most && sorting <= 16.0);
+        });
+    }
 }

@@ -1,5 +1,7 @@
 //! Turns the answer of an owner, or the lack of one, into the result for the user.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use rs2p_base::NodeId;
 use rs2p_wire::RawValue;
@@ -127,8 +129,14 @@ pub(super) fn of_write(
 /// Reads the answer to a listing with values. Returns `None` if it is invalid.
 fn sorted(op: &Op, answer: Answer) -> Option<SortedKeys> {
     let Op::Scan { prefix, order, .. } = op else { return None };
+    let mut sizes = BTreeMap::new();
     let (mut items, until, next): (Vec<_>, _, _) = match answer {
         Answer::Sorted { items, until, next } => {
+            for item in &items {
+                if let Some(size) = item.size.and_then(|size| u32::try_from(size).ok()) {
+                    sizes.insert(item.key.clone(), (size as usize).min(LARGEST_SIZE));
+                }
+            }
             (items.into_iter().map(key_and_entry).collect(), until, next)
         }
         // Older owners send an ordinary listing instead, which is neither cut nor sorted.
@@ -146,11 +154,11 @@ fn sorted(op: &Op, answer: Answer) -> Option<SortedKeys> {
     if order.is_some() {
         items.sort_by(|(left, _), (right, _)| left.cmp(right));
     }
-    Some(SortedKeys { items, until, next })
+    Some(SortedKeys { items, until, next, sizes })
 }
 
 /// A value that is too long for a listing counts as one that the owner has left out.
-fn key_and_entry(Item { key, value, expiry }: Item) -> (Bytes, Option<Entry>) {
+fn key_and_entry(Item { key, value, expiry, .. }: Item) -> (Bytes, Option<Entry>) {
     let entry = match value {
         Some(value) if value.len() <= Op::SMALL => {
             Some(Entry { value: value.to_value(), expiry: expiry.and_then(Expiry::time) })
@@ -169,3 +177,6 @@ fn holder(record: &RawValue) -> Option<LockHolder> {
         .and_then(|node| Some(NodeId::from_bytes(node.text_bytes()?.try_into().ok()?)));
     Some(LockHolder { node, token })
 }
+
+/// Keeps the sums of sizes that a faulty owner names from overflowing.
+const LARGEST_SIZE: usize = 1 << 30;

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use rs2p_base::Time;
 use rs2p_wire::{Value, memory_size};
-use tokio::task::JoinSet;
 
 use crate::event::Entry;
 use crate::net::error::ChordError;
+use crate::net::reads::Reads;
 use crate::net::socket::ChordSocket;
-use crate::net::walk::{AT_ONCE, Query, Walk, outcome};
+use crate::net::walk::{Listed, Query, Walk};
 use crate::node::Chord;
 use crate::space::{Slot, Table, ZERO};
 
@@ -26,13 +26,12 @@ pub struct Page {
     pub next: Option<Bytes>,
 }
 
-/// Keys, and their entries if the owner has sent them.
-type Found = Vec<(Bytes, Option<Entry>)>;
-
 /// A page that is being filled, and its limits.
 struct Draft {
     page: Page,
     bytes: usize,
+    /// The items that follow those of the page.
+    reads: Reads,
     max_items: usize,
     max_bytes: usize,
 }
@@ -61,12 +60,12 @@ impl ChordSocket {
         limit: usize,
     ) -> Result<Page, ChordError> {
         // With a limit of 0, no page would get further than the one before.
-        let mut draft = Draft::new(after, limit.max(1), SORTED_BYTES);
+        let mut draft = Draft::new(self, after, limit.max(1), SORTED_BYTES);
         for _ in 0..MAX_PASSES {
             let wanted = (draft.max_items - draft.page.items.len()).min(PASS_KEYS);
             let (found, until) =
                 self.merge(prefix.as_ref(), draft.page.next.clone(), wanted).await?;
-            if !draft.add(self, found).await? {
+            if !draft.add(found).await? || !draft.settle().await? {
                 break;
             }
             draft.page.next = until;
@@ -83,30 +82,15 @@ impl ChordSocket {
         prefix: &[u8],
         after: Option<Bytes>,
         limit: usize,
-    ) -> Result<(Found, Option<Bytes>), ChordError> {
+    ) -> Result<(Vec<Listed>, Option<Bytes>), ChordError> {
         let mut walk = Walk::new(self, prefix, Query::Sorted { after, limit });
         let (mut found, mut end) = (BTreeMap::new(), None);
         while let Some(part) = walk.next().await? {
-            found.extend(part.items);
+            found.extend(part.items.into_iter().map(|item| (item.key.clone(), item)));
             end = [end, part.until, found.keys().nth(limit).cloned()].into_iter().flatten().min();
             found.retain(|key, _| end.as_ref().is_none_or(|end| key <= end));
         }
-        Ok((found.into_iter().collect(), end))
-    }
-
-    /// Reads the entries that their owners have left out. Those of deleted keys stay `None`.
-    async fn complete(&self, found: &mut Found) -> Result<(), ChordError> {
-        let mut reads = JoinSet::new();
-        for (index, (key, _)) in found.iter().enumerate().filter(|(_, item)| item.1.is_none()) {
-            let (socket, key) = (self.known(), key.clone());
-            let read = async move { Ok((index, socket.entry(&key).await?)) };
-            reads.spawn_on(read, self.mesh().node().runtime());
-        }
-        while let Some(read) = reads.join_next().await {
-            let (index, entry) = outcome(read)?;
-            found[index].1 = entry;
-        }
-        Ok(())
+        Ok((found.into_values().collect(), end))
     }
 }
 
@@ -115,71 +99,93 @@ pub(crate) async fn page(
     socket: &ChordSocket,
     after: Option<&[u8]>,
     max_items: usize,
+    max_bytes: usize,
 ) -> Result<Page, ChordError> {
     // Where one owner fills many pages, the parts of the next ones would be fetched in vain for each.
     let is_sparse = socket.chord.read(Chord::stored_records)?.is_some_and(|count| count <= SPARSE);
     let from = after.map_or(ZERO, |key| Slot::of(Table::HOME, key).point());
     let mut walk = Walk::new(socket, &[], Query::Items).starting_at(from).eager(is_sparse).ahead(3);
-    let mut draft = Draft::new(after, max_items, PAGE_BYTES);
+    let mut draft = Draft::new(socket, after, max_items, max_bytes);
+    // The reads for one part go on while the walk waits for the next one.
     while let Some(mut part) = walk.next().await? {
-        part.items.retain(|(key, _)| Some(&key[..]) != after);
-        if !draft.add(socket, part.items).await? {
+        part.items.retain(|item| Some(&item.key[..]) != after);
+        if !draft.add(part.items).await? {
             return Ok(draft.page);
         }
         // Most of a further part would not fit.
-        let is_half_full = draft.page.items.len() >= max_items / 2 || draft.bytes >= PAGE_BYTES / 2;
-        if is_half_full && walk.needs_request() {
+        let (items, bytes) = draft.expected();
+        if (items >= max_items / 2 || bytes >= max_bytes / 2) && walk.needs_request() {
+            draft.settle().await?;
             return Ok(draft.page);
         }
     }
-    Ok(Page { next: None, ..draft.page })
+    if draft.settle().await? {
+        draft.page.next = None;
+    }
+    Ok(draft.page)
 }
 
 impl Draft {
-    fn new(after: Option<&[u8]>, max_items: usize, max_bytes: usize) -> Self {
+    fn new(socket: &ChordSocket, after: Option<&[u8]>, max_items: usize, max_bytes: usize) -> Self {
         let next = after.map(Bytes::copy_from_slice);
         let page = Page { items: Vec::new(), expiries: BTreeMap::new(), next };
-        Self { page, bytes: 0, max_items, max_bytes }
+        Self { page, bytes: 0, reads: Reads::new(socket), max_items, max_bytes }
     }
 
     fn is_full(&self) -> bool {
         self.page.items.len() >= self.max_items || self.bytes >= self.max_bytes
     }
 
-    /// Adds items in their order. Returns whether all of them fit.
-    async fn add(&mut self, socket: &ChordSocket, found: Found) -> Result<bool, ChordError> {
-        let (mut found, mut at_once) = (found.into_iter(), 2);
-        while found.len() > 0 {
-            if self.is_full() {
-                return Ok(false);
+    /// The items and bytes of the page once its reads have ended.
+    fn expected(&self) -> (usize, usize) {
+        (self.page.items.len() + self.reads.len(), self.bytes + self.reads.bytes())
+    }
+
+    /// Begins to add items in their order. Returns `false` if the page is complete without some of them.
+    async fn add(&mut self, found: Vec<Listed>) -> Result<bool, ChordError> {
+        for item in found {
+            let (items, bytes) = self.expected();
+            if items >= self.max_items || bytes >= self.max_bytes {
+                self.settle().await?;
+                // Keys can have been deleted. But a few spare bytes are not worth another round of reads.
+                if self.is_full() || self.bytes >= self.max_bytes / 8 * 7 {
+                    return Ok(false);
+                }
             }
-            // The sizes of the missing values are unknown, so the reads at a time rise only while they are small.
-            let (mut batch, mut reads) = (Found::new(), 0);
-            while reads < at_once
-                && batch.len() < self.max_items - self.page.items.len()
-                && let Some(item) = found.next()
-            {
-                reads += usize::from(item.1.is_none());
-                batch.push(item);
-            }
-            socket.complete(&mut batch).await?;
-            for (key, entry) in batch {
+            while !self.reads.has_room_for(&item) {
+                self.take_read().await?;
                 if self.is_full() {
                     return Ok(false);
                 }
-                self.page.next = Some(key.clone());
-                let Some(Entry { value, expiry }) = entry else { continue };
-                self.bytes += key.len() + memory_size(&value);
-                self.page.expiries.extend(expiry.map(|time| (key.clone(), time)));
-                self.page.items.push((key, value));
             }
-            at_once = (at_once * 2).min(AT_ONCE);
+            self.reads.push(item);
         }
         Ok(true)
     }
+
+    /// Waits for the reads. Returns whether all their items fit.
+    async fn settle(&mut self) -> Result<bool, ChordError> {
+        while self.reads.len() > 0 {
+            if self.is_full() {
+                return Ok(false);
+            }
+            self.take_read().await?;
+        }
+        Ok(true)
+    }
+
+    async fn take_read(&mut self) -> Result<(), ChordError> {
+        let Some((key, entry)) = self.reads.next().await.transpose()? else { return Ok(()) };
+        self.page.next = Some(key.clone());
+        if let Some(Entry { value, expiry }) = entry {
+            self.bytes += key.len() + memory_size(&value);
+            self.page.expiries.extend(expiry.map(|time| (key.clone(), time)));
+            self.page.items.push((key, value));
+        }
+        Ok(())
+    }
 }
 
-const PAGE_BYTES: usize = 256 << 10;
 /// Records of a member, with those that it replicates, up to which a page often spans several ranges.
 const SPARSE: usize = 4_096;
 const PASS_KEYS: usize = 4_096;

@@ -36,7 +36,7 @@ impl ChordSocket {
     /// Use it to save what is left of an available ring.
     #[must_use]
     pub fn known(&self) -> Self {
-        Self { chord: self.chord.clone(), skips_unknown: true }
+        Self { skips_unknown: true, ..self.clone() }
     }
 
     /// Changes the number of replicas of the whole ring, and does not wait for the copies: see [`Chord::set_replicas`].

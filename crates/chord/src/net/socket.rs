@@ -23,6 +23,7 @@ use crate::error::{ReadError, WriteError};
 use crate::event::{Acknowledgement, ChordEvent, Path};
 use crate::net::builder::ChordBuilder;
 use crate::net::error::ChordError;
+use crate::net::pace::Paces;
 use crate::net::streams::{Items, Keys, Values};
 use crate::node::Chord;
 use crate::options::WriteOptions;
@@ -52,6 +53,7 @@ use crate::status::ChordStatus;
 pub struct ChordSocket {
     pub(crate) chord: Handle<Chord>,
     pub(crate) skips_unknown: bool,
+    pub(crate) paces: Arc<Paces>,
 }
 
 impl ChordSocket {
@@ -62,7 +64,7 @@ impl ChordSocket {
         // Starts the protocol if the node has not yet, so that `joined` does not take it for a client.
         let _ = chord.with(|_, _| ());
         super::seeds::resolve_names(&chord);
-        Self { chord, skips_unknown: false }
+        Self { chord, skips_unknown: false, paces: Arc::default() }
     }
 
     /// Options for a node; [`start`](ChordBuilder::start) starts it.

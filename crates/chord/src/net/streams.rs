@@ -9,12 +9,11 @@ use bytes::Bytes;
 use futures_core::Stream;
 use rs2p_base::NodeId;
 use rs2p_wire::Value;
-use tokio::task::JoinSet;
 
-use crate::event::Entry;
 use crate::net::error::ChordError;
+use crate::net::reads::Reads;
 use crate::net::socket::ChordSocket;
-use crate::net::walk::{AT_ONCE, Query, Walk, outcome};
+use crate::net::walk::{Listed, Query, Walk};
 use crate::space::{Slot, Table, ZERO};
 
 impl ChordSocket {
@@ -54,7 +53,7 @@ impl ChordSocket {
     pub fn scan(&self, prefix: impl AsRef<[u8]>) -> Items {
         let prefix = prefix.as_ref();
         let walk = Walk::new(self, prefix, Query::Items).eager(!prefix.is_empty());
-        Items { listing: Listing::of(walk), fetching: JoinSet::new() }
+        Items { listing: Listing::of(walk), reads: Reads::new(self) }
     }
 }
 
@@ -62,7 +61,7 @@ impl ChordSocket {
 #[derive(Debug)]
 struct Listing {
     walk: Walk,
-    ready: VecDeque<(Bytes, Option<Entry>)>,
+    ready: VecDeque<Listed>,
 }
 
 impl Listing {
@@ -106,7 +105,7 @@ impl Stream for Keys {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         ready!(self.0.poll_fill(cx))?;
-        Poll::Ready(self.0.ready.pop_front().map(|(key, _)| Ok(key)))
+        Poll::Ready(self.0.ready.pop_front().map(|item| Ok(item.key)))
     }
 }
 
@@ -114,20 +113,13 @@ impl Stream for Keys {
 #[derive(Debug)]
 pub struct Items {
     listing: Listing,
-    /// Of the values that their owners have left out. A read returns `None` if its key was deleted meanwhile.
-    fetching: JoinSet<Result<Option<(Bytes, Value)>, ChordError>>,
+    reads: Reads,
 }
 
 impl Items {
     /// The next key and its value; `None` at the end. Items can follow an error. Cancel safe.
     pub async fn next(&mut self) -> Option<Result<(Bytes, Value), ChordError>> {
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
-    }
-
-    fn fetch(&mut self, key: Bytes) {
-        let socket = self.listing.walk.socket.known();
-        let read = async move { Ok(socket.get(&key).await?.map(|value| (key, value))) };
-        self.fetching.spawn_on(read, self.listing.walk.socket.mesh().node().runtime());
     }
 }
 
@@ -136,20 +128,26 @@ impl Stream for Items {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
-            let mut is_listing = false;
-            while self.fetching.len() < AT_ONCE {
+            let mut is_listing;
+            loop {
                 is_listing = self.listing.poll_fill(cx)?.is_pending();
-                match self.listing.ready.pop_front() {
-                    Some((key, Some(entry))) => return Poll::Ready(Some(Ok((key, entry.value)))),
-                    Some((key, None)) => self.fetch(key),
+                let Self { listing, reads } = &mut *self;
+                match listing
+                    .ready
+                    .pop_front_if(|item| item.entry.is_some() || reads.has_room_for(item))
+                {
+                    Some(Listed { key, entry: Some(entry), .. }) => {
+                        return Poll::Ready(Some(Ok((key, entry.value))));
+                    }
+                    Some(item) => reads.push(item),
                     None => break,
                 }
             }
-            let Some(read) = ready!(self.fetching.poll_join_next(cx)) else {
+            let Some(read) = ready!(self.reads.poll_next(cx)) else {
                 return if is_listing { Poll::Pending } else { Poll::Ready(None) };
             };
-            if let Some(item) = outcome(read)? {
-                return Poll::Ready(Some(Ok(item)));
+            if let (key, Some(entry)) = read? {
+                return Poll::Ready(Some(Ok((key, entry.value))));
             }
         }
     }

@@ -26,13 +26,17 @@ impl ChordSocket {
     /// # Errors
     /// As [`get`](Self::get), for the first that fails.
     pub async fn page(&self, after: Option<&[u8]>) -> Result<Page, ChordError> {
-        pages::page(self, after, 512).await
+        pages::page(self, after, 512, PAGE_BYTES).await
     }
 
-    /// As [`page`](Self::page), with up to 4,096 items. Each page costs two round trips.
+    /// As [`page`](Self::page), with up to 4,096 items and about `max_bytes`. Each page costs two to four round trips.
     #[doc(hidden)]
-    pub async fn long_page(&self, after: Option<&[u8]>) -> Result<Page, ChordError> {
-        pages::page(self, after, 4_096).await
+    pub async fn long_page(
+        &self,
+        after: Option<&[u8]>,
+        max_bytes: usize,
+    ) -> Result<Page, ChordError> {
+        pages::page(self, after, 4_096, max_bytes.max(PAGE_BYTES)).await
     }
 
     /// Writes an exported item, as [`set`](Self::set) does. A [signed](Signed) record stays valid,
@@ -107,4 +111,5 @@ impl ChordSocket {
     }
 }
 
+const PAGE_BYTES: usize = 256 << 10;
 const RETRIES: usize = 2;

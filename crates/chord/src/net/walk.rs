@@ -54,12 +54,20 @@ pub(crate) enum Query {
 /// The answer of one owner.
 #[derive(Debug, Default)]
 pub(crate) struct Part {
-    /// Those without an entry have to be read, if their values are needed.
-    pub(crate) items: Vec<(Bytes, Option<Entry>)>,
+    pub(crate) items: Vec<Listed>,
     /// Only for [`Query::Count`].
     pub(crate) count: u64,
     /// See [`SortedKeys::until`].
     pub(crate) until: Option<Bytes>,
+}
+
+/// A key of a part. One without an entry has to be read, if its value is needed.
+#[derive(Debug)]
+pub(crate) struct Listed {
+    pub(crate) key: Bytes,
+    pub(crate) entry: Option<Entry>,
+    /// The bytes of a value that has to be read, if the owner has named them.
+    pub(crate) size: Option<usize>,
 }
 
 /// A single task. It ends with `None` if it has to wait for its turn.
@@ -175,11 +183,14 @@ fn part_of(event: ChordEvent) -> Result<(Part, Option<NodeId>), ChordError> {
         }
         ChordEvent::Listed { result, .. } => {
             let (keys, next) = result?;
-            let items = keys.into_iter().map(|key| (key, None)).collect();
+            let items =
+                keys.into_iter().map(|key| Listed { key, entry: None, size: None }).collect();
             Ok((Part { items, ..Part::default() }, next))
         }
         ChordEvent::Sorted { result, .. } => {
-            let SortedKeys { items, until, next } = result?;
+            let SortedKeys { items, until, next, sizes } = result?;
+            let listed = |(key, entry)| Listed { size: sizes.get(&key).copied(), key, entry };
+            let items = items.into_iter().map(listed).collect();
             Ok((Part { items, until, count: 0 }, next))
         }
         _ => Err(Stopped.into()),
@@ -194,7 +205,7 @@ pub(crate) fn outcome<T>(task: Result<Result<T, ChordError>, JoinError>) -> Resu
     })
 }
 
-/// Concurrent reads of one iteration, or writes of one update.
+/// Concurrent reads of values of an unknown size, or writes of one update.
 pub(crate) const AT_ONCE: usize = 32;
 const AHEAD: usize = 16;
 /// A part with values has up to 224 KiB.

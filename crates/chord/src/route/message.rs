@@ -143,6 +143,8 @@ pub(crate) struct Item {
     pub(crate) key: Bytes,
     pub(crate) value: Option<RawValue>,
     pub(crate) expiry: Option<Expiry>,
+    /// The bytes of a value that is left out.
+    pub(crate) size: Option<u64>,
 }
 
 /// What a write does.
@@ -331,7 +333,7 @@ impl Route {
 }
 
 wire_struct!(Order { after, limit });
-wire_struct!(Item { key, value, expiry });
+wire_struct!(Item { key, value, expiry; size });
 wire_struct!(Request { route, to, op });
 wire_struct!(Route { number, is_retry, hops });
 wire_struct!(Reply { route, address, answer });

@@ -29,8 +29,9 @@ pub(super) fn keys(permit: &Permit<'_>, from: NodeId, prefix: &[u8]) -> Answer {
 pub(super) fn items(cx: &Cx<'_>, permit: &Permit<'_>, from: NodeId, prefix: &[u8]) -> Answer {
     let (mut items, mut bytes) = (Vec::new(), 0);
     let next = walk(permit, from, prefix, |key, held| {
-        // Values that are left out count too, because the client reads only some of them for a page.
-        bytes += ITEM_BYTES + held.size().min(key.len() + Op::SMALL);
+        let length = held.size().saturating_sub(key.len());
+        // A small value counts even if it is still on the disk: the next answer loads those that follow.
+        bytes += ITEM_BYTES + key.len() + if length <= Op::SMALL { length } else { 0 };
         items.push(item(cx, permit, key, held));
         items.len() < MAX_KEYS && bytes < PAGE_BYTES
     });
@@ -108,7 +109,9 @@ fn item(cx: &Cx<'_>, permit: &Permit<'_>, key: &[u8], held: Held<'_>) -> Item {
         || expiry.is_some_and(|expiry| expiry.has_passed(cx.mesh.network_time(cx.now)))
         || needs_confirmation(permit, held.slot(), held.version());
     let value = permit.store().peek(held).filter(|value| value.len() <= Op::SMALL && !needs_read);
-    Item { key: Bytes::copy_from_slice(key), value, expiry }
+    let size =
+        if value.is_none() { Some(held.size().saturating_sub(key.len()) as u64) } else { None };
+    Item { key: Bytes::copy_from_slice(key), value, expiry, size }
 }
 
 /// How many of so many keys a range has, with room for chance.

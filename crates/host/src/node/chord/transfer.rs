@@ -12,6 +12,7 @@ use rs2p_control::error::Error;
 use rs2p_control::export::Record;
 
 use super::ChordNode;
+use crate::budget;
 use crate::classify::classify;
 use crate::node::dictionary::{Outcome, Page, Transfer};
 
@@ -19,7 +20,9 @@ use crate::node::dictionary::{Outcome, Page, Transfer};
 impl Transfer for ChordNode {
     async fn page(&self, after: Option<&[u8]>, force: bool) -> Result<Page, Error> {
         let socket = if force { self.socket.known() } else { self.socket.clone() };
-        let page = socket.long_page(after).await.map_err(|it| self.refused(it))?;
+        // 8 MiB, unless memory is short. An answer costs several times its values.
+        let max_bytes = budget::page() / 6;
+        let page = socket.long_page(after, max_bytes).await.map_err(|it| self.refused(it))?;
         let records = page.items.into_iter().map(|(key, value)| {
             // An export has whole seconds, and a value never ends early.
             let seconds = page.expiries.get(&key).map(|time| time.as_millis().div_ceil(1_000));
