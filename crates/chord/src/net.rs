@@ -9,6 +9,7 @@ mod dictionary;
 mod disk;
 mod error;
 mod expiry;
+mod import;
 mod lock;
 mod memory;
 mod pace;

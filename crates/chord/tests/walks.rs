@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::net::sim::{self, Sim};
-use rs2p_chord::{ChordSocket, Partition, Value};
+use rs2p_chord::{ChordSocket, Partition, Value, WriteOptions};
 use tokio::time::{Instant, sleep};
 
 const ROUND_TRIP: Duration = Duration::from_millis(200);
@@ -135,4 +135,38 @@ fn listings_read_large_values_by_the_megabyte() {
             assert!(exporting <= most && copying <= most && sorting <= 16.0);
         });
     }
+}
+
+fn to_import(items: impl IntoIterator<Item = (Bytes, Value)>) -> Vec<(Bytes, Value, WriteOptions)> {
+    items.into_iter().map(|(key, value)| (key, value, WriteOptions::new())).collect()
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn an_import_has_a_thousand_writes_in_flight_and_keeps_the_order_of_each_key() {
+    sim::run(1, async |sim| {
+        let members = ring(&sim, &BTreeMap::new()).await;
+        let mut all = items("item/", 2_000, |_| 100);
+        let repeated = (0..3).map(|number| (Bytes::from("item/999"), Value::from(number)));
+        let batch = to_import(all.clone().into_iter().chain(repeated.clone()));
+        all.extend(repeated);
+        let (importing, results) = round_trips("import", members[1].import_all(batch)).await;
+        assert_eq!(results.iter().flatten().count(), 2_003);
+        assert_eq!(members[2].copy().await.unwrap(), all);
+        assert!(importing <= 14.0);
+    });
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn an_import_that_fails_reports_each_write_that_has_begun() {
+    sim::run(1, async |sim| {
+        let members = ring(&sim, &BTreeMap::new()).await;
+        let mut batch = to_import(items("item/", 1_000, |_| 1_000));
+        batch[10].1 = Value::Nil;
+        let results = members[1].import_all(batch).await;
+        assert_eq!(results.iter().position(Result::is_err), Some(10));
+        assert!(results.len() < 300);
+        assert_eq!(members[2].len().await.unwrap(), results.len() - 1);
+    });
 }

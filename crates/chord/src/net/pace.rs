@@ -12,6 +12,7 @@ use tokio::time::Instant;
 #[derive(Debug, Default)]
 pub(crate) struct Paces {
     pub(super) reads: Pace,
+    pub(super) writes: Pace,
 }
 
 #[derive(Debug, Default)]

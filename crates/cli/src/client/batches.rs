@@ -4,6 +4,7 @@ use std::io::Read;
 
 use rs2p_control::export::Line;
 use rs2p_control::line::MAX_LINE;
+use rs2p_host::cost;
 use rs2p_host::streams::text::Lines;
 
 /// The batches of a file. An error is the last item, and follows all records before it.
@@ -15,6 +16,8 @@ pub(super) struct Batches<R> {
     is_empty: bool,
     is_done: bool,
     error: Option<String>,
+    /// A record that had no room in the last batch, with the number of its line.
+    deferred: Option<(u64, String)>,
 }
 
 /// Records for one command.
@@ -33,11 +36,23 @@ pub(super) struct Batch {
 impl<R: Read> Batches<R> {
     pub(super) fn new(input: R) -> Self {
         let lines = Lines::new(input, LONGEST_LINE);
-        Self { lines, open: 0, announced: None, is_empty: true, is_done: false, error: None }
+        Self {
+            lines,
+            open: 0,
+            announced: None,
+            is_empty: true,
+            is_done: false,
+            error: None,
+            deferred: None,
+        }
     }
 
     fn fill(&mut self, batch: &mut Batch) -> Result<(), String> {
-        let mut bytes = 0;
+        if let Some(record) = self.deferred.take() {
+            batch.records.push(record);
+            return Ok(());
+        }
+        let mut total = 0;
         while let Some(text) = self.lines.next().map_err(|error| error.to_string())? {
             if !text.trim().is_empty() {
                 self.is_empty = false;
@@ -48,12 +63,19 @@ impl<R: Read> Batches<R> {
                         self.announced = Some(records.saturating_add(self.announced.unwrap_or(0)));
                     }
                     Line::Record(_) => {
-                        bytes += text.len();
-                        batch.records.push((self.lines.number(), text));
+                        let cost = cost::of_json(text.as_bytes());
+                        let record = (self.lines.number(), text);
+                        // With a full batch, such a line could be over the limit of a command.
+                        if cost > MAX_COST && !batch.records.is_empty() {
+                            self.deferred = Some(record);
+                            return Ok(());
+                        }
+                        total += cost;
+                        batch.records.push(record);
                     }
                 }
             }
-            if batch.records.len() == RECORDS || bytes >= BYTES || self.lines.is_drained() {
+            if batch.records.len() == RECORDS || total >= MAX_COST || self.lines.is_drained() {
                 return Ok(());
             }
         }
@@ -86,10 +108,26 @@ impl<R: Read> Iterator for Batches<R> {
 }
 
 const RECORDS: usize = 1_024;
-const BYTES: usize = 256 << 10;
+/// The node's memory for a batch: about 2 MiB of text, and less if its values have many items.
+const MAX_COST: usize = 10 << 20;
 
-/// Leaves room for the rest of the batch.
-const LONGEST_LINE: usize = MAX_LINE - 4 * BYTES;
+/// Leaves room for the rest of the command.
+const LONGEST_LINE: usize = MAX_LINE - (1 << 20);
 
 const TRUNCATED: &str = "the export is truncated, because its last line {\"export\":\"end\",..} is \
                          missing: export again, or delete its first line to import this part";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_has_megabytes_and_a_very_long_line_goes_alone() {
+        let line = |bytes| format!("{{\"key\":\"k\",\"value\":\"{}\"}}\n", "x".repeat(bytes));
+        let text = [500_000, 500_000, 2_200_000, 10].map(line).concat();
+        let numbers = |batch: Batch| Vec::from_iter(batch.records.iter().map(|record| record.0));
+        let mut batches = Vec::from_iter(Batches::new(text.as_bytes()).flatten().map(numbers));
+        batches.retain(|numbers| !numbers.is_empty());
+        assert_eq!(batches, [vec![1, 2], vec![3], vec![4]]);
+    }
+}

@@ -1,10 +1,8 @@
 //! Export, import and backup of a ring.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
-use futures_util::{FutureExt as _, StreamExt as _, stream};
 use rs2p_base::Time;
 use rs2p_chord::WriteOptions;
 use rs2p_control::command::Flags;
@@ -38,39 +36,32 @@ impl Transfer for ChordNode {
     ) -> Result<Vec<Result<Outcome, Error>>, Error> {
         let chord = self.chord().ok_or_else(|| Error::failed("the node has stopped"))?;
         let now = chord.with(|_, cx| cx.network_time()).map_err(classify)?;
-        let has_failed = &AtomicBool::new(false);
-        // Writes that have begun are waited for, so that the outcomes are complete.
-        let begun = records.iter().take_while(|_| !has_failed.load(Ordering::Relaxed));
-        let writes = stream::iter(begun).map(|record| async move {
-            let outcome = self.import_record(record, flags, now).await;
-            has_failed.fetch_or(outcome.is_err(), Ordering::Relaxed);
-            outcome
+        let is_expired = |record: &Record| record.expiry.is_some_and(|expiry| expiry <= now);
+        let items = records.iter().filter(|record| !is_expired(record)).map(|record| {
+            let options = match record.expiry {
+                Some(expiry) if !flags.drop_expiry => WriteOptions::new().expire_at(expiry),
+                _ => WriteOptions::new(),
+            };
+            (record.key.clone(), record.value.clone(), options)
         });
-        Ok(writes.buffered(AT_ONCE).collect().boxed().await)
+        let mut results = self.socket.import_all(items.collect()).await.into_iter();
+        let mut outcomes = Vec::new();
+        for record in records {
+            if is_expired(record) {
+                outcomes.push(Ok(Outcome::Expired));
+                continue;
+            }
+            outcomes.push(match results.next() {
+                Some(Ok(Some(_))) => Ok(Outcome::Written),
+                Some(Ok(None)) => Ok(Outcome::Unchanged),
+                Some(Err(error)) => Err(self.refused(error)),
+                None => break,
+            });
+        }
+        Ok(outcomes)
     }
 
     async fn backup(&self, path: &Path) -> Result<u64, Error> {
         self.socket.backup(path).await.map_err(classify)
     }
 }
-
-impl ChordNode {
-    async fn import_record(
-        &self,
-        Record { key, value, expiry }: &Record,
-        flags: Flags,
-        now: Time,
-    ) -> Result<Outcome, Error> {
-        let options = match *expiry {
-            Some(expiry) if expiry <= now => return Ok(Outcome::Expired),
-            Some(expiry) if !flags.drop_expiry => WriteOptions::new().expire_at(expiry),
-            _ => WriteOptions::new(),
-        };
-        let written =
-            self.socket.import_with(key, value, options).await.map_err(|it| self.refused(it))?;
-        Ok(if written.is_some() { Outcome::Written } else { Outcome::Unchanged })
-    }
-}
-
-/// Concurrent writes. They share the disk syncs of their replicas.
-const AT_ONCE: usize = 64;
