@@ -170,3 +170,23 @@ fn an_import_that_fails_reports_each_write_that_has_begun() {
         assert_eq!(members[2].len().await.unwrap(), results.len() - 1);
     });
 }
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_member_that_knows_the_holder_renews_by_token_in_two_round_trips() {
+    sim::run(1, async |sim| {
+        let members = ring(&sim, &BTreeMap::new()).await;
+        let guard = members[0].lock("job", Duration::from_secs(30)).await.unwrap();
+        let token = guard.token();
+        guard.abandon();
+        for member in &members[1..] {
+            assert!(member.renew_lock("job", token).await.unwrap().is_some());
+        }
+        for member in &members {
+            let (took, until) = round_trips("renewal", member.renew_lock("job", token)).await;
+            assert!(until.unwrap().is_some() && took < 2.5);
+        }
+        assert!(members[0].release_lock("job", token).await.unwrap());
+        assert_eq!(members[1].renew_lock("job", token).await.unwrap(), None);
+    });
+}

@@ -1,7 +1,8 @@
 //! Renews or releases a lock for a holder that knows only its name and token, whichever node has requested it.
 //!
 //! The node reads the record of the lock, and takes the step with the ticket that it finds there. The owner checks the
-//! ticket again, so the step cannot affect a later holder.
+//! ticket again, so the step cannot affect a later holder. The node remembers the ticket, so that the next renewal
+//! needs no read: on a busy line, each message can wait behind a large value.
 //!
 //! A release needs nothing else from the record, so it first lets the owner compare the token. Owners of 0.1.3 decline
 //! that as they decline a wrong token. Only then does the node read.
@@ -25,6 +26,15 @@ use crate::space::{Expiry, Slot, Table, lock_key};
 pub(crate) struct ByToken {
     /// By the number of their call.
     running: BTreeMap<u64, Operation>,
+    /// The last holder of each lock that this node has handed out or renewed.
+    known: BTreeMap<Slot, Holder>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Holder {
+    pub(super) ticket: Ticket,
+    pub(super) token: u64,
+    pub(super) lease: Duration,
 }
 
 #[derive(Debug)]
@@ -40,6 +50,10 @@ struct Operation {
 #[derive(Clone, Copy, Debug)]
 enum Stage {
     ReleaseByToken,
+    /// A renewal with the ticket that this node remembers. A confirmation gives the holder this deadline.
+    RenewalFromMemory {
+        until: Time,
+    },
     Read,
     /// The step with the holder's ticket. A confirmation gives the holder this deadline.
     Step {
@@ -61,16 +75,29 @@ impl ByToken {
             return Err(LockError::TooManyWaiters);
         }
         let (request, name) = (cx.mesh.request_id(), Bytes::copy_from_slice(name));
+        let slot = slot_of(&name);
         let (op, stage) = if step == LockStep::Release {
+            self.known.remove(&slot);
             // The record notes the release as a write of this client, so it differs from the node's other writers.
             let ticket = Ticket { client: cx.incarnation ^ 4, number: request.0 };
             (lock_op(&name, ticket, step, Some(token)), Stage::ReleaseByToken)
+        } else if let Some(holder) = self.known.get(&slot).filter(|holder| holder.token == token) {
+            let until = deadline(cx.now, holder.lease);
+            (lock_op(&name, holder.ticket, step, None), Stage::RenewalFromMemory { until })
         } else {
             (read_op(&name), Stage::Read)
         };
         let call = calls.start(cx, Caller::Client, op, cx.config.timeout);
         self.running.insert(call, Operation { request, name, token, step, stage });
         Ok(request)
+    }
+
+    pub(super) fn remember(&mut self, name: &[u8], holder: Holder) {
+        if self.known.len() >= MAX_KNOWN {
+            // Most of these locks have ended. The others return with their next renewal.
+            self.known.clear();
+        }
+        self.known.insert(slot_of(name), holder);
     }
 
     pub(super) fn has_made(&self, call: &Completed) -> bool {
@@ -82,17 +109,25 @@ impl ByToken {
         let Operation { request, token, step, stage, .. } = operation;
         let (held, left) = (LockAnswer::Held { token }, call.deadline.since(cx.now));
         let state = match stage {
-            Stage::ReleaseByToken => match answer_of(cx, call.result) {
-                Ok(answer) if answer == held => LockState::Ended,
-                Ok(_) => {
-                    let call = calls.start(cx, Caller::Client, read_op(&operation.name), left);
-                    self.running.insert(call, Operation { stage: Stage::Read, ..operation });
-                    return;
+            Stage::ReleaseByToken | Stage::RenewalFromMemory { .. } => {
+                match answer_of(cx, call.result) {
+                    Ok(answer) if answer == held => match stage {
+                        Stage::RenewalFromMemory { until } => LockState::Held { token, until },
+                        _ => LockState::Ended,
+                    },
+                    Ok(_) => {
+                        let call = calls.start(cx, Caller::Client, read_op(&operation.name), left);
+                        self.running.insert(call, Operation { stage: Stage::Read, ..operation });
+                        return;
+                    }
+                    Err(error) => LockState::Failed(error),
                 }
-                Err(error) => LockState::Failed(error),
-            },
+            }
             Stage::Read => match holder_in(cx, call, token) {
                 Ok(Some((ticket, lease))) => {
+                    if step == LockStep::Renew {
+                        self.remember(&operation.name, Holder { ticket, token, lease });
+                    }
                     let op = lock_op(&operation.name, ticket, step, None);
                     let call = calls.start(cx, Caller::Client, op, left);
                     let stage = Stage::Step { until: deadline(cx.now, lease) };
@@ -119,8 +154,11 @@ fn read_op(name: &[u8]) -> Op {
 }
 
 fn lock_op(name: &Bytes, ticket: Ticket, step: LockStep, token: Option<u64>) -> Op {
-    let slot = Slot::of(Table::HOME, &lock_key(name));
-    Op::Lock { slot, name: name.clone(), ticket, step, token }
+    Op::Lock { slot: slot_of(name), name: name.clone(), ticket, step, token }
+}
+
+fn slot_of(name: &[u8]) -> Slot {
+    Slot::of(Table::HOME, &lock_key(name))
 }
 
 /// The ticket and the lease that a read has found, if the token has the lock.
@@ -146,3 +184,4 @@ fn holder(record: &RawValue, token: u64) -> Option<(Ticket, Duration)> {
 }
 
 const MAX_OPERATIONS: usize = 4_096;
+const MAX_KNOWN: usize = 4_096;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rs2p_base::{Deadlines, RequestId, Time};
 
-use super::by_token::ByToken;
+use super::by_token::{ByToken, Holder};
 use super::{LONGEST_LEASE, POLL, SHORTEST_LEASE, answer_of, check, deadline, unavailable};
 use crate::context::{Cx, Timer};
 use crate::error::Unavailable;
@@ -102,7 +102,17 @@ impl Requests {
 
     pub(crate) fn abandon(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, id: RequestId) {
         match self.state(id) {
-            LockState::Held { .. } | LockState::Lost => self.remove(cx, id),
+            LockState::Held { token, .. } => {
+                // Its holder will probably renew it here, by its token.
+                if let Some(request) = self.requests.get(&id) {
+                    // The owner counts whole milliseconds.
+                    let lease = Duration::from_millis(request.lease.as_millis() as u64);
+                    self.by_token
+                        .remember(&request.name, Holder { ticket: request.ticket, token, lease });
+                }
+                self.remove(cx, id);
+            }
+            LockState::Lost => self.remove(cx, id),
             _ => self.unlock(cx, calls, id),
         }
     }

@@ -427,6 +427,7 @@ fn a_request_that_is_cancelled_while_its_grant_is_under_way_frees_the_lock_at_on
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_release_by_token_tells_whether_it_has_ended_the_lock_whenever_the_owner_crashes() {
+    // The crash comes before, during and after the replication of the release.
     for millis in (0..60).step_by(3) {
         for was_held in [true, false] {
             let (mut net, ring) = ring(3, 19);
