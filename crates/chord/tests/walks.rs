@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::net::sim::{self, Sim};
-use rs2p_chord::{ChordSocket, Partition, Value};
+use rs2p_chord::{ChordSocket, Partition, Value, WriteOptions};
 use tokio::time::{Instant, sleep};
 
 const ROUND_TRIP: Duration = Duration::from_millis(200);
@@ -47,7 +47,7 @@ async fn export(node: &ChordSocket, is_long: bool) -> BTreeMap<Bytes, Value> {
     let (mut all, mut after) = (BTreeMap::new(), None);
     loop {
         let page = if is_long {
-            node.long_page(after.as_deref()).await.unwrap()
+            node.long_page(after.as_deref(), 8 << 20).await.unwrap()
         } else {
             node.page(after.as_deref()).await.unwrap()
         };
@@ -113,5 +113,80 @@ fn pages_have_each_item_once_whatever_the_sizes_of_the_values() {
         assert_eq!(export(&members[1], false).await, all);
         assert_eq!(export(&members[1], true).await, all);
         assert_eq!(members[2].copy().await.unwrap(), all);
+    });
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn listings_read_large_values_by_the_megabyte() {
+    for (count, bytes, most) in [(500, 4_200, 16.0), (400, 50_000, 36.0)] {
+        sim::run(1, async move |sim| {
+            let all = items("item/", count, |_| bytes);
+            let members = ring(&sim, &all).await;
+            let (exporting, exported) = round_trips("export", export(&members[1], true)).await;
+            assert_eq!(exported, all);
+            let (copying, copy) = round_trips("copy", members[2].copy()).await;
+            assert_eq!(copy.unwrap(), all);
+            let (sorting, page) =
+                round_trips("sorted", members[3].sorted_page("", None, 500)).await;
+            let page = page.unwrap();
+            assert!(page.items.len() * bytes < (4 << 20) + bytes);
+            assert_eq!(page.items, Vec::from_iter(all.into_iter().take(page.items.len())));
+            assert!(exporting <= most && copying <= most && sorting <= 16.0);
+        });
+    }
+}
+
+fn to_import(items: impl IntoIterator<Item = (Bytes, Value)>) -> Vec<(Bytes, Value, WriteOptions)> {
+    items.into_iter().map(|(key, value)| (key, value, WriteOptions::new())).collect()
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn an_import_has_a_thousand_writes_in_flight_and_keeps_the_order_of_each_key() {
+    sim::run(1, async |sim| {
+        let members = ring(&sim, &BTreeMap::new()).await;
+        let mut all = items("item/", 2_000, |_| 100);
+        let repeated = (0..3).map(|number| (Bytes::from("item/999"), Value::from(number)));
+        let batch = to_import(all.clone().into_iter().chain(repeated.clone()));
+        all.extend(repeated);
+        let (importing, results) = round_trips("import", members[1].import_all(batch)).await;
+        assert_eq!(results.iter().flatten().count(), 2_003);
+        assert_eq!(members[2].copy().await.unwrap(), all);
+        assert!(importing <= 14.0);
+    });
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn an_import_that_fails_reports_each_write_that_has_begun() {
+    sim::run(1, async |sim| {
+        let members = ring(&sim, &BTreeMap::new()).await;
+        let mut batch = to_import(items("item/", 1_000, |_| 1_000));
+        batch[10].1 = Value::Nil;
+        let results = members[1].import_all(batch).await;
+        assert_eq!(results.iter().position(Result::is_err), Some(10));
+        assert!(results.len() < 300);
+        assert_eq!(members[2].len().await.unwrap(), results.len() - 1);
+    });
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_member_that_knows_the_holder_renews_by_token_in_two_round_trips() {
+    sim::run(1, async |sim| {
+        let members = ring(&sim, &BTreeMap::new()).await;
+        let guard = members[0].lock("job", Duration::from_secs(30)).await.unwrap();
+        let token = guard.token();
+        guard.abandon();
+        for member in &members[1..] {
+            assert!(member.renew_lock("job", token).await.unwrap().is_some());
+        }
+        for member in &members {
+            let (took, until) = round_trips("renewal", member.renew_lock("job", token)).await;
+            assert!(until.unwrap().is_some() && took < 2.5);
+        }
+        assert!(members[0].release_lock("job", token).await.unwrap());
+        assert_eq!(members[1].renew_lock("job", token).await.unwrap(), None);
     });
 }
