@@ -35,8 +35,12 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("crates/sync/src/", "context", "replica"),
 ];
 
-/// A type that `mesh/src/net/mod.rs` defines for all its modules.
-const HOSTING: &str = "Hosting";
+/// Names that the parent module of a directory defines for all its modules.
+const OF_PARENTS: &[(&str, &str)] = &[
+    ("crates/bytestag/src/net/fetch/", "Fetched"),
+    ("crates/cli/src/", "http"),
+    ("crates/mesh/src/net/", "Hosting"),
+];
 
 /// For each module, the names that it uses, each with the file and line of its first use.
 type Graph = BTreeMap<String, BTreeMap<String, (String, usize)>>;
@@ -82,7 +86,7 @@ fn graph_of(directory: &str, files: &[String], text: impl Fn(&str) -> Option<Str
             let code = code.replace("$crate::", "");
             for used in code.split(&prefix).skip(1).flat_map(first_names) {
                 if used != module
-                    && used != HOSTING
+                    && !OF_PARENTS.contains(&(directory, used))
                     && !EXCEPTIONS.contains(&(directory, module, used))
                 {
                     uses.entry(used.to_owned()).or_insert_with(|| (file.clone(), number));
