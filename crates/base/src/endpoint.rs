@@ -387,7 +387,7 @@ mod tests {
         ) {
             let (kind, encoding, limits) = (MainFlag::Whisper, IdEncoding::Bin, Limits::default());
             let mut writer = MessageWriter::new(kind, encoding, "2sei", 1, endpoints.len());
-            endpoints.iter().for_each(|endpoint| endpoint.write(&mut writer));
+            for endpoint in &endpoints { endpoint.write(&mut writer); }
             let written = writer.finish(&limits).unwrap();
             let values: Vec<Value> = endpoints.iter().map(Endpoint::to_value).collect();
             let encoded = Message::encode(kind, encoding, "2sei", 1, &values, &limits).unwrap();

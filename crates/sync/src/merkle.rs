@@ -358,7 +358,9 @@ mod tests {
 
     fn tree(items: &[Item]) -> Tree {
         let mut tree = Tree::default();
-        items.iter().for_each(|item| insert(&mut tree, item));
+        for item in items.iter() {
+            insert(&mut tree, item);
+        }
         tree
     }
 
@@ -399,7 +401,7 @@ mod tests {
             // With others that come and go, in another order, and hashed in between.
             let mut detour = tree(&others);
             detour.hash(Part::ALL);
-            items.iter().for_each(|item| insert(&mut detour, item));
+            for item in items.iter() { insert(&mut detour, item); }
             detour.hash(Part::ALL);
             for other in &others {
                 if !items.iter().any(|it| (it.position, &it.key) == (other.position, &other.key)) {

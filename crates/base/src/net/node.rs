@@ -140,8 +140,9 @@ impl NodeBuilder {
         listeners.extend(others);
         let sockets = datagrams.iter().map(|(socket, _)| socket.clone()).collect();
         let signed_for = config.signed_for.clone();
-        let verification =
-            verifier.zip(signed_for).map(|(it, context)| Verification::new(it, context));
+        let verification = verifier
+            .zip(signed_for)
+            .map(|(verifier, context)| Verification::new(verifier, context));
         let driver = TypedDriver::new(machine, transport, sockets, config, verification);
         spawn_tasks(&driver.any, listeners, datagrams);
         // The machine can have outputs from the start.

@@ -102,14 +102,18 @@ impl Compact {
         if !Self::is_one(datagram) || datagram.len() > MAX_DATAGRAM {
             return None;
         }
-        let it = &mut Reader(datagram);
-        let [_, kind] = it.array()?;
-        let (request_id, token, sender) = (it.key()?, it.u64()?, it.key()?);
+        let reader = &mut Reader(datagram);
+        let [_, kind] = reader.array()?;
+        let (request_id, token, sender) = (reader.key()?, reader.u64()?, reader.key()?);
         let body = match kind {
-            QUERY => Body::Query { is_client: it.flag()?, time: it.i64()?, query: it.query()? },
-            _ => Body::Report(it.report()?),
+            QUERY => Body::Query {
+                is_client: reader.flag()?,
+                time: reader.i64()?,
+                query: reader.query()?,
+            },
+            _ => Body::Report(reader.report()?),
         };
-        it.0.is_empty().then_some(Self { request_id, token, sender, body })
+        reader.0.is_empty().then_some(Self { request_id, token, sender, body })
     }
 
     pub(crate) fn write(&self) -> Bytes {

@@ -288,7 +288,9 @@ mod tests {
     #[test]
     fn memory_is_bounded() {
         let mut peers = Peers::default();
-        (0..=MAX_PEERS as u16 + 9).for_each(|port| peers.on_overdue(at(port)));
+        for port in 0..=MAX_PEERS as u16 + 9 {
+            peers.on_overdue(at(port));
+        }
         assert_eq!(peers.by_address.len(), MAX_PEERS);
     }
 }

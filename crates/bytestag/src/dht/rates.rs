@@ -112,7 +112,9 @@ mod tests {
     #[test]
     fn what_was_asked_for_does_not_count() {
         let (mut rates, now) = (Rates::new(10), Time::from_secs(5));
-        (0..100).for_each(|_| rates.expect(now, from(1, 1)));
+        for _ in 0..100 {
+            rates.expect(now, from(1, 1));
+        }
         let taken = (0..200).filter(|_| rates.admits(now, from(1, 1))).count();
         assert_eq!(taken, 110);
     }
@@ -130,7 +132,9 @@ mod tests {
         }
         assert_eq!(taken, 7, "32 each, until twice as many are used as are allowed");
         assert!(rates.admits(Time::from_secs(6), from(1, 1)));
-        (0..1_000).for_each(|_| rates.charge(now, from(2, 1), 1_400));
+        for _ in 0..1_000 {
+            rates.charge(now, from(2, 1), 1_400);
+        }
         assert!(rates.admits(now, from(2, 1)), "pieces of values cost nothing more");
     }
 

@@ -57,7 +57,9 @@ impl Records {
 
     /// Renews the own records in the store as soon as the node has a contact.
     pub(crate) fn resume(&mut self, cx: &Context) {
-        for (_, held) in cx.store.signed().range(&ALL_KEYS).filter(|(_, it)| it.source.is_none()) {
+        for (_, held) in
+            cx.store.signed().range(&ALL_KEYS).filter(|(_, held)| held.source.is_none())
+        {
             self.renewals.set(held.record.key(), Some(cx.now));
         }
     }
@@ -96,7 +98,7 @@ impl Records {
     /// When [`start_due`](Self::start_due) has something to do.
     pub(crate) fn next_due(&self, cx: &Context) -> Option<Time> {
         let is_renewal =
-            |round: &Round| matches!(&round.task, Task::Write(it) if it.request.is_none());
+            |round: &Round| matches!(&round.task, Task::Write(write) if write.request.is_none());
         let has_room =
             || self.rounds.values().filter(|round| is_renewal(round)).count() < RENEWED_AT_ONCE;
         self.renewals.next().filter(|at| !cx.table.is_empty() && (*at > cx.now || has_room()))

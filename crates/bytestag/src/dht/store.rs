@@ -142,7 +142,9 @@ impl Store {
         {
             let terms = match waiter {
                 Waiter::Answer(_, to) => Terms { timeout: ANSWER_WAITS, unproven: Some(to) },
-                Waiter::Transfer(it) => Terms { timeout: READ_TIMEOUT, unproven: it.unproven() },
+                Waiter::Transfer(transfer) => {
+                    Terms { timeout: READ_TIMEOUT, unproven: transfer.unproven() }
+                }
                 _ => Terms { timeout: READ_TIMEOUT, unproven: None },
             };
             return reads.push(now, (id, source), terms, waiter).map(|_| Err(Refusal::Busy));

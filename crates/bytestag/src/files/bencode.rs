@@ -288,7 +288,9 @@ mod tests {
             Bencode::List(values) => {
                 let expected = expected.as_array().unwrap();
                 assert_eq!(values.len(), expected.len(), "{case}");
-                values.iter().zip(expected).for_each(|(value, of)| assert_is(value, of, case));
+                for (value, of) in values.iter().zip(expected) {
+                    assert_is(value, of, case);
+                }
             }
             Bencode::Dictionary(members) => {
                 let expected = expected["dict"].as_array().unwrap();

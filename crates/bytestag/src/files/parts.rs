@@ -100,7 +100,7 @@ mod tests {
             part_size in 1_u32..40,
         )| {
             let mut hasher = PartHasher::new(NonZeroU32::new(part_size).unwrap());
-            pieces.iter().for_each(|piece| hasher.update(piece));
+            for piece in &pieces { hasher.update(piece); }
             let whole = pieces.concat();
             let parts = whole.chunks(part_size as usize).map(sha1_of).collect();
             let expected = HashedFile { hash: sha1_of(&whole), parts, size: whole.len() as u64 };

@@ -327,43 +327,10 @@ impl Lifecycle {
         } else {
             self.creation.expire_commands(cx, peers, &self.admission, &self.redials);
         }
-        if let Some(leaving) = &mut self.leaving {
-            replica.note_leaving();
-            let records = replica.store().len();
-            if replica.take_others_progress() || records < leaving.records {
-                leaving.deadline = cx.now + LEAVE_TIMEOUT;
-                leaving.records = records.min(leaving.records);
-            }
-        }
-        let is_alone = || is_alone(peers);
         if self.seeds.is_some() && peers.members().next().is_some() {
             self.seeds = None;
         }
-        let handed_over =
-            if self.is_leaving() && is_alone() { legacy.hand_over_all() } else { None };
-        if handed_over == Some(true) {
-            replica.clear();
-        }
-        if let Some(left) = self.leaving.take_if(|leaving| {
-            replica.is_dispensable(cx.now) || handed_over.is_some() || cx.now >= leaving.deadline
-        }) {
-            let is_voter = if is_alone() {
-                replica.shares_its_range(cx.id)
-            } else {
-                !replica.is_dispensable(cx.now)
-            };
-            let lost = match replica.store().len() {
-                0 if is_voter && self.is_consistent() => 1,
-                records => records,
-            };
-            tracing::info!(not_handed_over = lost, "left the ring");
-            replica.resign(cx.id);
-            cx.events.extend(
-                left.requests
-                    .into_iter()
-                    .map(|request| ChordEvent::Left { request: Some(request), lost }),
-            );
-        }
+        self.review_departure(cx, peers, replica, legacy);
         if self.leaving.is_some() {
             return cx.wake(Timer::Leave, HAND_OFF_EVERY);
         }
@@ -386,6 +353,7 @@ impl Lifecycle {
             || replica.is_recovering()
             || cx.counts.leases > 0
                 && replica.known_groups(Range::WHOLE).iter().all(|group| *group == [cx.id]);
+        let is_alone = || is_alone(peers);
         // Options that differ from those of the peers are more likely a mistake than a new ring.
         let is_misplaced = || matches!(self.obstacle(peers), NotServing::OtherRing(_));
         let (has_history, is_consistent) = (replica.has_history(), self.is_consistent());
@@ -413,6 +381,50 @@ impl Lifecycle {
         } else if !member.is_joining() && !self.awaits_disk {
             member.join();
             cx.wake(Timer::Locate, Duration::ZERO);
+        }
+    }
+
+    /// Ends an `unjoin` once the ring no longer needs this node, or its time is up.
+    fn review_departure(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &Peers,
+        replica: &mut Replica,
+        legacy: &mut Legacy,
+    ) {
+        if let Some(leaving) = &mut self.leaving {
+            replica.note_leaving();
+            let records = replica.store().len();
+            if replica.take_others_progress() || records < leaving.records {
+                leaving.deadline = cx.now + LEAVE_TIMEOUT;
+                leaving.records = records.min(leaving.records);
+            }
+        }
+        let is_alone = || is_alone(peers);
+        let handed_over =
+            if self.is_leaving() && is_alone() { legacy.hand_over_all() } else { None };
+        if handed_over == Some(true) {
+            replica.clear();
+        }
+        if let Some(left) = self.leaving.take_if(|leaving| {
+            replica.is_dispensable(cx.now) || handed_over.is_some() || cx.now >= leaving.deadline
+        }) {
+            let is_voter = if is_alone() {
+                replica.shares_its_range(cx.id)
+            } else {
+                !replica.is_dispensable(cx.now)
+            };
+            let lost = match replica.store().len() {
+                0 if is_voter && self.is_consistent() => 1,
+                records => records,
+            };
+            tracing::info!(not_handed_over = lost, "left the ring");
+            replica.resign(cx.id);
+            cx.events.extend(
+                left.requests
+                    .into_iter()
+                    .map(|request| ChordEvent::Left { request: Some(request), lost }),
+            );
         }
     }
 

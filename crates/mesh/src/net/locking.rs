@@ -115,8 +115,7 @@ impl<P: LockProtocol> Handle<P> {
 
     async fn next_phase(&self, id: RequestId, known: LockPhase) -> Result<LockPhase, P::Error> {
         let concerns = move |event: &NodeEvent<AnyEvent>| {
-            let is_own =
-                matches!(event, NodeEvent::Protocol(it) if Protocols::completes(it) == Some(id));
+            let is_own = matches!(event, NodeEvent::Protocol(inner) if Protocols::completes(inner) == Some(id));
             (is_own || !P::COMPLETES_PHASES).then_some(())
         };
         let latest = StreamConfig { events: 1, ..StreamConfig::default() };

@@ -29,6 +29,7 @@ fn many_networks_without_faults_lose_nothing() {
     run(first.parse().unwrap()..end.parse().unwrap());
 }
 
+#[expect(clippy::print_stdout, reason = "a failure shows what its seed has drawn")]
 fn run(seeds: Range<u64>) {
     let fails = |seed: &u64| {
         let plan = Plan::draw(*seed);

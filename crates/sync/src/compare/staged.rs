@@ -70,7 +70,9 @@ mod tests {
             if number.is_multiple_of(3) { message.into_verified() } else { message }
         };
         let mut staged = Staged::default();
-        (0..300).for_each(|number| staged.push(&message(number)));
+        for number in 0..300 {
+            staged.push(&message(number));
+        }
         for expected in (0..300).map(message) {
             let found = staged.pop().unwrap();
             assert!(found.body() == expected.body());

@@ -143,20 +143,25 @@ impl Message {
         let head =
             |kind, round: &Round| vec![LOCKS, kind, round.lock, round.instance, round.number];
         let (numbers, binaries) = match self {
-            Self::Ticket(it) | Self::Ask(it, _) => {
-                let mut numbers = head(u64::from(matches!(self, Self::Ask(..))), &it.round);
-                numbers.extend([it.stage as u64, it.turn, it.token, it.lease.as_millis() as u64]);
-                let mut binaries = vec![it.node.to_bytes().to_vec()];
+            Self::Ticket(ticket) | Self::Ask(ticket, _) => {
+                let mut numbers = head(u64::from(matches!(self, Self::Ask(..))), &ticket.round);
+                numbers.extend([
+                    ticket.stage as u64,
+                    ticket.turn,
+                    ticket.token,
+                    ticket.lease.as_millis() as u64,
+                ]);
+                let mut binaries = vec![ticket.node.to_bytes().to_vec()];
                 if let Self::Ask(_, awaited) = self {
                     binaries.push(write_nodes(awaited));
                 }
                 (numbers, binaries)
             }
             Self::Ack(round) => (head(2, round), Vec::new()),
-            Self::Answer(round, it) => {
+            Self::Answer(round, answer) => {
                 let mut numbers = head(3, round);
-                numbers.extend([it.is_denied.into(), it.is_mixed.into(), it.highest]);
-                (numbers, vec![write_nodes(&it.reached), write_nodes(&it.missing)])
+                numbers.extend([answer.is_denied.into(), answer.is_mixed.into(), answer.highest]);
+                (numbers, vec![write_nodes(&answer.reached), write_nodes(&answer.missing)])
             }
             Self::Goodbye(peers) => (vec![LOCKS, 4], vec![write_nodes(peers)]),
         };

@@ -71,7 +71,8 @@ pub(crate) fn is_well_formed(key: &[u8], record: &Record) -> bool {
 
 /// The entries of a value; none unless it is a map.
 pub(crate) fn entries_of(map: &RawValue) -> impl Iterator<Item = (Element<'_>, Element<'_>)> {
-    let mut elements = if let Element::Map(it) = map.element() { Some(it) } else { None };
+    let mut elements =
+        if let Element::Map(elements) = map.element() { Some(elements) } else { None };
     std::iter::from_fn(move || elements.as_mut().and_then(|rest| rest.next().zip(rest.next())))
 }
 

@@ -158,7 +158,9 @@ impl History {
     fn outcome(mut self) -> Option<usize> {
         let count = self.held.len();
         for _ in 0..count {
-            (1..count).for_each(|node| self.compare(node - 1, node));
+            for node in 1..count {
+                self.compare(node - 1, node);
+            }
         }
         assert!(self.held.iter().all(|write| *write == self.held[0]));
         self.held[0]
@@ -193,7 +195,7 @@ proptest! {
         steps in vec(step(), 1..20),
     ) {
         let mut history = History::new(leasing, &ahead);
-        steps.iter().for_each(|step| history.apply(step));
+        for step in &steps { history.apply(step); }
         let events = history.events.clone();
         let outcome = history.outcome();
         prop_assert_eq!(outcome.is_some(), !events.is_empty());

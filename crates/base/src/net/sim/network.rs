@@ -250,7 +250,7 @@ impl<T> Ports<T> {
             return exact;
         }
         let wildcards =
-            self.bound.iter().filter(|(at, it)| it.is_wildcard && at.port() == to.port());
+            self.bound.iter().filter(|(at, bound)| bound.is_wildcard && at.port() == to.port());
         let ports = wildcards.map(|(_, port)| port);
         ports.min_by_key(|port| (port.queue().is_none(), port.host != from)).or(exact)
     }

@@ -224,12 +224,14 @@ mod linux {
             // The routes choose the interface of an answer.
             for message in received.cmsgs()? {
                 match message {
-                    ControlMessageOwned::UdpGroSegments(it) => segments = usize::try_from(it).ok(),
-                    ControlMessageOwned::Ipv4PacketInfo(it) => {
-                        self.remember(from, Source::V4(in_pktinfo { ipi_ifindex: 0, ..it }))
+                    ControlMessageOwned::UdpGroSegments(size) => {
+                        segments = usize::try_from(size).ok()
                     }
-                    ControlMessageOwned::Ipv6PacketInfo(it) => {
-                        self.remember(from, Source::V6(in6_pktinfo { ipi6_ifindex: 0, ..it }))
+                    ControlMessageOwned::Ipv4PacketInfo(info) => {
+                        self.remember(from, Source::V4(in_pktinfo { ipi_ifindex: 0, ..info }))
+                    }
+                    ControlMessageOwned::Ipv6PacketInfo(info) => {
+                        self.remember(from, Source::V6(in6_pktinfo { ipi6_ifindex: 0, ..info }))
                     }
                     _ => {}
                 }

@@ -129,7 +129,9 @@ mod tests {
     fn every_seed_has_its_turn_and_lost_contacts_have_half_of_the_places() {
         let seeds = (1..=300).map(|port| at(port).into()).collect();
         let mut book = Bootstrap::new(seeds, IpVersions::V4);
-        (1_000..1_100).for_each(|port| book.note_lost(at(port)));
+        for port in 1_000..1_100 {
+            book.note_lost(at(port));
+        }
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
         let mut tried = std::collections::BTreeSet::new();
         for _ in 0..200 {

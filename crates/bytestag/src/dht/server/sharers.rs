@@ -194,9 +194,13 @@ mod tests {
     fn one_network_takes_three_of_the_eight_places_of_a_key() {
         let mut sharers = Sharers::default();
         sharers.insert(NOW, key(1), node(1, 1));
-        (0..100).for_each(|host| sharers.insert(NOW, key(1), node(2, host)));
+        for host in 0..100 {
+            sharers.insert(NOW, key(1), node(2, host));
+        }
         assert_eq!(of(&mut sharers, NOW, 1), [node(2, 99), node(2, 1), node(2, 0), node(1, 1)]);
-        (3..100).for_each(|network| sharers.insert(NOW, key(1), node(network, 1)));
+        for network in 3..100 {
+            sharers.insert(NOW, key(1), node(network, 1));
+        }
         assert_eq!(of(&mut sharers, NOW, 1).len(), MAX_SHARERS);
     }
 
@@ -204,9 +208,13 @@ mod tests {
     fn later_announcements_never_displace_the_four_longest_standing_sharers() {
         let mut sharers = Sharers::default();
         let senior = [node(1, 1), node(1, 2), node(2, 1), node(3, 1)];
-        senior.iter().for_each(|node| sharers.insert(NOW, key(1), *node));
+        for node in &senior {
+            sharers.insert(NOW, key(1), *node);
+        }
         for network in 1..100 {
-            (10..14).for_each(|host| sharers.insert(NOW, key(1), node(network, host)));
+            for host in 10..14 {
+                sharers.insert(NOW, key(1), node(network, host));
+            }
             let listed = of(&mut sharers, NOW, 1);
             assert!(senior.iter().all(|node| listed.contains(node)), "{network}: {listed:?}");
             assert_eq!(listed[0], node(network, 13));

@@ -148,9 +148,13 @@ mod tests {
     fn the_parts_of_a_large_file_leave_room_for_other_values() {
         let mut announcer = Announcer::default();
         announcer.set_links((0..5_000).map(id));
-        (10_000..15_000).for_each(|number| announcer.add_refused(id(number), true));
+        for number in 10_000..15_000 {
+            announcer.add_refused(id(number), true);
+        }
         assert_eq!(due(&mut announcer, NOW).len(), MAX_LINKS + MAX_REFUSED / 4);
-        (20_000..25_000).for_each(|number| announcer.add_refused(id(number), false));
+        for number in 20_000..25_000 {
+            announcer.add_refused(id(number), false);
+        }
         assert_eq!(due(&mut announcer, NOW).len(), MAX_REFUSED / 4 * 3);
     }
 }

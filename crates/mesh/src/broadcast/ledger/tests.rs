@@ -80,14 +80,18 @@ fn a_lie_about_a_number_costs_no_broadcast_and_hides_no_later_loss() {
 fn among_ten_thousand_authors_a_summary_finds_the_one_that_differs() {
     let (times, mut ledgers) = (TIMES, [Ledger::default(), Ledger::default()]);
     for life in 0..10_000 {
-        ledgers.iter_mut().for_each(|ledger| ledger.on_arrived(times, numbers(life, 1)[0]));
+        for ledger in &mut ledgers {
+            ledger.on_arrived(times, numbers(life, 1)[0]);
+        }
     }
     let [mut ahead, mut behind] = ledgers;
     assert_eq!(ahead.heads_unlike(&behind.summary()), []);
     ahead.on_arrived(times, numbers(77, 2)[1]);
     let heads = ahead.heads_unlike(&behind.summary());
     assert!(heads.len() < 3 * SERIES_PER_HASH, "{}", heads.len());
-    heads.into_iter().for_each(|head| behind.on_head(times, head));
+    for head in heads {
+        behind.on_head(times, head);
+    }
     assert_eq!(missed(&mut behind), 1);
 }
 
@@ -109,7 +113,9 @@ fn the_oldest_series_are_forgotten_and_not_missed_when_a_peer_names_them() {
 fn gaps_beyond_their_limit_are_reported() {
     let (times, mut ledger) = (TIMES, Ledger::default());
     let all = numbers(1, MAX_GAPS as u64 + 9);
-    all.iter().for_each(|number| ledger.learn(times, number.series, number.mark));
+    for number in &all {
+        ledger.learn(times, number.series, number.mark);
+    }
     assert!(ledger.gaps.len() <= MAX_GAPS);
     assert_eq!(missed(&mut ledger), all.len() as u64);
 }

@@ -34,18 +34,11 @@ impl MeshBuilder {
             if let Some(error) = self.invalid.take() {
                 return Err(error.into());
             }
-            if self.appends_settings {
-                // A DHT also accepts some messages of legacy peers. In a dictionary's network, they are not its own.
-                self.protocols.sort_by_key(|protocol| protocol.setting().is_none());
-            }
-            let mut startup = Startup::default();
-            // A dictionary that runs alone has its setting in the subnet only.
-            let versioned = self.protocols.iter().filter(|protocol| protocol.is_versioned());
-            if versioned.count() > 1 || !self.is_shortcut {
-                startup
-                    .settings
-                    .extend(self.protocols.iter().filter_map(|protocol| protocol.setting()));
-            }
+            #[cfg_attr(
+                not(feature = "store"),
+                expect(unused_mut, reason = "only a store changes it")
+            )]
+            let mut startup = self.prepare_startup();
             #[cfg(feature = "store")]
             let file = self.resume(&mut startup).await?;
             let subnet = if self.appends_settings {
@@ -57,22 +50,12 @@ impl MeshBuilder {
             let mut config = self.mesh.take().unwrap_or_default();
             config.seeds.append(&mut self.seeds);
             config.link.limits = self.limits.unwrap_or(config.link.limits);
-            let mut protocols = Protocols::default();
-            for protocol in self.protocols.drain(..) {
-                protocols = protocol.add_to(protocols);
-            }
-            if startup.is_needed() {
-                protocols = protocols.and(startup);
-            }
-            #[cfg(feature = "serde")]
-            {
-                protocols = protocols.and(crate::requests::Requests::default());
-            }
-            let mut seed = [0; 8];
-            match self.rng_seed {
-                Some(given) => seed = given.to_le_bytes(),
-                None => System::current().fill_random(&mut seed)?,
-            }
+            #[cfg_attr(
+                not(feature = "net"),
+                expect(unused_mut, reason = "only a key changes them")
+            )]
+            let mut protocols = self.take_protocols(startup);
+            let seed = self.draw_seed()?;
             let identity = self.settle_identity(None)?;
             let id = self.id.unwrap_or_else(|| identity.id());
             let is_signed = self.signs();
@@ -137,7 +120,6 @@ impl MeshBuilder {
             };
             let advertised =
                 advertise.or_else(|| builder.addresses().iter().copied().find_map(reachable));
-            let seed = u64::from_le_bytes(seed);
             #[cfg(feature = "lan")]
             let labels = (self.lan == Some(true)).then(|| lan::labels(&network, self.key.as_ref()));
             let init = MeshInit { id, network, advertised, config, seed };
@@ -159,6 +141,48 @@ impl MeshBuilder {
             }
             Ok(socket)
         })
+    }
+
+    /// Orders the protocols, and notes the settings that peers have to share.
+    fn prepare_startup(&mut self) -> Startup {
+        if self.appends_settings {
+            // A DHT also accepts some messages of legacy peers. In a dictionary's network, they are not its own.
+            self.protocols.sort_by_key(|protocol| protocol.setting().is_none());
+        }
+        let mut startup = Startup::default();
+        // A dictionary that runs alone has its setting in the subnet only.
+        let versioned = self.protocols.iter().filter(|protocol| protocol.is_versioned());
+        if versioned.count() > 1 || !self.is_shortcut {
+            startup
+                .settings
+                .extend(self.protocols.iter().filter_map(|protocol| protocol.setting()));
+        }
+        startup
+    }
+
+    /// The builder's protocols, and those that each socket runs.
+    fn take_protocols(&mut self, startup: Startup) -> Protocols {
+        let mut protocols = Protocols::default();
+        for protocol in self.protocols.drain(..) {
+            protocols = protocol.add_to(protocols);
+        }
+        if startup.is_needed() {
+            protocols = protocols.and(startup);
+        }
+        #[cfg(feature = "serde")]
+        {
+            protocols = protocols.and(crate::requests::Requests::default());
+        }
+        protocols
+    }
+
+    fn draw_seed(&self) -> Result<u64, StartError> {
+        if let Some(seed) = self.rng_seed {
+            return Ok(seed);
+        }
+        let mut bytes = [0; 8];
+        System::current().fill_random(&mut bytes)?;
+        Ok(u64::from_le_bytes(bytes))
     }
 
     pub(super) fn subnet_name(&self) -> &str {
