@@ -100,6 +100,7 @@ impl ClockRepair {
         let latest = store.latest(clock);
         if store.dates.latest <= latest {
             self.waits_until = None;
+            store.dates.misdated_since = None;
             return Vec::new();
         }
         let me = store.me(cx);

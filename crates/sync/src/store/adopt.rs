@@ -41,12 +41,13 @@ impl Store {
         if self.applies_fetch {
             entries.retain(|(key, entry)| !self.would_forget(key, entry));
         }
+        // That can only be the case if some record is dated in the future.
+        if self.dates.latest > self.latest(clock(cx)) && self.awaits_redating(cx, key, &record) {
+            return Verdict::Lost;
+        }
         let (held, clock) = (self.credible(cx, key), clock(cx));
         // Nothing could beat a write in the highest term, so it replaces nothing.
         if held.is_some() && self.is_ahead(&record, clock) {
-            return Verdict::Lost;
-        }
-        if held.is_none() && self.awaits_redating(cx, key, &record) {
             return Verdict::Lost;
         }
         let new = (&record, entries.clone());

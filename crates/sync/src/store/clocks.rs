@@ -5,6 +5,9 @@ use crate::context::{Cx, clock};
 use crate::record::Record;
 use crate::stamp::{Stamp, highest_term};
 
+/// The seconds that a peer gets to correct its clock and to redate its writes.
+const REDATED_WITHIN: u64 = 30;
+
 impl Store {
     /// Whether a record was written while clocks were wrong, or by an author that lies about the time. One that is
     /// only [ahead](Self::is_ahead) keeps its rank if other nodes can hold it: this node's clock may be behind.
@@ -29,15 +32,21 @@ impl Store {
         self.table.get(key)
     }
 
-    /// Whether the author of the misdated record that this node holds is about to redate it, and had replaced `record`
-    /// with it. Taking `record` meanwhile would bring back a replaced value.
-    pub(crate) fn awaits_redating(&self, cx: &mut Cx<'_>, key: &[u8], record: &Record) -> bool {
+    /// Whether the record of a key is misdated, and its author is about to redate it. It can have replaced `record`,
+    /// which therefore has to wait for a later comparison. A write that is made from now on counts at once.
+    pub(crate) fn awaits_redating(&mut self, cx: &mut Cx<'_>, key: &[u8], record: &Record) -> bool {
         let Some(held) = self.table.get(key) else { return false };
-        let latest = self.latest(clock(cx));
-        // The start of a write is the time of the record that its author held.
-        let was_replaced = record.latest() == held.stamp.start;
+        let clock = clock(cx);
         let is_peer = |author| cx.mesh().link_to(author).is_some();
-        held.stamp.time > latest && was_replaced && held.stamp.owner.node_id().is_some_and(is_peer)
+        let has_peer_as_author = held.stamp.owner.node_id().is_some_and(is_peer);
+        if !has_peer_as_author
+            || held.latest() <= self.latest(clock)
+            || !self.is_misdated(cx, &held)
+        {
+            return false;
+        }
+        let since = *self.dates.misdated_since.get_or_insert(clock);
+        record.latest() < since && clock < since + REDATED_WITHIN
     }
 
     /// Whether more peers agree with this node's network time than are ahead of it.

@@ -12,6 +12,8 @@ pub(crate) struct Dates {
     pub(crate) latest: u64,
     /// Among the records of this node.
     pub(crate) latest_own: u64,
+    /// When the node first found that a peer has misdated a record that it holds.
+    pub(crate) misdated_since: Option<u64>,
     /// This second has come by the clocks of this node and of another one.
     pub(super) confirmed: u64,
     /// The first and the last time of each span, in order. A clock that jumps ahead begins a new one.

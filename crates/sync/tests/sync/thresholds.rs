@@ -25,6 +25,7 @@
 //! | `remote/fetched`, `store` | `EVENTS_AT_ONCE` | `whole_updates` |
 //! | `replica/export`, `replica/withheld`, `watch` | their pages, `OFFERED_AT_ONCE`, `QUEUED_BYTES` | here |
 //! | `socket`, `socket/scan` | `JOINING`, `PAGE` | `tests/socket.rs`, `tests/dictionary.rs` |
+//! | `store/clocks` | `REDATED_WITHIN` | `wrong_clocks` |
 //! | `store/batch`; `store/dates` | `FULL`, `SMALL`; `GAP`, `MAX_SPANS` | `tests/batches.rs`; `wrong_clocks` |
 
 use std::collections::BTreeSet;

@@ -217,6 +217,22 @@ fn a_delta_that_is_dated_ahead_ends_no_value_that_its_author_has_not_seen() {
 }
 
 #[test]
+fn an_earlier_write_replaces_a_misdated_one_only_when_its_author_has_had_time_to_redate_it() {
+    let write = |value: u8, time| records("key", value, [term(time), time, time, 0, 60]);
+    let mut node = start(1, BEGIN + 7_200, None);
+    let author = node.join_as(id(9), Kind::Rs2p);
+    node.whisper(author, &write(2, BEGIN + 7_200));
+
+    let mut node = start(1, BEGIN + 10, Some(&node.save()));
+    let author = node.join_as(id(9), Kind::Rs2p);
+    for (seconds, expected) in [(0, "2"), (29, "2"), (1, "1")] {
+        node.seconds(seconds);
+        node.whisper(author, &write(1, BEGIN));
+        assert_eq!(node.value("key").as_deref(), Some(expected), "after {seconds} s");
+    }
+}
+
+#[test]
 fn a_horizon_from_the_future_bars_no_record_of_other_peers() {
     for (time, expected) in [(BEGIN + 3_600, Some("1")), (BEGIN, None)] {
         let (mut bench, peer) = Bench::with(Kind::Rs2p);
