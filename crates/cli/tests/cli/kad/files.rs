@@ -155,6 +155,8 @@ fn a_script_needs_no_waits() {
     let lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let of = |name: &str| lines.iter().find(|line| line["reply"] == name).unwrap();
     assert_eq!((&of("put")["stored"], &of("share")["files"]), (&json!(1), &json!(1)));
-    assert_eq!(lines.last().unwrap()["reply"], "quit");
+    // An event can follow, until the node has stopped.
+    let last_reply = lines.iter().rfind(|line| line.get("event").is_none()).unwrap();
+    assert_eq!(last_reply["reply"], "quit", "{text}");
     assert_eq!(nodes[0].ask("get aaf4c61ddcc5e8a2dabede0f3b482cd9aea9434d")["size"], 5);
 }
