@@ -41,11 +41,7 @@ impl MeshBuilder {
             let mut startup = self.prepare_startup();
             #[cfg(feature = "store")]
             let file = self.resume(&mut startup).await?;
-            let subnet = if self.appends_settings {
-                self.subnet_with_settings()
-            } else {
-                self.subnet_name().to_owned()
-            };
+            let subnet = self.full_subnet();
             self.run_chooser(&subnet).await;
             let mut config = self.mesh.take().unwrap_or_default();
             config.seeds.append(&mut self.seeds);
@@ -109,17 +105,7 @@ impl MeshBuilder {
             for (transport, endpoint) in others {
                 addresses.push(builder.listen_over(&*transport, endpoint).await?);
             }
-            // An address on all interfaces leads outside by one that may change.
-            let outside = match &advertise {
-                Some(_) => None,
-                None => builder
-                    .addresses()
-                    .iter()
-                    .copied()
-                    .find(|address| address.ip().is_unspecified()),
-            };
-            let advertised =
-                advertise.or_else(|| builder.addresses().iter().copied().find_map(reachable));
+            let (advertised, outside) = choose_advertised(advertise, &builder.addresses());
             #[cfg(feature = "lan")]
             let labels = (self.lan == Some(true)).then(|| lan::labels(&network, self.key.as_ref()));
             let init = MeshInit { id, network, advertised, config, seed };
@@ -185,6 +171,15 @@ impl MeshBuilder {
         Ok(u64::from_le_bytes(bytes))
     }
 
+    /// The subnet as peers see it.
+    fn full_subnet(&self) -> String {
+        if self.appends_settings {
+            self.subnet_with_settings()
+        } else {
+            self.subnet_name().to_owned()
+        }
+    }
+
     pub(super) fn subnet_name(&self) -> &str {
         self.subnet.as_deref().unwrap_or("mesh")
     }
@@ -195,4 +190,17 @@ impl MeshBuilder {
         let digits = settings.map(|setting| setting.version().to_string());
         iter::once(self.subnet_name().to_owned()).chain(digits).collect()
     }
+}
+
+/// The address to advertise. Also returns the listening address on all interfaces, if the advertised one stands for
+/// that, and so has to follow the machine's address.
+fn choose_advertised(
+    given: Option<Endpoint>,
+    listening: &[SocketAddr],
+) -> (Option<Endpoint>, Option<SocketAddr>) {
+    if given.is_some() {
+        return (given, None);
+    }
+    let on_all_interfaces = listening.iter().copied().find(|address| address.ip().is_unspecified());
+    (listening.iter().copied().find_map(reachable), on_all_interfaces)
 }
