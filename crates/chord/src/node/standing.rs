@@ -50,8 +50,8 @@ pub(super) struct Standing {
     present: VecMap<NodeId, (Contact, u64)>,
     /// While it has withdrawn: why, and for how long it has had no reason to.
     withdrawn: Option<(Cause, u32)>,
-    /// The epoch of a range with a majority that it has given up for the sake of an inherited one, and when.
-    ceded: Option<(Option<Epoch>, Time)>,
+    /// The range that it has given up because it is cut off from some replicas.
+    ceded: Option<Ceded>,
     /// Whether it lacks the records of a range that another member could serve, until the next tick.
     is_lacking: bool,
     /// The leases that it had obtained when it last withdrew for that. If no heir took over, it copies after all.
@@ -62,6 +62,15 @@ pub(super) struct Standing {
     hold: u32,
     /// When it has last returned.
     returned: Option<Time>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Ceded {
+    /// That of the range's last lease. It stays the same unless an heir obtains the range.
+    epoch: Option<Epoch>,
+    at: Time,
+    /// Whether the node has reached a majority since then, so that it could serve at least a part of the range.
+    could_serve: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -207,6 +216,10 @@ impl Standing {
                 Cause::Lacking => true,
                 Cause::Slow(payload) => peers.probe_own_line(cx, payload) && !is_late,
             };
+            // A replica that was failing when this node withdrew can have recovered.
+            if let Some(ceded) = &mut self.ceded {
+                ceded.could_serve |= reaches_own_majority(cx.id, peers, replica);
+            }
             let is_needed = !self.others(cx, peers, replica, &groups).form_a_group(cause);
             self.review_absence(
                 cx,
@@ -243,8 +256,11 @@ impl Standing {
             cx.counts.marks.hit(Mark::MadeWay);
             self.made_way = Some(cx.counts.leases);
         }
-        let could_serve = cause == Cause::CutOff && !groups.reached.is_empty();
-        self.ceded = could_serve.then(|| (replica.committed_epoch(cx.id), cx.now));
+        self.ceded = (cause == Cause::CutOff).then(|| Ceded {
+            epoch: replica.committed_epoch(cx.id),
+            at: cx.now,
+            could_serve: !groups.reached.is_empty(),
+        });
         self.stuck = 0;
         self.blocked = 0;
     }
@@ -257,8 +273,10 @@ impl Standing {
         (cause, well): (Cause, u32),
         is_needed: bool,
     ) {
-        let is_in_vain = self.ceded.is_some_and(|(epoch, at)| {
-            cx.now.since(at) >= TICK * AWAIT_HEIR && replica.committed_epoch(cx.id) == epoch
+        let is_in_vain = self.ceded.is_some_and(|Ceded { epoch, at, could_serve }| {
+            could_serve
+                && cx.now.since(at) >= TICK * AWAIT_HEIR
+                && replica.committed_epoch(cx.id) == epoch
         });
         if is_in_vain {
             self.withdrawn = None;
@@ -298,7 +316,7 @@ impl Standing {
             is_cut_off: !self.present.is_empty(),
             has_ceded_in_vain: self
                 .ceded
-                .is_some_and(|(_, at)| now.since(at) < TICK * CEDE_AGAIN_AFTER),
+                .is_some_and(|ceded| now.since(ceded.at) < TICK * CEDE_AGAIN_AFTER),
             has_failing_replica: groups.all().flatten().any(|id| peers.is_failing(*id)),
         }
     }
@@ -382,6 +400,13 @@ impl Standing {
             }
         }
     }
+}
+
+/// Whether a node reaches enough working replicas of the last group of its own range.
+fn reaches_own_majority(own: NodeId, peers: &Peers, replica: &Replica) -> bool {
+    let group = replica.committed_replicas(own);
+    let works = |id: NodeId| id == own || peers.reach(id) == Reach::Live && !peers.is_failing(id);
+    group.iter().filter(|id| works(**id)).count() > group.len() / 2
 }
 
 /// No reply waits for the value of a mirror, so only a probe shows that the disk hangs.

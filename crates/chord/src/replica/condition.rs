@@ -6,7 +6,7 @@
 //! | --- | --- | --- |
 //! | a write to its disk fails, or it holds twice its limits | after 0.5 s | when its disk has been prompt, and it has had room, for 7 s |
 //! | its disk is slow: a reply has waited for 1 s | when it has to claim a range, its rounds stall, it lacks a replica that a witness reaches, or after 5 s | likewise |
-//! | it lacks a majority, but a witness reaches the missing replicas | with that answer, but 0.25 s after a new lease at the earliest | 1.5 s after it reaches them, or no witness does; after 2.5 s if it has given up a range with a majority, and nobody obtains that |
+//! | it lacks a majority, but a witness reaches the missing replicas | with that answer, but 0.25 s after a new lease at the earliest | 1.5 s after it reaches them, or no witness does; after 2.5 s if nobody obtains a range of which it reaches a majority |
 //! | no round or claim completes despite a quorum, or two timers in a row are 750 ms late | after 2.5 s, or at once; not while one of its replicas is failing | when its probes have passed for 5 s |
 //! | it would have to copy a large range that no member serves, and that another one has | at once, and once for each lease | after 5 s |
 //! | a peer finds its line far slower than another | at once | when its bandwidth probes have passed for 5 s |
@@ -146,6 +146,12 @@ impl Replica {
     /// The epoch of the last lease for a point of which this node knows.
     pub(crate) fn committed_epoch(&self, point: NodeId) -> Option<Epoch> {
         self.acceptor.promises.at(point).committed.as_ref().map(|group| group.epoch)
+    }
+
+    /// The replicas of that lease.
+    pub(crate) fn committed_replicas(&self, point: NodeId) -> Vec<NodeId> {
+        let group = self.acceptor.promises.at(point).committed.as_ref();
+        group.map(|group| group.ids().collect()).unwrap_or_default()
     }
 
     /// Whether this node still has to claim a part of the assigned range.
