@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt;
 use std::net::SocketAddr;
-#[cfg(feature = "net")]
 use std::sync::Arc;
 use std::time::Duration;
 
