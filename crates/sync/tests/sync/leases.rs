@@ -16,6 +16,8 @@ use crate::sync::network::{SECOND, agree, call, held, networks};
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn all_nodes_may_write_a_key_at_once_whose_lease_its_owner_has_ended() {
     for mut sim in networks(20, &SyncConfig::default()) {
+        // A new mesh still replaces the links to its seed, which can delay a broadcast by a second.
+        sim.run_for(30 * SECOND);
         let (owner, other) = (NodeIndex(3), NodeIndex(17));
         for key in ["a", "b", "c"] {
             call(&mut sim, owner, |sync, cx| sync.set(cx, key, 1)).unwrap().unwrap();
