@@ -100,7 +100,7 @@ pub enum GetError {
         id: ValueId,
         /// The number of nodes that listed the value.
         sources: usize,
-        /// The number of nodes that sent data with the wrong SHA-1 hash.
+        /// The number of nodes that were given up after they transferred data with the wrong SHA-1 hash.
         wrong: usize,
     },
     /// Too many operations are in progress. Retry after some have finished.

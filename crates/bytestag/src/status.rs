@@ -81,7 +81,7 @@ pub struct Download {
 pub struct Counts {
     /// Datagrams sent.
     pub sent: u64,
-    /// Datagrams received and parsed, including those that were then dropped.
+    /// Datagrams received within the rate limit, including unreadable and unexpected ones.
     pub received: u64,
     /// Datagrams dropped because their source exceeded the rate limit.
     pub over_rate: u64,
@@ -89,6 +89,6 @@ pub struct Counts {
     pub unreadable: u64,
     /// Datagrams dropped because they match no request or transfer, such as late responses.
     pub unexpected: u64,
-    /// Requests that timed out.
+    /// Requests whose receiver counts as gone: it has sent nothing recently, or another node has answered.
     pub silent: u64,
 }

@@ -158,7 +158,7 @@ pub struct Acknowledgement<V = Option<Value>> {
     pub replicas: usize,
     /// The version of the key after the write. If the request had to be repeated, it can be a later one.
     pub version: Version,
-    /// The value that `pop` has removed, or the map of that version after `apply_delta`.
+    /// The value that `pop` has removed, the sum after `increment`, or the map of that version after `apply_delta`.
     pub value: V,
 }
 

@@ -18,7 +18,8 @@
 //! 2. `owner` adds the record and its answer to a `round`, and `backlog` sends that to the replicas.
 //! 3. `dispatch::rounds` receives it. `acceptor` stores it if its promise is still to this owner,
 //!    and `disk` holds the acknowledgement back until it is saved.
-//! 4. `owner` counts the acknowledgements. With a majority, the answer leaves.
+//! 4. `owner` counts the acknowledgements. With a majority, the answer leaves. With availability,
+//!    the round first waits up to two ticks for all replicas.
 //!
 //! The roles leave their messages in an outbox, which [`Replica::flush`] empties. It delivers those
 //! for this node itself, so an owner acknowledges its own rounds like any other replica.

@@ -126,7 +126,7 @@ impl Broadcast {
         receipt.map(|receipt| Receipt { skipped, ..receipt }).ok_or(SendError::NoPeers)
     }
 
-    /// Sends a payload to all peers that are not far behind. The caller has checked for room.
+    /// Encodes and numbers a broadcast of this node, and spreads it. The caller has checked for room.
     pub(crate) fn send(
         &mut self,
         cx: &mut Cx,
@@ -191,7 +191,7 @@ impl Broadcast {
         let message = writer.finish(&limits)?;
         message.validate(&limits).map_err(SendError::Unreadable)?;
         let message = self.distinct(cx, now, message)?;
-        self.flood(cx, peers, now, message.clone(), None, may);
+        self.pass_on(cx, peers, now, message.clone(), None, may);
         cx.counts.sent += 1;
         Ok(message)
     }

@@ -7,10 +7,11 @@
 //! A part never calls the machine or a part above it. A received message takes this path, which
 //! begins in `on_message_in`:
 //!
-//! 1. `accept` drops it if it is expired, malformed, a duplicate, or over its peer's rate.
+//! 1. `accept` drops it if it is expired, malformed, a duplicate, or over its peer's rate. The driver
+//!    has already dropped the frames with a known id: see `is_duplicate`.
 //! 2. The application's closures classify it, and choose its handler (`machine/hooks.rs`). On
 //!    sockets, the machine pauses for that, so they can use the node.
-//! 3. `relay` passes a broadcast to the other peers, and a response back to the node that asked.
+//! 3. `relay` passes a broadcast along the tree, and a response back to the node that asked.
 //! 4. Peers lists and their requests go to `membership`, and requests for addresses and their
 //!    responses to `unicast`. A notice goes to the part that it concerns.
 //! 5. `deliver` passes any other message to a handler, or emits it as an event.
@@ -338,7 +339,7 @@ impl Mesh {
         Some(Received { message, link, neighbour, limits })
     }
 
-    /// Passes a new broadcast on: to all other peers, or back to the node that requested it.
+    /// Passes a new broadcast on: along the tree, or back to the node that requested it.
     fn relay(&mut self, now: Time, received: &Received) {
         let Self { cx, membership, broadcast, unicast, started, .. } = self;
         debug_assert!(received.kind() == MainFlag::Broadcast, "a whisper is not relayed");

@@ -87,10 +87,10 @@ pub struct MeshCounts {
     pub delivered: u64,
     /// Broadcasts relayed.
     pub relayed: u64,
-    /// Broadcasts dropped as duplicates.
+    /// Duplicates that have reached the mesh. The driver drops most earlier, and counts them in its traffic.
     pub duplicates: u64,
-    /// Broadcasts dropped because they are older than 60 s, or could be duplicates of ids that were
-    /// evicted early.
+    /// Broadcasts dropped because no number shows that they are new, and they are older than 60 s or
+    /// could be duplicates of ids that were evicted early.
     pub expired: u64,
     /// Broadcasts over the [limit of their size](crate::MeshConfig::max_broadcast).
     pub oversized: u64,

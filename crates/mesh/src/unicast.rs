@@ -438,7 +438,7 @@ impl Unicast {
         let message = cx.encode(now, MainFlag::Broadcast, IdEncoding::Bin, &payload)?;
         let message = broadcast.distinct(cx, now, message)?;
         self.routes.note(now, asked_as.as_bytes(), None);
-        broadcast.flood(cx, peers, now, message, None, |_, _| true);
+        broadcast.pass_on(cx, peers, now, message, None, |_, _| true);
         Ok(())
     }
 

@@ -1,8 +1,8 @@
-//! The join of what two nodes know of a key. It is the same for broadcasts, comparisons and files.
+//! The join of what two nodes know of a key. Broadcasts and comparisons use it, and loading a file shares [`resolve`].
 //!
 //! 1. Of two `set`s or deletions, the one with the higher [stamp](crate::stamp) becomes the base. Two copies of one
 //!    `set` keep the entries that both still have.
-//! 2. The base removes the other writes up to its term, and the expiries that were chosen for another base.
+//! 2. The base removes the other writes up to its term, and the expiries that were chosen for an earlier base.
 //! 3. The highest remaining write decides each entry, the lease, and the expiry.
 //!
 //! Each step takes a maximum, so the join is commutative, associative and idempotent.
@@ -10,6 +10,9 @@
 //! The clock then decides what has expired: the base, and the entries that are dated before the deadline. They keep their
 //! stamps, and rank just below their values. So nothing older returns in their place, and a node that learns of a later
 //! deadline gets the values back from one that still has them.
+//!
+//! So below an overlay, a live base beats an expired one of the same term, whatever their stamps. If two different `set`s
+//! share a term and only the higher one has expired, the lower one can therefore become the base. All nodes still agree.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

@@ -208,8 +208,9 @@ impl Protocol for Replica {
         // Each value is a broadcast, with its key, names and times.
         let largest = config.max_value.saturating_add(config.max_key).saturating_add(AROUND_VALUE);
         mesh.max_broadcast = mesh.max_broadcast.max(largest);
-        // The replica relays writes itself, because not every peer can read each of them.
+        // The replica relays stores and deltas itself, because not every peer can read each of them.
         mesh.relayed_above.extend([SubFlag::Store, SubFlag::Delta]);
+        // A comparison concerns two nodes, so its messages are never relayed.
         mesh.relayed_above.extend([STATE, ASK, HASHES].map(SubFlag::Other));
     }
 

@@ -4,16 +4,18 @@
 //! learns later changes it: all nodes order the same writes in the same way, whatever they hear first.
 //!
 //! A term is a hybrid logical clock: at least the first term of the write's second, and higher than the term of what
-//! its author held. So a write beats all that its author had seen, and all writes of earlier seconds.
+//! its author held, except within a [burst](BURST) of one owner. So a write beats all that its author had seen. It also
+//! beats the writes of earlier seconds, unless their terms have run ahead of the clock.
 //!
-//! Within a term, these win, in this order: the lower `start`, the smaller owner, the later time, and the higher `seq`.
+//! Within a term, these win, in this order: the lower `start`, the smaller owner, the later time, the higher `seq`,
+//! the larger `lease`, and the larger `ttl`.
 //!
 //! A change of a lease keeps the term, so that it loses against the writes that have replaced the value. So does the
 //! placeholder of a lock.
 //!
 //! - **Versions decide, not the order of arrival.** Legacy peers judge a write by what they hold
 //!   when it arrives, so they can differ permanently.
-//! - **A lease has no part in the order.** Preferring the earlier of two overlapping leases is cyclic with three
+//! - **Holding a lease gives a write no priority.** Preferring the earlier of two overlapping leases is cyclic with three
 //!   writers. And a release can arrive after the later write has been dropped.
 //! - **Versions follow the array of a message**, where legacy peers ignore but relay them. A
 //!   separate message could be lost alone, and an additional packet would make legacy peers ignore

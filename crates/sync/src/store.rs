@@ -1,4 +1,6 @@
-//! The records of a replica, and the rules for replacing them. Every change passes [`Store::put`].
+//! The records of a replica, and the rules for replacing them.
+//!
+//! Every new write passes [`Store::put`]. Expiry, forgetting, loading and the repair of dates also change the table.
 
 mod adopt;
 #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only a socket adds to a batch"))]

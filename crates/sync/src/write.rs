@@ -4,6 +4,9 @@
 //! 2. `prepare` checks the lease and the limits, and gives the write its [stamp](crate::stamp).
 //! 3. `send_store` broadcasts it, which also signs it.
 //! 4. [`Store::put`] holds it. That comes last, so a write that cannot be sent changes no record.
+//!
+//! `SyncSocket::set` uses `write_in_batch` instead, which can hold a write before it is sent. A new lease or expiry,
+//! and a signed delta that is too large for a broadcast, are also held if they are not sent: peers fetch them.
 
 mod delta;
 mod redate;

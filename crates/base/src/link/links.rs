@@ -3,8 +3,8 @@
 //! - **`Links` manages all links of a node**: dials, deadlines, queues and closing. Each link ends
 //!   with exactly one `Closed`, also if the machine closed it.
 //! - **The machine counts its send queues**, so they behave the same on sockets and in the
-//!   simulator. Messages of this node are rejected first (`QueueFull`), and relayed ones can use
-//!   more room. A peer whose queue stays full for `slow_reader_timeout` is disconnected.
+//!   simulator. `try_send` returns `QueueFull` at the soft limit. `send` queues up to the driver's hard
+//!   limit, so that a mesh has room for what it relays. A peer whose queue stays full for `slow_reader_timeout` is disconnected.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ use rs2p_machine::{DialId, LinkId, Machine, Origin};
 /// build.
 ///
 /// It dials, exchanges handshakes, enforces timeouts, and emits [`LinkEvent`]s for the layer above.
-/// The driver limits the number of links.
+/// The driver limits the links that it accepts. The layer above has to limit its dials.
 ///
 /// The layer above passes it every input, and then polls its outputs. It handles each
 /// [`Output::Event`] itself, and forwards all other outputs to the driver.
@@ -133,8 +133,9 @@ impl Links {
     }
 
     /// Dials a specific node. If another rs2p node has the address, it closes the link with
-    /// [`OtherNode`](CloseReason::OtherNode), and does not learn of this node. A legacy peer is
-    /// accepted regardless of its id.
+    /// [`OtherNode`](CloseReason::OtherNode), and does not learn of this node. A legacy peer, and
+    /// any peer over WebSocket, accepts the link regardless of its id. This side can emit `Established`
+    /// in each of these cases, so compare the peer's id.
     pub fn dial_node(&mut self, to: Endpoint, node: NodeId) -> DialId {
         self.begin_dial(to, Expected::Node(Box::new(node)))
     }

@@ -19,8 +19,8 @@ pub struct LinkConfig {
     pub limits: Limits,
     /// Compression methods, in order of preference. Peers can send with all of them. This node sends
     /// with the first [fast](Compression::is_fast) one that the peer has announced, as long as it has
-    /// time to compress. Methods that this build lacks are ignored. Empty: nothing is compressed in
-    /// either direction. Default: [`Compression::FAST`].
+    /// time to compress. Methods that this build lacks are ignored. Empty: this node compresses nothing,
+    /// and announces no method. Default: [`Compression::FAST`].
     pub compression: Vec<Compression>,
     /// Timeout for the peer's handshake. Peers send it immediately, so a few round trips suffice.
     /// Default 10 s.

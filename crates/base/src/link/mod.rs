@@ -34,7 +34,7 @@ mod sending;
 mod skew;
 mod timing;
 
-/// The state machine of a link to one peer. The layer above owns one for each link.
+/// The state machine of a link to one peer. [`Links`](crate::Links) owns one for each link.
 ///
 /// It exchanges handshakes, negotiates compression, answers link-level messages, and enforces its
 /// timeouts. It returns all other messages to the layer above.
@@ -45,7 +45,8 @@ mod timing;
 /// handshake immediately. An accepting node therefore waits for the peer's handshake, and answers
 /// in the same encoding. A dialling node first sends an *opening* handshake, which legacy peers
 /// ignore and rs2p nodes answer, and then does the same. Two rs2p nodes thus need one handshake
-/// each, and no timeout.
+/// each, and no timeout. A node that knows the encoding, as over WebSocket, sends its ordinary
+/// handshake at once. One that hears nothing sends it after `encoding_timeout`.
 #[derive(Debug)]
 pub struct Link {
     id: LinkId,

@@ -200,8 +200,8 @@ impl Link {
     }
 
     /// Legacy peers renegotiate only after an error, and py2p then continues with a method that it
-    /// cannot read. py2p always understands uncompressed frames, so the link sends only those from
-    /// now on, and never renegotiates in return. js2p never renegotiates.
+    /// cannot read. py2p always understands uncompressed frames, so the link sends only those until
+    /// the peer's next handshake, and never renegotiates in return. js2p never renegotiates.
     pub(super) fn on_renegotiate(&mut self, now: Time, message: &Message) {
         match message.sub_flag() {
             Some(SubFlag::Compression) => {

@@ -18,8 +18,8 @@
 //!   8305). A node that listens on a name accepts peers at all of its addresses, on one port.
 //!   `localhost` is always 127.0.0.1 and `::1`. There are no IPv4-mapped addresses, and zones of
 //!   IPv6 addresses are never sent.
-//! - **A new connection replaces the oldest one without a handshake** if the node is full. A limit
-//!   alone would let a few hundred idle sockets keep all peers out.
+//! - **A new connection replaces one without a handshake** when a limit on links is reached: the oldest
+//!   of the address that has most of them. A limit alone would let a few hundred idle sockets keep all peers out.
 //! - **Idle links share one read buffer** for each thread. Idle queues allocate nothing, and every
 //!   task ends with its node.
 

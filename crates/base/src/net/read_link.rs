@@ -1,7 +1,7 @@
 //! The task that reads from a link.
 //!
-//! Framing, decompression and hashing happen here, not under the lock of the machine. Each turn of
-//! [`Inbound::read`] takes these steps:
+//! Framing, decompression and hashing happen here, not under the lock of the machine. Only the check for
+//! duplicates and the delivery take that lock. Each turn of [`Inbound::read`] takes these steps:
 //!
 //! 1. `fill` reads bytes from the socket.
 //! 2. `split_frames` cuts the complete frames from them.

@@ -34,10 +34,10 @@ pub(crate) const HEADER: usize = 32;
 pub(crate) enum Frame {
     Piece(Piece),
     Ack(Ack),
-    /// The receiver has all that it wants, and whether that is the value.
+    /// The receiver wants no more pieces. It accepts a requested value before it has verified it.
     End {
         transfer: Key,
-        is_right: bool,
+        is_accepted: bool,
     },
     Refused {
         transfer: Key,
@@ -104,8 +104,8 @@ impl Frame {
         }
         let refused = |reason| Self::Refused { transfer, reason };
         let frame = match kind {
-            3 => Self::End { transfer, is_right: true },
-            4 => Self::End { transfer, is_right: false },
+            3 => Self::End { transfer, is_accepted: true },
+            4 => Self::End { transfer, is_accepted: false },
             5 => refused(Refusal::Absent),
             6 => refused(Refusal::Changed),
             7 => refused(Refusal::Busy),
@@ -124,8 +124,8 @@ impl Frame {
         datagram.put_u8(match self {
             Self::Piece(piece) => piece.wants_ack.into(),
             Self::Ack(_) => 2,
-            Self::End { is_right: true, .. } => 3,
-            Self::End { is_right: false, .. } => 4,
+            Self::End { is_accepted: true, .. } => 3,
+            Self::End { is_accepted: false, .. } => 4,
             Self::Refused { reason: Refusal::Absent, .. } => 5,
             Self::Refused { reason: Refusal::Changed, .. } => 6,
             Self::Refused { reason: Refusal::Busy, .. } => 7,
@@ -282,7 +282,7 @@ mod tests {
             let frames = [
                 Frame::Piece(Piece { transfer, sequence, number, size, wants_ack, data }),
                 Frame::Ack(Ack { newest: sequence, earlier }),
-                Frame::End { transfer, is_right: wants_ack },
+                Frame::End { transfer, is_accepted: wants_ack },
                 Frame::Refused { transfer, reason: Refusal::Absent },
                 Frame::Refused { transfer, reason: Refusal::Changed },
                 Frame::Refused { transfer, reason: Refusal::Busy },

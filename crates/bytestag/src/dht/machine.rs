@@ -238,8 +238,8 @@ impl Dht {
                 }
             }
             Some(Frame::Ack(ack)) => transfers.on_ack(*now, from, &ack),
-            Some(Frame::End { transfer, is_right }) => {
-                transfers.on_end(*now, from, transfer, is_right);
+            Some(Frame::End { transfer, is_accepted }) => {
+                transfers.on_end(*now, from, transfer, is_accepted);
             }
             Some(Frame::Refused { transfer, reason }) => {
                 transfers.downloads.on_refused(*now, from, transfer, reason);

@@ -9,6 +9,7 @@
 //! | `join`, `refresh`, `keep_alive` | join and rejoin the network, refresh buckets, and detect outages |
 //! | `own_address`, `same_id` | detect a change of the node's address, and another node with its id |
 //! | `pings`, `lookups`, `gets`, `puts` | run operations; `puts` also sends the values of sweeps, and caches values |
+//! | `direct` | runs operations with one chosen node, such as `read_at` |
 //! | `records` | sets, renews and reads signed records |
 //! | `upkeep` | republishes and replicates, by comparing digests with the nodes of each region |
 //! | `survey` | finds the nodes of a region of keys |
@@ -17,8 +18,8 @@
 //! | `search` | the lookup on which joins, refreshes, announcements and operations build |
 //!
 //! `machine/operations.rs` has the public operations. A put or a get first runs a `search` for the
-//! nodes closest to its key, and then exchanges the value with them. Each request leaves through
-//! `Context::call`.
+//! nodes closest to its key, and then exchanges the value with them. Its requests leave through
+//! `Context::call`, and those for a value's bytes through `Context::request_value`.
 //!
 //! A datagram that arrives takes this path, which begins in `on_datagram` in `machine.rs`:
 //!
@@ -46,7 +47,7 @@
 //! - **Each bucket has spare nodes**, which replace failed ones and are not contacted before. The
 //!   original Kademlia forgets them, and has no replacements after a mass failure.
 //! - **Lookups have a budget** of sixteen requests for each wanted node, plus one for each bit of
-//!   the key. A malicious node could otherwise name nearer nodes for ever.
+//!   the key, and ask at most 400 nodes. A malicious node could otherwise name nearer nodes for ever.
 //! - **Shared files are read in place.** Each part is hashed again when it is sent, so a changed
 //!   file is never sent under its old name. Equal parts of a file are fetched once.
 //! - **`DhtNode` never waits for a disk.** Metadata is in memory, a thread writes the store, and

@@ -381,7 +381,7 @@ impl Search {
         told.max_by_key(rank).map(|(entry, _)| entry.id)
     }
 
-    /// The nodes that have answered, nearest first: see [`Lookup::spread`].
+    /// The nodes that have answered, nearest first, but those beyond their network's limit last: see [`Lookup::spread`].
     pub(crate) fn nearest(&self) -> impl Iterator<Item = &Contact> {
         self.lookup.spread()
     }

@@ -202,17 +202,18 @@ impl DhtNode {
 
     /// Fetches the value with `index` under `key`, or any value under `key` if `index` is `None`.
     ///
-    /// The bytes are verified against the value's index. A legacy peer that shares a file with this
+    /// Bytes from another node are verified against the value's index. A legacy peer that shares a file with this
     /// key hangs if the request has no index, or one that the peer lacks. Dropping the future does
     /// not cancel the lookup.
     ///
     /// # Errors
-    /// Fails if the node has no contacts, no node has the value, or none sends a correct copy.
+    /// Fails if the node has no contacts, no node has the value, none sends a correct copy, or too many
+    /// operations are in progress.
     pub async fn get(&self, key: Key, index: Option<Key>) -> Result<Got, DhtError> {
         self.get_from(key, index, []).await
     }
 
-    /// Like [`get`](Self::get), but first tries the nodes in `from`, such as those that had another
+    /// Like [`get`](Self::get), but first tries up to three nodes in `from`, such as those that had another
     /// part of the same file.
     ///
     /// # Errors

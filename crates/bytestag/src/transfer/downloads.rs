@@ -74,7 +74,7 @@ pub(crate) struct Downloads {
     incoming: Places,
     /// Such values of which nothing has arrived.
     granted: BTreeSet<u64>,
-    /// When each transfer ended, and whether its value was right.
+    /// When each transfer ended, and whether its value was accepted.
     finished: Recent<Name, (Time, bool), REMEMBERED>,
     datagrams: VecDeque<(SocketAddr, Bytes)>,
     ended: VecDeque<Ended>,
@@ -104,7 +104,7 @@ pub(crate) struct Ended {
     pub(crate) from: SocketAddr,
     pub(crate) transfer: TransferId,
     pub(crate) data: Vec<u8>,
-    /// The sender said that this is all; otherwise it fell silent.
+    /// The transfer is complete, refused or too long. Otherwise the sender fell silent.
     pub(crate) is_whole: bool,
     /// It was a windowed one, whose sender waits until it is ended.
     pub(crate) is_stream: bool,
@@ -312,7 +312,7 @@ impl Downloads {
         let open = self.by_transfer.get(&(piece.transfer, from)).copied();
         let name = || (piece.transfer.to_base64(), from);
         let ended = if open.is_none() {
-            self.finished.get(&name()).map(|(_, is_right)| *is_right)
+            self.finished.get(&name()).map(|(_, is_accepted)| *is_accepted)
         } else {
             None
         };
@@ -329,9 +329,9 @@ impl Downloads {
         if piece.wants_ack {
             self.datagrams.push_back((from, Frame::Ack(*arrived).write()));
         }
-        if let Some(is_right) = ended {
+        if let Some(is_accepted) = ended {
             let transfer = piece.transfer;
-            self.datagrams.push_back((from, Frame::End { transfer, is_right }.write()));
+            self.datagrams.push_back((from, Frame::End { transfer, is_accepted }.write()));
         }
         let Some((id, download)) = open.and_then(|id| Some((id, self.open.get_mut(&id)?))) else {
             return true;
@@ -352,8 +352,8 @@ impl Downloads {
         true
     }
 
-    fn tell_end(&mut self, to: SocketAddr, transfer: Key, is_right: bool) {
-        self.datagrams.push_back((to, Frame::End { transfer, is_right }.write()));
+    fn tell_end(&mut self, to: SocketAddr, transfer: Key, is_accepted: bool) {
+        self.datagrams.push_back((to, Frame::End { transfer, is_accepted }.write()));
     }
 
     /// The node that was asked for a value does not send it.
@@ -389,12 +389,12 @@ impl Downloads {
     }
 
     /// Tells the sender of a windowed transfer what became of the whole, now and whenever it asks.
-    pub(crate) fn close(&mut self, ended: &Ended, is_right: bool) {
+    pub(crate) fn close(&mut self, ended: &Ended, is_accepted: bool) {
         let Ok(transfer) = ended.transfer.parse() else { return };
-        self.tell_end(ended.from, transfer, is_right);
+        self.tell_end(ended.from, transfer, is_accepted);
         let name = (ended.transfer.clone(), ended.from);
         if let Some((_, remembered)) = self.finished.get_mut(&name) {
-            *remembered = is_right;
+            *remembered = is_accepted;
         }
     }
 
@@ -428,8 +428,10 @@ impl Downloads {
     pub(crate) fn complete(&mut self, now: Time, name: &Name) {
         let Some(id) = self.by_name.get(name).copied() else { return };
         self.discard(now, id);
-        if let (Some((_, is_right)), Ok(transfer)) = (self.finished.get_mut(name), name.0.parse()) {
-            *is_right = true;
+        if let (Some((_, is_accepted)), Ok(transfer)) =
+            (self.finished.get_mut(name), name.0.parse())
+        {
+            *is_accepted = true;
             self.tell_end(name.1, transfer, true);
         }
     }

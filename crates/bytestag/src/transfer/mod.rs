@@ -163,8 +163,8 @@ impl Transfers {
         self.streams.on_ack(now, from, ack);
     }
 
-    pub(crate) fn on_end(&mut self, now: Time, from: SocketAddr, transfer: Key, is_right: bool) {
-        self.streams.on_end(now, from, transfer, is_right);
+    pub(crate) fn on_end(&mut self, now: Time, from: SocketAddr, transfer: Key, is_accepted: bool) {
+        self.streams.on_end(now, from, transfer, is_accepted);
     }
 
     /// Whether a transfer to a legacy peer has found no place since the last call.

@@ -340,9 +340,9 @@ impl Streams {
     }
 
     /// The receiver has ended a transfer.
-    pub(crate) fn on_end(&mut self, now: Time, from: SocketAddr, transfer: Key, is_right: bool) {
+    pub(crate) fn on_end(&mut self, now: Time, from: SocketAddr, transfer: Key, is_accepted: bool) {
         if let Some(id) = self.by_transfer.get(&(transfer, from)).copied() {
-            self.end(id, if is_right { Outcome::Kept } else { Outcome::Refused });
+            self.end(id, if is_accepted { Outcome::Kept } else { Outcome::Refused });
             self.fill(now, from);
         }
     }

@@ -2,6 +2,9 @@
 //!
 //! # Why this is safe
 //!
+//! These arguments assume that each claim has a [quorum](super::quorum). With [availability](super::availability),
+//! which is the default, and in a recovery, a claim can be forced without one. Acknowledged writes can then be lost.
+//!
 //! Each argument ends with its test. Those in `tests.rs` also take the rule out, and demand a failure.
 //!
 //! - **A claimant finds every acknowledged write.** A majority of the group has stored it, in a
@@ -62,7 +65,7 @@
 //!   (`a_sender_that_hands_its_range_off_deletes_no_key_of_the_receiver`)
 //!
 //! Apart from that last case, the failure detector and the ring appear in none of these arguments.
-//! Their mistakes cost time, but no data.
+//! Unless a claim is forced, their mistakes cost time, but no data.
 
 use rs2p_base::{NodeId, Time};
 

@@ -516,7 +516,7 @@ impl Owner {
     }
 }
 
-/// Identifies a request by its number and its first hop.
+/// Identifies a request by its number and its client.
 fn request_of(route: &Route) -> (u64, Option<NodeId>) {
     (route.number, route.hops.first().copied())
 }

@@ -177,8 +177,8 @@ pub(crate) enum Change {
         millis: Option<u64>,
         is_relative: bool,
     },
-    /// Applies if the value is an integer or absent, and the sum fits an `i64`. A value without an expiry gets that of
-    /// `Replace`.
+    /// Applies if the value is absent, an integer or its decimal text, and the sum fits an `i64`. A value without an
+    /// expiry gets that of `Replace`.
     Add {
         amount: i64,
         millis: Option<u64>,

@@ -1,4 +1,4 @@
-//! What operations do to records. Nothing here depends on leases or messages.
+//! What operations do to records. Each write takes effect at most once, and gets its version from the lease's epoch.
 
 use rs2p_wire::RawValue;
 

@@ -10,7 +10,7 @@ use crate::config::Partition;
 /// The right of one node to answer for a range, granted by a majority of the range's replicas.
 ///
 /// Every write renews it, and so does a read that finds it expired or about to expire. An idle
-/// owner lets it expire. Another node obtains the range only with a higher epoch, after this owner
+/// owner lets it expire. Another node obtains the range only with a higher epoch. With availability, it also waits until this owner
 /// has handed it over or [`DURATION`](Self::DURATION) has passed (Gray and Cheriton, "Leases", 1989).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -162,7 +162,7 @@ pub struct MeshCounts {
     pub delivered: u64,
     /// Broadcasts passed on.
     pub relayed: u64,
-    /// Broadcasts received again.
+    /// Broadcasts received again, besides those in `traffic.duplicates`.
     pub duplicates: u64,
     /// Broadcasts dropped because they were over 60 seconds old.
     pub expired: u64,

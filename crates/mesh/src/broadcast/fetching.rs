@@ -1,8 +1,8 @@
 //! Decides when a node asks for a broadcast that peers have offered.
 //!
-//! An id can overtake its payload, so the node waits for as long as offered broadcasts keep arriving. Then it asks
-//! one peer, and after another such wait all the others. However many peers withhold a broadcast, it is two
-//! waits late.
+//! An id can overtake its payload, so the node waits for as long as offered broadcasts keep arriving, up to a
+//! limit. Then it asks one peer, and after another such wait all the others. So however many peers withhold a
+//! broadcast, an honest one that has offered it is asked at most two waits after the first offer.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -61,7 +61,7 @@ struct SeriesState {
     first: Mark,
     /// The highest number that is known to exist.
     last: Mark,
-    /// The latest arrival. Numbers up to it are copies unless they are in a gap.
+    /// The highest number that has arrived, or that precedes the node's start. Numbers up to it are copies unless they are in a gap.
     taken: Mark,
     /// From the first arrival on: see [`Number::author`].
     author: Option<u64>,
@@ -89,7 +89,9 @@ pub(super) struct Times {
 }
 
 impl Ledger {
-    /// Whether a broadcast has arrived, was given up, or is not expected. `None` if its number cannot tell.
+    /// Whether a number is at most the highest taken one, and in no gap. `None` if the number cannot tell.
+    ///
+    /// A higher number is new even if it was reported as missed, so its broadcast is still delivered.
     pub(super) fn is_copy(&self, times: Times, number: Number) -> Option<bool> {
         let Number { series, mark, author, .. } = number;
         let Some(known) = self.series.get(&series) else {

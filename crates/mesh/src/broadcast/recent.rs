@@ -77,7 +77,7 @@ impl Recent {
         own
     }
 
-    /// Drops what a node of 0.1.3 would no longer accept.
+    /// Drops what is older than the window of the seen cache: a node of 0.1.3 would no longer accept it.
     pub(super) fn expire(&mut self, now: Time) {
         while self.kept.front().is_some_and(|kept| kept.arrived + SeenCache::WINDOW <= now) {
             self.drop_oldest();

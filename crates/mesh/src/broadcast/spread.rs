@@ -30,8 +30,8 @@ struct Pushed {
     is_id_owed: bool,
     /// Whether the send queue of a receiver was full.
     is_any_queue_full: bool,
-    /// Whether a peer that knows trees has delivered it along the tree.
-    is_from_tree: bool,
+    /// Whether it came from a peer that knows trees, on an eager or a lazy link.
+    is_from_tree_peer: bool,
 }
 
 impl Broadcast {
@@ -47,13 +47,13 @@ impl Broadcast {
         cx.counts.relayed += 1;
         // The peer that delivered it can be the only one.
         if peers.len() > 1 {
-            self.flood(cx, peers, now, message.clone(), Some(from), |_, _| true);
+            self.pass_on(cx, peers, now, message.clone(), Some(from), |_, _| true);
         }
     }
 
     /// Passes a broadcast to the peers for which `may` returns `true`, except the one it came from, and a legacy peer
     /// that is its author.
-    pub(crate) fn flood(
+    pub(crate) fn pass_on(
         &mut self,
         cx: &mut Cx,
         peers: &Peers,
@@ -98,7 +98,7 @@ impl Broadcast {
             self.gossip.keep(cx, now, message.clone(), number);
         }
         // The node at which a broadcast enters the nodes that know trees begins one, if there is none.
-        if !pushed.is_from_tree && follows_tree(message) {
+        if !pushed.is_from_tree_peer && follows_tree(message) {
             self.gossip.become_root_if_needed(cx, now, self.instance);
         }
         pushed.receipt
@@ -119,13 +119,13 @@ impl Broadcast {
             receipt: Receipt { id: fanout.message().id(), peers: 0, skipped: 0 },
             is_id_owed: false,
             is_any_queue_full: false,
-            is_from_tree: false,
+            is_from_tree_peer: false,
         };
         for (id, peer) in peers.iter() {
             let state =
                 if follows_tree { self.gossip.tree().link_state(peer.link()) } else { None };
             if source == Source::Peer(*id) {
-                pushed.is_from_tree = state.is_some();
+                pushed.is_from_tree_peer = state.is_some();
                 continue;
             }
             let Some(link) = cx.links.get(peer.link()) else { continue };

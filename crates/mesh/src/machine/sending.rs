@@ -294,7 +294,7 @@ impl Mesh {
             self.cx.counts.relayed += 1;
             let from = Some(received.neighbour());
             let message = received.message().clone();
-            self.broadcast.flood(&mut self.cx, self.membership.peers(), now, message, from, may);
+            self.broadcast.pass_on(&mut self.cx, self.membership.peers(), now, message, from, may);
             self.drain(now);
         }
     }

@@ -82,8 +82,9 @@ impl Comparisons {
         cx.set_timer(Timer::Fetch(peer), TIMEOUT);
     }
 
-    /// A peer has passed on a delta to a value that this node lacks. The entries of a map are scattered, so it takes a
-    /// comparison to find them. Each further delta would ask for one, and they would fill a slow line.
+    /// A peer has passed on a late broadcast, or a delta to a value that this node lacks. The entries of a map are
+    /// scattered, so it takes a comparison to find them. Each further delta would ask for one, and they would fill a
+    /// slow line.
     pub(crate) fn fetch_missing(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
         let Some(exchange) = self.exchanges.get_mut(&peer) else {
             // The peer is a legacy one. Others may have the key as well.
@@ -143,7 +144,7 @@ impl Comparisons {
                 self.plan_spreading(cx);
                 return None;
             }
-            // The answer to a question about single keys.
+            // Records that arrive outside a fetch are applied at once.
             return Some(Fetched { messages: Staged::of(message), is_last: false });
         };
         fetch.heard = cx.now();

@@ -20,7 +20,8 @@ impl Replica {
     /// Sets a key here and on all other nodes. `nil` deletes the key, as with py2p and js2p.
     ///
     /// # Errors
-    /// Another node has the lease; the write exceeds a limit; the send queues of peers are full.
+    /// Another node has the lease; the write exceeds a limit; the send queues of peers are full; the value is `nil`,
+    /// and there is no such key.
     pub fn set(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -63,8 +64,8 @@ impl Replica {
         Ok(is_absent)
     }
 
-    /// Sets several keys at once, all or none. On every node, no reader sees a part of them. If a key occurs more
-    /// than once, its last value counts.
+    /// Sets several keys at once, all or none. Other nodes apply them together, but a legacy peer, a node at its limits,
+    /// or one that catches up can see a part of them. If a key occurs more than once, its last value counts.
     ///
     /// # Errors
     /// As [`set`](Self::set), for any of the keys; or all of them together exceed the limit for a broadcast.
@@ -169,8 +170,10 @@ impl Replica {
         leases::renew(&mut self.writer(), cx, key.as_ref(), lease)
     }
 
-    /// Gives a key the expiry of `options`, or none, and leases it as a write does. Like [`renew`](Self::renew), this
-    /// does not write the value anew. Returns `false` if the key is absent, has expired, or exists only for its lock.
+    /// Gives a key the expiry of `options`; without one, the key no longer expires. It leases the key as a write does.
+    /// Like [`renew`](Self::renew), this does not write the value anew.
+    ///
+    /// Returns `false` if the key is absent, has expired, or exists only for its lock.
     ///
     /// # Errors
     /// As [`set`](Self::set).

@@ -33,7 +33,7 @@ impl Store {
         writes: Writes,
         is_proven: bool,
     ) -> Verdict {
-        // Signatures cost time, so only those of winners are verified.
+        // Signatures cost time. Of those that the reading task has not verified, only the winners' are, below.
         let (record, mut entries) = match self.check(cx, key, writes, true) {
             Ok(writes) => writes,
             Err(verdict) => return verdict,

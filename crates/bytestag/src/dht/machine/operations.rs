@@ -124,7 +124,7 @@ impl Dht {
 
     /// Fetches the value with `index` under `key`, or any value under `key` if `index` is `None`.
     ///
-    /// `from` lists nodes to try first, such as those that had another part of the same file. The
+    /// `from` lists up to three nodes to try first, such as those that had another part of the same file. The
     /// result is a [`DhtEvent::Got`].
     ///
     /// It can hang a legacy peer, as [`find_value_at`](Self::find_value_at) can.

@@ -86,7 +86,7 @@ pub(super) fn judge(
     }
 }
 
-/// All of a value that another stores here has come.
+/// The transfer of a value that another node stores here has ended, complete or not.
 pub(crate) fn on_received(cx: &mut Context, mut ended: Ended, id: ValueId, record: Record) {
     let value = Bytes::from(std::mem::take(&mut ended.data));
     let kept =

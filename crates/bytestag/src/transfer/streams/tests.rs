@@ -86,8 +86,8 @@ fn transfer(sizes: &[usize], link: Link) -> Option<(u64, usize)> {
         while let Some(datagram) = back.arrived(now) {
             match Frame::read(&datagram) {
                 Some(Frame::Ack(ack)) => streams.on_ack(at(now), receiver, &ack),
-                Some(Frame::End { transfer, is_right }) => {
-                    streams.on_end(at(now), receiver, transfer, is_right);
+                Some(Frame::End { transfer, is_accepted }) => {
+                    streams.on_end(at(now), receiver, transfer, is_accepted);
                 }
                 other => panic!("{other:?}"),
             }
