@@ -216,8 +216,11 @@ impl Standing {
                 Cause::Lacking => true,
                 Cause::Slow(payload) => peers.probe_own_line(cx, payload) && !is_late,
             };
-            // A replica that was failing when this node withdrew can have recovered.
-            if let Some(ceded) = &mut self.ceded {
+            // A replica that was failing when this node withdrew can have recovered. With availability, an heir needs no
+            // quorum, so it has the newer records, and this node's own group can consist of this node alone.
+            if let Some(ceded) = &mut self.ceded
+                && !cx.config.partition.forces_claims()
+            {
                 ceded.could_serve |= reaches_own_majority(cx.id, peers, replica);
             }
             let is_needed = !self.others(cx, peers, replica, &groups).form_a_group(cause);
