@@ -104,6 +104,7 @@ async fn follow(target: &Target, events: &mut Events, view: &mut View) -> Result
             Report::Event(event, key, value) => (event, key, value),
             Report::Refused(error) => return finish(target, &error).map(|()| Ended::Unread),
             Report::Moved => return Ok(Ended::Moved),
+            _ => unreachable!("the program depends on exactly its own version of the client"),
         };
         let watched: Watched = event.read()?;
         let event = with_text(event, &watched, key.as_deref(), value.as_ref());

@@ -24,6 +24,7 @@ pub struct Events {
     command: String,
 }
 
+#[non_exhaustive]
 pub enum Report {
     /// An event, with its key and its value.
     Event(Output, Option<Bytes>, Option<Value>),
