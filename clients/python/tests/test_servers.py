@@ -15,7 +15,9 @@ import rs2p
 
 PATCHES = {
     "gevent": "from gevent import Timeout, monkey, spawn; monkey.patch_all()",
-    "eventlet": "from eventlet import Timeout, monkey_patch, spawn; monkey_patch()",
+    # After a fork, both processes would share the epoll descriptor of eventlet's default hub.
+    "eventlet": "from eventlet import Timeout, hubs, monkey_patch, spawn\n"
+    "hubs.use_hub('poll'); monkey_patch()",
 }
 
 GREENLETS = """
