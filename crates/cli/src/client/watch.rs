@@ -102,7 +102,16 @@ async fn follow(target: &Target, events: &mut Events, view: &mut View) -> Result
     loop {
         let (event, key, value) = match events.next().await? {
             Report::Event(event, key, value) => (event, key, value),
-            Report::Refused(error) => return finish(target, &error).map(|()| Ended::Unread),
+            Report::Refused(error) => {
+                // A node that is stopping refuses new watches, which is only the start of an outage.
+                if let Err(failure) = error.check()
+                    && failure.is_outage()
+                    && view.known.is_some()
+                {
+                    return Err(failure);
+                }
+                return finish(target, &error).map(|()| Ended::Unread);
+            }
             Report::Moved => return Ok(Ended::Moved),
             _ => unreachable!("the program depends on exactly its own version of the client"),
         };

@@ -3,6 +3,7 @@
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::sys::signal::Signal;
 use rs2p_control::websocket::{self, Side};
@@ -130,6 +131,27 @@ fn a_lock_and_a_kept_key_try_each_member_once() {
     let ring = network.ring(1, &["--memory"]);
     let urls = [&refusing(false), &refusing(true), url(&ring[0])];
     assert_eq!(network.run(&urls, "lock job -- echo held"), (Some(0), "held\n".into()));
+}
+
+#[test]
+fn a_watch_that_a_stopping_node_refuses_is_repeated_only_if_it_reconnects() {
+    let network = Network::new();
+    let stopping = || {
+        let has_refused = AtomicBool::new(false);
+        serving(1, ready_greeting(), move |request| {
+            let call = &serde_json::from_str::<Value>(request).unwrap()["call"];
+            if has_refused.swap(true, Ordering::Relaxed) {
+                Some(json!({"call": call, "event": "caught_up"}))
+            } else {
+                Some(json!({"call": call, "error": "the node stops", "kind": "unreachable"}))
+            }
+        })
+    };
+    let watch =
+        Process::start(&mut network.command(&[&stopping()], "watch --reconnect --current --json"));
+    assert_eq!(watch.object(|_| true)["event"], "caught_up");
+    let (status, printed) = network.run(&[&stopping()], "watch");
+    assert!(status == Some(3) && printed.contains("the node stops"), "{printed}");
 }
 
 #[test]
