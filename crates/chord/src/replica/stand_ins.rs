@@ -98,10 +98,13 @@ impl StandIns {
 
     /// Ends the wait if its time is up, or the absent members have returned.
     pub(super) fn review(&mut self, peers: &Peers) {
-        if let Some(wait) = &self.wait
-            && (wait.left.is_zero() || wait.absent.iter().all(|id| peers.is_live_member(*id)))
-        {
+        let Some(wait) = &mut self.wait else { return };
+        if wait.left.is_zero() || wait.absent.iter().all(|id| peers.is_live_member(*id)) {
             self.end();
+        } else if wait.absent.iter().all(|id| peers.is_live_member(*id) || peers.is_new_client(*id))
+        {
+            // A member that runs again joins at once, unless it was only started to leave the ring.
+            wait.left = wait.left.min(REJOIN);
         }
     }
 
@@ -119,3 +122,5 @@ impl StandIns {
 }
 
 const MAX_KNOWN: usize = 32;
+/// The longest wait for an absent member that runs again, but has not joined.
+const REJOIN: Duration = Duration::from_secs(15);

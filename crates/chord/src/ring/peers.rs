@@ -215,6 +215,12 @@ impl Peers {
         self.peers.get(&id).is_some_and(Peer::is_live_member)
     }
 
+    /// Whether a peer answers, and has not been a member since its link was opened.
+    pub(crate) fn is_new_client(&self, id: NodeId) -> bool {
+        let is_new_client = |peer: &Peer| peer.greeting == Greeting::Client && !peer.is_suspect();
+        self.peers.get(&id).is_some_and(is_new_client)
+    }
+
     /// The live peer that advertises an address.
     pub(crate) fn at(&self, address: &Endpoint) -> Option<NodeId> {
         let is_there = |peer: &Peer| peer.address.as_ref() == Some(address) && !peer.is_suspect();

@@ -117,6 +117,24 @@ fn a_member_that_stays_away_is_replaced_after_the_delay() {
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_member_that_is_only_restarted_to_leave_is_replaced_without_the_delay() {
+    for leaves_after in [100, 300, 1_000].map(|millis| SECOND * millis / 1_000) {
+        let (mut net, members) = ring(6, &consistency());
+        let node = members[2];
+        net.sim.crash(node, Crash::Process);
+        net.run_for(5 * SECOND);
+        net.restart(node, &consistency(), &net.disks[&node].saved.clone());
+        net.run_for(leaves_after);
+        assert_eq!(net.unjoin(node), 0);
+        net.sim.crash(node, Crash::Process);
+        net.run_for(30 * SECOND);
+        assert_eq!(copies(&net), [3, 3], "{leaves_after:?}");
+        assert!(net.sim.all(|chord| chord.spare_replicas() == Some(1)), "{leaves_after:?}");
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_second_failure_during_the_delay_stops_no_range() {
     for second in 1..5 {
         let (mut net, members) = ring(5, &consistency());
