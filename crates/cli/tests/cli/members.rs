@@ -150,7 +150,7 @@ fn a_watch_that_a_stopping_node_refuses_is_repeated_only_if_it_reconnects() {
     let watch =
         Process::start(&mut network.command(&[&stopping()], "watch --reconnect --current --json"));
     assert_eq!(watch.object(|_| true)["event"], "caught_up");
-    let (status, printed) = network.run(&[&stopping()], "watch");
+    let (status, printed) = network.run(&[&stopping()], "watch --timeout 1s");
     assert!(status == Some(3) && printed.contains("the node stops"), "{printed}");
 }
 
