@@ -13,7 +13,7 @@
 //! - **Making way.** A range that has lost its owner must not wait for a copy to this node. If another member has all
 //!   records, this one withdraws, so that the range falls to that member. It then returns, and copies like a new member.
 //! - **Failed attempts.** The next attempt avoids the voters that stalled the last one. An owner
-//!   that has promised the failed epoch serves no more, so that attempt is a takeover.
+//!   serves no more once one of its replicas has promised the failed epoch, so that attempt is a takeover.
 
 mod lineup;
 mod reach;

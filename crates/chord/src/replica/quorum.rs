@@ -96,13 +96,16 @@ impl<'a> Reports<'a> {
         self.has_owners(part) && part.all(|group| group.ids().take(1).all(serves))
     }
 
-    /// Whether an owner from before an epoch has promised a later one than its own, which has ended its lease for a part.
+    /// Whether a group from before an epoch has a replica that has promised a later one than the group's. That ends the
+    /// owner's lease for a part: at once if the replica is the owner, and otherwise with its next round.
     pub(super) fn has_yielded(&self, part: &Part<'_>, epoch: Epoch) -> bool {
         part.all(|group| {
-            let owner = group.ids().next().and_then(|id| self.get(id));
-            let mut promises = owner.into_iter().flat_map(|report| &report.promises);
-            let promise = promises.find(|(range, _)| range.contains(part.range.from));
-            group.epoch < epoch && promise.is_some_and(|(_, promise)| promise.epoch > group.epoch)
+            let reports = group.ids().filter_map(|id| self.get(id));
+            let mut promises = reports.flat_map(|report| &report.promises);
+            group.epoch < epoch
+                && promises.any(|(range, promise)| {
+                    range.contains(part.range.from) && promise.epoch > group.epoch
+                })
         })
     }
 
@@ -422,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_has_yielded_if_it_has_promised_more_and_a_claim_has_followed_its_group() {
+    fn an_owner_has_yielded_if_a_replica_has_promised_more_and_a_claim_has_followed_its_group() {
         let range = Range { from: id(10), to: id(20) };
         let has_yielded = |voter, promised, claimed| {
             let committed = Some(group(5, [1, 2, 3]));
@@ -435,7 +438,7 @@ mod tests {
         assert!(has_yielded(1, 6, 7), "a later claim has not reached it");
         assert!(!has_yielded(1, 5, 6), "no claim has reached it");
         assert!(!has_yielded(1, 6, 4), "it may be changing its own replicas");
-        assert!(!has_yielded(2, 6, 6), "only a replica has promised");
+        assert!(has_yielded(2, 6, 6), "a replica has promised, and ends the lease in a round");
     }
 
     /// The wait for the lease of node 1, given each voter with its disk, and the ticks that its last round has left.
