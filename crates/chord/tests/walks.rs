@@ -73,6 +73,8 @@ fn listings_ask_all_owners_at_once_and_get_the_values_with_the_keys() {
 
         let (sorted, page) = round_trips("sorted", node.sorted_page("config/", None, 100)).await;
         assert_eq!(page.unwrap().items, Vec::from_iter(config));
+        let (paging, keys) = round_trips("keys", node.keys_from(b"config/", None, 100)).await;
+        assert_eq!(keys.unwrap().len(), 20);
         let (counting, count) = round_trips("len", node.len()).await;
         assert_eq!(count.unwrap(), 2_000);
         let (copying, copy) = round_trips("copy", node.copy()).await;
@@ -83,7 +85,7 @@ fn listings_ask_all_owners_at_once_and_get_the_values_with_the_keys() {
         let (clearing, cleared) = round_trips("clear", node.clear()).await;
         assert_eq!((cleared.unwrap(), node.len().await.unwrap()), (2_000, 0));
 
-        assert!(sorted <= 3.0 && counting <= 3.0 && copying <= 7.0);
+        assert!(sorted <= 3.0 && paging <= 3.0 && counting <= 3.0 && copying <= 7.0);
         assert!(exporting < 6.5 && clearing <= 10.0);
     });
 }

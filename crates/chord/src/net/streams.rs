@@ -38,7 +38,9 @@ impl ChordSocket {
         limit: usize,
     ) -> Result<Vec<Bytes>, ChordError> {
         let from = after.map_or(ZERO, |key| Slot::of(Table::HOME, key).point());
-        let walk = Walk::new(self, prefix, Query::Keys).starting_at(from).eager(false);
+        // The first page of a prefix often has all its keys. A later one probably needs only one owner.
+        let is_eager = after.is_none() && !prefix.is_empty();
+        let walk = Walk::new(self, prefix, Query::Keys).starting_at(from).eager(is_eager);
         let (mut keys, mut page) = (Keys::of(walk), Vec::new());
         while page.len() < limit
             && let Some(key) = keys.next().await.transpose()?
