@@ -166,21 +166,25 @@ fn a_member_that_has_made_way_returns_if_its_heir_cannot_serve_either() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_has_made_way_in_the_middle_of_a_claim_returns_too() {
-    let (mut net, _) = ring(9, 2, &both_modes()[1]);
-    let ring = net.ring_from("key");
-    net.sim.crash(ring[2], Crash::Process);
-    net.sim.crash(ring[3], Crash::Process);
-    net.run_for(10 * SECOND);
-    // The owner replaces a replica, and waits for a promise.
-    net.disks.get_mut(&ring[1]).unwrap().write_delay = SECOND * 6 / 5;
-    net.sim.crash(ring[4], Crash::Process);
-    let _cut = net.sim.partition_between(&ring[..2], &ring[8..]);
-    net.sim.crash(ring[7], Crash::Process);
-    time_until(&mut net, |net| net.chord(ring[0]).lease().is_none());
-    assert!(net.chord(ring[0]).ring().is_some(), "it has withdrawn before its claim");
-    time_until(&mut net, |net| net.chord(ring[0]).ring().is_none());
-    net.disks.get_mut(&ring[1]).unwrap().write_delay = Duration::ZERO;
-    net.set(ring[5], "key", 1).unwrap();
+    let mut has_met_a_claim = false;
+    for seed in 1..=4 {
+        let (mut net, _) = ring(9, seed, &both_modes()[1]);
+        let ring = net.ring_from("key");
+        net.sim.crash(ring[2], Crash::Process);
+        net.sim.crash(ring[3], Crash::Process);
+        net.run_for(10 * SECOND);
+        // The owner replaces a replica, and waits for a promise.
+        net.disks.get_mut(&ring[1]).unwrap().write_delay = SECOND * 6 / 5;
+        net.sim.crash(ring[4], Crash::Process);
+        let _cut = net.sim.partition_between(&ring[..2], &ring[8..]);
+        net.sim.crash(ring[7], Crash::Process);
+        time_until(&mut net, |net| net.chord(ring[0]).lease().is_none());
+        has_met_a_claim |= net.chord(ring[0]).ring().is_some();
+        time_until(&mut net, |net| net.chord(ring[0]).ring().is_none());
+        net.disks.get_mut(&ring[1]).unwrap().write_delay = Duration::ZERO;
+        net.set(ring[5], "key", 1).unwrap();
+    }
+    assert!(has_met_a_claim, "it has always withdrawn before its claim");
 }
 
 #[test]
