@@ -9,6 +9,7 @@ mod figures;
 mod focus;
 mod history;
 mod last_copies;
+mod measurement;
 mod messages;
 mod node;
 mod old;
@@ -21,6 +22,7 @@ mod reads;
 mod real;
 mod results;
 mod signed;
+mod start;
 mod swarm;
 mod tampers;
 mod truth;
@@ -34,8 +36,7 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{NodeId, OutFrame, RequestId, Time};
-use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordNode, Marks, Partition, Table, distance};
-use rs2p_mesh::{MeshInit, MeshNode};
+use rs2p_chord::{ChordConfig, ChordEvent, Marks, Table, distance};
 use rs2p_simnet::{
     Broken, Content, Disk, Distribution, Evidence, FigureInfo, NodeIndex, NodeInit, Pace, Span,
     Tamper, Trial, Vocabulary, World, stream,
@@ -45,20 +46,17 @@ use crate::describe;
 use crate::harness::findings::Findings;
 use crate::harness::locks::Locks;
 use crate::harness::samples::Samples;
-use crate::harness::storage::Saved;
 use crate::harness::traffic::{ENDLESS, Traffic};
 use circle::Circle;
 use counters::Counters;
 use focus::Focus;
 use last_copies::LastCopies;
 use node::{Node, Told};
-use old::Old;
 use operations::{Operations, Owners};
 use operator::Operator;
 use options::Options;
 use persistence::Disks;
 use progress::Progress;
-use reads::Reads;
 use truth::Key;
 use users::{Operation, Workload};
 use watches::Watches;
@@ -130,11 +128,6 @@ pub struct ChordLayer {
     destroyed: Option<[(&'static str, f64); 2]>,
     findings: Findings,
 }
-
-/// Members that a node knows which joins a ring that has settled.
-const KNOWN: usize = 3;
-/// Room for a few values, so that most reads need the disk.
-const CACHE_BYTES: usize = 1_024;
 
 const RING: &str = "the ring is one, and safe";
 const LINEARIZABLE: &str = "each key is linearizable";
@@ -295,58 +288,7 @@ impl Trial for ChordLayer {
     }
 
     fn start(&mut self, init: NodeInit<Node>) -> Node {
-        // Some of the nodes may be gone when it returns.
-        let mut seeds = init.seeds(if init.lives > 0 { 2 } else { 1 });
-        let NodeInit { node, address, now, seed, lives, disk, .. } = init;
-        let saved = Saved::read(&disk);
-        if self.phases > 1 {
-            // Its other seeds may be joining, too.
-            let mut rng = stream(self.seed, "knows", u64::from(node.0) << 32 | lives);
-            let known = self.circle.some(&mut rng, KNOWN).into_iter();
-            seeds.extend(known.filter(|known| *known != node).map(NodeIndex::address));
-        }
-        let mut mesh_init = MeshInit::new("chord", address.clone(), seed).seeds(seeds);
-        let salt = format!("life {lives} of run {}", self.seed);
-        mesh_init.id =
-            NodeId::derive(&address.to_string(), &mesh_init.network.protocol_id(), &salt);
-        if self.focus.is_some() {
-            mesh_init.id = Focus::id(node, mesh_init.id);
-        }
-        mesh_init.id = saved.id.unwrap_or(mesh_init.id);
-        let index = node.0 as usize;
-        if self.ids.len() <= index {
-            self.ids.resize(index + 1, mesh_init.id);
-        }
-        self.ids[index] = mesh_init.id;
-        if self.is_old(node) {
-            return Node::old(MeshNode::new(mesh_init, Old::default()));
-        }
-        let (config, mut options) = self.options.of_node(self.seed, node);
-        options.cache_bytes = CACHE_BYTES;
-        let is_restored = self.disks.is_restored(node, lives, &saved);
-        options.restored = self.declares_restores && is_restored;
-        if is_restored && self.has_forced && self.operations.truth.had_wrong_clock {
-            self.locks.forget_tokens();
-        }
-        for key in self.disks.start(node, (mesh_init.id, lives), &saved) {
-            self.operations.on_destroyed(key);
-        }
-        // Chaos can erase all nodes of a small ring. An operator then has to create a new one.
-        let is_chaos = !self.checks_order && self.config.partition == Partition::Availability;
-        let is_erased = is_chaos && self.circle.len() == 0 && saved.records.is_empty();
-        let creates = Some(node.0 == 0 && lives == 0 || is_erased);
-        let mut chord = Chord::with_options(ChordConfig { creates, ..config }, options);
-        let rng = stream(seed, "reads", 0);
-        let reads = self.read_delay.map(|it| Reads::new(&mut chord, &saved.records, it, rng));
-        if let Err(error) = chord.restore(saved.records) {
-            unreachable!("a node can read what it has written: {error}");
-        }
-        if !self.is_cache {
-            chord.acknowledge_saved();
-        }
-        let mut chord = ChordNode::new(mesh_init, chord);
-        chord.with_mesh(now, |mesh| mesh.remember(now, saved.known_peers));
-        Node::new(chord, reads, now)
+        self.start_node(init)
     }
 
     fn bug(&mut self, node: NodeIndex) -> Option<Boxed> {
@@ -519,43 +461,7 @@ impl Trial for ChordLayer {
     }
 
     fn measure(&mut self, world: &World<Node>) -> BTreeMap<&'static str, f64> {
-        let verdict = verdict::judge(world, &self.operations.truth, &self.config, &mut self.load);
-        self.note_records(world, &verdict);
-        let mut figures = self.operations.figures(self.circle.len() as f64);
-        figures.insert("in_order", self.in_order(world));
-        figures.insert("lost", verdict.lost.len() as f64);
-        figures.extend(self.progress.was_slow().map(|was_slow| ("slow", f64::from(was_slow))));
-        figures.extend(self.destroyed.into_iter().flatten());
-        figures.extend(self.current_watches(world).map(|share| ("watched", share)));
-        for (name, count) in self.marks.values().flat_map(|marks| marks.all()) {
-            *figures.entry(name).or_default() += f64::from(count);
-        }
-        let (counted, failed) = self.counters.ended;
-        if counted + failed > 0 {
-            figures.extend([("counted", f64::from(counted)), ("uncounted", f64::from(failed))]);
-        }
-        figures.insert("keys", verdict.keys as f64);
-        let phase_since = self.operations.phase.since;
-        let seconds = world.sim.elapsed().saturating_sub(phase_since).as_secs_f64();
-        let bytes = world.sim.counts().bytes - self.bytes_before;
-        let each = world.counting().count().max(1) as f64 * seconds.max(1e-6);
-        figures.insert("bytes", bytes as f64 / each);
-        if verdict.keys > 0 {
-            figures.extend(["copies", "copies_min"].into_iter().zip(verdict.copies.mean_and_min()));
-            figures
-                .extend(["mirrors", "mirrors_min"].into_iter().zip(verdict.mirrors.mean_and_min()));
-            figures.insert("load_max", verdict.load_max);
-        }
-        if let Some(since) = self.ordered_since {
-            figures.insert("ordered_s", since.saturating_sub(phase_since).as_secs_f64());
-        }
-        let (old_ok, old_failed) = self.old_reads;
-        let old = old_ok + old_failed;
-        if old > 0 {
-            figures.insert("old_reads", old as f64);
-            figures.insert("old_ok", old_ok as f64 / old as f64);
-        }
-        figures
+        self.measure_figures(world)
     }
 
     fn explain(&mut self, world: &World<Node>, figure: &str) -> Option<Evidence> {
