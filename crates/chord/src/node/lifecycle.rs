@@ -27,6 +27,8 @@ pub(super) struct Lifecycle {
     seeds: Option<usize>,
     /// Whether the user wants the node to be a member.
     wants_to_join: bool,
+    /// Whether it has begun to hand over its part of the ring, and has not been asked to join since.
+    has_left: bool,
     /// Whether it stays out of the ring all the same, because it is sick.
     pub(super) has_withdrawn: bool,
     /// Whether it may be sick, and should not take its range from another member yet.
@@ -186,6 +188,7 @@ impl Lifecycle {
 
     pub(super) fn join(&mut self) {
         self.wants_to_join = true;
+        self.has_left = false;
         self.needs_redials = true;
     }
 
@@ -288,6 +291,7 @@ impl Lifecycle {
                 records: usize::MAX,
             });
         }
+        self.has_left |= self.is_leaving();
         member.leave(cx);
         match &mut self.leaving {
             Some(leaving) => leaving.requests.push(request),
@@ -310,6 +314,7 @@ impl Lifecycle {
             None => Role::Client,
         };
         self.admission.set_role(cx, peers, role);
+        self.admission.set_has_left(cx, peers, self.has_left);
         self.is_migrating &= member.ring().is_none();
         if self.has_lost_data && (replica.has_history() || replica.store().len() > 0) {
             self.has_lost_data = false;

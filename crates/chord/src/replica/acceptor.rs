@@ -92,6 +92,7 @@ impl Acceptor {
             quiet: self.leases.quiet(cx.now, range),
             is_large: false,
             current: None,
+            departed: Vec::new(),
         }
     }
 

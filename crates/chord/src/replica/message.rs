@@ -198,6 +198,8 @@ pub(crate) struct Report {
     pub(super) is_large: bool,
     /// The leases within the range of which it lacks no round but the last ones. Only after a pre-vote, and not from 0.1.3.
     pub(super) current: Option<Vec<Checkpoint>>,
+    /// The replicas in its groups that have told it that they leave the ring. Only after a pre-vote, and not from 0.1.3.
+    pub(super) departed: Vec<NodeId>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -248,7 +250,7 @@ wire_enum!(ReplicaMessage {
     25 => Resign { epoch },
     26 => Surveyed { number, head, parts, listed; horizons },
 });
-wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet, is_large, current });
+wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet, is_large, current, departed });
 wire_struct!(Batch { records, purged; after });
 wire_enum!(Ack {
     0 => Stored { end, is_saved, is_full },

@@ -229,6 +229,11 @@ impl<'a> Reports<'a> {
         self.get(id).is_some_and(|report| report.has_left)
     }
 
+    /// Whether any node reports that one has left the ring on purpose. That one need not run any more.
+    pub(super) fn know_departure(&self, id: NodeId) -> bool {
+        self.has_left(id) || self.0.iter().any(|(_, report)| report.departed.contains(&id))
+    }
+
     pub(super) fn contains(&self, id: NodeId) -> bool {
         self.get(id).is_some()
     }

@@ -70,7 +70,7 @@ impl StandIns {
     ) {
         let is_dropped = |id: &NodeId| !replicas.contains(id) && !peers.is_sound(*id);
         let dropped = Vec::from_iter(groups_of(parts).flat_map(Group::ids).filter(is_dropped));
-        let may_return = |id: &NodeId| !peers.is_failing(*id) && !reports.has_left(*id);
+        let may_return = |id: &NodeId| !peers.is_failing(*id) && !reports.know_departure(*id);
         if !are_sound || !dropped.iter().all(may_return) {
             return self.end();
         }
@@ -96,15 +96,13 @@ impl StandIns {
         }
     }
 
-    /// Ends the wait if its time is up, or the absent members have returned.
+    /// Ends the wait if its time is up, all absent members have returned, or one has left the ring.
     pub(super) fn review(&mut self, peers: &Peers) {
-        let Some(wait) = &mut self.wait else { return };
-        if wait.left.is_zero() || wait.absent.iter().all(|id| peers.is_live_member(*id)) {
+        let Some(wait) = &self.wait else { return };
+        let have_returned = wait.absent.iter().all(|id| peers.is_live_member(*id));
+        let has_one_left = wait.absent.iter().any(|id| peers.has_left(*id));
+        if wait.left.is_zero() || have_returned || has_one_left {
             self.end();
-        } else if wait.absent.iter().all(|id| peers.is_live_member(*id) || peers.is_new_client(*id))
-        {
-            // A member that runs again joins at once, unless it was only started to leave the ring.
-            wait.left = wait.left.min(REJOIN);
         }
     }
 
@@ -122,5 +120,3 @@ impl StandIns {
 }
 
 const MAX_KNOWN: usize = 32;
-/// The longest wait for an absent member that runs again, but has not joined.
-const REJOIN: Duration = Duration::from_secs(15);

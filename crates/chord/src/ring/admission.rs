@@ -139,6 +139,14 @@ impl Admission {
         self.review(cx, peers);
     }
 
+    /// Tells the peers whether this node has left the ring on purpose, so that no group waits for its return.
+    pub(crate) fn set_has_left(&mut self, cx: &mut Cx<'_>, peers: &Peers, has_left: bool) {
+        if self.own.has_left != has_left {
+            self.own.has_left = has_left;
+            self.announce(cx, peers, false);
+        }
+    }
+
     /// Publishes this node's part in the [election](super::Election) of a creator.
     pub(crate) fn set_vote(
         &mut self,

@@ -5,6 +5,7 @@
 //! node that was paused suspects no peer for that.
 
 mod backlogs;
+mod departures;
 mod lines;
 mod moved;
 mod revision;
@@ -20,6 +21,7 @@ use std::mem;
 use rand::seq::SliceRandom as _;
 use rs2p_base::{Endpoint, Handshake, LinkId, NodeId, RequestId, Time, VecMap};
 
+use self::departures::Departures;
 use self::lines::BandwidthProbes;
 pub(crate) use self::lines::ProbePayload;
 pub(super) use self::moved::is_host_name;
@@ -51,6 +53,7 @@ pub(crate) struct Peers {
     has_changed: bool,
     probes: BandwidthProbes,
     runs: Runs,
+    departures: Departures,
     /// The address that this node announces.
     address: Option<Endpoint>,
     /// The zone of this node.
@@ -215,10 +218,9 @@ impl Peers {
         self.peers.get(&id).is_some_and(Peer::is_live_member)
     }
 
-    /// Whether a peer answers, and has not been a member since its link was opened.
-    pub(crate) fn is_new_client(&self, id: NodeId) -> bool {
-        let is_new_client = |peer: &Peer| peer.greeting == Greeting::Client && !peer.is_suspect();
-        self.peers.get(&id).is_some_and(is_new_client)
+    /// Whether a node has told this one that it leaves the ring on purpose. It need not be a peer any more.
+    pub(crate) fn has_left(&self, id: NodeId) -> bool {
+        self.departures.contains(id)
     }
 
     /// The live peer that advertises an address.

@@ -135,6 +135,32 @@ fn a_member_that_is_only_restarted_to_leave_is_replaced_without_the_delay() {
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn an_owner_that_has_missed_a_departure_does_not_wait_for_the_member() {
+    for absent in 1..6 {
+        for is_paused in [true, false] {
+            let (mut net, members) = ring(6, &consistency());
+            let (leaver, absent) = (members[0], members[absent]);
+            let cut = if is_paused {
+                net.sim.pause(absent);
+                None
+            } else {
+                Some(net.sim.partition(&[absent]))
+            };
+            assert_eq!(net.unjoin(leaver), 0);
+            net.sim.crash(leaver, Crash::Host);
+            match cut {
+                Some(cut) => net.sim.heal(cut),
+                None => net.sim.resume(absent),
+            };
+            net.run_for(30 * SECOND);
+            let is_whole = net.sim.all(|chord| chord.spare_replicas() == Some(1));
+            assert!(is_whole, "{absent}, paused: {is_paused}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_second_failure_during_the_delay_stops_no_range() {
     for second in 1..5 {
         let (mut net, members) = ring(5, &consistency());

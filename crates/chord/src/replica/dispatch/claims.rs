@@ -2,6 +2,8 @@
 //!
 //! A claimed range begins at its claimant, so `range.from` is the sender of a request.
 
+use std::collections::BTreeSet;
+
 use rs2p_base::NodeId;
 
 use crate::context::Cx;
@@ -36,6 +38,8 @@ impl Replica {
         } else {
             Some(self.acceptor.copies.current(range))
         };
+        // The claimant may have been paused or cut off while they left.
+        report.departed = departed_replicas(peers, &report);
 
         // This node may have to copy the range, so the claimant has to know whether it fits.
         let lacks_records = !is_own_claim && (report.head == 0 || report.is_partial);
@@ -162,4 +166,11 @@ impl Replica {
     fn reject_claim(&mut self, claimant: NodeId, number: u64, report: Report) {
         self.outbox.push_back((claimant, ReplicaMessage::Report { number, report, room: None }));
     }
+}
+
+/// The replicas in the groups of a report that have left the ring on purpose.
+fn departed_replicas(peers: &Peers, report: &Report) -> Vec<NodeId> {
+    let groups = report.promises.iter().flat_map(|(_, promise)| promise.groups());
+    let replicas = BTreeSet::from_iter(groups.flat_map(|group| group.ids()));
+    replicas.into_iter().filter(|id| peers.has_left(*id)).collect()
 }

@@ -69,6 +69,7 @@ impl Peers {
     /// The peer is not admitted until the next call of [`admit`](Self::admit).
     pub(crate) fn on_hello(&mut self, id: NodeId, hello: Hello) {
         if let Some(peer) = self.peers.get_mut(&id) {
+            self.departures.on_hello(id, hello.has_left);
             let before = peer.hello.replace(hello);
             peer.is_foreign |= before.is_none_or(|before| before.ring != hello.ring);
             self.has_changed |= before != Some(hello);
