@@ -73,6 +73,8 @@ pub struct SyncLayer {
     broken: Option<Broken>,
     /// A renewal that has raised the term of its value.
     raised: Option<Broken>,
+    /// The keys and dates of the writes from the future that each node has taken while its own clock was wrong.
+    taken_ahead: BTreeSet<(NodeIndex, Vec<u8>, u64)>,
     truth: Truth,
     expected: Expected,
     replicas: Replicas,
@@ -201,13 +203,28 @@ impl SyncLayer {
     }
 
     /// A node whose clock is right takes nothing from the future.
-    fn check_time(&self, world: &World<SyncNode>, node: NodeIndex, meta: &Meta) -> Verdict {
+    fn check_time(
+        &mut self,
+        world: &World<SyncNode>,
+        node: NodeIndex,
+        key: &[u8],
+        meta: &Meta,
+    ) -> Verdict {
         let Some(sync) = world.machine(node) else { return Ok(()) };
         let now = world.sim.now().as_secs();
         let its = sync.mesh().network_time(world.sim.clock_of(node)).as_secs();
         let ahead = meta.timestamp.saturating_sub(now);
         let is_own = meta.owner.node_id() == Some(sync.id());
-        if is_own || its.abs_diff(now) > 1 || ahead <= self.config.max_ahead.as_secs() + 2 {
+        if is_own || ahead <= self.config.max_ahead.as_secs() + 2 {
+            return Ok(());
+        }
+        let write = (node, key.to_vec(), meta.timestamp);
+        if its.abs_diff(now) > 1 {
+            self.taken_ahead.insert(write);
+            return Ok(());
+        }
+        // A map keeps the date of such a write when an earlier delta joins it.
+        if self.taken_ahead.contains(&write) {
             return Ok(());
         }
         let seen = format!("it takes a write that is dated {ahead} s ahead");
@@ -269,6 +286,7 @@ impl Trial for SyncLayer {
             disks: Disks::default(),
             broken: None,
             raised: None,
+            taken_ahead: BTreeSet::new(),
             truth: Truth::default(),
             expected: Expected::default(),
             replicas: Replicas::default(),
@@ -432,7 +450,7 @@ impl Trial for SyncLayer {
         let name = match &event {
             SyncEvent::Update { key, meta, .. } => {
                 if !world.is_byzantine(node) {
-                    self.check_time(world, node, meta)?;
+                    self.check_time(world, node, key, meta)?;
                 }
                 key
             }

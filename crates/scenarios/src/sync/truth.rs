@@ -292,11 +292,9 @@ impl Truth {
 
     /// The write of a value that had the stamp of this record.
     fn value_with_stamp(&self, mark: Mark, record: &Record) -> Option<WriteId> {
-        let (key, owner, start, time, seq, _) = mark;
-        let with_value = |digest| (key, owner, start, time, seq, digest);
-        let known = self.by_mark.range(with_value(0)..=with_value(u64::MAX));
-        let mut known = known.map(|(_, id)| *id).filter(|id| !self.write(*id).is_deletion);
-        known.next().or_else(|| self.stamped(key, mark, record))
+        let (key, ..) = mark;
+        let known = self.with_stamp(mark).find(|id| !self.write(*id).is_deletion);
+        known.or_else(|| self.stamped(key, mark, record))
     }
 
     /// The misdated write that its author has made again. Renewals and new expiries have the value of other writes, and
@@ -345,13 +343,25 @@ impl Truth {
     }
 
     /// The write whose stamp a map has that nodes have merged from concurrent deltas.
-    fn stamped(&self, key: Key, (_, owner, _, time, ..): Mark, record: &Record) -> Option<WriteId> {
+    fn stamped(&self, key: Key, mark: Mark, record: &Record) -> Option<WriteId> {
+        if !record.is_patched {
+            return None;
+        }
+        let (_, owner, _, time, ..) = mark;
         let stamp = (record.term, owner, time, record.seq);
-        let mut writes = self.of_key(key).iter().copied().filter(|_| record.is_patched);
-        writes.find(|id| {
+        let first_stamped = self.of_key(key).iter().copied().find(|id| {
             let Write { term, mark: (_, owner, _, time, seq, _), .. } = *self.write(*id);
             (term, owner, time, seq) == stamp
-        })
+        });
+        // A write has a further stamp once it is redated.
+        first_stamped.or_else(|| self.with_stamp(mark).next())
+    }
+
+    /// The writes that nodes have held with the stamp of this mark, whatever their values.
+    fn with_stamp(&self, mark: Mark) -> impl Iterator<Item = WriteId> {
+        let (key, owner, start, time, seq, _) = mark;
+        let with_value = |digest| (key, owner, start, time, seq, digest);
+        self.by_mark.range(with_value(0)..=with_value(u64::MAX)).map(|(_, id)| *id)
     }
 
     fn mark(&mut self, key: Key, record: &Record) -> Mark {
