@@ -21,6 +21,7 @@ use crate::older::{Older, needs_translation};
 use crate::owner::Owner;
 use crate::record::entry::Entry;
 use crate::record::{Proof, Record};
+use crate::stamp::Stamp;
 use crate::store::{Store, Verdict};
 
 /// Applies and relays what other nodes have written.
@@ -84,12 +85,13 @@ impl Remote<'_> {
             return;
         }
         let message = received.message();
-        let mut record = Record::new(value, stamp, self.store.source(received));
+        let mut record = Record::new(value, stamp.clone(), self.store.source(received));
         // Unless the trailer has a signature, that of the message is also that of the record.
         let of_message = message.signature().map(|(_, bytes)| Signature::from_bytes(bytes));
         record.signature = signature.or_else(|| of_message.map(Proof::single));
         let verdict = self.adopt(cx, key, (record, Vec::new()), message.is_verified());
-        self.count_broadcast(key, verdict);
+        self.note_broadcast(key, &stamp, verdict);
+        self.store.count(verdict);
     }
 
     /// Begins a comparison if a broadcast is [too late](crate::late) to be applied, and returns whether it is.
@@ -115,12 +117,13 @@ impl Remote<'_> {
         self.store.adopt_with(cx, key, writes, is_proven)
     }
 
-    fn count_broadcast(&mut self, key: &[u8], verdict: Verdict) {
-        // A fetch can have overtaken the broadcast. That reaches the peers too, so they need not fetch the write.
-        if verdict == Verdict::Known {
+    /// A fetch can have overtaken a broadcast. That reaches the peers too, so they need not fetch the key. But they
+    /// do if the fetch has also brought a later write: its broadcast may have passed them when they lacked this one.
+    fn note_broadcast(&mut self, key: &[u8], stamp: &Stamp, verdict: Verdict) {
+        let is_last_write = || self.store.table.get(key).is_some_and(|held| held.stamp == *stamp);
+        if verdict == Verdict::Known && is_last_write() {
             self.comparisons.in_flight.on_known(key);
         }
-        self.store.count(verdict);
     }
 
     /// Passes a broadcast on to the peers that can read it. `raw_key` is the key as its author has encoded it.

@@ -43,7 +43,7 @@ impl Remote<'_> {
             Some(judge_legacy_delta(cx, self.store, key, &entries, &owner, received))
         };
         match verdict {
-            Some(verdict) => self.count_broadcast(key, verdict),
+            Some(verdict) => self.store.count(verdict),
             // Without the value that the delta has changed, readers would see a map that never existed.
             None => self.comparisons.fetch_missing(cx, self.store, received.neighbour()),
         }
@@ -61,8 +61,10 @@ impl Remote<'_> {
             return None;
         }
         let before = self.legacy.before_delta(self.store, key, &delta);
+        let stamp = delta.touch.stamp.clone();
         let writes = (delta.to_record(self.store.source(received)), delta.entries);
         let verdict = self.store.adopt_with(cx, key, writes, received.message().is_verified());
+        self.note_broadcast(key, &stamp, verdict);
         if verdict == Verdict::Taken {
             self.legacy.pass_on(self.store, key, before, None);
         }
@@ -82,8 +84,10 @@ impl Remote<'_> {
             !self.store.may_write(&held, &trailer.stamp.owner, trailer.stamp.time)
         });
         let before = if has_crossed { self.legacy.before_change(self.store, key) } else { None };
+        let stamp = trailer.stamp.clone();
         let verdict =
             Older { store: self.store }.on_delta(cx, received, (key, entries), trailer)?;
+        self.note_broadcast(key, &stamp, verdict);
         if verdict == Verdict::Taken {
             self.legacy.pass_on(self.store, key, before, None);
         }

@@ -56,11 +56,13 @@ impl Remote<'_> {
         let before = self.legacy.before_new_lease(self.store, key, &record);
         // The signature covers the value, which the message lacks. So it cannot have been verified yet.
         let is_proven = false;
+        let stamp = record.stamp.clone();
         let verdict = self.adopt(cx, key, (record, Vec::new()), is_proven);
         if before.is_some() && verdict == Verdict::Taken {
             self.legacy.pass_on(self.store, key, before, Some(peer));
         }
-        self.count_broadcast(key, verdict);
+        self.note_broadcast(key, &stamp, verdict);
+        self.store.count(verdict);
         verdict
     }
 }

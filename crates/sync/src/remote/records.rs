@@ -158,16 +158,19 @@ impl Remote<'_> {
         Delivery { peer, way }: Delivery<'_>,
     ) -> Verdict {
         let before = self.legacy.before_change(self.store, key);
+        let stamp = writes.0.stamp.clone();
         let verdict = self.adopt(cx, key, writes, is_proven);
         // Legacy peers read no messages with records, so they get the key on its own.
         if verdict == Verdict::Taken {
             self.legacy.pass_on(self.store, key, before, Some(peer));
         }
         // Peers need to fetch a fetched write in turn, unless its broadcast follows.
-        match (way, verdict) {
-            (Way::Fetch(_), Verdict::Taken) => self.comparisons.in_flight.on_fetched(key),
-            (Way::Broadcast, Verdict::Known) => self.comparisons.in_flight.on_known(key),
-            _ => {}
+        match way {
+            Way::Fetch(_) if verdict == Verdict::Taken => {
+                self.comparisons.in_flight.on_fetched(key)
+            }
+            Way::Fetch(_) => {}
+            Way::Broadcast => self.note_broadcast(key, &stamp, verdict),
         }
         self.store.count(verdict);
         verdict
