@@ -155,6 +155,7 @@ impl Replica {
 
     /// Undoes what a wrong clock has done, once it is right.
     fn repair_dates(&mut self, cx: &mut Context<'_, Self>) {
+        self.store.arrivals.look(cx.now().as_secs());
         let is_corrected = self.clock_repair.is_corrected(cx);
         if std::mem::take(&mut self.clock_repair.has_restored) || is_corrected {
             self.clock_repair.revive(cx, &mut self.store);

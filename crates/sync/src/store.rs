@@ -3,6 +3,7 @@
 //! Every new write passes [`Store::put`]. Expiry, forgetting, loading and the repair of dates also change the table.
 
 mod adopt;
+mod arrivals;
 #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only a socket adds to a batch"))]
 mod batch;
 mod clocks;
@@ -18,6 +19,7 @@ use std::time::Duration;
 use rs2p_base::{NodeId, Time, VecMap};
 use rs2p_mesh::Received;
 
+use self::arrivals::Arrivals;
 use self::batch::Batch;
 use self::dates::Dates;
 pub(crate) use self::redate::Rank;
@@ -60,6 +62,7 @@ pub(crate) struct Store {
     /// Whether nothing has been missing at some time.
     pub(crate) was_complete: bool,
     pub(crate) dates: Dates,
+    pub(crate) arrivals: Arrivals,
     pub(crate) jumps: Jumps,
     pub(crate) lateness: Lateness,
     /// Whether records have changed without a broadcast, so that peers have to fetch them.
@@ -127,6 +130,7 @@ impl Store {
             peer_limits: VecMap::new(),
             was_complete: false,
             dates: Dates::default(),
+            arrivals: Arrivals::default(),
             jumps: Jumps::default(),
             lateness: Lateness::default(),
             has_unsent: false,
@@ -220,6 +224,7 @@ impl Store {
         let key = self.table.own_key(key);
         let is_deferred = self.report_change(cx, &key, held, &record);
         self.dates.note(record.latest(), record.stamps().any(|stamp| self.is_own(stamp)));
+        self.note_arrivals(cx, held, &record, entries.values().flatten());
 
         let removes = entries
             .values()

@@ -86,7 +86,7 @@ scenarios! {
     chord_copies: "chord/copies", 4 => 1..3;
     chord_changes: "chord/changes", 4 => 1..13;
     // A wrong clock drops values that have replaced others.
-    sync_swarm: "sync/swarm", 3 => 1..13, 3 => [272, 305, 31_130, 31_341, 1_002_110, 1_002_443, 1_003_404, 1_003_594, 12_262_093, 12_264_222, 12_273_057, 549_555_088_048];
+    sync_swarm: "sync/swarm", 3 => 1..13, 3 => [272, 305, 31_130, 31_341, 35_221, 35_342, 36_070, 37_358, 1_002_110, 1_002_443, 1_003_404, 1_003_594, 12_262_093, 12_264_222, 12_273_057, 549_555_088_048];
     chord_byzantine: "chord/byzantine", 4 => 1..9, 16 => 1..3;
     kad_lookup: "kad/lookup", 40 => 1..2;
     kad_values: "kad/values", 40 => 1..2;

@@ -101,6 +101,11 @@ impl Stamp {
         }
     }
 
+    /// Whether it is that of a redated write, or was made to beat one.
+    pub(crate) fn is_redated(&self) -> bool {
+        self.start <= REDATED
+    }
+
     /// It also beats the same write as a node has redated it.
     pub(crate) fn over_redated(self) -> Self {
         Self { start: self.start.min(REDATED), ..self }

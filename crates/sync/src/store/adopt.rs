@@ -50,6 +50,9 @@ impl Store {
         if held.is_some() && self.is_ahead(&record, clock) {
             return Verdict::Lost;
         }
+        if held.as_ref().is_some_and(|held| self.may_precede_redated(held, &record)) {
+            return Verdict::Lost;
+        }
         let new = (&record, entries.clone());
         let Some(joined) = join(&mut self.table, key, held.as_ref(), new, clock) else {
             // The writes change nothing.

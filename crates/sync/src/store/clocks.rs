@@ -2,7 +2,7 @@
 
 use super::{Rank, Store};
 use crate::context::{Cx, clock};
-use crate::record::Record;
+use crate::record::{Overlay, Record};
 use crate::stamp::{Stamp, highest_term};
 
 /// The seconds that a peer gets to correct its clock and to redate its writes.
@@ -47,6 +47,19 @@ impl Store {
         }
         let since = *self.dates.misdated_since.get_or_insert(clock);
         record.latest() < since && clock < since + REDATED_WITHIN
+    }
+
+    /// Whether a redated `set` or deletion would become the base of deltas that are dated much later.
+    ///
+    /// These can be misdated as well, and the redated write may have replaced them. As their base, it would lose the
+    /// entries that they name. So this node leaves the join to its peer, which refuses the deltas if they are misdated.
+    pub(crate) fn may_precede_redated(&self, held: &Record, record: &Record) -> bool {
+        let has_deltas = held.overlay.as_deref().is_some_and(Overlay::has_deltas);
+        let is_new_base =
+            |base: &Record| base.stamp.is_redated() && base.stamp.term > held.base_term();
+        has_deltas
+            && record.base().is_some_and(is_new_base)
+            && held.latest() > self.latest(record.latest())
     }
 
     /// Whether more peers agree with this node's network time than are ahead of it.

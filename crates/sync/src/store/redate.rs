@@ -1,6 +1,7 @@
 //! Gives the writes of an overlay and its entries that are dated in the future today's date.
 
 use super::Store;
+use super::arrivals::Origin;
 use crate::context::{Cx, clock};
 use crate::merge_rule::{outlasts, resolve};
 use crate::record::entry::Entry;
@@ -18,16 +19,36 @@ pub(crate) enum Rank {
 }
 
 impl Store {
-    /// The second in whose terms a misdated write ranks: the present one, unless the write is from the node's file.
-    ///
-    /// That file can be a backup, so the write may have been redated before, and replaced since. It must not beat its
-    /// successors then. So it only beats what its author had seen. `None`: that was nothing.
-    fn second_of_rank(&self, stamp: &Stamp, clock: u64) -> Option<u64> {
-        if !self.dates.is_restored(stamp.time) {
-            return Some(clock);
+    /// Notes the dates of the writes that are new in a record, and of its changed entries. Any can prove misdated.
+    pub(super) fn note_arrivals<'a>(
+        &mut self,
+        cx: &Cx<'_>,
+        held: Option<&Record>,
+        record: &'a Record,
+        entries: impl Iterator<Item = &'a Record>,
+    ) {
+        let is_new = |stamp: &&Stamp| held.is_none_or(|held| held.stamps().all(|it| it != *stamp));
+        for stamp in record.stamps().filter(is_new).chain(entries.map(|entry| &entry.stamp)) {
+            self.arrivals.note(stamp.time, cx.now().as_secs());
         }
-        let seen = self.dates.latest_restored(self.latest(clock))?;
-        Some(seen.saturating_add(1).min(clock))
+    }
+
+    /// The second in whose terms a misdated write ranks. `None`: it need not beat any write.
+    fn second_of_rank(&self, stamp: &Stamp, clock: u64) -> Option<u64> {
+        let credible = self.latest(clock);
+        let restored = self.dates.latest_restored(credible);
+        // The node's file can be a backup, so the write may have been redated before, and replaced since. It must
+        // not beat its successors then. So it only beats what its author had seen.
+        if self.dates.is_restored(stamp.time) {
+            return Some(restored?.saturating_add(1).min(clock));
+        }
+        // Another node with a wrong clock can have replaced the write, and redates its own one in turn. The two stay
+        // in order if both rank in the second in which they were really made.
+        let Some(Origin { age, seen }) = self.arrivals.origin(stamp.time, credible) else {
+            return Some(clock);
+        };
+        let seen = seen.max(restored.unwrap_or(0));
+        Some(clock.saturating_sub(age).max(seen.saturating_add(1)).min(clock))
     }
 
     /// The highest term that a misdated write keeps.
@@ -100,17 +121,20 @@ impl Store {
             if follows == touch.follows && !self.is_stamp_ahead(&touch.stamp, time) {
                 return touch.clone();
             }
-            let highest = match before.has_deltas() {
-                true => top.max(highest(self, &touch.stamp).max(base_term) + 1),
-                false => base_term,
-            };
+            let own_term = highest(self, &touch.stamp).max(base_term) + 1;
+            // The last write may not rank below an entry.
+            let highest = if before.has_deltas() { top.max(own_term) } else { base_term };
             let second = self.second_of_rank(&touch.stamp, time).unwrap_or(0);
             let choice = touch.choice.map(|Choice { term, since }| Choice {
                 term: term.min(Choice::first_term(second + 1)),
                 // Only the wrong clock has ended those entries.
                 since: if since > time { 0 } else { since },
             });
-            let stamp = self.redated(cx, &touch.stamp, highest);
+            let mut stamp = self.redated(cx, &touch.stamp, highest);
+            if stamp.term > own_term {
+                // It shares this term with a later delta, and the higher start makes it lose against that.
+                stamp.start = stamp.time;
+            }
             self.sign_touch(cx, key, Touch::new(stamp, follows, choice))
         });
         if let Some(base) = base.as_ref().filter(|base| !outlasts(&overlay.last, &base.record)) {

@@ -25,6 +25,7 @@ impl Writer<'_> {
             return;
         }
         let Some(held) = self.store.table.get(key) else { return };
+        self.store.arrivals.look(cx.now().as_secs());
         let mut before = self.legacy.before_change(self.store, key);
         if held.overlay.is_some() {
             self.store.redate_overlay(cx, key, Rank::Kept);

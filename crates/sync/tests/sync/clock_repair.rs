@@ -13,7 +13,7 @@ use crate::sync::network::{SECOND, agree, call, network, networks};
 const DAY: u64 = 24 * 3_600;
 
 #[test]
-fn a_write_dated_ahead_counts_as_made_when_the_clock_is_put_right() {
+fn a_write_dated_ahead_gets_a_new_date_when_the_clock_is_put_right() {
     for mut sim in networks(8, &SyncConfig::default()) {
         let wrong = NodeIndex(3);
         let real = sim.clock_of(wrong).as_secs();
@@ -45,6 +45,27 @@ fn of_two_writes_dated_ahead_the_last_one_counts() {
         sim.run_for(120 * SECOND);
         assert!(agree(&sim));
         assert_eq!(sim.machine(NodeIndex(0)).unwrap().get("key"), Some("second".into()));
+    }
+}
+
+#[test]
+fn a_write_dated_ahead_beats_the_earlier_writes_and_no_later_one_however_late_it_is_redated() {
+    for mut sim in networks(5, &SyncConfig::default()) {
+        let (right, wrong) = (NodeIndex(0), NodeIndex(3));
+        let partition = sim.partition(&[wrong]);
+        sim.set_clock(wrong, sim.now() + Duration::from_secs(DAY));
+        for (node, key) in
+            [(right, "earlier"), (wrong, "earlier"), (wrong, "later"), (right, "later")]
+        {
+            call(&mut sim, node, |sync, cx| sync.set(cx, key, node.0)).unwrap().unwrap();
+            sim.run_for(5 * SECOND);
+        }
+        sim.run_for(30 * SECOND);
+        sim.heal(partition);
+        sim.run_for(120 * SECOND);
+        assert!(agree(&sim));
+        let values = ["earlier", "later"].map(|key| sim.machine(right).unwrap().get(key));
+        assert_eq!(values, [Some(wrong.0.into()), Some(right.0.into())]);
     }
 }
 
