@@ -27,7 +27,8 @@ impl Store {
         record: &'a Record,
         entries: impl Iterator<Item = &'a Record>,
     ) {
-        let is_new = |stamp: &&Stamp| held.is_none_or(|held| held.stamps().all(|it| it != *stamp));
+        let is_new =
+            |stamp: &&Stamp| held.is_none_or(|held| held.stamps().all(|old| old != *stamp));
         for stamp in record.stamps().filter(is_new).chain(entries.map(|entry| &entry.stamp)) {
             self.arrivals.note(stamp.time, cx.now().as_secs());
         }
