@@ -245,7 +245,9 @@ impl Fills {
         }
         if mem::take(&mut self.is_moving) {
             let others = self.voters.iter().filter(|id| **id != cx.id);
-            out.extend(others.map(|id| (*id, ReplicaMessage::Working)));
+            // A leaving member waits for the copy too, also if its report came too late for it to be a voter.
+            let leaving = peers.ids().filter(|id| peers.has_left(*id) && !self.voters.contains(id));
+            out.extend(others.copied().chain(leaving).map(|id| (id, ReplicaMessage::Working)));
         }
     }
 

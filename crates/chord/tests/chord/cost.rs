@@ -249,8 +249,14 @@ fn deletions_of_one_key_share_a_round() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_leave_lasts_while_records_move_and_a_join_stops_no_range_meanwhile() {
+    for seed in 1..=3 {
+        join_and_leave_on_slow_lines(seed);
+    }
+}
+
+fn join_and_leave_on_slow_lines(seed: u64) {
     let config = consistency();
-    let mut net = Net::settled(3, 1, &config);
+    let mut net = Net::settled(3, seed, &config);
     let first = net.ring()[0];
     net.write_all(first, 16_000, 0);
     let (from, to) = (NodeSet::all(), NodeSet::all());
