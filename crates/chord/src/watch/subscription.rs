@@ -16,7 +16,7 @@ use crate::error::{ReadError, Unavailable};
 
 use crate::limits;
 use crate::ring::Peers;
-use crate::route::{Answer, Caller, Calls, Changes, Completed, HELD_TIMEOUT, Op, Poll};
+use crate::route::{Answer, Caller, Calls, Changes, Completed, HELD_TIMEOUT, Op, Poll, Window};
 use crate::space::{Range, Slot, Table, ZERO};
 
 #[derive(Debug)]
@@ -30,6 +30,10 @@ pub(super) struct Subscription {
     /// Requests in progress, with their parts.
     polls: BTreeMap<u64, NodeId>,
     reads: BTreeMap<u64, (NodeId, Bytes, Read)>,
+    /// Limits the reads, whose replies would otherwise fill a slow line, and delay the node's other requests.
+    window: Window,
+    /// The size of the last record that was read. The next ones are assumed to be alike.
+    read_size: usize,
     start: Option<Result<(), ReadError>>,
     /// Whether the last report of having caught up had a gap; `None` if another one is due.
     reported: Option<bool>,
@@ -48,6 +52,8 @@ impl Subscription {
             due,
             polls: BTreeMap::new(),
             reads: BTreeMap::new(),
+            window: Window::default(),
+            read_size: FIRST_READ_SIZE,
             start: None,
             reported: None,
             needs_review: false,
@@ -86,6 +92,10 @@ impl Subscription {
             answer => (answer, lacks_records),
         };
         let read = self.reads.remove(&call.number);
+        if read.is_some() {
+            let allowed = cx.config.timeout + call.extension;
+            self.window.on_completed(allowed.saturating_sub(call.deadline.since(cx.now)));
+        }
         let from = self.polls.remove(&call.number).or(read.as_ref().map(|(from, ..)| *from));
         let Some((from, part)) = from.and_then(|from| Some((from, self.parts.get_mut(&from)?)))
         else {
@@ -104,6 +114,9 @@ impl Subscription {
             (_, Ok(Answer::Record { record }), Some((_, key, read)))
                 if record.as_ref().is_none_or(|record| record.size() <= max_size(cx)) =>
             {
+                if let Some(record) = &record {
+                    self.read_size = record.size();
+                }
                 // Another owner continues no journal of this one.
                 if sender == part.owner {
                     self.reporter.on_fetched(cx, key, read, record);
@@ -158,6 +171,7 @@ impl Subscription {
             return false;
         }
         while self.reads.len() < MAX_READS
+            && self.window.has_room(self.reads.len(), self.reads.len() * self.read_size)
             && let Some((key, read)) = part.unread.pop_first()
         {
             let op = Op::Fetch { slot: Slot::of(Table::HOME, &key) };
@@ -307,4 +321,6 @@ fn max_size(cx: &Cx<'_>) -> usize {
 const PARTIAL: &str =
     "an owner has lost all other members that store a part of its range, and lacks their records";
 const MAX_READS: usize = 32;
+/// The size that is assumed before the first reply. It permits four reads.
+const FIRST_READ_SIZE: usize = 32 << 10;
 const MAX_PARTS: usize = 16_384;
