@@ -153,6 +153,11 @@ impl Calls {
                 call.state = State::Queued;
                 self.unsent.push_back(number);
             }
+            // Each attempt would carry the whole value, on the line that the owner needs to become ready. The caller
+            // repeats its offers at a lower rate.
+            Next::BackOff if call.caller == Caller::Mirrors && call.op.weight() >= LARGE => {
+                self.complete(number, Err(Unavailable::NotReady));
+            }
             Next::BackOff => {
                 call.on_not_ready(&reply.route);
                 self.back_off(cx, number, Unavailable::NotReady);
