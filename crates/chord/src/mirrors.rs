@@ -85,6 +85,12 @@ impl Mirrors {
         !self.scan.is_due() && (self.filling.is_none() || self.offers.is_complete())
     }
 
+    /// Returns a test of whether a mirror may still lack the record in a slot of this node.
+    pub(crate) fn may_lack(&self) -> impl Fn(Slot) -> bool + use<> {
+        let (is_scan_due, sources) = (self.scan.is_due(), self.offers.sources());
+        move |slot| is_scan_due || sources.contains(&slot)
+    }
+
     /// Whether an operation has to wait, because another slot of its key may have a later record.
     pub(crate) fn delays(
         &mut self,

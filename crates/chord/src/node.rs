@@ -290,7 +290,7 @@ impl Node {
             Timer::Ephemeral => self.client.on_timer(cx, calls),
             Timer::Grants => self.grants.on_tick(cx, replica),
             Timer::Standing => self.review_standing(cx),
-            Timer::Purge => self.tombstones.purge(cx, replica),
+            Timer::Purge => self.tombstones.purge(cx, replica, &self.mirrors),
             Timer::Heartbeat => self.on_heartbeat(cx),
         }
     }
@@ -301,7 +301,7 @@ impl Node {
         self.lifecycle.admission.on_heartbeat(cx, peers);
         legacy.on_heartbeat(cx);
         replica.on_heartbeat(cx, peers, calls);
-        self.tombstones.on_heartbeat(cx, replica);
+        self.tombstones.on_heartbeat(cx, replica, &self.mirrors);
         self.withheld.on_heartbeat(replica);
         self.handoff.on_heartbeat(self.standing.has_withdrawn());
         self.mirrors.on_heartbeat(cx, replica);

@@ -10,6 +10,7 @@ use rs2p_base::Time;
 
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
+use crate::mirrors::Mirrors;
 use crate::replica::Replica;
 use crate::space::FORCED_EPOCHS;
 use crate::storage::Store;
@@ -31,7 +32,12 @@ pub(crate) struct Tombstones {
 }
 
 impl Tombstones {
-    pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, replica: &mut Replica) {
+    pub(crate) fn on_heartbeat(
+        &mut self,
+        cx: &mut Cx<'_>,
+        replica: &mut Replica,
+        mirrors: &Mirrors,
+    ) {
         let store = replica.store();
         let (now, interval) = (cx.mesh.network_time(cx.now), cx.config.stabilise());
         let age = cx.config.tombstone_age.div_duration_f64(interval) as u64;
@@ -54,11 +60,11 @@ impl Tombstones {
         if has_many(cx, store) {
             self.expired = self.expired.max(settled);
         }
-        self.purge(cx, replica);
+        self.purge(cx, replica, mirrors);
     }
 
     /// Checks some tombstones, and continues soon if it has found any.
-    pub(crate) fn purge(&mut self, cx: &mut Cx<'_>, replica: &mut Replica) {
+    pub(crate) fn purge(&mut self, cx: &mut Cx<'_>, replica: &mut Replica, mirrors: &Mirrors) {
         let (Some(lease), Some(first_change), Some(clock)) =
             (replica.lease(), replica.purgeable(), self.clock)
         else {
@@ -71,6 +77,9 @@ impl Tombstones {
         let old = replica.store().tombstones_after(cursor);
         let old = old.take_while(|(change, ..)| *change <= self.expired.max(self.restored));
         let (mut found, mut missed, mut needs_epoch) = (Vec::new(), Vec::new(), false);
+        // A mirror that misses a tombstone keeps the value. But a full or absent member must not fill the others.
+        let waits_for_mirrors = !has_many(cx, replica.store());
+        let may_mirror_lack = mirrors.may_lack();
         for (scanned, (change, slot, held)) in (1..=MAX_SCANNED).zip(old) {
             let has_aged = change <= self.expired
                 || held.deleted().is_some_and(|at| clock.since(at) > cx.config.tombstone_age);
@@ -87,6 +96,7 @@ impl Tombstones {
             let is_needed = slot.is_home()
                 && (is_open
                     || is_ahead
+                    || waits_for_mirrors && may_mirror_lack(slot)
                     || held
                         .replaced()
                         .is_some_and(|epochs| !is_closed(epochs.0) || !is_closed(epochs.1))

@@ -1,6 +1,6 @@
 //! Sends records to other slots until their owners have accepted them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::context::Cx;
@@ -35,6 +35,12 @@ impl Offers {
     /// Whether it is idle, and no offer has to be repeated later.
     pub(super) fn is_complete(&self) -> bool {
         self.is_idle() && self.refused.iter().all(Queue::is_empty)
+    }
+
+    /// The slots of this node whose records some other slot still needs.
+    pub(super) fn sources(&self) -> BTreeSet<Slot> {
+        let queues = [&self.queue, &self.awaited].into_iter().chain(&self.refused);
+        queues.flat_map(Queue::values).chain(self.running.values()).copied().collect()
     }
 
     /// Whether scans may add offers. Writes always do.
