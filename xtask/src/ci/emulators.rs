@@ -57,8 +57,9 @@ pub(super) fn alone(root: &Path, platform: &Platform) -> Verdict {
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };
     let program = build.programs()?.join("rs2p");
-    let readme = cargo_test("README", "--test cli -- --exact manual::readme manual::kinds_of_node")
-        .env("RS2P_UNDER_TEST", program.to_string_lossy());
+    // Each page has its own network namespace, and Wine's server can serve only one at a time.
+    let pages = "--test cli -- --test-threads 1 --exact manual::readme manual::kinds_of_node";
+    let readme = cargo_test("README", pages).env("RS2P_UNDER_TEST", program.to_string_lossy());
     let mut tests = build.cargo(&format!("test --no-fail-fast {TESTS}"));
     tests = ["--", "--include-ignored", "--skip", "long::"].into_iter().fold(tests, Step::arg);
     for name in platform.left_out {
