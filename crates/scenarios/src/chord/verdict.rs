@@ -104,7 +104,15 @@ pub(super) fn judge(
         };
         let is_kept =
             |home| home > 0 && was_current() || home >= config.replicas && !lacks_mirrors();
+        // The horizon of the home replaces a purged tombstone, and like that one, it overrules a mirror that has missed it.
+        let is_purged = || {
+            let mut held = found.iter().flat_map(|found| &found.held);
+            held.all(|(table, value)| *table != Table::HOME || value.is_none())
+                && truth.is_quiet_since(key, now.saturating_sub(config.tombstone_age))
+                && truth.judge(key, now, None).is_ok()
+        };
         if let Err(seen) = truth.judge(key, now, value.as_ref())
+            && !is_purged()
             && !is_kept(copies(Table::HOME))
         {
             verdict.lost.push((key, seen));
