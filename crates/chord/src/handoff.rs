@@ -156,10 +156,9 @@ impl Handoff {
         let Some(offer) = self.offers.remove(&call.number) else { return };
         let Offer { slot, rank, epoch, bytes } = offer;
         self.bytes -= bytes;
-        let took = TIMEOUT.saturating_sub(call.deadline.since(cx.now));
-        self.window.on_completed(took);
-        self.is_congested =
-            took >= LATE && matches!(call.result, Ok(_) | Err(Unavailable::NoReply));
+        self.window.on_completed(cx.now, call, bytes);
+        self.is_congested = cx.now.since(call.began) >= LATE
+            && matches!(call.result, Ok(_) | Err(Unavailable::NoReply));
         // A claim may have made this node a replica since.
         let is_misplaced = replica.granted_epoch(slot.point()) == epoch
             && !replica.kept().iter().any(|range| range.contains(slot.point()));

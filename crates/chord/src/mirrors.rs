@@ -102,7 +102,7 @@ impl Mirrors {
         let is_owned =
             |slot: &Slot| owned(replica).is_some_and(|range| range.contains(slot.point()));
         let accessed = match op {
-            Op::Get { slot, key } | Op::Check { slot, key } | Op::Write { slot, key, .. } => {
+            Op::Get { slot, key } | Op::Check { slot, key, .. } | Op::Write { slot, key, .. } => {
                 key.as_ref().map(|key| (slot, Cow::Borrowed(key)))
             }
             Op::Lock { slot, name, .. } => Some((slot, Cow::Owned(lock_key(name)))),
@@ -258,7 +258,7 @@ impl Mirrors {
             Notice::Written { home, key, replaces_legacy } => {
                 if replaces_legacy || self.mode(cx).has_mirrors(&key) {
                     for mirror in home.siblings(&key) {
-                        self.offers.push(mirror, home);
+                        self.offers.push_written(replica.store(), mirror, home);
                     }
                 }
             }

@@ -106,6 +106,9 @@ impl Node {
             self.unpark(cx);
             let has_legacy = self.legacy.is_present();
             self.replica.flush(cx, &mut self.peers, &self.member, has_legacy);
+            if self.replica.take_found_served() {
+                self.standing.on_served();
+            }
             // Another member could serve this node's range much sooner.
             if self.replica.take_should_make_way() && self.standing.on_lacking(cx) {
                 self.review_standing(cx);

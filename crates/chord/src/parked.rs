@@ -28,6 +28,7 @@ pub(crate) struct Parked {
 struct Fetch {
     number: u64,
     slots: Vec<Slot>,
+    bytes: Option<u64>,
     /// Whether it follows other requests of its transfer.
     follows: bool,
 }
@@ -79,12 +80,14 @@ impl Parked {
         from: NodeId,
         message: ReplicaMessage,
     ) -> Option<ReplicaMessage> {
-        if let ReplicaMessage::FetchRecords { number, mut slots, ahead: Some(ahead) } = message {
+        if let ReplicaMessage::FetchRecords { number, mut slots, ahead: Some(ahead), bytes } =
+            message
+        {
             slots.truncate(PAGE_RECORDS);
             slots.shrink_to_fit();
             let queue = self.fetches.entry(from).or_default();
             if queue.len() < MAX_FETCHES {
-                queue.push_back(Fetch { number, slots, follows: ahead > 0 });
+                queue.push_back(Fetch { number, slots, bytes, follows: ahead > 0 });
             } else {
                 cx.counts.dropped += 1;
             }
@@ -127,11 +130,11 @@ impl Parked {
             is_due.then_some((*from, index))
         })?;
         let queue = self.fetches.get_mut(&from)?;
-        let Fetch { number, slots, .. } = queue.remove(index)?;
+        let Fetch { number, slots, bytes, .. } = queue.remove(index)?;
         if queue.is_empty() {
             self.fetches.remove(&from);
         }
-        Some((from, ReplicaMessage::FetchRecords { number, slots, ahead: None }))
+        Some((from, ReplicaMessage::FetchRecords { number, slots, ahead: None, bytes }))
     }
 
     /// The peer may return as another incarnation.

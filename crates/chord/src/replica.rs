@@ -425,8 +425,12 @@ impl Replica {
     /// Asks the other replicas for the values that this node cannot read from its disk.
     fn request_unreadable_values(&mut self, cx: &mut Cx<'_>) {
         for slot in self.store.take_unreadable() {
-            let request =
-                ReplicaMessage::FetchRecords { number: UNAWAITED, slots: vec![slot], ahead: None };
+            let request = ReplicaMessage::FetchRecords {
+                number: UNAWAITED,
+                slots: vec![slot],
+                ahead: None,
+                bytes: None,
+            };
             let group = &self.acceptor.promises.at(slot.point()).committed;
             for id in group.iter().flat_map(Group::ids) {
                 if id != cx.id {

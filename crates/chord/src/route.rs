@@ -23,7 +23,9 @@ pub(crate) use fingers::Fingers;
 pub(crate) use hop::{NextHop, forward, next_hop, send_reply};
 pub(crate) use locator::Locator;
 pub(crate) use lock::{LockAnswer, LockStep, Ticket};
-pub(crate) use message::{Answer, Change, Item, Op, Order, REPLY, REQUEST, Reply, Request, Route};
+pub(crate) use message::{
+    Answer, Change, Item, Offered, Op, Order, REPLY, REQUEST, Reply, Request, Route,
+};
 pub(crate) use op::Shown;
 pub(crate) use watch::{Changes, Cursor, Entry, Page, Poll};
 pub(crate) use window::Window;

@@ -23,7 +23,7 @@ use crate::error::Refusal;
 use crate::marks::Mark;
 use crate::replica::{Permit, Replica};
 use crate::ring::Peers;
-use crate::route::{Answer, Change, Op, Route};
+use crate::route::{Answer, Change, Offered, Op, Route};
 use crate::space::{Expiry, Lookup, Record, Signed, Slot, Version, WriteId, ZERO, ceiling};
 
 /// When an answer may be sent.
@@ -123,7 +123,10 @@ fn run(
         | Op::Watch { .. } => None,
         // `serve` has found no answer that waits for a round.
         Op::Inquire { attempt, .. } => Some(Outcome::Now(Answer::Missing { attempt })),
-        Op::Check { slot, .. } => check(cx, permit, slot),
+        Op::Check { slot, offered: None, .. } => check(cx, permit, slot),
+        Op::Check { slot, offered: Some(offered), .. } => {
+            check_offer(cx, permit, client, slot, offered)
+        }
         Op::Get { slot, ref key } => {
             let record = read(cx, permit, slot).ok()?;
             let answer = execute::get(record.as_ref(), key.as_deref());
@@ -242,11 +245,10 @@ fn offer(
 ) -> Option<Outcome> {
     let is_consistent = cx.config.partition == Partition::Consistency;
     let is_replica = sender.is_some_and(|id| permit.has_replica(id));
-    // The sender would drop its copy. An available ring has mirrors, whose offers must not wait.
-    if permit.is_thin() && is_consistent {
+    if !takes_offers(cx, permit) {
         return None;
     }
-    if permit.is_single_copy(slot, &record) {
+    if permit.is_single_copy(record.is_spare(slot)) {
         let result = permit.accept(cx, slot, record);
         return Some(Outcome::Now(accepted(result, sender == Some(cx.id))));
     }
@@ -261,6 +263,36 @@ fn offer(
         permit.accept(cx, slot, record)
     };
     Some(Outcome::Replicated(Some(slot), accepted(result, is_replica)))
+}
+
+/// Answers as [`offer`] would, if the record would change nothing. Otherwise the sender has to offer it.
+fn check_offer(
+    cx: &Cx<'_>,
+    permit: &Permit<'_>,
+    sender: Option<NodeId>,
+    slot: Slot,
+    offered: Offered,
+) -> Option<Outcome> {
+    if !takes_offers(cx, permit) {
+        return None;
+    }
+    let held = permit.store().get(slot);
+    let has_record = held.is_some_and(|held| held.surely_beats(offered.rank, offered.stamp));
+    let is_replica = sender.is_some_and(|id| permit.has_replica(id));
+    if has_record && permit.is_single_copy(offered.is_spare) {
+        Some(Outcome::Now(Answer::Accepted { is_replica: sender == Some(cx.id) }))
+    } else if has_record && !offered.is_spare {
+        Some(Outcome::Replicated(Some(slot), Answer::Accepted { is_replica }))
+    } else {
+        let has_value = held.is_some_and(|held| !held.is_tombstone());
+        Some(Outcome::Now(Answer::Checked { has_value }))
+    }
+}
+
+/// The sender would drop its copy, of which a thin group has too few. But an available ring has mirrors, whose offers
+/// must not wait.
+fn takes_offers(cx: &Cx<'_>, permit: &Permit<'_>) -> bool {
+    !permit.is_thin() || cx.config.partition == Partition::Availability
 }
 
 /// Answers a node that is in another group for a point, with this `epoch`.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::context::Cx;
+use crate::context::{Cx, LARGE};
 use crate::error::Refusal;
 use crate::route::{Answer, Caller, Calls, Completed, Op, Window};
 use crate::space::{Rank, Slot};
@@ -21,6 +21,8 @@ pub(super) struct Offers {
     awaited: Queue,
     /// Offers that were refused or have timed out: those whose turn it is, and later ones.
     refused: [Queue; 2],
+    /// The queued slots whose large record has just been written, so that their owners cannot have it.
+    written: BTreeSet<Slot>,
     /// Requests in progress with the source of each, and the bytes of their records.
     running: BTreeMap<u64, Slot>,
     bytes: usize,
@@ -53,6 +55,14 @@ impl Offers {
         enqueue(&mut self.queue, slot, source);
     }
 
+    /// As [`push`](Self::push), for a record that has just been written.
+    pub(super) fn push_written(&mut self, store: &Store, slot: Slot, home: Slot) {
+        self.push(slot, home);
+        if store.get(home).is_some_and(|held| held.size() >= LARGE) {
+            self.written.insert(slot);
+        }
+    }
+
     /// As [`push`](Self::push), ahead of the queue.
     pub(super) fn push_front(&mut self, slot: Slot, home: Slot) {
         self.awaited.insert(slot, home);
@@ -70,6 +80,7 @@ impl Offers {
         while self.window.has_room(self.running.len(), self.bytes)
             && let Some((slot, source)) = self.awaited.pop_first().or_else(|| self.pop())
         {
+            let is_written = self.written.remove(&slot);
             let record = match store.load(source) {
                 Ok(Some(record)) => record,
                 Ok(None) => {
@@ -88,7 +99,11 @@ impl Offers {
             };
             self.bytes += record.size();
             let op = Op::Offer { slot, record };
-            self.running.insert(calls.start(cx, Caller::Mirrors, op, TIMEOUT), source);
+            let number = calls.start(cx, Caller::Mirrors, op, TIMEOUT);
+            if is_written {
+                calls.offer_at_once(number);
+            }
+            self.running.insert(number, source);
         }
         abandoned
     }
@@ -107,10 +122,7 @@ impl Offers {
             return;
         };
         self.bytes -= record.size();
-        // The answers of this node itself say nothing about its links.
-        if !call.result.as_ref().is_ok_and(|reply| reply.route.hops.len() == 1) {
-            self.window.on_completed(TIMEOUT.saturating_sub(call.deadline.since(cx.now)));
-        }
+        self.window.on_completed(cx.now, call, record.size());
         match call.result.as_ref().map(|reply| &reply.answer) {
             // An owner can assume legacy peers for a little longer than its replicas.
             Ok(Answer::Accepted { is_replica }) if !(*is_replica && is_misplaced) => {

@@ -27,7 +27,7 @@ impl Node {
         let hop = self.choose_hop(cx, &request, first_hop);
 
         // A legacy peer may have the key, so no owner can say that it is absent.
-        if matches!(request.op, Op::Check { .. }) && self.legacy.is_present() {
+        if matches!(request.op, Op::Check { offered: None, .. }) && self.legacy.is_present() {
             self.answer(cx, request.route, Answer::Checked { has_value: true });
             return;
         }

@@ -152,6 +152,11 @@ impl Standing {
         self.is_lacking
     }
 
+    /// Making way has worked, so the node may do it again if its range loses that owner too.
+    pub(super) fn on_served(&mut self) {
+        self.made_way = None;
+    }
+
     pub(super) fn on_connected(&self, cx: &mut Cx<'_>, peer: NodeId) {
         if self.failing > 0 {
             cx.send(peer, RING, &RingMessage::Failing { is_failing: true });

@@ -93,6 +93,7 @@ impl Acceptor {
             is_large: false,
             current: None,
             departed: Vec::new(),
+            leased: None,
         }
     }
 
@@ -152,8 +153,9 @@ impl Acceptor {
         store: &Store,
         (to, number): (NodeId, u64),
         slots: &[Slot],
+        bytes: Option<u64>,
     ) {
-        let reply = fetch_records(store, number, slots);
+        let reply = fetch_records(store, number, slots, bytes);
         let mut held = slots.iter().filter_map(|slot| store.get(*slot));
         if cx.config.partition.has_volatile_writes()
             || held.all(|held| self.disk.has(held.change()))

@@ -284,6 +284,9 @@ impl Claim {
             {
                 return self.wait_or_postpone();
             }
+            if self.step() == Step::Planned && fills.is_some_and(Fills::lets_successor_go_first) {
+                return self.wait_or_postpone();
+            }
             if let Some(outcome) = self.end_step(cx, store, acceptor, fills) {
                 return outcome;
             }

@@ -134,7 +134,12 @@ impl Replica {
         self.claimant.planner.blocking()
     }
 
-    /// A peer is moving records. If it is a new successor, this node goes on serving its part meanwhile.
+    /// Whether a pre-vote since the last call has found this node's range in service.
+    pub(crate) fn take_found_served(&mut self) -> bool {
+        mem::take(&mut self.claimant.planner.has_found_served)
+    }
+
+    /// A peer is moving records. If it is a new successor, this node keeps its part in service meanwhile.
     pub(super) fn on_working(&mut self, peer: NodeId) {
         if self.assigned.is_some_and(|range| range.to == peer)
             && let Some(fills) = &mut self.claimant.planner.fills

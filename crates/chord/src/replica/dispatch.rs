@@ -86,8 +86,8 @@ impl Replica {
                 let extent = Extent::Surveyed { head, parts };
                 self.on_page(cx, peers, from, number, Page { listed, extent, horizons });
             }
-            ReplicaMessage::FetchRecords { number, slots, .. } => {
-                self.on_fetch_records(cx, from, number, &slots);
+            ReplicaMessage::FetchRecords { number, slots, bytes, .. } => {
+                self.on_fetch_records(cx, from, number, &slots, bytes);
             }
             ReplicaMessage::Records { number, records, count, window } => {
                 self.on_records(cx, from, number, Fetched { records, count, window });

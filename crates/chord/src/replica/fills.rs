@@ -9,6 +9,7 @@
 //!
 //! Safety does not depend on this file: the claim fetches and sends whatever is still missing.
 
+use std::collections::BTreeSet;
 use std::mem;
 
 use rs2p_base::NodeId;
@@ -39,8 +40,10 @@ pub(super) struct Fills {
     /// Identifies the last pass that a learner has begun.
     number: u64,
     age: u32,
-    /// Ticks for which a new successor may still be claiming the end of this node's lease.
+    /// Ticks for which a new successor may still be claiming its part of the present lease.
     patience: u32,
+    /// Whether the successor has to claim its range first, because the claim of this node would leave it without an owner.
+    pub(super) follows_successor: bool,
     /// Whether records have moved since the last tick.
     is_moving: bool,
     /// Whether records have moved. The reader resets it.
@@ -85,6 +88,7 @@ impl Fills {
             number,
             age: 0,
             patience: AWAIT_SUCCESSOR,
+            follows_successor: false,
             is_moving: false,
             has_progressed: false,
         }
@@ -108,9 +112,14 @@ impl Fills {
             || self.learners.iter().any(|learner| learner.id == id)
     }
 
-    /// Whether a new successor may still be copying the end of this node's lease.
+    /// Whether a new successor may still be copying its part of the present lease.
     pub(super) fn awaits_successor(&self) -> bool {
         self.patience > 0
+    }
+
+    /// Neighbours that join together claim from the last to the first, so that the previous owner serves the rest meanwhile.
+    pub(super) fn lets_successor_go_first(&self) -> bool {
+        self.follows_successor && self.awaits_successor()
     }
 
     /// The sources whose records this node still needs. A range that `is_urgent` waits for a single pass.
@@ -171,6 +180,8 @@ impl Fills {
     /// This node's successor is moving records.
     pub(super) fn postpone(&mut self) {
         self.patience = AWAIT_SUCCESSOR;
+        // The predecessor waits for this node in turn.
+        self.is_moving |= self.follows_successor;
     }
 
     /// Sends the requests that are due.
@@ -244,10 +255,12 @@ impl Fills {
             }
         }
         if mem::take(&mut self.is_moving) {
-            let others = self.voters.iter().filter(|id| **id != cx.id);
-            // A leaving member waits for the copy too, also if its report came too late for it to be a voter.
-            let leaving = peers.ids().filter(|id| peers.has_left(*id) && !self.voters.contains(id));
-            out.extend(others.copied().chain(leaving).map(|id| (id, ReplicaMessage::Working)));
+            let mut waiting = BTreeSet::from_iter(self.voters.iter().copied());
+            // A leaving member and a new predecessor wait for the copy too, also if they are no voters.
+            waiting.extend(peers.ids().filter(|id| peers.has_left(*id)));
+            waiting.extend(peers.members_before(cx.id).next());
+            waiting.remove(&cx.id);
+            out.extend(waiting.into_iter().map(|id| (id, ReplicaMessage::Working)));
         }
     }
 

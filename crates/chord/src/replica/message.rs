@@ -157,6 +157,8 @@ pub(crate) enum ReplicaMessage {
         /// The unanswered requests of its transfer before it. With this field, it waits for room in the link. A
         /// repetition lacks it, and is dropped without room, because the first answer may be what fills the link.
         ahead: Option<u64>,
+        /// The most bytes of keys and values in the answer, if the line is too thin for a full page or still unknown.
+        bytes: Option<u64>,
     },
     /// The records in the first `count` slots.
     Records {
@@ -200,6 +202,16 @@ pub(crate) struct Report {
     pub(super) current: Option<Vec<Checkpoint>>,
     /// The replicas in its groups that have told it that they leave the ring. Only after a pre-vote, and not from 0.1.3.
     pub(super) departed: Vec<NodeId>,
+    /// Its own lease, if it has one. Only after a pre-vote, and not from 0.1.3.
+    pub(super) leased: Option<Leased>,
+}
+
+/// The lease of a voter. A lease has no gaps, so a claim within it also ends it for all later points.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Leased {
+    pub(super) range: Range,
+    /// Whether the claimed range ends within the lease, and a copy of the rest would take several pages.
+    pub(super) has_large_rest: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -240,7 +252,7 @@ wire_enum!(ReplicaMessage {
     8 => Replicated { number, epoch, ack },
     9 => ListChanges { number, range, since, checkpoints; survey, limit },
     10 => Changes { number, changes, until, is_last; horizons },
-    11 => FetchRecords { number, slots; ahead },
+    11 => FetchRecords { number, slots; ahead, bytes },
     12 => Records { number, records, count; window },
     14 => Recover { number, members, forced; emptied },
     20 => Poll { number, epoch },
@@ -250,7 +262,8 @@ wire_enum!(ReplicaMessage {
     25 => Resign { epoch },
     26 => Surveyed { number, head, parts, listed; horizons },
 });
-wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet, is_large, current, departed });
+wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet, is_large, current, departed, leased });
+wire_struct!(Leased { range, has_large_rest });
 wire_struct!(Batch { records, purged; after });
 wire_enum!(Ack {
     0 => Stored { end, is_saved, is_full },

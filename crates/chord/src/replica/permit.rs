@@ -95,9 +95,9 @@ impl Permit<'_> {
         }
     }
 
-    /// Whether the replicas need no copy of a record.
-    pub(crate) fn is_single_copy(&self, slot: Slot, record: &Record) -> bool {
-        record.is_spare(slot) && !self.intake.has_legacy_peers
+    /// Whether the replicas need no copy of a record, given whether that [is spare](Record::is_spare).
+    pub(crate) fn is_single_copy(&self, is_spare: bool) -> bool {
+        is_spare && !self.intake.has_legacy_peers
     }
 
     /// Stores a record if it wins, and replicates it.

@@ -71,6 +71,8 @@ pub(super) struct Planner {
     repeats_forced: bool,
     /// Whether the last pre-vote has found that this node should make way. The reader resets it.
     pub(super) should_make_way: bool,
+    /// Whether a pre-vote has found all of the range in service. The reader resets it.
+    pub(super) has_found_served: bool,
     /// A part of this node's range that belongs to a member which only this peer can reach.
     pub(super) detour: Option<(Range, NodeId)>,
     /// The owners that the last pre-vote has found.
@@ -312,10 +314,12 @@ impl Planner {
 
         let is_served = |part: &Part<'_>| {
             reports.is_served(part, |id| peers.is_gone(id))
+                && !reports.is_beyond_lease(part)
                 && (has_lease || self.owner_of(part.range.from).is_some())
         };
         let unserved = Vec::from_iter(parts.iter().filter(|part| !is_served(part)));
         let is_urgent = !unserved.is_empty();
+        self.has_found_served |= !is_urgent;
         self.should_make_way = unserved.iter().any(|part| !reports.has_records(part, cx.id))
             && has_better_heir(peers, &reports, &parts);
         // A pass shows that a replica can store, and gives an owner that restarts time to return. Only the takeover of a
@@ -338,6 +342,7 @@ impl Planner {
             Fills::new(range, claim.assigned, claim.proposer.unused_number())
         });
         fills.set_voters(voters.clone(), &sources);
+        fills.follows_successor = !has_lease && !is_urgent && reports.would_cut_large_lease();
         let terms = Terms {
             current,
             members: members.into_iter().filter(|id| !peers.is_gone(*id)).collect(),
@@ -433,6 +438,7 @@ impl Planner {
     fn note_owners(&mut self, cx: &Cx<'_>, peers: &Peers, reports: &Reports<'_>, range: Range) {
         let served = reports.parts(range).into_iter().filter(|part| {
             reports.is_served(part, |id| peers.is_gone(id))
+                && !reports.is_beyond_lease(part)
                 && !reports.has_yielded(part, self.spent)
         });
         let owners =

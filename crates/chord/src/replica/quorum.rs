@@ -96,6 +96,21 @@ impl<'a> Reports<'a> {
         self.has_owners(part) && part.all(|group| group.ids().take(1).all(serves))
     }
 
+    /// Whether such an owner reports that its lease ends before the part, or that it has left without one.
+    pub(super) fn is_beyond_lease(&self, part: &Part<'_>) -> bool {
+        let mut owners = part.groups.iter().filter_map(|group| self.get(group.ids().next()?));
+        owners.any(|report| match report.leased {
+            Some(leased) => !leased.range.contains(part.range.from),
+            // A member is about to claim its range again, and 0.1.3 reports neither a lease nor checkpoints.
+            None => report.has_left && report.current.is_some(),
+        })
+    }
+
+    /// Whether the claim would also end a lease for many records after its range.
+    pub(super) fn would_cut_large_lease(&self) -> bool {
+        self.0.iter().filter_map(|(_, report)| report.leased).any(|leased| leased.has_large_rest)
+    }
+
     /// Whether a group from before an epoch has a replica that has promised a later one than the group's. That ends the
     /// owner's lease for a part: at once if the replica is the owner, and otherwise with its next round.
     pub(super) fn has_yielded(&self, part: &Part<'_>, epoch: Epoch) -> bool {

@@ -493,7 +493,8 @@ impl Transfer {
             }
         } else {
             let slots = request.records.iter().map(|(slot, _)| *slot).collect();
-            ReplicaMessage::FetchRecords { number, slots, ahead }
+            let bytes = (self.window.bytes < PAGE_BYTES).then_some(self.window.bytes as u64);
+            ReplicaMessage::FetchRecords { number, slots, ahead, bytes }
         }
     }
 }

@@ -3,6 +3,8 @@
 //! A request or an answer can be large, and still on its way. A late request is therefore followed
 //! by an [inquiry](Op::Inquire), and repeated only if the owner answers that it is missing.
 //!
+//! A large offer in the background follows a [check](Op::Check), which finds the owner, and whether that needs it.
+//!
 //! A write must take effect at most once. So a call remembers whether one of its attempts may have
 //! been executed. If an owner then cannot tell, the call fails with an unknown outcome.
 
@@ -12,7 +14,7 @@ use std::time::Duration;
 use rand::seq::IteratorRandom as _;
 use rs2p_base::{NodeId, Time};
 
-use super::message::{Answer, Op, Reply, Route};
+use super::message::{Answer, Offered, Op, Reply, Route};
 use crate::context::{Cx, LARGE};
 use crate::error::{Refusal, Unavailable};
 use crate::ring::Peers;
@@ -50,6 +52,8 @@ pub(crate) enum Caller {
 pub(super) struct Call {
     pub(super) caller: Caller,
     pub(super) op: Op,
+    /// When it began, or its check ended.
+    pub(super) began: Time,
     pub(super) deadline: Time,
     /// By how much the deadline has moved, and may move.
     pub(super) extension: Duration,
@@ -126,6 +130,7 @@ impl Call {
         Self {
             caller,
             op,
+            began: now,
             deadline: now + timeout,
             extension: Duration::ZERO,
             max_extension,
@@ -148,6 +153,13 @@ impl Call {
     /// Notes that a write goes without its check, because its key probably has a value.
     pub(super) fn skip_check(&mut self) {
         self.is_unchecked = true;
+    }
+
+    /// Whether it offers a record that costs much more than a check, and no user waits for it.
+    pub(super) fn is_large_offer(&self) -> bool {
+        matches!(self.caller, Caller::Mirrors | Caller::Replica)
+            && matches!(self.op, Op::Offer { .. })
+            && self.op.weight() >= LARGE
     }
 
     /// Whether an attempt has timed out.
@@ -177,7 +189,10 @@ impl Call {
     pub(super) fn next_op(&mut self) -> Op {
         match (self.step, &self.op) {
             (Step::Check, Op::Write { slot, key, .. }) => {
-                Op::Check { slot: *slot, key: key.clone() }
+                Op::Check { slot: *slot, key: key.clone(), offered: None }
+            }
+            (Step::Check, Op::Offer { slot, record }) => {
+                Op::Check { slot: *slot, key: None, offered: Some(Offered::of(*slot, record)) }
             }
             (Step::Inquiry, op) => Op::Inquire { point: op.point(), attempt: self.attempts },
             (_, op) => {
@@ -218,7 +233,7 @@ impl Call {
                 Next::Wait
             }
             Answer::Missing { attempt } => self.on_missing(*attempt, &reply.route),
-            Answer::Checked { has_value } => self.on_checked(*has_value),
+            Answer::Checked { has_value } => self.on_checked(cx.now, *has_value),
             // A wrong guess needs room for a tombstone, so the call makes up for its check.
             Answer::Refused { reason: Refusal::Full }
                 if self.is_unchecked && self.attempts == 1 =>
@@ -264,13 +279,14 @@ impl Call {
         Next::Resend
     }
 
-    fn on_checked(&mut self, has_value: bool) -> Next {
+    fn on_checked(&mut self, now: Time, has_value: bool) -> Next {
         if self.step != Step::Check {
             return Next::Wait;
         }
-        if !has_value {
+        if !has_value && matches!(self.op, Op::Write { .. }) {
             return Next::CompleteAsAbsent;
         }
+        self.began = now;
         self.step = Step::Operation;
         // A check is a read, so its attempts have had no effect.
         self.is_uncertain = false;
@@ -326,9 +342,10 @@ impl Call {
 
 /// Failed attempts.
 impl Call {
-    /// A large request is repeated only when an inquiry has found its range in service.
+    /// A large request is repeated only when an inquiry or a check has found its range in service.
     pub(super) fn on_not_ready(&mut self, route: &Route) {
-        if self.step == Step::Check {
+        if self.step == Step::Check || self.is_large_offer() {
+            self.step = Step::Check;
             return;
         }
         let is_remote = route.hops.len() > 1;

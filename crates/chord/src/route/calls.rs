@@ -39,6 +39,8 @@ pub(crate) struct Completed {
     pub(crate) caller: Caller,
     pub(crate) number: u64,
     pub(crate) op: Op,
+    /// When it began, or its check ended.
+    pub(crate) began: Time,
     pub(crate) deadline: Time,
     /// Time that it has spent on slow links or before the creation of the ring, which does not count towards a timeout.
     pub(crate) extension: Duration,
@@ -84,9 +86,19 @@ impl Calls {
                 call.step = Step::Check;
             }
         }
+        if call.is_large_offer() {
+            call.step = Step::Check;
+        }
         self.calls.insert(number, call);
         self.unsent.push_back(number);
         number
+    }
+
+    /// Lets an offer begin without its check, because the owner cannot have the record.
+    pub(crate) fn offer_at_once(&mut self, number: u64) {
+        if let Some(call) = self.calls.get_mut(&number) {
+            call.step = Step::Operation;
+        }
     }
 
     /// Makes a request end at its deadline, whatever it waits for.
@@ -152,11 +164,6 @@ impl Calls {
             Next::Resend => {
                 call.state = State::Queued;
                 self.unsent.push_back(number);
-            }
-            // Each attempt would carry the whole value, on the line that the owner needs to become ready. The caller
-            // repeats its offers at a lower rate.
-            Next::BackOff if call.caller == Caller::Mirrors && call.op.weight() >= LARGE => {
-                self.complete(number, Err(Unavailable::NotReady));
             }
             Next::BackOff => {
                 call.on_not_ready(&reply.route);
@@ -255,8 +262,8 @@ impl Calls {
         self.retries.set(number, None);
         let Some(call) = self.calls.remove(&number) else { return };
         let was_sent = call.was_sent();
-        let Call { caller, op, deadline, extension, .. } = call;
-        let call = Completed { caller, number, op, deadline, extension, was_sent, result };
+        let Call { caller, op, began, deadline, extension, .. } = call;
+        let call = Completed { caller, number, op, began, deadline, extension, was_sent, result };
         self.completed.push_back(call);
     }
 }

@@ -8,7 +8,9 @@ use super::lock::{LockAnswer, LockStep, Ticket};
 use super::watch::{Changes, Poll};
 use crate::error::Refusal;
 use crate::ring::Neighbours;
-use crate::space::{Contact, Expiry, Record, Slot, Version, WriteId, wire_enum, wire_struct};
+use crate::space::{
+    Contact, Expiry, Rank, Record, Slot, Stamp, Version, WriteId, wire_enum, wire_struct,
+};
 
 /// The sub-flag of a [`Request`].
 pub(crate) const REQUEST: u64 = 0x2c;
@@ -102,6 +104,9 @@ pub(crate) enum Op {
     Check {
         slot: Slot,
         key: Option<Bytes>,
+        /// The check precedes the offer of this record. An owner that has it answers as if it had been offered. Others,
+        /// and those that do not know the field, answer [`Answer::Checked`].
+        offered: Option<Offered>,
     },
     /// As [`List`](Self::List), for the keys with a prefix. If it `counts`, only their number is sent.
     Scan {
@@ -127,6 +132,15 @@ pub(crate) enum Op {
     Watch {
         poll: Poll,
     },
+}
+
+/// What an owner needs to know to accept a record that it has already.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Offered {
+    pub(crate) rank: Rank,
+    pub(crate) stamp: Option<Stamp>,
+    /// See [`Record::is_spare`].
+    pub(crate) is_spare: bool,
 }
 
 /// A page of a listing in the order of the keys.
@@ -296,6 +310,12 @@ impl Op {
     }
 }
 
+impl Offered {
+    pub(crate) fn of(slot: Slot, record: &Record) -> Self {
+        Self { rank: record.rank(), stamp: record.stamp, is_spare: record.is_spare(slot) }
+    }
+}
+
 impl Answer {
     /// This attempt of a dated write has had no effect: its number is not above the `floor`, or else the node has no
     /// lease. The answer has the form of a counter, because relays of earlier releases drop answers that they do not know.
@@ -332,6 +352,7 @@ impl Route {
     }
 }
 
+wire_struct!(Offered { rank, stamp, is_spare });
 wire_struct!(Order { after, limit });
 wire_struct!(Item { key, value, expiry; size });
 wire_struct!(Request { route, to, op });
@@ -351,7 +372,7 @@ wire_enum!(Op {
     14 => Scan { from, prefix, counts; order, values },
     15 => Lock { slot, name, ticket, step; token },
     28 => Inquire { point, attempt },
-    29 => Check { slot, key },
+    29 => Check { slot, key; offered },
 });
 wire_enum!(Change {
     0 => Set { value },

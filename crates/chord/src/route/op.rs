@@ -120,7 +120,7 @@ impl Op {
     /// The home on whose present value its result depends. Locks end with their replicas.
     pub(crate) fn needed_home(&self) -> Option<Slot> {
         let (slot, key) = match self {
-            Self::Get { slot, key } | Self::Check { slot, key } => (slot, key),
+            Self::Get { slot, key } | Self::Check { slot, key, .. } => (slot, key),
             Self::Write { slot, key, change, .. } if change.sets().is_none() => (slot, key),
             Self::Find { .. }
             | Self::Write { .. }

@@ -16,7 +16,9 @@ use crate::error::{ReadError, Unavailable};
 
 use crate::limits;
 use crate::ring::Peers;
-use crate::route::{Answer, Caller, Calls, Changes, Completed, HELD_TIMEOUT, Op, Poll, Window};
+use crate::route::{
+    Answer, Caller, Calls, Changes, Completed, HELD_TIMEOUT, Op, Poll, Reply, Window,
+};
 use crate::space::{Range, Slot, Table, ZERO};
 
 #[derive(Debug)]
@@ -32,7 +34,7 @@ pub(super) struct Subscription {
     reads: BTreeMap<u64, (NodeId, Bytes, Read)>,
     /// Limits the reads, whose replies would otherwise fill a slow line, and delay the node's other requests.
     window: Window,
-    /// The size of the last record that was read. The next ones are assumed to be alike.
+    /// The size of the largest record that was read lately. The next ones can be as large.
     read_size: usize,
     start: Option<Result<(), ReadError>>,
     /// Whether the last report of having caught up had a gap; `None` if another one is due.
@@ -86,16 +88,15 @@ impl Subscription {
         lacks_records: bool,
     ) {
         self.reporter.is_muted = is_muted;
+        if self.reads.contains_key(&call.number) {
+            self.window.on_completed(cx.now, &call, read_bytes(&call));
+        }
         let sender = call.result.as_ref().ok().and_then(|reply| reply.route.hops.last().copied());
         let (answer, is_partial) = match call.result.map(|reply| reply.answer) {
             Ok(Answer::Incomplete { known: Some(known) }) => (Ok(*known), true),
             answer => (answer, lacks_records),
         };
         let read = self.reads.remove(&call.number);
-        if read.is_some() {
-            let allowed = cx.config.timeout + call.extension;
-            self.window.on_completed(allowed.saturating_sub(call.deadline.since(cx.now)));
-        }
         let from = self.polls.remove(&call.number).or(read.as_ref().map(|(from, ..)| *from));
         let Some((from, part)) = from.and_then(|from| Some((from, self.parts.get_mut(&from)?)))
         else {
@@ -115,7 +116,7 @@ impl Subscription {
                 if record.as_ref().is_none_or(|record| record.size() <= max_size(cx)) =>
             {
                 if let Some(record) = &record {
-                    self.read_size = record.size();
+                    self.read_size = record.size().max(self.read_size - self.read_size / 16);
                 }
                 // Another owner continues no journal of this one.
                 if sender == part.owner {
@@ -311,6 +312,14 @@ fn is_valid(cx: &Cx<'_>, poll: &Poll, changes: &Changes) -> bool {
         && next.is_none_or(|next| next > from && covered.contains(next))
         && keys.all(|key| key.len() <= cx.config.max_key && key.starts_with(&poll.prefix))
         && values.all(|value| value.len() <= MAX_VALUE)
+}
+
+/// The size of the record that a read has returned.
+fn read_bytes(call: &Completed) -> usize {
+    match &call.result {
+        Ok(Reply { answer: Answer::Record { record: Some(record) }, .. }) => record.size(),
+        _ => 0,
+    }
 }
 
 /// Bytes of a record whose value may be decoded.

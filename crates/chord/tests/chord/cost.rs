@@ -249,7 +249,7 @@ fn deletions_of_one_key_share_a_round() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_leave_lasts_while_records_move_and_a_join_stops_no_range_meanwhile() {
-    for seed in 1..=3 {
+    for seed in 1..=5 {
         join_and_leave_on_slow_lines(seed);
     }
 }

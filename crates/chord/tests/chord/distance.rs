@@ -269,6 +269,108 @@ fn a_new_member_makes_way_if_the_owner_fails_during_its_copy() {
     assert!(transferred(&net, new) <= 135, "{} records", transferred(&net, new));
 }
 
+/// Members join at these places of one range, and copy so many values of 50 kB each. The last copy takes longest.
+/// Returns the longest read of a key in its part.
+fn join_together(config: &ChordConfig, parts: &[(u8, usize)]) -> (Net, Duration) {
+    let (mut net, members) = ring(&[10, 20, 30, 40], config);
+    let ends = parts.iter().skip(1).map(|(place, _)| *place).chain([10]);
+    for ((place, records), end) in parts.iter().zip(ends) {
+        fill(&mut net, members[3], keys_between(*place, end, "key ").take(*records), 50_000);
+    }
+    let key = keys_between(parts.last().unwrap().0, 10, "small ").next().unwrap();
+    net.set(members[0], &key, 1).unwrap();
+    net.run_for(10 * SECOND);
+    limit_all(&mut net, SECOND / 5, 200_000);
+    let mut new = Vec::new();
+    for (place, _) in parts.iter().rev() {
+        new.push(net.join_as(config, Some(id(*place))));
+        net.run_for(3 * SECOND);
+    }
+    let (began, mut longest) = (net.sim.elapsed(), Duration::ZERO);
+    while new.iter().any(|node| net.chord(*node).lease().is_none()) {
+        let asked = net.sim.elapsed();
+        assert!(asked < began + 600 * SECOND, "a new member gets no lease");
+        assert_eq!(net.get(members[0], &key), Ok(Some(Value::from(1))));
+        longest = longest.max(net.sim.elapsed() - asked);
+        net.run_for(SECOND / 2);
+    }
+    (net, longest)
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn neighbours_that_join_together_keep_the_range_of_the_slowest_in_service() {
+    for config in both_modes() {
+        for parts in [&[(50, 20), (100, 20), (150, 160)][..], &[(50, 0), (150, 160)]] {
+            let (net, longest) = join_together(&config, parts);
+            assert!(longest < 20 * SECOND / 5, "{longest:?}");
+            assert_eq!(net.marks("made_way"), 0);
+        }
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_new_member_makes_way_if_a_nearer_one_ends_the_lease_during_its_copy() {
+    let (mut net, members) = ring(&[10, 20, 30, 40], &consistency());
+    fill(&mut net, members[3], keys_between(150, 10, "key ").take(160), 50_000);
+    let key = keys_between(150, 10, "small ").next().unwrap();
+    net.set(members[0], &key, 1).unwrap();
+    limit_all(&mut net, SECOND / 5, 200_000);
+    let far = net.join_as(&consistency(), Some(id(150)));
+    time_until(&mut net, 30 * SECOND, |net| transferred(net, far) >= 10);
+    let near = net.join_as(&consistency(), Some(id(50)));
+    net.run_for(10 * SECOND);
+    // The nearer member hears of no progress, and takes its range.
+    let (from, to) = (NodeSet::from_iter([far]), NodeSet::from_iter([near]));
+    let delay = net.sim.add_rule(Rule { from, to, effect: Effect::Delay(3 * SECOND) });
+    time_until(&mut net, 10 * SECOND, |net| {
+        net.chord(members[3]).lease().is_none_or(|it| it.range.to != id(10))
+    });
+    net.sim.remove_rule(delay);
+    let began = net.sim.elapsed();
+    assert_eq!(net.get(members[0], &key), Ok(Some(Value::from(1))));
+    assert!(net.sim.elapsed() - began < 40 * SECOND / 5 && net.marks("made_way") > 0);
+    time_until(&mut net, 300 * SECOND, |net| net.sim.all(|chord| chord.lease().is_some()));
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_copy_on_a_thin_line_delays_a_request_by_less_than_a_second() {
+    let (round_trip, config) = (SECOND / 5, ChordConfig { replicas: 1, ..consistency() });
+    let (mut net, members) = ring(&[10], &config);
+    fill(&mut net, members[0], keys_between(20, 10, "key ").take(400), 10_000);
+    let key = keys_between(10, 20, "other ").next().unwrap();
+    limit_all(&mut net, round_trip, 100_000);
+    let new = net.join_as(&config, Some(id(20)));
+    time_until(&mut net, 30 * SECOND, |net| transferred(net, new) > 0);
+    let first = net.sim.elapsed();
+    while transferred(&net, new) < 350 {
+        let began = net.sim.elapsed();
+        net.set(new, &key, 1).unwrap();
+        assert!(net.sim.elapsed() - began < SECOND, "{:?}", net.sim.elapsed() - began);
+    }
+    let share = 3.5e6 / (net.sim.elapsed() - first).as_secs_f64() / 100e3;
+    assert!(share >= 0.7, "{share:.2} of the line");
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn an_heir_sends_no_large_mirror_that_its_owner_has() {
+    let config = ChordConfig::default();
+    let (mut net, members) = ring_in_zones("abc", &config);
+    fill(&mut net, members[2], keys_between(30, 10, "key ").take(60), 50_000);
+    net.run_for(30 * SECOND);
+    let before = net.sim.counts().bytes;
+    net.sim.crash(members[2], Crash::Process);
+    net.run_for(60 * SECOND);
+    let bytes = net.sim.counts().bytes - before;
+    assert!(bytes < 10 * 50_000, "{bytes} bytes");
+    for key in keys_between(30, 10, "key ").take(60) {
+        assert!(Table::ALL.into_iter().all(|table| !net.holders(table, &key).is_empty()), "{key}");
+    }
+}
+
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_owner_grants_its_first_lock_during_a_copy_to_a_replica_or_to_a_new_member() {

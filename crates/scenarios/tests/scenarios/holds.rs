@@ -83,8 +83,9 @@ scenarios! {
     chord_forgery: "chord/forgery", 8 => 1..2, 16 => [12_240_016];
     chord_chaos: "chord/chaos", 3 => 1..4, 8 => 1..2;
     chord_swarm: "chord/swarm", 3 => 1..13;
-    // In two seeds a watch reads large values on a slow line, and in two a deletion reaches its mirrors late.
-    chord_copies: "chord/copies", 4 => 1..3, 4 => [1_023, 1_038, 1_004, 1_024];
+    // Two seeds each: a watch reads large values on a slow line, a deletion reaches its mirrors late,
+    // votes wait behind pages, and neighbours join together. In the last, an owner leaves without its lease.
+    chord_copies: "chord/copies", 4 => 1..3, 4 => [1_023, 1_032, 1_004, 1_024, 1_056, 1_057, 1_006, 2_089, 3_094];
     chord_changes: "chord/changes", 4 => 1..13;
     // A wrong clock drops values that have replaced others.
     sync_swarm: "sync/swarm", 3 => 1..13, 3 => [272, 305, 31_130, 31_341, 35_221, 35_342, 36_070, 37_358, 1_002_110, 1_002_443, 1_003_404, 1_003_594, 12_262_093, 12_264_222, 12_273_057, 549_555_088_048];

@@ -8,12 +8,12 @@ use rs2p_base::NodeId;
 
 use crate::context::Cx;
 use crate::replica::acceptor::AcceptRequest;
-use crate::replica::message::{ReplicaMessage, Report};
+use crate::replica::message::{Leased, ReplicaMessage, Report};
 use crate::replica::numbers::Epoch;
 use crate::replica::{Recovered, Replica, transfer};
 use crate::ring::Peers;
 use crate::space::Range;
-use crate::storage::Room;
+use crate::storage::{Room, Store};
 
 impl Replica {
     /// Tells a claimant what this node knows about a range, and promises nothing.
@@ -40,6 +40,7 @@ impl Replica {
         };
         // The claimant may have been paused or cut off while they left.
         report.departed = departed_replicas(peers, &report);
+        report.leased = self.lease().map(|lease| leased(&self.store, lease.range, range));
 
         // This node may have to copy the range, so the claimant has to know whether it fits.
         let lacks_records = !is_own_claim && (report.head == 0 || report.is_partial);
@@ -173,4 +174,11 @@ fn departed_replicas(peers: &Peers, report: &Report) -> Vec<NodeId> {
     let groups = report.promises.iter().flat_map(|(_, promise)| promise.groups());
     let replicas = BTreeSet::from_iter(groups.flat_map(|group| group.ids()));
     replicas.into_iter().filter(|id| peers.has_left(*id)).collect()
+}
+
+/// What a claimant needs to know about the lease of this node.
+fn leased(store: &Store, owned: Range, claimed: Range) -> Leased {
+    let ends_within = owned.contains(claimed.to) && claimed.to != owned.from;
+    let rest = Range { from: claimed.to, to: owned.to };
+    Leased { range: owned, has_large_rest: ends_within && transfer::is_large(store, rest) }
 }

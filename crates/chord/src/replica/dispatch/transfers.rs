@@ -83,6 +83,7 @@ impl Replica {
         from: NodeId,
         number: u64,
         slots: &[Slot],
+        bytes: Option<u64>,
     ) {
         // The receiver repeats its request. This one may be a repetition itself, and the first
         // answer may be what fills the link.
@@ -90,7 +91,7 @@ impl Replica {
             cx.counts.dropped += 1;
             return;
         }
-        self.acceptor.send_records(cx, &mut self.outbox, &self.store, (from, number), slots);
+        self.acceptor.send_records(cx, &mut self.outbox, &self.store, (from, number), slots, bytes);
         self.on_working(from);
     }
 

@@ -347,9 +347,9 @@ impl<'a, 'b> World<'a, 'b> {
         let (cx, Node { replica, peers, .. }) = self.at(to);
         match message {
             // The dispatcher would wait for room in a link.
-            ReplicaMessage::FetchRecords { number, slots, .. } => {
+            ReplicaMessage::FetchRecords { number, slots, bytes, .. } => {
                 let Replica { acceptor, outbox, store, .. } = replica;
-                acceptor.send_records(cx, outbox, store, (from, number), &slots);
+                acceptor.send_records(cx, outbox, store, (from, number), &slots, bytes);
             }
             message => replica.on_message(cx, peers, from, message),
         }

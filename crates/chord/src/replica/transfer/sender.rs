@@ -51,13 +51,15 @@ pub(in crate::replica) fn fetch_records(
     store: &Store,
     number: u64,
     slots: &[Slot],
+    wanted_bytes: Option<u64>,
 ) -> ReplicaMessage {
+    let limit = wanted_bytes.map_or(PAGE_BYTES, |wanted| wanted.min(PAGE_BYTES as u64) as usize);
     let (mut records, mut bytes, mut count) = (Vec::new(), 0, 0);
     for slot in slots.iter().take(PAGE_RECORDS) {
         let Ok(record) = store.load(*slot) else { break };
         if let Some(record) = record {
             bytes += record.size();
-            if bytes > PAGE_BYTES && !records.is_empty() {
+            if bytes > limit && !records.is_empty() {
                 break;
             }
             records.push((*slot, record));

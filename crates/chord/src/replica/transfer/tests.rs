@@ -161,8 +161,8 @@ impl<'a, 'b> World<'a, 'b> {
                             1,
                         )
                     }
-                    ReplicaMessage::FetchRecords { number, slots, .. } => {
-                        fetch_records(&self.sender, *number, slots)
+                    ReplicaMessage::FetchRecords { number, slots, bytes, .. } => {
+                        fetch_records(&self.sender, *number, slots, *bytes)
                     }
                     _ => unreachable!(),
                 })

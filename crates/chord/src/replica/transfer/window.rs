@@ -2,14 +2,17 @@
 //!
 //! If `n` pages were in flight and the last has taken the time `t`, the line carries `n` pages in `t` (Little's law).
 //! The window is what it carries in the *target* time: the fastest round trip, and as much again up to a tick. So the
-//! window doubles with each round trip while pages do not wait, and other messages wait little behind them. On a line
-//! that needs longer than the target for a single page, one request is in flight.
+//! window doubles with each round trip while pages do not wait, and other messages wait little behind them.
+//!
+//! Votes and rounds wait behind a page too. So on a thin line, a page has only what the line carries in a tick, and
+//! two of them are in flight. If even a single record takes longer, one request is in flight.
 
 use std::time::Duration;
 
+use crate::context::LARGE;
 use crate::replica::message::Listed;
 use crate::space::Wire as _;
-use crate::timeouts::{PING_BLOCKED, TICK};
+use crate::timeouts::{LATE, PING_BLOCKED, TICK};
 
 #[derive(Debug)]
 pub(super) struct Window {
@@ -18,12 +21,20 @@ pub(super) struct Window {
     /// The records in a list of changes, and in a request for records.
     pub(super) listed: usize,
     pub(super) fetched: usize,
+    /// The bytes of keys and values in a page.
+    pub(super) bytes: usize,
     fastest: Duration,
 }
 
 impl Default for Window {
     fn default() -> Self {
-        Self { requests: 1, listed: PAGE_RECORDS, fetched: PAGE_RECORDS, fastest: Duration::MAX }
+        Self {
+            requests: 1,
+            listed: PAGE_RECORDS,
+            fetched: PAGE_RECORDS,
+            bytes: FIRST_PAGE_BYTES,
+            fastest: Duration::MAX,
+        }
     }
 }
 
@@ -43,11 +54,17 @@ impl Window {
     /// The answer to the last of so many requests has arrived. The sender lets `limit` requests wait.
     pub(super) fn on_answered(&mut self, in_flight: usize, took: Duration, limit: u64) {
         let limit = limit.clamp(1, MAX_REQUESTS as u64) as usize;
-        self.requests = scale(in_flight, self.target(took), took).clamp(1, limit);
+        let mut requests = scale(in_flight, self.target(took), took);
+        // With a single small page in flight, the line would be idle for much of the time.
+        if self.bytes < PAGE_BYTES && self.wait(took) <= LONGEST_WAIT {
+            requests = requests.max(2);
+        }
+        self.requests = requests.clamp(1, limit);
     }
 
     /// A page of so many records and bytes has arrived. The next requests ask for as many as fill a page.
     pub(super) fn on_page(&mut self, records: usize, bytes: usize, took: Duration) {
+        self.resize_pages(bytes.min(PAGE_BYTES), took);
         // On a thin line, pings wait behind a page, and its sender would become suspect.
         let most = if took >= TICK * PING_BLOCKED {
             SMALL_PAGE
@@ -56,7 +73,26 @@ impl Window {
         } else {
             self.fetched.max(SMALL_PAGE)
         };
-        self.fetched = (records * PAGE_BYTES).checked_div(bytes).unwrap_or(most).clamp(1, most);
+        self.fetched = (records * self.bytes).checked_div(bytes).unwrap_or(most).clamp(1, most);
+    }
+
+    fn resize_pages(&mut self, bytes: usize, took: Duration) {
+        let wait = self.wait(took);
+        // A small page that was late has waited for something else.
+        if wait > LONGEST_WAIT && bytes >= LARGE {
+            self.bytes = self.bytes.min(scale(bytes, TICK, wait));
+        } else if wait < TICK {
+            // The fastest answer took some of the line's time too. So pages at most double, unless a whole round trip
+            // shows that the line carries more.
+            let proven = bytes * TICK.as_millis() as usize / took.as_millis().max(1) as usize;
+            self.bytes = self.bytes.max(scale(bytes, TICK, wait)).max(proven);
+        }
+        self.bytes = self.bytes.clamp(LARGE, PAGE_BYTES);
+    }
+
+    /// By how much an answer has exceeded the fastest one.
+    fn wait(&self, took: Duration) -> Duration {
+        took.saturating_sub(self.fastest)
     }
 
     fn target(&mut self, took: Duration) -> Duration {
@@ -73,6 +109,10 @@ fn scale(amount: usize, target: Duration, took: Duration) -> usize {
 
 /// Bytes of keys and values in a page, unless a single record is larger. It is nearly the soft limit of a send queue.
 pub(crate) const PAGE_BYTES: usize = 224 << 10;
+/// The same until the line is known.
+const FIRST_PAGE_BYTES: usize = 2 * LARGE;
+/// A reply that waits longer behind pages is late.
+const LONGEST_WAIT: Duration = TICK.saturating_mul(LATE);
 /// Records in a page, and in the first list.
 pub(crate) const PAGE_RECORDS: usize = 512;
 const SMALL_PAGE: usize = PAGE_RECORDS / 4;
@@ -90,7 +130,7 @@ mod tests {
 
     /// The window after ten round trips on a line that needs so many milliseconds for each page.
     fn requests(round_trip: u64, per_page: u64, limit: u64) -> usize {
-        let mut window = Window::default();
+        let mut window = Window { bytes: PAGE_BYTES, ..Window::default() };
         window.on_listed(1, Duration::from_millis(round_trip));
         for _ in 0..10 {
             let took = (round_trip + per_page).max(window.requests as u64 * per_page);
@@ -104,6 +144,32 @@ mod tests {
         assert_eq!(requests(200, 20, 32), 21);
         assert_eq!(requests(200, 180, 32), 3);
         assert_eq!(requests(200, 1, 1_000), MAX_REQUESTS);
+    }
+
+    /// The bytes of a page, and the pages in flight, after twenty answers on a line of so many bytes per millisecond.
+    fn pages(round_trip: u64, line: usize) -> (usize, usize) {
+        let mut window = Window::default();
+        window.on_listed(1, Duration::from_millis(round_trip));
+        for _ in 0..20 {
+            let (bytes, per_page) = (window.bytes, (window.bytes / line) as u64);
+            let took = (round_trip + per_page).max(window.requests as u64 * per_page);
+            window.on_answered(window.requests, Duration::from_millis(took), 32);
+            window.on_page(bytes / 1_000, bytes, Duration::from_millis(took));
+        }
+        (window.bytes, window.requests)
+    }
+
+    #[test]
+    fn a_thin_line_gets_small_pages_that_fill_it() {
+        for (round_trip, line) in [(20, 100), (200, 100), (200, 400)] {
+            let (bytes, requests) = pages(round_trip, line);
+            let (per_page, in_flight) = ((bytes / line) as u64, (requests * bytes / line) as u64);
+            assert!(
+                (round_trip + per_page..=round_trip + 500).contains(&in_flight),
+                "{bytes}, {requests}"
+            );
+        }
+        assert_eq!(pages(200, 1_250).0, PAGE_BYTES);
     }
 
     #[test]
