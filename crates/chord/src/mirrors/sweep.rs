@@ -4,7 +4,7 @@
 //! **Sweeps.** With each heartbeat, a member checks the records that have changed, and all of them
 //! after a new lease. Without mirrors, it drops the spare ones. With single copies, it offers those
 //! outside its range to their owners, and drops them when they are accepted. A transfer then
-//! includes spare records only if its receiver is the claimant. A spare record that has missed its
+//! includes spare records only for a handover to a claimant. A spare record that has missed its
 //! tombstone is dropped 15 s after its expiry. Without an expiry, it stays until the key is written
 //! again, and the home's horizon rejects it.
 

@@ -38,8 +38,14 @@ impl Replica {
             checkpoints.clear();
         }
         let shared = self.acceptor.copies.shared_head(cx.id, &self.store, range, &checkpoints);
-        // Single copies move to a new owner, but not to its replicas.
-        let spares = if is_claimant || has_legacy_peers { Spares::Listed } else { Spares::Omitted };
+        // Single copies move to a new owner, but not to its replicas. Nor does a takeover wait for those of a member
+        // that has lost its lease: that member returns, or offers them later.
+        let hands_over = self.owner.is_some() || self.acceptor.has_left;
+        let spares = if is_claimant && hands_over || has_legacy_peers {
+            Spares::Listed
+        } else {
+            Spares::Omitted
+        };
         let page = transfer::list_changes(
             &self.store,
             number,
