@@ -381,7 +381,8 @@ impl Claim {
         for voter @ &Contact { id, .. } in self.proposer.awaited() {
             awaited.push(id);
             if self.wait.asked.contains(&id)
-                || peers.want(cx, voter) != Reach::Live && self.reach(peers, id) != Reach::Live
+                || peers.want(cx, voter) != Reach::Live
+                    && self.reach(cx.now, peers, id) != Reach::Live
             {
                 continue;
             }

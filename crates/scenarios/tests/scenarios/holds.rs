@@ -84,9 +84,9 @@ scenarios! {
     chord_chaos: "chord/chaos", 3 => 1..4, 8 => 1..2;
     chord_swarm: "chord/swarm", 3 => 1..13;
     // Two seeds each: a watch reads large values on a slow line, a deletion reaches its mirrors late,
-    // votes wait behind pages, neighbours join together, and an heir meets the mirrors of members that make way.
+    // votes wait behind large messages, neighbours join together, and an heir meets the mirrors of members that make way.
     // In the last one, an owner leaves without its lease.
-    chord_copies: "chord/copies", 4 => 1..3, 4 => [1_023, 1_032, 1_004, 1_024, 1_056, 1_057, 1_006, 2_089, 4_018, 4_056, 3_094];
+    chord_copies: "chord/copies", 4 => 1..3, 4 => [1_023, 1_032, 1_004, 1_024, 1_056, 5_222, 1_006, 2_089, 4_018, 4_056, 3_094];
     chord_changes: "chord/changes", 4 => 1..13;
     // A wrong clock drops values that have replaced others.
     sync_swarm: "sync/swarm", 3 => 1..13, 3 => [272, 305, 31_130, 31_341, 35_221, 35_342, 36_070, 37_358, 1_002_110, 1_002_443, 1_003_404, 1_003_594, 12_262_093, 12_264_222, 12_273_057, 549_555_088_048];

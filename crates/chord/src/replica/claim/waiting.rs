@@ -4,7 +4,7 @@
 //! Otherwise it ends when a quorum has replied and one grace period has passed, whatever delays the others. No step
 //! waits for a dead voter.
 
-use rs2p_base::NodeId;
+use rs2p_base::{NodeId, Time};
 
 use super::{Claim, Failure, LONGEST_PLAN, Outcome};
 use crate::context::Cx;
@@ -43,7 +43,7 @@ impl Claim {
         for id in &awaited {
             peers.expect_reply(cx, *id);
         }
-        let is_lost = |id: &NodeId| *id != cx.id && self.reach(peers, *id) != Reach::Live;
+        let is_lost = |id: &NodeId| *id != cx.id && self.reach(cx.now, peers, *id) != Reach::Live;
         let lost = Vec::from_iter(awaited.into_iter().filter(is_lost));
         if lost.is_empty() {
             Some(self.wait_or_postpone())
@@ -60,9 +60,10 @@ impl Claim {
         }
     }
 
-    pub(super) fn reach(&self, peers: &Peers, id: NodeId) -> Reach {
+    pub(super) fn reach(&self, now: Time, peers: &Peers, id: NodeId) -> Reach {
         // The claimant's own range is out of service too, and waits no longer for a late voter than for a dead one.
-        let is_overdue = self.has_claimed() && self.wait.ticks >= OVERDUE_VOTE;
+        let patience = if peers.is_transferring(now, id) { QUEUED_VOTE } else { OVERDUE_VOTE };
+        let is_overdue = self.has_claimed() && self.wait.ticks >= patience;
         if self.disconnected.contains(&id) || is_overdue && self.needs_only_for_its_end(id) {
             Reach::Dead
         } else if !is_overdue && self.recalled.contains(&id) && peers.answers(id) {
@@ -108,7 +109,7 @@ impl Claim {
         let is_copying = |id: &NodeId| {
             fills.is_some_and(|fills| fills.involves(*id))
                 && peers.is_transferring(cx.now, *id)
-                && self.reach(peers, *id) == Reach::Live
+                && self.reach(cx.now, peers, *id) == Reach::Live
         };
         if self.wait.age < LONGEST_OUTAGE && awaited.iter().any(is_copying) {
             return true;
@@ -117,7 +118,9 @@ impl Claim {
         let is_mute =
             |id| peers.is_failing(id) && !self.recalled.contains(&id) && self.wait.ticks >= GRACE;
         if self.wait.ticks >= LONGEST_PRE_VOTE
-            || awaited.iter().all(|id| self.reach(peers, *id) == Reach::Dead || is_mute(*id))
+            || awaited
+                .iter()
+                .all(|id| self.reach(cx.now, peers, *id) == Reach::Dead || is_mute(*id))
         {
             return false;
         }
@@ -139,7 +142,7 @@ impl Claim {
         if !self.proposer.is_quorum_without(awaited, needed) {
             return false;
         }
-        let may_answer = awaited.iter().any(|id| self.reach(peers, *id) == Reach::Live);
+        let may_answer = awaited.iter().any(|id| self.reach(cx.now, peers, *id) == Reach::Live);
         if may_answer && !self.wait.is_grace_over() || !self.proposer.exclude(awaited) {
             return false;
         }
@@ -157,5 +160,7 @@ fn is_healthy(peers: &Peers, id: NodeId) -> bool {
 
 /// Ticks after which a silent voter counts as dead, while the range is out of service.
 const OVERDUE_VOTE: u32 = SUSPECT;
+/// The same while large messages move on its line, behind which its vote can wait.
+const QUEUED_VOTE: u32 = 2 * OVERDUE_VOTE;
 /// A pre-vote may need a dial.
 const LONGEST_PRE_VOTE: u32 = UNREACHABLE;
