@@ -169,7 +169,7 @@ mod tests {
                 "{bytes}, {requests}"
             );
         }
-        assert_eq!(pages(200, 1_250).0, PAGE_BYTES);
+        assert_eq!(pages(200, 12_500).0, PAGE_BYTES);
     }
 
     #[test]
