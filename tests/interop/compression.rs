@@ -30,6 +30,9 @@ async fn exchange(kind: Kind, ours: Vec<Compression>, theirs: &str, are_short: [
     peer.hears(text.clone()).await;
     peer.send(text.clone()).await;
     node.hears(text.clone()).await;
+    // A frame is counted after its write, so only the arrival of a later one shows that it has been.
+    node.send(&json!(["end"])).await;
+    peer.hears(json!(["end"])).await;
     let (_, traffic) = node.socket.status().expect("it runs");
     let were_short =
         [traffic.bytes_sent, traffic.bytes_received].map(|bytes| bytes < LENGTH as u64 / 4);
