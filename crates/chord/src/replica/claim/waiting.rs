@@ -160,7 +160,7 @@ fn is_healthy(peers: &Peers, id: NodeId) -> bool {
 
 /// Ticks after which a silent voter counts as dead, while the range is out of service.
 const OVERDUE_VOTE: u32 = SUSPECT;
-/// The same while large messages move on its line, behind which its vote can wait.
+/// Ticks after which a silent voter counts as dead, if its vote can be waiting behind large messages.
 const QUEUED_VOTE: u32 = 2 * OVERDUE_VOTE;
 /// A pre-vote may need a dial.
 const LONGEST_PRE_VOTE: u32 = UNREACHABLE;

@@ -109,7 +109,7 @@ fn scale(amount: usize, target: Duration, took: Duration) -> usize {
 
 /// Bytes of keys and values in a page, unless a single record is larger. It is nearly the soft limit of a send queue.
 pub(crate) const PAGE_BYTES: usize = 224 << 10;
-/// The same until the line is known.
+/// Bytes of keys and values in the first page of a transfer, whose line is still unknown.
 const FIRST_PAGE_BYTES: usize = 2 * LARGE;
 /// A reply that waits longer behind pages is late.
 const LONGEST_WAIT: Duration = TICK.saturating_mul(LATE);
