@@ -91,7 +91,9 @@ impl Fetches {
     pub(crate) fn on_have(&mut self, peer: NodeId, offer: &Offer) {
         for download in self.downloads.values_mut().filter(|it| it.access().topic == offer.topic) {
             if download.on_have(peer, offer) {
-                self.holders.entry(peer).or_insert_with(|| Holder::new(self.is_direct));
+                // A probe of the first holder would delay each fetch by a round trip.
+                let is_probed = download.search().has_other_than(peer);
+                self.holders.entry(peer).or_insert_with(|| Holder::new(self.is_direct, is_probed));
             }
         }
     }
@@ -169,15 +171,18 @@ impl Fetches {
     }
 
     pub(crate) fn on_tick(&mut self, cx: &mut Context<'_, impl Host>, config: &FilesConfig) {
-        let mut gone = Vec::new();
+        // A holder that has stalled stays, because its late answers show how slow it is.
+        self.holders.retain(|peer, holder| {
+            !holder.is_idle() || self.downloads.values().any(|it| it.search().knows(*peer))
+        });
         for (peer, holder) in &mut self.holders {
-            let is_used =
-                !holder.is_idle() || self.downloads.values().any(|it| it.search().has(*peer));
-            if !(is_used && holder.on_tick()) {
-                gone.push(*peer);
+            if !holder.on_tick() {
+                holder.give_up();
+                for download in self.downloads.values_mut() {
+                    download.lose(*peer);
+                }
             }
         }
-        gone.into_iter().for_each(|peer| self.lose(peer));
         let mut failed = Vec::new();
         for (request, download) in &mut self.downloads {
             match download.on_tick(config) {

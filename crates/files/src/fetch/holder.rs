@@ -16,6 +16,13 @@ pub(super) struct Holder {
     silent: u64,
     /// The fetch that has requested last.
     last: Option<RequestId>,
+    /// Whether it gets one request at a time, until it answers one. If its line has stalled, the parts go to
+    /// other holders, and each byte that is requested from it arrives twice.
+    is_probed: bool,
+    /// Whether this node has ever given up on its requests.
+    has_stalled: bool,
+    /// Whether it has answered after this node had given up. The usual time limits could waste each of its answers.
+    is_slow: bool,
 }
 
 pub(super) struct Request {
@@ -28,9 +35,19 @@ pub(super) struct Request {
 impl Holder {
     const MAX_SILENCE: u64 = ticks(Duration::from_secs(10));
     const MAX_AGE: u64 = ticks(Duration::from_secs(30));
+    /// Replaces both for a slow holder. Others can still take over its parts before the default `idle_timeout`.
+    const MAX_SLOW_AGE: u64 = ticks(Duration::from_secs(45));
 
-    pub(super) fn new(is_alone: bool) -> Self {
-        Self { window: Window::new(is_alone), requests: VecDeque::new(), silent: 0, last: None }
+    pub(super) fn new(is_alone: bool, is_probed: bool) -> Self {
+        Self {
+            window: Window::new(is_alone),
+            requests: VecDeque::new(),
+            silent: 0,
+            last: None,
+            is_probed,
+            has_stalled: false,
+            is_slow: false,
+        }
     }
 
     pub(super) const fn last(&self) -> Option<RequestId> {
@@ -43,7 +60,8 @@ impl Holder {
 
     /// The greatest length of the next request, if there is room for one.
     pub(super) fn room(&self) -> Option<usize> {
-        self.window.room().filter(|_| self.requests.len() < MAX_REQUESTS)
+        let limit = if self.is_probed { 1 } else { MAX_REQUESTS };
+        if self.requests.len() < limit { self.window.room() } else { None }
     }
 
     pub(super) fn on_request(&mut self, now: Time, fetch: RequestId, want: Want) {
@@ -59,17 +77,37 @@ impl Holder {
         network_time: Time,
         number: u64,
     ) -> Option<Request> {
-        let request = self.requests.pop_front_if(|it| it.want.number == number)?;
+        let Some(request) = self.requests.pop_front_if(|it| it.want.number == number) else {
+            // Otherwise the answer belongs to an earlier connection, or an earlier run of this node.
+            if self.has_stalled {
+                self.is_slow = true;
+            }
+            return None;
+        };
         self.silent = 0;
+        self.is_probed = false;
         self.window.on_answer(network_time, request.want.length, now.since(request.sent));
         Some(request)
     }
 
-    /// Returns whether the holder still counts as alive.
+    /// Returns whether the holder is within its time limits.
     pub(super) fn on_tick(&mut self) -> bool {
         self.requests.iter_mut().for_each(|request| request.age += 1);
         self.silent += u64::from(!self.is_idle());
-        self.silent < Self::MAX_SILENCE
-            && self.requests.front().is_none_or(|it| it.age < Self::MAX_AGE)
+        let age = self.requests.front().map_or(0, |request| request.age);
+        if self.is_slow {
+            age < Self::MAX_SLOW_AGE
+        } else {
+            self.silent < Self::MAX_SILENCE && age < Self::MAX_AGE
+        }
+    }
+
+    /// Forgets the unanswered requests. The holder has dropped them, or their answers are still on the way.
+    pub(super) fn give_up(&mut self) {
+        self.requests.clear();
+        self.window.reset();
+        self.silent = 0;
+        self.is_probed = true;
+        self.has_stalled = true;
     }
 }

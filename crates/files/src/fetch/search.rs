@@ -49,6 +49,11 @@ impl Search {
         self.holders.contains(&node)
     }
 
+    /// Whether the node is a holder, or one that can return.
+    pub(super) fn knows(&self, node: NodeId) -> bool {
+        self.has(node) || self.lost.contains(&node)
+    }
+
     pub(super) fn has_other_than(&self, node: NodeId) -> bool {
         self.holders().any(|it| it != node)
     }

@@ -64,6 +64,10 @@ impl Window {
         }
     }
 
+    pub(super) fn reset(&mut self) {
+        *self = Self::new(self.is_alone);
+    }
+
     /// The length of the next request, if there is room for one. Small pieces keep a slow link responsive.
     pub(super) fn room(&self) -> Option<usize> {
         // Large pieces would cause jumps themselves, and keep a path uneven.

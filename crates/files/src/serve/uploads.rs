@@ -148,13 +148,16 @@ impl Uploads {
     }
 
     pub(crate) fn on_tick(&mut self, cx: &mut Context<'_, impl Host>) {
-        self.peers.retain(|_, queue| {
+        self.peers.retain(|peer, queue| {
             queue.progress.retain(|_, (_, idle)| {
                 *idle += 1;
                 *idle < Self::IDLE
             });
             // The wait for the disk, or for memory, is not the peer's fault.
-            queue.idle += u64::from(!queue.answers.is_empty() || queue.wants.is_empty());
+            let awaits_read = !queue.wants.is_empty() || self.reading.contains_key(peer);
+            if !queue.answers.is_empty() || !awaits_read {
+                queue.idle += 1;
+            }
             queue.idle < Self::IDLE
         });
         self.allowances.retain(|topic, (_, allowance)| {

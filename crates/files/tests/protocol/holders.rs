@@ -60,6 +60,71 @@ fn a_fetch_survives_holders_that_crash_or_fall_silent() {
 }
 
 #[test]
+fn a_holder_that_needs_longer_than_the_time_limit_for_each_answer_still_delivers() {
+    for delay in [12, 25] {
+        let mut net = Net::new();
+        let [holder, receiver] = net.add();
+        let (bytes, copy) = (content(4 * PART), Memory::default());
+        let link = net.share(holder, &bytes);
+        net.slow_disks = vec![holder];
+        let request = net.begin(receiver, &link, &copy);
+        for _ in 0..40 {
+            net.run(delay * SECOND);
+            net.run_jobs(holder);
+        }
+        assert_eq!(net.call(receiver, |files, _| files.progress(request)), None, "{delay} s");
+        net.finish(receiver).unwrap();
+        assert!(copy.to_vec() == bytes);
+    }
+}
+
+#[test]
+fn another_holder_takes_over_from_a_slow_one_that_stops_answering() {
+    let mut net = Net::new();
+    let [slow, other, receiver] = net.add();
+    let (bytes, copy) = (content(4 * PART), Memory::default());
+    let link = spread(&mut net, &[slow, other], &bytes);
+    let cut = net.sim.partition(&[other]);
+    net.slow_disks = vec![slow];
+    let request = net.begin(receiver, &link, &copy);
+    // The first read is late, and the second sends the manifest in time. The third never ends.
+    for _ in 0..2 {
+        net.run(12 * SECOND);
+        net.run_jobs(slow);
+    }
+    net.run(SECOND);
+    net.sim.heal(cut);
+    net.run(40 * SECOND);
+    assert!(net.call(receiver, |files, _| files.progress(request)).is_some());
+    net.run(10 * SECOND);
+    assert_eq!(net.call(receiver, |files, _| files.progress(request)), None);
+    net.finish(receiver).unwrap();
+    assert!(copy.to_vec() == bytes);
+}
+
+#[test]
+fn a_stalled_holder_is_asked_for_one_piece_until_it_answers() {
+    let mut net = Net::new();
+    let [holder, receiver] = net.add();
+    let (bytes, copy) = (content(4 * PART), Memory::default());
+    let source = Arc::new(Counted(Memory::new(bytes.clone()), 0.into()));
+    let link = net.share_from(holder, &bytes, source.clone());
+    net.slow_disks = vec![holder];
+    net.begin(receiver, &link, &copy);
+    net.run(SECOND);
+    // This read sends the manifest. The next one waits while the receiver gives up four times.
+    net.run_jobs(holder);
+    net.run(45 * SECOND);
+    net.slow_disks.clear();
+    net.run_jobs(holder);
+    net.finish(receiver).unwrap();
+    assert!(copy.to_vec() == bytes);
+    let (first_window, piece) = (32 << 10, 4 << 10);
+    let wasted = source.1.load(Relaxed) - bytes.len();
+    assert!((first_window..=first_window + 4 * piece).contains(&wasted), "{wasted}");
+}
+
+#[test]
 fn wrong_parts_are_never_written_and_come_from_another_holder() {
     let mut net = Net::new();
     let [honest, liar, receiver] = net.add();
