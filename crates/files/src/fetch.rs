@@ -128,7 +128,15 @@ impl Fetches {
     ) {
         let Some(holder) = self.holders.get_mut(&peer) else { return };
         let request = holder.on_answer(cx.now(), cx.network_time(), number);
-        let Some(Request { fetch, want, .. }) = request else { return };
+        let Some(Request { fetch, want, .. }) = request else {
+            if let Some(Request { fetch, want, .. }) = holder.on_late_answer(number)
+                && let Some(download) = self.downloads.get_mut(&fetch)
+                && let Ok(bytes) = answer
+            {
+                download.on_late_data(peer, &want, bytes);
+            }
+            return;
+        };
         let Some(download) = self.downloads.get_mut(&fetch) else { return };
         match answer {
             Ok(bytes) => download.on_data(peer, &want, bytes),
@@ -171,7 +179,7 @@ impl Fetches {
     }
 
     pub(crate) fn on_tick(&mut self, cx: &mut Context<'_, impl Host>, config: &FilesConfig) {
-        // A holder that has stalled stays, because its late answers show how slow it is.
+        // A holder that has stalled stays, because it can still answer.
         self.holders.retain(|peer, holder| {
             !holder.is_idle() || self.downloads.values().any(|it| it.search().knows(*peer))
         });

@@ -207,6 +207,22 @@ impl Download {
         }
     }
 
+    /// The answer to a request that was given up. Only the stream is long enough to be worth its use.
+    pub(super) fn on_late_data(&mut self, holder: NodeId, want: &Want, bytes: Bytes) {
+        if want.area != Area::Stream {
+            return;
+        }
+        self.received += bytes.len() as u64;
+        if bytes.len() == want.length
+            && self.search.knows(holder)
+            && let Some(transfer) = &mut self.transfer
+            && transfer.layout().area() == Area::Stream
+            && transfer.on_late_piece(holder, want.offset, bytes)
+        {
+            self.search.on_data();
+        }
+    }
+
     pub(super) fn lose(&mut self, holder: NodeId) {
         self.search.lose(holder);
         if let Some(transfer) = &mut self.transfer {

@@ -12,6 +12,8 @@ use crate::message::{MAX_REQUESTS, Want};
 pub(super) struct Holder {
     window: Window,
     requests: VecDeque<Request>,
+    /// Earlier requests that this node has given up. The holder has dropped them, or their answers are on the way.
+    abandoned: VecDeque<Request>,
     /// Ticks that the holder has owed an answer without sending one.
     silent: u64,
     /// The fetch that has requested last.
@@ -19,8 +21,6 @@ pub(super) struct Holder {
     /// Whether it gets one request at a time, until it answers one. If its line has stalled, the parts go to
     /// other holders, and each byte that is requested from it arrives twice.
     is_probed: bool,
-    /// Whether this node has ever given up on its requests.
-    has_stalled: bool,
     /// Whether it has answered after this node had given up. The usual time limits could waste each of its answers.
     is_slow: bool,
 }
@@ -42,10 +42,10 @@ impl Holder {
         Self {
             window: Window::new(is_alone),
             requests: VecDeque::new(),
+            abandoned: VecDeque::new(),
             silent: 0,
             last: None,
             is_probed,
-            has_stalled: false,
             is_slow: false,
         }
     }
@@ -77,17 +77,20 @@ impl Holder {
         network_time: Time,
         number: u64,
     ) -> Option<Request> {
-        let Some(request) = self.requests.pop_front_if(|it| it.want.number == number) else {
-            // Otherwise the answer belongs to an earlier connection, or an earlier run of this node.
-            if self.has_stalled {
-                self.is_slow = true;
-            }
-            return None;
-        };
+        let request = self.requests.pop_front_if(|it| it.want.number == number)?;
+        // Answers have the order of their requests.
+        self.abandoned.clear();
         self.silent = 0;
         self.is_probed = false;
         self.window.on_answer(network_time, request.want.length, now.since(request.sent));
         Some(request)
+    }
+
+    /// The abandoned request that an answer belongs to. `None` if it is from an earlier connection or run of this node.
+    pub(super) fn on_late_answer(&mut self, number: u64) -> Option<Request> {
+        let index = self.abandoned.iter().position(|request| request.want.number == number)?;
+        self.is_slow = true;
+        self.abandoned.remove(index)
     }
 
     /// Returns whether the holder is within its time limits.
@@ -102,12 +105,12 @@ impl Holder {
         }
     }
 
-    /// Forgets the unanswered requests. The holder has dropped them, or their answers are still on the way.
+    /// Stops waiting for the unanswered requests.
     pub(super) fn give_up(&mut self) {
-        self.requests.clear();
+        self.abandoned.append(&mut self.requests);
+        self.abandoned.truncate(MAX_REQUESTS);
         self.window.reset();
         self.silent = 0;
         self.is_probed = true;
-        self.has_stalled = true;
     }
 }

@@ -51,6 +51,12 @@ impl Plan {
         self.missing.pop_front()
     }
 
+    /// Takes a part out of its turn. Returns whether it was missing.
+    pub(super) fn take_part(&mut self, part: u32) -> bool {
+        let index = self.missing.iter().position(|missing| *missing == part);
+        index.and_then(|index| self.missing.remove(index)).is_some()
+    }
+
     /// The part has not arrived, and is the next to be requested.
     pub(super) fn put_back(&mut self, part: u32) {
         self.missing.push_front(part);

@@ -2,6 +2,7 @@
 //!
 //! The node requests a part from one holder, so a wrong hash identifies a faulty holder. If the connection to it fails,
 //! another holder sends the rest. If such a *mixed* part has a wrong hash, the node blames neither, and stops mixing parts.
+//! A *late* piece answers a request that was given up. It can also continue a part, and so mix it.
 //!
 //! A part that the sharer of a folder no longer has is *deferred* to other holders. If there are none, it is *salvaged*:
 //! the sharer sends it again, and its files are verified one by one.
@@ -130,11 +131,22 @@ impl Transfer {
     }
 
     fn begin_part(&mut self, holder: NodeId, first: u64) -> Option<u32> {
-        let parts = self.assembling.len() + self.arrived.len() + self.writing.len();
-        if parts * self.layout.part_size() >= Self::MAX_BYTES {
+        if self.is_full() {
             return None;
         }
         let part = self.next_part(holder)?;
+        self.assign(part, holder, first);
+        self.begun.insert(holder, part);
+        Some(part)
+    }
+
+    fn is_full(&self) -> bool {
+        let parts = self.assembling.len() + self.arrived.len() + self.writing.len();
+        parts * self.layout.part_size() >= Self::MAX_BYTES
+    }
+
+    /// The part has been taken from the plan.
+    fn assign(&mut self, part: u32, holder: NodeId, first: u64) {
         let (received, pieces, is_mixed) = match self.interrupted.remove(&part) {
             Some(it) if it.holder == holder => (it.received, it.pieces, it.is_mixed),
             Some(it) if self.may_mix => (it.received, it.pieces, true),
@@ -142,8 +154,6 @@ impl Transfer {
         };
         let assembly = Assembly { holder, first, requested: received, received, pieces, is_mixed };
         self.assembling.insert(part, assembly);
-        self.begun.insert(holder, part);
-        Some(part)
     }
 
     fn next_part(&mut self, holder: NodeId) -> Option<u32> {
@@ -170,13 +180,71 @@ impl Transfer {
 
     /// `bytes` have the requested length.
     pub(super) fn on_piece(&mut self, holder: NodeId, number: u64, offset: u64, bytes: Bytes) {
-        let index = (offset / self.layout.part_size() as u64) as u32;
+        let (part, start) = self.locate(offset);
+        if let Some(assembly) = self.assembling.get(&part)
+            && assembly.holder == holder
+            && number >= assembly.first
+        {
+            self.append(part, holder, start, bytes);
+        }
+    }
+
+    /// Returns whether the piece has continued its part. `bytes` have the requested length.
+    pub(super) fn on_late_piece(&mut self, holder: NodeId, offset: u64, bytes: Bytes) -> bool {
+        // The sharer's zeros for a lacking file must not reach the part of another holder.
+        if !self.lacking.is_empty() || self.hashes.is_some() {
+            return false;
+        }
+        let (part, start) = self.locate(offset);
+        let assembly = self.assembling.get(&part).or_else(|| self.interrupted.get(&part));
+        let (received, is_allowed) = match assembly {
+            Some(assembly) => (assembly.received, assembly.holder == holder || self.may_mix),
+            None => (0, true),
+        };
+        if !is_allowed || !(start..start + bytes.len()).contains(&received) {
+            return false;
+        }
+        if self.assembling.contains_key(&part) {
+            self.append(part, holder, start, bytes);
+            return true;
+        }
+        // No holder works on the part, so it returns to the plan unless the piece completes it.
+        if self.is_full() || !self.plan.take_part(part) {
+            return false;
+        }
+        self.assign(part, holder, 0);
+        self.append(part, holder, start, bytes);
+        if let Some(assembly) = self.assembling.remove(&part) {
+            self.interrupt(part, assembly);
+        }
+        true
+    }
+
+    /// The part of an offset, and the position in it.
+    fn locate(&self, offset: u64) -> (u32, usize) {
+        let size = self.layout.part_size() as u64;
+        ((offset / size) as u32, (offset % size) as usize)
+    }
+
+    /// Adds what a part lacks of a piece that begins at `start`. Late pieces can have brought the rest.
+    fn append(&mut self, index: u32, sender: NodeId, start: usize, mut bytes: Bytes) {
         let Some(assembly) = self.assembling.get_mut(&index) else { return };
-        if assembly.holder != holder || number < assembly.first {
+        if !(start..start + bytes.len()).contains(&assembly.received) {
             return;
         }
-        assembly.received += bytes.len();
-        assembly.pieces.push(bytes);
+        let new = bytes.split_off(assembly.received - start);
+        assembly.received += new.len();
+        assembly.requested = assembly.requested.max(assembly.received);
+        assembly.pieces.push(new);
+        let holder = assembly.holder;
+        if sender != holder {
+            assembly.is_mixed = true;
+        }
+        if assembly.requested == self.layout.length(index)
+            && self.begun.get(&holder) == Some(&index)
+        {
+            self.begun.remove(&holder);
+        }
         if assembly.received == self.layout.length(index)
             && let Some(Assembly { pieces, is_mixed, .. }) = self.assembling.remove(&index)
         {
@@ -257,12 +325,16 @@ impl Transfer {
         self.begun.remove(&holder);
         let parts = self.assembling.extract_if(.., |_, assembly| assembly.holder == holder);
         for (part, assembly) in parts.collect::<Vec<_>>().into_iter().rev() {
-            self.plan.put_back(part);
-            let has_room = self.interrupted.len() * self.layout.part_size() < Self::MAX_BYTES;
-            // In a salvage, a wrong piece would fail its file.
-            if assembly.received > 0 && has_room && self.hashes.is_none() {
-                self.interrupted.insert(part, assembly);
-            }
+            self.interrupt(part, assembly);
+        }
+    }
+
+    fn interrupt(&mut self, part: u32, assembly: Assembly) {
+        self.plan.put_back(part);
+        let has_room = self.interrupted.len() * self.layout.part_size() < Self::MAX_BYTES;
+        // In a salvage, a wrong piece would fail its file.
+        if assembly.received > 0 && has_room && self.hashes.is_none() {
+            self.interrupted.insert(part, assembly);
         }
     }
 
@@ -347,6 +419,57 @@ mod tests {
     fn the_next_holder_continues_the_part_of_a_lost_one() {
         let mut transfer = transfer();
         assert_eq!([1, 2].map(|holder| visit(&mut transfer, holder, 7)), [0, HALF]);
+        assert!(transfer.take_complete().is_some());
+    }
+
+    /// One whose pieces are late, and the one that has taken over.
+    fn holders() -> [NodeId; 2] {
+        [1, 2].map(|byte| NodeId::from_bytes([byte; NodeId::BYTES]))
+    }
+
+    fn write(transfer: &mut Transfer) -> Vec<NodeId> {
+        let Ok(Outcome::Written(written)) = transfer.next_write().unwrap().run() else {
+            panic!("nothing is written")
+        };
+        transfer.on_written(written)
+    }
+
+    #[test]
+    fn late_pieces_complete_a_part_only_in_their_order() {
+        let [late, _] = holders();
+        let mut transfer = transfer();
+        let half = Bytes::from(vec![7; HALF]);
+        let offsets = [HALF, 0, 0, HALF, 0];
+        let used = offsets.map(|offset| transfer.on_late_piece(late, offset as u64, half.clone()));
+        assert_eq!(used, [false, true, false, true, false]);
+        assert_eq!(write(&mut transfer), []);
+        assert!(transfer.take_complete().is_some());
+    }
+
+    #[test]
+    fn the_next_holder_is_not_asked_for_what_late_pieces_have_brought() {
+        let [late, next] = holders();
+        let mut transfer = transfer();
+        assert_eq!(transfer.request(next, 0, 100), Some((0, 100)));
+        assert!(transfer.on_late_piece(late, 0, vec![7; HALF].into()));
+        assert_eq!(transfer.request(next, 1, HALF), Some((HALF as u64, HALF)));
+        assert!(transfer.on_late_piece(late, HALF as u64, vec![7; 100].into()));
+        transfer.on_piece(next, 0, 0, vec![7; 100].into());
+        transfer.on_piece(next, 1, HALF as u64, vec![7; HALF].into());
+        assert_eq!(write(&mut transfer), []);
+        assert!(transfer.take_complete().is_some());
+    }
+
+    #[test]
+    fn a_wrong_late_piece_gets_no_other_holder_blamed_and_misleads_only_once() {
+        let [late, next] = holders();
+        let mut transfer = transfer();
+        for (number, is_used) in [(0, true), (1, false)] {
+            assert_eq!(transfer.request(next, number, 2 * HALF), Some((0, 2 * HALF)));
+            assert_eq!(transfer.on_late_piece(late, 0, vec![0; HALF].into()), is_used);
+            transfer.on_piece(next, number, 0, vec![7; 2 * HALF].into());
+            assert_eq!(write(&mut transfer), []);
+        }
         assert!(transfer.take_complete().is_some());
     }
 

@@ -119,9 +119,9 @@ fn a_stalled_holder_is_asked_for_one_piece_until_it_answers() {
     net.run_jobs(holder);
     net.finish(receiver).unwrap();
     assert!(copy.to_vec() == bytes);
-    let (first_window, piece) = (32 << 10, 4 << 10);
+    let piece = 4 << 10;
     let wasted = source.1.load(Relaxed) - bytes.len();
-    assert!((first_window..=first_window + 4 * piece).contains(&wasted), "{wasted}");
+    assert!(wasted <= 4 * piece, "{wasted}");
 }
 
 #[test]

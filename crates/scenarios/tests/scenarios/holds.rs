@@ -112,7 +112,7 @@ scenarios! {
     files_uneven: "files/uneven", 3 => 1..3;
     files_far: "files/far", 3 => 1..3;
     files_resume: "files/resume", 4 => 1..3;
-    files_partition: "files/partition", 6 => 1..3, 20 => [315_419_584_602, 1_216, 1_239, 1_255];
+    files_partition: "files/partition", 6 => 1..3, 20 => [315_419_584_602, 1_027, 1_197, 1_216, 1_239, 1_255, 1_264];
     files_byzantine: "files/byzantine", 6 => 1..4;
     files_chaos: "files/chaos", 5 => 1..3;
 }
