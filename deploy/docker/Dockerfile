@@ -1,4 +1,4 @@
-# In the root of the repository: docker build --file deploy/docker/Dockerfile --tag rs2p:0.1.4 .
+# In the root of the repository: docker build --file deploy/docker/Dockerfile --tag rs2p:0.2.0 .
 
 FROM rust:1.95-bookworm AS build
 WORKDIR /src

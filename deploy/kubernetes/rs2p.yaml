@@ -103,7 +103,7 @@ spec:
       containers:
         - name: rs2p
           # Build deploy/docker/Dockerfile, and name it in your registry.
-          image: registry.example.org/rs2p:0.1.4
+          image: registry.example.org/rs2p:0.2.0
           env:
             - name: POD
               valueFrom:
