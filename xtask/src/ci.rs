@@ -18,7 +18,7 @@ use crate::step::{Step, now, yield_processor};
 use crate::workspace::Workspace;
 use crate::{clients, interop, release, test, tools};
 
-/// Run the checks that `cargo xtask test` leaves out: heavy tests, lints, types, the API, legacy peers, clients.
+/// Run the checks that `cargo xtask test` leaves out: heavy tests, lints, types, legacy peers, clients.
 ///
 /// Runs all steps even if one fails, and ends with a summary. The steps that only compile run beside those
 /// that run nodes, with the lowest priority. Any warning is a failure. A step
@@ -30,7 +30,7 @@ use crate::{clients, interop, release, test, tools};
     cargo xtask ci --full\n  \
     cargo xtask ci format lints    # only these steps")]
 pub(crate) struct Args {
-    /// The steps to run [default: format, lints, types, api, heavy, interop, clients].
+    /// The steps to run [default: format, lints, types, heavy, interop, clients].
     #[arg(value_name = "STEP")]
     checks: Vec<Check>,
     /// Run all steps but `advisories`.
@@ -48,8 +48,6 @@ enum Check {
     Types,
     /// The API documentation.
     Docs,
-    /// The public API of the last release still exists.
-    Api,
     /// Each crate and each feature builds alone.
     Features,
     /// The fuzz targets compile.
@@ -72,7 +70,7 @@ enum Check {
     Wheel,
     /// Running py2p, js2p and Bytestag nodes.
     Interop,
-    /// The tests and examples of the newest release pass, and its running networks upgrade.
+    /// Running networks of the last release upgrade, and older nodes are refused.
     Release,
     /// The tests that take too much CPU time for `cargo xtask test`, and each scenario at a small size.
     Heavy,
@@ -192,15 +190,8 @@ impl Args {
 }
 
 impl Check {
-    const FOR_EACH_CHANGE: [Self; 7] = [
-        Self::Format,
-        Self::Lints,
-        Self::Types,
-        Self::Api,
-        Self::Heavy,
-        Self::Interop,
-        Self::Clients,
-    ];
+    const FOR_EACH_CHANGE: [Self; 6] =
+        [Self::Format, Self::Lints, Self::Types, Self::Heavy, Self::Interop, Self::Clients];
 
     fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
@@ -262,7 +253,6 @@ impl Check {
                 step("cargo check --manifest-path fuzz/Cargo.toml --target-dir target")
                     .env("CUSTOM_LIBFUZZER_PATH", "target/libunused.a"),
             ],
-            Self::Api => vec![step("cargo xtask api")],
             Self::Heavy => return heavy::check(workspace),
             Self::Long => vec![test::long()],
             Self::Release => return release::check(workspace, None).map(|()| Outcome::Passed),

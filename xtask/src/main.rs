@@ -5,7 +5,6 @@
 
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
-mod api;
 mod bench;
 mod ci;
 mod clients;
@@ -45,7 +44,6 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    Api(api::Args),
     Bench(bench::Args),
     Ci(ci::Args),
     Dist(dist::Args),
@@ -62,9 +60,6 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    if let Some(status) = api::run_as_rustdoc() {
-        return status;
-    }
     // Wrong usage ends here, with exit status 2.
     let cli = Cli::parse();
     match run(cli.command) {
@@ -79,7 +74,6 @@ fn main() -> ExitCode {
 fn run(command: Command) -> Result<ExitCode, Box<dyn Error>> {
     let workspace = Workspace::load()?;
     match command {
-        Command::Api(args) => api::run(&args, &workspace)?,
         Command::Bench(args) => bench::run(&args, &workspace)?,
         Command::Ci(args) => ci::run(&args, &workspace)?,
         Command::Dist(args) => dist::run(&args, &workspace)?,

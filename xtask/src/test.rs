@@ -88,10 +88,6 @@ impl Report {
         self.failures.extend(result.err());
     }
 
-    pub(crate) fn fail(&mut self, error: StepError) {
-        self.failures.push(error);
-    }
-
     pub(crate) fn add(&mut self, other: Self) {
         self.failures.extend(other.failures);
         self.notes.extend(other.notes);

@@ -29,8 +29,6 @@ pub(crate) struct Package {
 /// What a member depends on.
 pub(crate) struct Dependency {
     pub(crate) name: String,
-    /// Such as `^0.10.3`.
-    pub(crate) requirement: String,
     pub(crate) dev: bool,
     pub(crate) optional: bool,
     /// A crate of this repository.
@@ -41,8 +39,6 @@ pub(crate) struct Dependency {
 pub(crate) struct Target {
     pub(crate) name: String,
     pub(crate) kind: String,
-    pub(crate) source: String,
-    pub(crate) edition: String,
     /// Whether `cargo test` runs it.
     pub(crate) test: bool,
 }
@@ -140,7 +136,6 @@ impl Package {
             dependencies: list(package, "dependencies")
                 .map(|dependency| Dependency {
                     name: text(dependency, "name").to_owned(),
-                    requirement: text(dependency, "req").to_owned(),
                     dev: dependency["kind"] == "dev",
                     optional: dependency["optional"] == true,
                     local: dependency["path"].is_string(),
@@ -150,8 +145,6 @@ impl Package {
                 .map(|target| Target {
                     name: text(target, "name").to_owned(),
                     kind: strings(&target["kind"]).join(" "),
-                    source: text(target, "src_path").to_owned(),
-                    edition: text(target, "edition").to_owned(),
                     test: target["test"] == true,
                 })
                 .collect(),

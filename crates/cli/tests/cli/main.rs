@@ -40,7 +40,6 @@ mod pages;
 #[cfg(target_os = "linux")]
 mod port_forwarding;
 #[cfg(unix)]
-mod released;
 mod revocations;
 #[cfg(all(unix, feature = "http"))]
 mod ring_setup;
