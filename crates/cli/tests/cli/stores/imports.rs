@@ -37,6 +37,8 @@ fn stores_of_each_format_fill_a_new_ring_and_stay_unchanged() {
         "cc0d9c19/chord-key",
         "7d46decf/chord-key",
         "7d46decf/sync-killed",
+        "443efffe/chord-key",
+        "443efffe/sync-killed",
     ] {
         let (sample, mut node) = (Sample::unpack(name), new_ring());
         let (status, reply, error) = run(&node, &["import", &sample.path("store")], b"");

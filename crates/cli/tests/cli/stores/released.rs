@@ -206,6 +206,13 @@ fn every_store_of_7d46decf_opens_with_its_id_and_all_data() {
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn every_store_of_443efffe_opens_with_its_id_and_all_data() {
+    every_store_opens_twice("443efffe", 5);
+    author_serves_its_record("443efffe/kad-record", "service", "here");
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_ring_of_0f8103c7_starts_from_its_three_stores_and_takes_writes() {
     ring_starts_twice("0f8103c7/chord-ring");
 }
@@ -232,6 +239,12 @@ fn a_killed_ring_of_cc0d9c19_starts_with_the_writes_in_its_logs() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_killed_ring_of_7d46decf_starts_with_the_writes_in_its_logs() {
     ring_starts_twice("7d46decf/chord-ring-killed");
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_killed_ring_of_443efffe_starts_with_the_writes_in_its_logs() {
+    ring_starts_twice("443efffe/chord-ring-killed");
 }
 
 fn ring_starts_twice(name: &str) {
