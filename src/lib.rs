@@ -49,8 +49,6 @@ pub use rs2p_wire as wire;
 #[doc = include_str!("../README.md")]
 pub struct Readme;
 
-#[cfg(all(test, feature = "sync", feature = "chord", feature = "bytestag", feature = "net"))]
-mod former_names;
 #[cfg(test)]
 #[cfg(all(feature = "sync", feature = "chord", feature = "bytestag", feature = "net"))]
 mod tests;

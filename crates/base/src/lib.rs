@@ -69,7 +69,6 @@
 #![warn(clippy::disallowed_names, clippy::needless_for_each, clippy::too_many_lines)]
 
 mod crypto;
-mod deprecated;
 mod endpoint;
 mod limit;
 mod link;
@@ -96,8 +95,6 @@ pub use crypto::network_key::{NetworkKey, NetworkKeyError, RotationError, Rotati
 #[doc(hidden)]
 pub use crypto::noise;
 pub use crypto::revocation::RevocationList;
-#[expect(deprecated, reason = "programs of earlier releases use them")]
-pub use deprecated::{Highest, Protocol};
 pub use endpoint::{Endpoint, EndpointError, IntoEndpoint, IntoEndpoints, IntoListenAddress};
 #[doc(hidden)]
 pub use limit::LimitLog;

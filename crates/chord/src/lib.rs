@@ -106,7 +106,6 @@ mod client;
 mod clocks;
 mod config;
 mod context;
-mod deprecated;
 mod discovery;
 mod error;
 mod event;
@@ -140,8 +139,6 @@ mod watch;
 mod withheld;
 
 pub use config::{ChordConfig, ChordOptions, Partition};
-#[expect(deprecated, reason = "programs of earlier releases use them")]
-pub use deprecated::{Spot, Stretch};
 #[doc(hidden)]
 pub use discovery::Discovery;
 pub use error::{

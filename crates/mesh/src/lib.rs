@@ -34,7 +34,7 @@
 //! | publish values by topic | `Topic` (feature `serde`) |
 //! | ask one node or all, and answer | `Service` (feature `serde`) |
 //! | write your own protocol | [`Protocol`], [`Context`] |
-//! | have a router forward the node's port | `PortMapping` (feature `port-mapping`) |
+//! | have a router forward the node's port | `PortMapping` (feature `upnp`) |
 //! | run without I/O, as in the simulator | [`Mesh`], [`MeshNode`] |
 //!
 //! The feature `plain`, without default features, is smaller than `net`. It leaves out
@@ -60,7 +60,6 @@ mod broadcast;
 mod change;
 mod config;
 mod context;
-mod deprecated;
 mod error;
 mod event;
 mod gate;
@@ -91,8 +90,6 @@ mod versions;
 
 pub use change::{Author, Change, WatchEvent};
 pub use config::MeshConfig;
-#[expect(deprecated, reason = "programs of earlier releases use them")]
-pub use deprecated::Birth;
 #[cfg(feature = "plain")]
 pub use error::MeshError;
 pub use error::{ConnectError, DeliverError, DuplicateId, SeedRefusal, SendError};
@@ -113,7 +110,7 @@ pub use net::handle::Handle;
 pub use net::lock_guard::LockGuard;
 #[cfg(feature = "plain")]
 pub use net::locking::{LockPhase, LockProtocol};
-#[cfg(feature = "port-mapping")]
+#[cfg(feature = "upnp")]
 pub use net::port_mapping::PortMapping;
 #[cfg(all(feature = "plain", feature = "serde"))]
 pub use net::presence::{PresenceEvent, PresenceWatch};

@@ -202,7 +202,3 @@ pub use sync::SyncLayer;
 
 /// All protocols that scenarios can test.
 pub type AllProtocols = (MeshLayer, SyncLayer, ChordLayer, KadLayer, FilesLayer);
-
-/// All protocols but file transfer.
-#[deprecated(note = "use `AllProtocols`")]
-pub type Protocols = (MeshLayer, SyncLayer, ChordLayer, KadLayer);

@@ -86,7 +86,6 @@
 //!
 //! `docs/reference/simulation.md` describes scenarios, faults and the command line.
 
-mod deprecated;
 mod engine;
 mod fault;
 #[doc(hidden)]
@@ -99,8 +98,6 @@ mod search;
 mod test_bench;
 mod trace;
 
-#[expect(deprecated, reason = "programs of earlier releases use them")]
-pub use deprecated::NewNode;
 pub use engine::disk::{Disk, DiskError, WriteId};
 pub use engine::init::NodeInit;
 pub use engine::network::{Datagrams, Latency, Network, NotSquare};

@@ -48,8 +48,6 @@ mod changes;
 mod compaction;
 mod current;
 mod database;
-#[cfg(feature = "follow")]
-mod deprecated;
 mod error;
 mod file;
 #[cfg(feature = "follow")]

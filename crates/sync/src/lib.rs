@@ -71,7 +71,6 @@ mod compare;
 mod config;
 mod conflict;
 mod context;
-mod deprecated;
 mod details;
 mod difference;
 #[cfg(feature = "net")]
@@ -124,8 +123,6 @@ mod write;
 #[cfg(feature = "plain")]
 pub use builder::{SyncBuilder, SyncStartError};
 pub use config::SyncConfig;
-#[expect(deprecated, reason = "programs of earlier releases use them")]
-pub use deprecated::Sync;
 pub use difference::{Difference, DifferenceCause};
 pub use error::WriteError;
 pub use event::{Entry, Meta, SyncEvent};

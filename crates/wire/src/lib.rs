@@ -50,7 +50,6 @@ pub mod base58;
 #[cfg(feature = "codec")]
 mod codec;
 mod compression;
-mod deprecated;
 mod digest;
 mod elements;
 mod error;
@@ -71,8 +70,6 @@ mod writer;
 #[cfg(feature = "codec")]
 pub use codec::{CodecError, FrameCodec, OwnedFrameCodec};
 pub use compression::Compression;
-#[expect(deprecated, reason = "programs of earlier releases use them")]
-pub use deprecated::{Encoded, IdForm};
 #[doc(hidden)]
 pub use digest::Sha256;
 pub use elements::{Element, Elements};

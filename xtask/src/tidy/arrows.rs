@@ -12,7 +12,7 @@
 //! - **mesh** depends on store only with its feature `store`. `MeshBuilder` opens the file for all protocols of a node.
 //! - **tokio** is optional in every protocol crate, behind the feature `plain` (in wire `codec`, in store
 //!   `writer`, in files `net`). `net` adds network keys and stores to `plain`.
-//! - **portmap** knows no node, and needs tokio. mesh depends on it only with the feature `port-mapping`, and bytestag with `upnp`.
+//! - **portmap** knows no node, and needs tokio. mesh and bytestag depend on it only with their feature `upnp`.
 //! - **nat** is no dependency of any default feature: its dependencies take longer to build than everything else.
 //!   `cargo xtask ci` compiles it, and `cargo xtask nat` tests it.
 //! - **control** and **client** depend on no layer and not on clap, so that a client of the program builds neither.

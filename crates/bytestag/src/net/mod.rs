@@ -3,8 +3,6 @@
 pub(crate) mod background;
 pub(crate) mod builder;
 #[cfg(feature = "net")]
-mod deprecated;
-#[cfg(feature = "net")]
 pub(crate) mod disk;
 pub(crate) mod fetch;
 pub(crate) mod node;

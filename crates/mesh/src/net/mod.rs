@@ -17,7 +17,7 @@ pub(crate) mod locking;
 #[cfg(feature = "store")]
 mod part;
 mod pending;
-#[cfg(feature = "port-mapping")]
+#[cfg(feature = "upnp")]
 pub(crate) mod port_mapping;
 #[cfg(feature = "serde")]
 pub(crate) mod presence;

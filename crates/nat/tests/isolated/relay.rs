@@ -10,7 +10,8 @@ use iroh_relay::server::{RelayConfig, Server, ServerConfig};
 use rs2p_base::{Identity, NetworkKey};
 use rs2p_chord::ChordSocket;
 use rs2p_mesh::MeshSocket;
-use rs2p_nat::{Iroh, PortMapping};
+use rs2p_mesh::PortMapping;
+use rs2p_nat::Iroh;
 use rs2p_sync::SyncSocket;
 use tokio::time::timeout;
 
