@@ -31,31 +31,26 @@ async fn what_the_holder_writes_to_a_locked_key_stays_on_all_nodes() {
         guard.release().await;
         let _next = soon(two.lock(key, LEASE)).await.unwrap();
         for node in [&one, &two] {
-            assert_eq!(node.hide_locks().get(key).unwrap().as_ref(), Some(&value), "{key}");
+            assert_eq!(node.get(key).unwrap().as_ref(), Some(&value), "{key}");
         }
     }
 }
 
 #[tokio::test]
-async fn a_key_that_exists_only_for_its_lock_can_be_hidden_on_all_nodes() {
+async fn a_key_that_exists_only_for_its_lock_is_hidden_on_all_nodes() {
     let (one, two) = dictionaries().await;
-    let hiding = two.hide_locks();
-    let (mut events, mut early) = (hiding.events().unwrap(), hiding.watch("").unwrap());
+    let (mut events, mut early) = (two.events().unwrap(), two.watch("").unwrap());
     let guard = one.lock("job", LEASE).await.unwrap();
     let holder = soon(two.wait_for(|it| it.entry("job"))).await.unwrap().meta;
     assert_eq!((holder.owner.node_id(), holder.is_lock), (Some(one.id()), true));
-    assert_eq!((two.get("job"), two.len()), (Ok(Some(true.into())), Ok(1)));
 
-    assert_eq!(
-        (hiding.get("job"), hiding.contains("job"), hiding.len()),
-        (Ok(None), Ok(false), Ok(0))
-    );
-    assert!(hiding.keys().unwrap().is_empty() && hiding.items().unwrap().is_empty());
-    assert!(hiding.scan("").next().await.is_none() && two.page(None).unwrap().entries.is_empty());
+    assert_eq!((two.get("job"), two.contains("job"), two.len()), (Ok(None), Ok(false), Ok(0)));
+    assert!(two.keys().unwrap().is_empty() && two.items().unwrap().is_empty());
+    assert!(two.scan("").next().await.is_none() && two.page(None).unwrap().entries.is_empty());
     assert_eq!((one.popitem().await.unwrap(), two.get_as::<u8>("job").unwrap()), (None, None));
     let typed = two.typed::<u8>("");
     assert!(typed.get("job").await.unwrap().is_none() && typed.items().next().await.is_none());
-    let (mut late, mut typed) = (hiding.watch("").unwrap(), typed.watch().unwrap());
+    let (mut late, mut typed) = (two.watch("").unwrap(), typed.watch().unwrap());
     assert_eq!(late.recv_event().await, Some(WatchEvent::CaughtUp { gap: None }));
 
     guard.release().await;

@@ -145,9 +145,9 @@ impl Comparisons {
             }
             return;
         }
+        let root = store.table.tree.hash(Part::ALL);
         let mut others = self.peers();
         others.retain(|peer| {
-            let root = store.table_for(*peer).tree.hash(Part::ALL);
             self.exchanges.get(peer).is_some_and(|exchange| exchange.theirs != Some(root))
         });
         for peer in others {
@@ -185,7 +185,6 @@ impl Comparisons {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         let progress = match occasion {
             Occasion::Completed => Progress::Completed,
-            Occasion::NoChanges => Progress::Busy,
             _ if exchange.fetch.is_some() => Progress::Fetching,
             _ if is_busy => Progress::Busy,
             _ => Progress::Idle,
@@ -196,7 +195,6 @@ impl Comparisons {
         });
         let details = Details {
             progress,
-            is_torn: false,
             rejection: exchange.history.rejection(),
             withheld: store.withheld.announced(),
             max_keys: store.config.max_keys as u64,
@@ -205,10 +203,10 @@ impl Comparisons {
         };
         let state = State {
             answers: if let Occasion::Answer(number) = occasion { number } else { 0 },
-            root: store.table_for(peer).tree.hash(Part::ALL),
+            root: store.table.tree.hash(Part::ALL),
             is_caught_up: self.catch_up.once,
             asks_back: occasion == Occasion::Request,
-            details: Some(details),
+            details,
         };
         messages::send_state(cx, exchange.link, &state);
     }
@@ -230,7 +228,7 @@ impl Comparisons {
             Some(Comparison::Hashes(parts)) => {
                 let fetch = self.exchanges.get_mut(&peer)?.fetch.as_mut()?;
                 fetch.heard = cx.now();
-                fetch.on_hashes(&mut store.table_for(peer).tree, &parts);
+                fetch.on_hashes(&mut store.table.tree, &parts);
             }
             None => store.counts.malformed += 1,
         }
@@ -247,30 +245,27 @@ impl Comparisons {
         let exchange = self.exchanges.get_mut(&peer)?;
         let is_first = exchange.theirs.replace(state.root).is_none();
         exchange.is_caught_up = state.is_caught_up;
-        let is_receipt = |details: &Details| {
-            details.progress == Progress::Completed && details.withheld.is_none()
-        };
-        exchange.is_due |= state.answers == 0 && !state.details.as_ref().is_some_and(is_receipt);
-        exchange.details = state.details;
-        if let Some(details) = &mut exchange.details {
-            store.on_limits_of(peer, details.max_keys, details.max_bytes);
-            if let Some(bytes) = details.horizon.take() {
-                // A horizon in the future would cover writes that are still to be made.
-                match Horizon::from_bytes(&bytes, clock(cx)) {
-                    Some(horizon) => {
-                        exchange.horizon = horizon;
-                        exchange.claimed_time = Horizon::claimed_time(&bytes);
-                    }
-                    None => store.counts.malformed += 1,
+        let mut details = state.details;
+        let has_completed = details.progress == Progress::Completed;
+        let is_receipt = has_completed && details.withheld.is_none();
+        exchange.is_due |= state.answers == 0 && !is_receipt;
+        store.on_limits_of(peer, details.max_keys, details.max_bytes);
+        if let Some(bytes) = details.horizon.take() {
+            // A horizon in the future would cover writes that are still to be made.
+            match Horizon::from_bytes(&bytes, clock(cx)) {
+                Some(horizon) => {
+                    exchange.horizon = horizon;
+                    exchange.claimed_time = Horizon::claimed_time(&bytes);
                 }
-            }
-            if details.progress != Progress::Fetching {
-                exchange.was_fetched |=
-                    details.progress == Progress::Completed && exchange.answers.follows_changes();
-                exchange.has_peer_completed |= details.progress == Progress::Completed;
-                exchange.answers.on_fetch_ended();
+                None => store.counts.malformed += 1,
             }
         }
+        if details.progress != Progress::Fetching {
+            exchange.was_fetched |= has_completed && exchange.answers.follows_changes();
+            exchange.has_peer_completed |= has_completed;
+            exchange.answers.on_fetch_ended();
+        }
+        exchange.details = Some(details);
         if is_first {
             self.plan_check(cx, store, peer);
             self.catch_up.on_first_state(cx, peer, state.root == Hash::default());
@@ -303,8 +298,8 @@ impl Comparisons {
         self.checker.take_if(|checker| *checker == peer);
         let is_caught_up = exchange.is_caught_up;
         store.counts.same += 1;
-        let mut root = |peer: &NodeId| store.table_for(*peer).tree.hash(Part::ALL);
-        if self.exchanges.iter().all(|(peer, exchange)| exchange.theirs == Some(root(peer))) {
+        let root = store.table.tree.hash(Part::ALL);
+        if self.exchanges.values().all(|exchange| exchange.theirs == Some(root)) {
             store.counts_when_same = store.counts;
         }
         store.on_synced(clock(cx));
@@ -336,9 +331,6 @@ enum Occasion {
     Request,
     /// It completes the answer to this question.
     Answer(u64),
-    /// The peer should end its answers without the records that change meanwhile. Nodes of 0.1.3 and earlier send those
-    /// until none has changed, or until this node seems to fetch from another peer.
-    NoChanges,
     /// This node has completed a fetch from the peer.
     Completed,
 }

@@ -28,7 +28,7 @@ pub(crate) fn find(
     is_fetched: bool,
 ) -> Option<Conflict> {
     let judge = |own: &Stamp, winner: &Stamp| {
-        // A borrowed value is no write of this node, and a whole map of an older release is still to be united.
+        // A borrowed value is no write of this node, and a whole map is still to be united.
         let is_own = own.owner.node_id() == Some(me) && !own.is_borrowed();
         if !is_own || own.owner == winner.owner || (winner.base().is_some() && own.base().is_some())
         {

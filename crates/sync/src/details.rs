@@ -1,12 +1,4 @@
-//! The packets that follow the first four of a state (`docs/protocol/sync.md`). Nodes of release 97e3e5a send none,
-//! and ignore them.
-//!
-//! Nodes of that release differ in other ways, too:
-//!
-//! - They name no base for a delta. Their deltas are merged only without leases, and only as
-//!   broadcasts. With signatures, they do not merge, and receive the signed result.
-//! - A fetch from them can show a part of an update that they apply meanwhile.
-//! - They keep and send expired values, so their replicas keep differing.
+//! The packets that follow the first four of a state (`docs/protocol/sync.md`).
 
 use rs2p_wire::{Element, Elements, MessageWriter};
 
@@ -16,9 +8,6 @@ use crate::difference::DifferenceCause;
 #[derive(Clone, Debug)]
 pub(crate) struct Details {
     pub(crate) progress: Progress,
-    /// Whether the replica has changed too much during the receiver's fetch to send the changes. Only nodes of 0.1.3
-    /// and earlier report that.
-    pub(crate) is_torn: bool,
     /// Why the sender has rejected records in its last fetch from the receiver.
     pub(crate) rejection: Option<DifferenceCause>,
     /// If the sender withholds records: how many of them wait for its operator.
@@ -51,7 +40,7 @@ impl Details {
             3 => Progress::Busy,
             _ => Progress::Idle,
         };
-        let Element::Bool(is_torn) = payload.next()? else { return None };
+        let _unused = payload.next()?;
         let rejection = usize::try_from(payload.next()?.as_u64()?).ok()?.checked_sub(1);
         let rejection = rejection.map(|index| {
             DifferenceCause::REJECTIONS.get(index).copied().unwrap_or(DifferenceCause::Unknown)
@@ -62,12 +51,13 @@ impl Details {
             Element::Bin(bytes) => Some(bytes.to_vec()),
             _ => None,
         };
-        Some(Self { progress, is_torn, rejection, withheld, max_keys, max_bytes, horizon })
+        Some(Self { progress, rejection, withheld, max_keys, max_bytes, horizon })
     }
 
     pub(crate) fn write(&self, writer: &mut MessageWriter) {
         writer.unsigned(self.progress as u64);
-        writer.boolean(self.is_torn);
+        // This packet is unused.
+        writer.boolean(false);
         let index =
             DifferenceCause::REJECTIONS.iter().position(|cause| Some(*cause) == self.rejection);
         writer.unsigned(index.map_or(0, |index| index as u64 + 1));

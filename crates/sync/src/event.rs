@@ -48,7 +48,7 @@ pub enum SyncEvent {
         keys: usize,
     },
     /// A write of this node has lost against one whose author had not seen it: as a whole, or in an entry of a map.
-    /// It follows the event with the new value. Nodes report none while a peer runs rs2p 0.1.3 or earlier.
+    /// It follows the event with the new value.
     #[non_exhaustive]
     Conflict {
         /// The key.
@@ -95,7 +95,8 @@ pub struct Meta {
     pub lease_end: Option<Time>,
     /// When the value expires; `None`: never.
     pub expiry: Option<Time>,
-    /// Whether the key exists only for its lock, or did so until this deletion: see `SyncSocket::hide_locks`.
+    /// Whether the key exists only for its lock, or did so until this deletion. Only `entry`, and the events of a `Replica`,
+    /// report such a key.
     pub is_lock: bool,
 }
 

@@ -95,7 +95,6 @@ mod merge_rule;
 mod merkle;
 mod messages;
 mod migration;
-mod older;
 mod options;
 mod order;
 mod owner;
@@ -117,6 +116,7 @@ mod table;
 mod typed;
 #[cfg(feature = "plain")]
 mod watch;
+mod whole_maps;
 mod withheld;
 mod write;
 

@@ -18,8 +18,7 @@ impl SyncSocket {
     ///
     /// The holder has the lease of the key, and renews it in the background. If its node crashes or stops, the lock
     /// ends after `lease`, which counts in whole seconds from one second to one day. The holder can set and
-    /// delete the key, and what it leaves there stays. While the key has no value, it exists only for the lock: see
-    /// [`hide_locks`](Self::hide_locks).
+    /// delete the key, and what it leaves there stays.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -39,9 +38,7 @@ impl SyncSocket {
     ///
     /// - **The key.** The holder can set and delete the locked key, and what it leaves there stays.
     ///   While the key has no value, it exists only for the lock: `entry` names the holder as its
-    ///   owner, and `get` and listings show the value `true`. The handle from `node.hide_locks()`
-    ///   leaves such keys out, as the program, typed views and conditional writes always do. Legacy
-    ///   peers see a text there.
+    ///   owner, and all other reads, listings and events leave it out. Legacy peers see a text there.
     /// - **Its value.** A lock renews the lease of a value: the holder becomes its owner, its
     ///   expiry restarts, and events repeat it. Releasing the lock ends that lease, and `release`
     ///   of the key ends the lock. A write that another node makes before it has heard of the lock

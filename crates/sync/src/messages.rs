@@ -51,8 +51,6 @@ pub(crate) const MAX_KNOWN: usize = 4_096;
 #[derive(Debug)]
 pub(crate) struct Trailer {
     pub(crate) stamp: Stamp,
-    /// The digest of the resulting value, if the message only has a part of it.
-    pub(crate) content: u64,
     pub(crate) signature: Option<Box<Proof>>,
 }
 
@@ -68,12 +66,12 @@ impl Trailer {
         let mut number = || values.next()?.as_u64();
         let (term, start) = (number()?, number()?);
         let (seq, lease) = (u32::try_from(number()?).ok()?, u32::try_from(number()?).ok()?);
-        let content = number()?;
+        let _unused = number()?;
         let ttl = if is_extended { u32::try_from(number()?).ok()? } else { 0 };
         let signature = if is_extended { read_signature(&values.next()?)? } else { None };
         let (owner, time) = (owner.clone(), message.time());
         let stamp = Stamp { term, start, owner, time, seq, lease, ttl };
-        Some(Self { stamp, content, signature })
+        Some(Self { stamp, signature })
     }
 }
 
@@ -143,18 +141,14 @@ pub(crate) fn root_message(root: Hash, limits: &Limits) -> Option<Message> {
 /// How many packets some records take, and about how many bytes.
 pub(crate) fn size_of_records(records: &[(&[u8], &Record)]) -> (usize, usize) {
     let bytes = records.iter().map(|(key, record)| {
-        let once =
-            record.sent_size(key) + 64 + record.signature.as_ref().map_or(0, |proof| proof.size());
-        if record.is_expired() { 2 * once + size_of::<Hash>() } else { once }
+        let digest = if record.is_expired() { size_of::<Hash>() } else { 0 };
+        record.sent_size(key)
+            + 64
+            + digest
+            + record.signature.as_ref().map_or(0, |proof| proof.size())
     });
-    let listed = records.iter().filter(|(key, record)| is_listed(key, record)).count();
+    let listed = records.iter().filter(|(_, record)| !record.is_expired()).count();
     (2 + RECORD * listed, bytes.sum::<usize>() + 72)
-}
-
-/// Whether a record has packets. Those of an expired one describe a deletion, for nodes that ignore the trailer. In a
-/// network that signs, they would reject it, and they know no entries.
-fn is_listed(key: &[u8], record: &Record) -> bool {
-    !record.expired.is_some_and(|expired| expired.is_signed || is_reserved(key))
 }
 
 /// Writes records: the owners, the packets of each record, and the expired ones as a trailer.
@@ -188,9 +182,8 @@ pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&[u8], &Reco
             None => write_signature(writer, record.signature.as_deref()),
         }
     };
-    for (key, record) in records.iter().filter(|(key, record)| is_listed(key, record)) {
-        let deletion = record.is_expired().then(|| record.to_deletion());
-        write(writer, key, deletion.as_ref().unwrap_or(record));
+    for (key, record) in records.iter().filter(|(_, record)| !record.is_expired()) {
+        write(writer, key, record);
     }
     let expired: Vec<_> = records.iter().filter(|(_, record)| record.is_expired()).collect();
     if !expired.is_empty() {
@@ -246,6 +239,7 @@ pub(crate) fn read_records<'a>(
             record.expired = Some(Expired { digest: *digest.as_array()?, is_signed: false });
             record.signature = None;
         }
+        // Nodes of 0.1.4 also list each of them as a deletion.
         let keys: BTreeSet<&[u8]> = expired.iter().map(|(key, _)| *key).collect();
         records.retain(|(key, _)| !keys.contains(key));
         records.append(&mut expired);
@@ -332,8 +326,7 @@ pub(crate) struct State {
     pub(crate) is_caught_up: bool,
     /// Whether the receiver should say the same about its replica.
     pub(crate) asks_back: bool,
-    /// `None` from a node of release 97e3e5a.
-    pub(crate) details: Option<Details>,
+    pub(crate) details: Details,
 }
 
 impl State {
@@ -346,7 +339,7 @@ impl State {
             _ => None,
         };
         let (root, is_caught_up, asks_back) = (*root.as_array()?, flag()?, flag()?);
-        Some(Self { answers, root, is_caught_up, asks_back, details: Details::read(&mut payload) })
+        Some(Self { answers, root, is_caught_up, asks_back, details: Details::read(&mut payload)? })
     }
 }
 
@@ -448,16 +441,14 @@ fn whisper(
 }
 
 pub(crate) fn send_state(cx: &mut Cx<'_>, link: LinkId, state: &State) {
-    let packets = 5 + state.details.as_ref().map_or(0, |_| Details::PACKETS);
+    let packets = 5 + Details::PACKETS;
     whisper(cx, link, (packets, 64), |writer| {
         writer.unsigned(STATE);
         writer.unsigned(state.answers);
         writer.binary(&state.root);
         writer.boolean(state.is_caught_up);
         writer.boolean(state.asks_back);
-        if let Some(details) = &state.details {
-            details.write(writer);
-        }
+        state.details.write(writer);
     });
 }
 

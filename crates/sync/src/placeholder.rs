@@ -15,7 +15,7 @@ pub(crate) fn is(value: &RawValue) -> bool {
     value.as_bytes().split_first() == Some((&(0xa0 | TEXT.len() as u8), TEXT.as_bytes()))
 }
 
-/// A value for readers that do not hide locks, who see a placeholder as `true`.
+/// A value as an entry or an event shows it: a placeholder is `true`.
 pub(crate) fn shown(value: &RawValue) -> &RawValue {
     static TRUE: LazyLock<Option<RawValue>> =
         LazyLock::new(|| RawValue::new(&true.into(), &Limits::default()).ok());

@@ -14,13 +14,13 @@ use crate::record::{Base, Hash, Overlay, Paths, Record};
 use crate::source::Source;
 
 /// Whether a message proves all that it contains: see [`Verifier`](rs2p_base::Verifier). That does not include the
-/// record that results from a new lease, or from a delta of an older release, since it depends on the value in the store.
+/// record that results from a new lease, since it depends on the value in the store.
 pub(crate) fn verify(message: &Message, context: &str, limits: &Limits) -> bool {
     let is_broadcast = message.kind() == MainFlag::Broadcast;
     match message.sub_flag() {
         Some(SubFlag::Store) => is_broadcast && is_own_proof(message, limits) == Some(true),
         Some(SubFlag::Delta) => {
-            is_broadcast && is_delta_signed(message, context, limits) != Some(false)
+            is_broadcast && is_delta_signed(message, context, limits) == Some(true)
         }
         Some(SubFlag::Other(RECORDS)) => {
             let records = read_records(message, limits, &mut Owners::default(), Source::OWN);
@@ -91,7 +91,7 @@ fn is_vouched_for(base: &Base, overlay: &Overlay) -> bool {
     base.original.is_some() && base.record.live().is_some_and(is_map) && overlay.has_deltas()
 }
 
-/// Whether each write in a delta has its signature; `None` if an older release has made it.
+/// Whether each write in a delta has its signature; `None` if it cannot be read.
 fn is_delta_signed(message: &Message, context: &str, limits: &Limits) -> Option<bool> {
     let owner = Owners::default().intern(message.sender(), message.sender_encoding())?;
     let (key, delta) = read_delta(message, limits, &owner, Source::OWN)?;

@@ -75,7 +75,7 @@ impl Record {
         self.is_expired() || (self.value.is_none() && self.expiry().is_some())
     }
 
-    /// Whether an older release has made it from deltas, or this node has for such a release.
+    /// Whether it is a [whole map](crate::whole_maps).
     pub(crate) fn is_whole_map(&self) -> bool {
         self.overlay.is_none() && self.stamp.base().is_some()
     }

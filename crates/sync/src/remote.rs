@@ -9,7 +9,7 @@ mod fetched;
 mod leases;
 mod records;
 
-use rs2p_base::{NodeId, Signature};
+use rs2p_base::Signature;
 use rs2p_mesh::Received;
 use rs2p_wire::{Element, RawValue};
 
@@ -17,12 +17,12 @@ use crate::compare::Comparisons;
 use crate::context::{Cx, limits};
 use crate::legacy::{Hazards, Legacy, WriteKind, is_handed_over, judge_legacy};
 use crate::messages::Trailer;
-use crate::older::{Older, needs_translation};
 use crate::owner::Owner;
 use crate::record::entry::Entry;
 use crate::record::{Proof, Record};
 use crate::stamp::Stamp;
 use crate::store::{Store, Verdict};
+use crate::whole_maps::{WholeMaps, involves_whole_map};
 
 /// Applies and relays what other nodes have written.
 pub(crate) struct Remote<'a> {
@@ -79,7 +79,7 @@ impl Remote<'_> {
         received: &Received,
         key: &[u8],
         value: Option<RawValue>,
-        Trailer { stamp, signature, .. }: Trailer,
+        Trailer { stamp, signature }: Trailer,
     ) {
         if self.compare_if_late(cx, received) {
             return;
@@ -103,7 +103,7 @@ impl Remote<'_> {
         is_late
     }
 
-    /// Joins writes with what is held, after a translation if an older release is involved.
+    /// Joins writes with what is held.
     fn adopt(
         &mut self,
         cx: &mut Cx<'_>,
@@ -111,8 +111,8 @@ impl Remote<'_> {
         writes: (Record, Vec<Entry>),
         is_proven: bool,
     ) -> Verdict {
-        if needs_translation(self.store, key, &writes.0) {
-            return Older { store: self.store }.adopt(cx, key, writes, is_proven);
+        if involves_whole_map(self.store, key, &writes.0) {
+            return WholeMaps { store: self.store }.adopt(cx, key, writes, is_proven);
         }
         self.store.adopt_with(cx, key, writes, is_proven)
     }
@@ -136,17 +136,15 @@ impl Remote<'_> {
         owner: &Owner,
     ) {
         let now = cx.now();
-        let can_read =
-            |id: NodeId| write_kind.is_read_by_older() || !self.store.older_peers.contains_key(&id);
         if !self.legacy.has_peers() {
-            cx.mesh().relay_where(now, received, |id, _| can_read(id));
+            cx.mesh().relay_where(now, received, |_, _| true);
             return;
         }
         // Some writes would harm a legacy peer, which therefore does not get them.
         let hazards =
             Hazards::of(key, write_kind, self.store.table.get(key), owner, received.time());
         let hazards = hazards.written(raw_key);
-        let may = |id, kind| can_read(id) && hazards.may(kind, self.legacy.hand_overs.get(&id));
+        let may = |id, kind| hazards.may(kind, self.legacy.hand_overs.get(&id));
         cx.mesh().relay_where(now, received, may);
         self.legacy.on_broadcast(key, &hazards);
     }

@@ -18,7 +18,7 @@ mod write;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng as _, SeedableRng as _};
 use rs2p_base::{
-    Capability, Handshake, LinkId, NetworkId, NodeId, ProtocolVersion, RequestId, Time, Verifier,
+    Capability, LinkId, NetworkId, NodeId, ProtocolVersion, RequestId, Time, Verifier,
 };
 use rs2p_mesh::{Context, MeshInit, MeshNode, PeerInfo, PeerKind, Protocol, Received};
 use rs2p_wire::{MainFlag, SubFlag};
@@ -26,13 +26,12 @@ use rs2p_wire::{MainFlag, SubFlag};
 use crate::clock_repair::ClockRepair;
 use crate::compare::Comparisons;
 use crate::config::SyncConfig;
-use crate::context::{Timer, clock};
+use crate::context::Timer;
 use crate::event::SyncEvent;
 use crate::legacy::Legacy;
 use crate::locking::{self, LOCKS, Locks};
 use crate::messages::{ASK, HASHES, LEASES, RECORDS, STATE};
 use crate::migration;
-use crate::older::{send_changed_maps, update_mirror};
 use crate::proof;
 use crate::remote::Remote;
 use crate::source::Source;
@@ -204,6 +203,7 @@ impl Protocol for Replica {
         let (config, mesh) = (&self.store.config, &mut init.config);
         self.store.signs = mesh.signer.is_some();
         self.comparisons.catch_up.is_complete = mesh.seeds.is_empty();
+        // Nodes of 0.1.4 send whole maps to a peer without `ENTRIES`.
         mesh.capabilities.extend([Self::CAPABILITY, locking::CAPABILITY, Capability::ENTRIES]);
         mesh.asks_js2p = false;
         // Each value is a broadcast, with its key, names and times.
@@ -213,14 +213,6 @@ impl Protocol for Replica {
         mesh.relayed_above.extend([SubFlag::Store, SubFlag::Delta]);
         // A comparison concerns two nodes, so its messages are never relayed.
         mesh.relayed_above.extend([STATE, ASK, HASHES].map(SubFlag::Other));
-    }
-
-    fn versions(&self) -> Vec<ProtocolVersion> {
-        // Of the releases that announce no versions, only the later one announces an instance.
-        let version = |peer: &Handshake| {
-            peer.can(Self::CAPABILITY).then_some(if peer.instance.is_some() { 2 } else { 1 })
-        };
-        vec![ProtocolVersion::new(Self::NAME, Self::VERSION).if_unannounced(version)]
     }
 
     fn verifier(&self) -> Option<Verifier> {
@@ -267,7 +259,6 @@ impl Protocol for Replica {
         self.store.send_batch(cx);
         self.store.on_time_of_peer(cx, received.time());
         self.dispatch(cx, received);
-        send_changed_maps(cx, &mut self.writer());
     }
 
     fn on_connected(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {
@@ -275,15 +266,6 @@ impl Protocol for Replica {
         self.store.sources.insert(peer.id, Source::peer(peer.id));
         self.locks.on_connected(cx, peer);
         let compares = can(cx, peer.link, Self::CAPABILITY);
-        // A release that knows no entries compares whole maps, which this node keeps in a mirror.
-        let is_older_release = compares && !can(cx, peer.link, Capability::ENTRIES);
-        if is_older_release {
-            if self.store.older_peers.is_empty() {
-                self.store.met_older = (clock(cx), self.store.synced);
-            }
-            self.store.older_peers.insert(peer.id, Source::peer(peer.id));
-            update_mirror(cx, &mut self.writer());
-        }
         self.comparisons.catch_up.on_connected(cx, &self.store, peer, !compares);
         if compares {
             self.comparisons.begin_exchange(cx, &mut self.store, peer);
@@ -296,7 +278,6 @@ impl Protocol for Replica {
         self.store.send_batch(cx);
         self.store.sources.remove(&peer);
         self.store.peer_limits.remove(&Source::peer(peer));
-        self.store.older_peers.remove(&peer);
         self.legacy.on_disconnected(peer);
         self.locks.on_disconnected(cx, peer);
         self.comparisons.end_exchange(cx, &mut self.store, peer);
@@ -323,10 +304,8 @@ impl Protocol for Replica {
     }
 
     fn flush(&mut self, cx: &mut Context<'_, Self>) {
-        // Answers and the mirror must get no record without its signature.
-        let is_comparing = self.comparisons.busy() > 0;
-        let has_signed_mirror = self.store.signs && !self.store.older_peers.is_empty();
-        if is_comparing || has_signed_mirror {
+        // Answers must get no record without its signature.
+        if self.comparisons.busy() > 0 {
             self.store.send_batch(cx);
         }
         // Values can have expired while the node was offline.
@@ -334,7 +313,6 @@ impl Protocol for Replica {
             self.store.expire(cx);
         }
         self.repair_dates(cx);
-        send_changed_maps(cx, &mut self.writer());
         if std::mem::take(&mut self.store.has_unsent) {
             self.comparisons.plan_spreading(cx);
         }
@@ -346,8 +324,6 @@ impl Protocol for Replica {
         self.comparisons.answer_more(cx, &mut self.store);
         self.comparisons.catch_up.report(cx, &mut self.store);
         self.locks.advance(cx, &mut Writer { store: &mut self.store, legacy: &mut self.legacy });
-        // A lock can have renewed the lease of a map.
-        send_changed_maps(cx, &mut self.writer());
         self.store.lateness.on_step(cx);
     }
 }

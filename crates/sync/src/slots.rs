@@ -33,8 +33,6 @@ pub(crate) struct Slots {
     /// Of large and of expired records. Others are computed when they are needed.
     digests: BTreeMap<Id, Hash>,
     signatures: BTreeMap<Id, Box<Proof>>,
-    /// How many of those are shared.
-    shared_signatures: usize,
     overlays: BTreeMap<Id, Arc<Overlay>>,
 }
 
@@ -135,7 +133,6 @@ impl Slots {
     /// Forgets the signatures of a network that has stopped signing.
     pub(crate) fn drop_signatures(&mut self) {
         self.signatures.clear();
-        self.shared_signatures = 0;
         for id in Vec::from_iter(self.digests.keys().chain(self.overlays.keys()).copied()) {
             let record = self.record(id);
             if !record.is_unsigned() {
@@ -146,10 +143,6 @@ impl Slots {
 
     pub(crate) fn has_overlays(&self) -> bool {
         !self.overlays.is_empty()
-    }
-
-    pub(crate) fn has_shared_signatures(&self) -> bool {
-        self.shared_signatures > 0
     }
 
     fn slot(&self, id: Id) -> &Slot {
@@ -174,7 +167,6 @@ impl Slots {
         if record.is_expired() || (record.size(&key) > SMALL && record.overlay.is_none()) {
             self.digests.insert(id, record.digest(&key));
         }
-        self.shared_signatures += usize::from(record.shares_signature());
         let Record { value, mut stamp, signature, source, overlay, expired } = record;
         self.overlays.extend(overlay.map(|overlay| (id, overlay)));
         self.signatures.extend(signature.map(|signature| (id, signature)));
@@ -198,9 +190,7 @@ impl Slots {
         let Slot { key, template, .. } = std::mem::take(self.slot_mut(id));
         self.templates.release(template);
         self.digests.remove(&id);
-        if self.signatures.remove(&id).is_some_and(|proof| proof.is_shared()) {
-            self.shared_signatures -= 1;
-        }
+        self.signatures.remove(&id);
         self.overlays.remove(&id);
         key
     }

@@ -27,7 +27,7 @@ use rs2p_mesh::{
 };
 #[cfg(feature = "net")]
 use rs2p_store::StoreError;
-use rs2p_wire::{RawValue, Value};
+use rs2p_wire::Value;
 #[cfg(feature = "net")]
 use tokio::sync::watch;
 
@@ -36,7 +36,6 @@ use crate::error::WriteError;
 use crate::event::{Entry, SyncEvent};
 use crate::options::WriteOptions;
 use crate::replica::Replica;
-use crate::replica::read::View;
 use crate::status::SyncStatus;
 use crate::write::Edit;
 
@@ -81,8 +80,6 @@ pub struct SyncSocket {
     pub(crate) sync: Handle<Replica>,
     /// Whether writes override leases of other nodes.
     pub(crate) forces: bool,
-    /// Whether keys that exist only for a lock are absent.
-    pub(crate) hides_locks: bool,
 }
 
 impl SyncSocket {
@@ -111,7 +108,7 @@ impl SyncSocket {
     /// ```
     #[must_use]
     pub fn new(sync: Handle<Replica>) -> Self {
-        Self { sync, forces: false, hides_locks: false }
+        Self { sync, forces: false }
     }
 
     /// The node's id: the owner of what it writes.
@@ -148,7 +145,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, Stopped> {
-        self.view(|view| view.get(key.as_ref()).map(RawValue::to_value))
+        self.sync.read(|sync| sync.get(key))
     }
 
     /// The value of a key, or `default` when there is none.
@@ -164,7 +161,7 @@ impl SyncSocket {
     }
 
     /// The value of a key, with who wrote it and when, and until when it is leased. The owner of a locked key is the
-    /// holder of the lock, so this also reports keys that [`hide_locks`](Self::hide_locks) hides.
+    /// holder of the lock, so this also reports a key that exists only for its [lock](Self::lock).
     ///
     /// # Errors
     /// The node has stopped.
@@ -177,7 +174,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, Stopped> {
-        self.view(|view| view.get(key.as_ref()).is_some())
+        self.sync.read(|sync| sync.contains(key))
     }
 
     /// How many keys there are.
@@ -185,7 +182,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn len(&self) -> Result<usize, Stopped> {
-        self.view(|view| view.len())
+        self.sync.read(Replica::len)
     }
 
     /// Whether there are none.
@@ -209,7 +206,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn values(&self) -> Result<Vec<Value>, Stopped> {
-        self.view(|view| view.values())
+        self.sync.read(Replica::values)
     }
 
     /// All keys and values as they are at this moment, in the order of the keys: a snapshot.
@@ -218,7 +215,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn items(&self) -> Result<Vec<(Bytes, Value)>, Stopped> {
-        self.view(|view| view.items())
+        self.sync.read(Replica::items)
     }
 
     /// A handle to the same node whose writes override the leases of other nodes.
@@ -233,14 +230,6 @@ impl SyncSocket {
     #[must_use]
     pub fn force(&self) -> Self {
         Self { forces: true, ..self.clone() }
-    }
-
-    /// A handle to the same node whose reads, listings, watches and events leave out the keys that exist only for a
-    /// [lock](Self::lock). Other handles show them with the value `true`. Typed reads, pages, deltas and conditional
-    /// writes always take them for absent.
-    #[must_use]
-    pub fn hide_locks(&self) -> Self {
-        Self { hides_locks: true, ..self.clone() }
     }
 
     /// Sets a key here and on all other nodes: see [`Replica::set`]. Waits while the send queues of peers are
@@ -393,7 +382,7 @@ impl SyncSocket {
     pub async fn pop(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, SyncError> {
         let (key, options) = (key.as_ref(), self.options(WriteOptions::new()));
         self.write(|sync, cx| {
-            let value = sync.view(self.hides_locks).get(key).map(RawValue::to_value);
+            let value = sync.get(key);
             if value.is_some() {
                 sync.writer().write(cx, key, &Edit::Delete, &options)?;
             }
@@ -409,10 +398,6 @@ impl SyncSocket {
     /// As [`Replica::popitem`].
     pub async fn popitem(&self) -> Result<Option<(Bytes, Value)>, SyncError> {
         self.write(|sync, cx| sync.popitem(cx)).await
-    }
-
-    fn view<R>(&self, look: impl FnOnce(View<'_>) -> R) -> Result<R, Stopped> {
-        self.sync.read(|sync| look(sync.view(self.hides_locks)))
     }
 
     fn options(&self, options: WriteOptions) -> WriteOptions {
@@ -432,10 +417,9 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn subscribe(&self, config: StreamConfig) -> Result<EventStream<SyncEvent>, Stopped> {
-        let hides_locks = self.hides_locks;
-        let select = move |event: &NodeEvent<AnyEvent>| {
+        let select = |event: &NodeEvent<AnyEvent>| {
             let NodeEvent::Protocol(event) = event else { return None };
-            event.of::<Replica>().filter(|ours| !(hides_locks && ours.is_of_lock())).cloned()
+            event.of::<Replica>().filter(|ours| !ours.is_of_lock()).cloned()
         };
         self.mesh().node().subscribe(config, select, SyncEvent::size)
     }

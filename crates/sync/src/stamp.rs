@@ -104,20 +104,6 @@ impl Stamp {
         (self.term, self.time, self.count())
     }
 
-    /// Whether its owner's previous write of the key can have the same term.
-    pub(crate) fn may_share_term(&self) -> bool {
-        self.count() >= BURST
-    }
-
-    /// The stamp of the same write in the name of another node, without a lease. It ranks below this one in its term.
-    pub(crate) fn just_below(&self, owner: &Owner) -> Self {
-        let start = self.start + 1;
-        let time = self.time.max(start);
-        let ttl = self.expiry().map_or(0, |end| (end - time).max(1) as u32);
-        let (owner, lease) = (owner.clone(), self.lease.min(1));
-        Self { start, owner, time, lease, ttl, ..*self }.with_kind(Kind::Borrowed)
-    }
-
     /// Whether its author knew nothing of the key.
     pub(crate) fn is_first(&self) -> bool {
         self.start == self.time && self.term == first_term(self.time, self.lease > 0)

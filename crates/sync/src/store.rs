@@ -67,10 +67,6 @@ pub(crate) struct Store {
     pub(crate) lateness: Lateness,
     /// Whether records have changed without a broadcast, so that peers have to fetch them.
     pub(crate) has_unsent: bool,
-    /// The peers that run an [older release](crate::older).
-    pub(crate) older_peers: VecMap<NodeId, Source>,
-    /// When the first of them has connected, and `synced` at that time.
-    pub(crate) met_older: (u64, u64),
     /// When the replica was last equal to that of a peer, in seconds of the network's time.
     pub(crate) synced: u64,
     /// The highest term of a deletion that was forgotten.
@@ -134,8 +130,6 @@ impl Store {
             jumps: Jumps::default(),
             lateness: Lateness::default(),
             has_unsent: false,
-            older_peers: VecMap::new(),
-            met_older: (0, 0),
             synced: 0,
             forgotten: 0,
             locked: BTreeMap::new(),
@@ -154,16 +148,6 @@ impl Store {
 
     pub(crate) fn is_own(&self, stamp: &Stamp) -> bool {
         self.id.is_some() && stamp.owner.node_id() == self.id
-    }
-
-    /// Whether a peer of an older release has brought a record.
-    pub(crate) fn is_older(&self, source: Source) -> bool {
-        self.older_peers.values().any(|older| *older == source)
-    }
-
-    /// The records that are compared with a peer.
-    pub(crate) fn table_for(&mut self, peer: NodeId) -> &mut Table {
-        self.table.seen_by_mut(self.older_peers.contains_key(&peer))
     }
 
     /// Counts and reports a write that is dated too far in the future.
@@ -289,7 +273,7 @@ impl Store {
             return false;
         }
         if new.is_placeholder() && had_value && !is_same_value {
-            // This node has missed the deletion in between, which readers that hide locks need.
+            // This node has missed the deletion in between, which readers need.
             cx.emit(self.deletion(key, new, false));
         }
         if self.defers_events {

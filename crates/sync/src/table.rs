@@ -1,7 +1,6 @@
 //! All records of a replica: found by key in constant time, listed in order, and compared with those of other nodes
 //! by hashes. The indexes hold only the ids of [slots](crate::slots).
 
-mod mirror;
 mod watched;
 
 use std::cmp::Ordering;
@@ -13,8 +12,6 @@ use foldhash::fast::SeedableRandomState;
 use hashbrown::HashTable;
 use rs2p_wire::{MapEditor, RawValue};
 
-use self::mirror::Mirror;
-pub(crate) use self::mirror::needs_mirror;
 use self::watched::Watched;
 use crate::horizon::Horizon;
 use crate::key::{Key, is_reserved, overlay_key, position};
@@ -31,9 +28,7 @@ pub(crate) struct Table {
     /// The keys of the locks that this node holds or waits for.
     pub(crate) watched: Watched,
     pub(crate) editor: MapEditor,
-    mirror: Option<Box<Mirror>>,
     index: HashTable<Id>,
-    seed: u64,
     hasher: SeedableRandomState,
     /// Records of users' keys with a value, by key.
     live: Order,
@@ -76,9 +71,7 @@ impl Table {
             tree: Tree::default(),
             watched: Watched::default(),
             editor: MapEditor::default(),
-            mirror: None,
             index: HashTable::new(),
-            seed,
             hasher: hasher(seed),
             live: Order::default(),
             entries: Order::default(),
@@ -94,7 +87,6 @@ impl Table {
 
     /// As for [`new`](Self::new).
     pub(crate) fn set_seed(&mut self, seed: u64) {
-        self.seed = seed;
         self.hasher = hasher(seed);
         self.tree.slots.set_seed(seed);
         self.index.clear();
@@ -229,11 +221,6 @@ impl Table {
 
     pub(crate) fn insert(&mut self, key: Key, record: Record) {
         let (position, new) = (position(&key), Listing::of(&key, &record));
-        if needs_mirror(&record) {
-            self.note_unmirrored(&key);
-        } else if self.mirror.is_some() && !new.is_entry {
-            self.set_mirror(&key, Some(record.clone()));
-        }
         let (id, was_live) = if let Some(id) = self.find(&key) {
             let held = Listing::of(&key, &self.tree.slots.record(id));
             self.unlist(id, &held, new.is_live());
@@ -261,8 +248,6 @@ impl Table {
         self.undefer(key);
         if is_reserved(key) {
             self.entries.remove(by_key(&self.tree.slots, key));
-        } else if self.mirror.is_some() {
-            self.set_mirror(&key.into(), None);
         }
         let position = position(key);
         self.tree.remove(position, id);

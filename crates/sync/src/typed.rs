@@ -48,7 +48,7 @@ impl SyncSocket {
         &self,
         key: impl AsRef<[u8]>,
     ) -> Result<Option<T>, TypedError> {
-        Ok(self.hide_locks().get(key)?.map(from_packet).transpose()?)
+        Ok(self.get(key)?.map(from_packet).transpose()?)
     }
 
     /// Sets a key to a value of any type that `serde` can serialize. `None` and `()` are nil, and so delete the key.
@@ -70,7 +70,7 @@ impl KeyValueStore for SyncSocket {
     type Items = Items;
 
     async fn read_value(&self, key: &[u8]) -> Result<Option<Value>, TypedError> {
-        Ok(self.sync.read(|sync| sync.value(key))?)
+        Ok(self.sync.read(|sync| sync.get(key))?)
     }
 
     async fn write_value(&self, key: &[u8], value: Value) -> Result<(), TypedError> {
@@ -110,11 +110,11 @@ impl KeyValueStore for SyncSocket {
     }
 
     async fn delete_value(&self, key: &[u8]) -> Result<bool, TypedError> {
-        Ok(self.hide_locks().pop(key).await?.is_some())
+        Ok(self.pop(key).await?.is_some())
     }
 
     fn scan_values(&self, prefix: &[u8]) -> Items {
-        self.hide_locks().scan(prefix)
+        self.scan(prefix)
     }
 
     fn poll_item(
@@ -139,7 +139,7 @@ impl LiveStore for SyncSocket {
     }
 
     fn watch_values(&self, prefix: &[u8]) -> Result<Watch, TypedError> {
-        Ok(self.hide_locks().watch(prefix)?)
+        Ok(self.watch(prefix)?)
     }
 
     fn poll_change(

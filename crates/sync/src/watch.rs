@@ -26,7 +26,6 @@ use crate::socket::SyncSocket;
 pub struct Watch {
     replica: Handle<Replica>,
     prefix: Bytes,
-    hides_locks: bool,
     events: EventStream<SyncEvent>,
     /// What was reported: a digest of each value.
     known: BTreeMap<Bytes, u64>,
@@ -87,13 +86,13 @@ impl SyncSocket {
     /// The node has stopped.
     pub fn watch(&self, prefix: impl AsRef<[u8]>) -> Result<Watch, Stopped> {
         let prefix = Bytes::copy_from_slice(prefix.as_ref());
-        let (watched, hides_locks) = (prefix.clone(), self.hides_locks);
+        let watched = prefix.clone();
         let select = move |event: &NodeEvent<AnyEvent>| {
             let NodeEvent::Protocol(event) = event else { return None };
             let event = event.of::<Replica>()?;
             let is_wanted = match event {
                 SyncEvent::Update { key, .. } | SyncEvent::Delete { key, .. } => {
-                    key.starts_with(&watched) && !(hides_locks && event.is_of_lock())
+                    key.starts_with(&watched) && !event.is_of_lock()
                 }
                 _ => matches!(event, SyncEvent::CaughtUp),
             };
@@ -103,7 +102,6 @@ impl SyncSocket {
         let mut watch = Watch {
             replica: self.sync.clone(),
             prefix,
-            hides_locks,
             events: self.sync.mesh().node().subscribe(config, select, SyncEvent::size)?,
             known: BTreeMap::new(),
             ready: VecDeque::new(),
@@ -209,9 +207,8 @@ impl Watch {
         let Pass { after, is_first } = self.pass.get_or_insert_default();
         let (after, is_first, replica) = (after.clone(), *is_first, self.replica.clone());
         // Both under one lock: an event that is older than the page must not follow it.
-        let (events, (page, last)) = replica.read(|replica| {
-            (self.take_queued(), page(replica, &self.prefix, after.as_deref(), self.hides_locks))
-        })?;
+        let (events, (page, last)) = replica
+            .read(|replica| (self.take_queued(), page(replica, &self.prefix, after.as_deref())))?;
         for event in events {
             self.on_event(event);
         }
@@ -281,10 +278,9 @@ fn page(
     replica: &Replica,
     prefix: &[u8],
     after: Option<&[u8]>,
-    hides_locks: bool,
 ) -> (Vec<(Bytes, RawValue, Meta)>, Option<Bytes>) {
     let (mut entries, mut bytes) = (Vec::new(), 0);
-    for key in replica.view(hides_locks).keys(prefix, after, PAGE_KEYS) {
+    for key in replica.keys_from(prefix, after, PAGE_KEYS) {
         let Some((value, meta)) = replica.raw_entry(&key) else { continue };
         bytes += value.len();
         entries.push((key.clone(), value, meta));

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::{NodeId, Signature, Time};
+use rs2p_base::{Signature, Time};
 use rs2p_mesh::SendError;
 use rs2p_wire::{MessageWriter, RawValue, Value};
 
@@ -300,18 +300,16 @@ impl Writer<'_> {
         writer: MessageWriter,
     ) -> Result<Option<Signature>, WriteError> {
         let now = cx.now();
-        let can_read =
-            |id: NodeId| write_kind.is_read_by_older() || !self.store.older_peers.contains_key(&id);
         let message = if self.legacy.has_peers() {
             // Some writes would harm a legacy peer, which therefore does not get them.
             let hazards =
                 Hazards::of(key, write_kind, self.store.table.get(key), &stamp.owner, stamp.time);
-            let may = |id, kind| can_read(id) && hazards.may(kind, self.legacy.hand_overs.get(&id));
+            let may = |id, kind| hazards.may(kind, self.legacy.hand_overs.get(&id));
             let message = cx.mesh().finish_broadcast(now, writer, may)?;
             self.legacy.on_broadcast(key, &hazards);
             message
         } else {
-            cx.mesh().finish_broadcast(now, writer, |id, _| can_read(id))?
+            cx.mesh().finish_broadcast(now, writer, |_, _| true)?
         };
         if !self.store.signs {
             return Ok(None);

@@ -141,6 +141,6 @@ async fn a_batch_gets_an_expiry_that_each_key_can_lose_again() {
     assert!(!node.expire("locked", never).await.unwrap());
     let expires = |key| node.entry(key).unwrap().unwrap().meta.expiry.is_some();
     assert_eq!(["a", "b", "c", "locked"].map(expires), [false, false, true, true]);
-    let values = node.hide_locks().get_many(["c", "locked", "absent", "a"]).unwrap();
+    let values = node.get_many(["c", "locked", "absent", "a"]).unwrap();
     assert_eq!(values, [Some(3.into()), None, None, Some(1.into())]);
 }

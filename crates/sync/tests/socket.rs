@@ -354,7 +354,7 @@ async fn a_lock_has_one_holder_at_a_time_and_a_growing_token(builder: fn() -> Sy
     let second = second.unwrap().unwrap();
     assert!(second.token() > token);
     // Somebody overrides the lease.
-    until(&one, |one| one.contains("job").unwrap()).await;
+    until(&one, |one| one.entry("job").unwrap().is_some()).await;
     one.force().set("job", "mine").await.unwrap();
     timeout(DEADLINE, second.lost()).await.unwrap();
     assert!(!second.is_held());

@@ -81,8 +81,11 @@ impl Behaviour<SyncNode> for Misreport {
         // An empty replica, a random one, or one that differs in some part.
         let root = if context.rng.random() { [0; 16] } else { context.rng.random::<[u8; 16]>() };
         let root = Value::Binary(root.to_vec());
-        let state =
+        let mut state =
             vec![STATE.into(), 0.into(), root, true.into(), context.rng.random::<bool>().into()];
+        // It does not fetch, withholds nothing, and claims higher limits than any node has.
+        state.extend([0.into(), false.into(), 0.into(), Value::Nil]);
+        state.extend([u64::MAX.into(), u64::MAX.into(), Value::Nil]);
         let mut hashes = (context.rng.random::<u64>() << 60).to_be_bytes().to_vec();
         hashes.push(1);
         hashes.extend((0..256).map(|_| context.rng.random::<u8>()));

@@ -22,7 +22,7 @@ impl Comparisons {
         questions: Vec<Question>,
     ) {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
-        if exchange.answers.push(number, questions, exchange.details.is_some()) {
+        if exchange.answers.push(number, questions) {
             self.answer_more(cx, store);
         } else {
             store.counts.malformed += 1;
@@ -52,8 +52,7 @@ impl Comparisons {
                 && !answers.is_empty()
                 && has_bulk_room(cx, *link)
             {
-                let to = (*link, store.older_peers.contains_key(&peer));
-                if let Some(number) = answers.send_next(cx, store, to, horizon) {
+                if let Some(number) = answers.send_next(cx, store, *link, horizon) {
                     self.send_state(cx, store, peer, Occasion::Answer(number));
                 }
             }

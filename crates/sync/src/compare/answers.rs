@@ -50,8 +50,8 @@ impl Answers {
         self.changes.is_some()
     }
 
-    /// Returns whether there was room for them. `is_staging`: the peer applies a fetch as a whole.
-    pub(super) fn push(&mut self, number: u64, questions: Vec<Question>, is_staging: bool) -> bool {
+    /// Returns whether there was room for them.
+    pub(super) fn push(&mut self, number: u64, questions: Vec<Question>) -> bool {
         let hashes = self.queue.iter().map(|answer| match answer {
             Answer::Records { known, .. } => known.len(),
             _ => 0,
@@ -59,7 +59,7 @@ impl Answers {
         if hashes.sum::<usize>() > MAX_KNOWN || self.queue.len() + questions.len() >= MAX_ANSWERS {
             return false;
         }
-        if is_staging && questions.iter().any(|question| question.part == Part::ALL) {
+        if questions.iter().any(|question| question.part == Part::ALL) {
             self.changes = Some(Changes::default());
             self.probes.on_fetch_begun();
         }
@@ -71,9 +71,7 @@ impl Answers {
                 None => split.push(part),
                 Some(mut known) => {
                     known.sort_unstable();
-                    if !self.is_queued(part, &known) {
-                        self.queue.push_back(Answer::Records { part, known, after: None });
-                    }
+                    self.queue.push_back(Answer::Records { part, known, after: None });
                 }
             }
         }
@@ -85,17 +83,6 @@ impl Answers {
         }
         self.queue.push_back(Answer::Done(number));
         true
-    }
-
-    /// Nodes of 0.1.3 ask for a map again with each delta, until they have it.
-    fn is_queued(&self, part: Part, known: &[Hash]) -> bool {
-        let is_same = |answer: &Answer| match answer {
-            Answer::Records { part: queued, known: held, after: None } => {
-                *queued == part && held == known
-            }
-            _ => false,
-        };
-        part.depth == Part::DEEPEST && self.queue.iter().any(is_same)
     }
 
     pub(super) fn on_changes(&mut self, store: &Store, positions: &[u64]) {
@@ -114,7 +101,7 @@ impl Answers {
         &mut self,
         cx: &mut Cx<'_>,
         store: &mut Store,
-        (link, is_older): (LinkId, bool),
+        link: LinkId,
         theirs: &Horizon,
     ) -> Option<u64> {
         let probes = self.probes.take_due(most_parts(&limits(cx)));
@@ -131,7 +118,7 @@ impl Answers {
                 let hashes = |part: &Part| {
                     let mut below = [Hash::default(); FAN_OUT];
                     for (hash, part) in below.iter_mut().zip(part.split()) {
-                        *hash = store.table.seen_by_mut(is_older).tree.hash(part);
+                        *hash = store.table.tree.hash(part);
                     }
                     (*part, below)
                 };
@@ -139,12 +126,9 @@ impl Answers {
                 self.queue.pop_front();
                 messages::send_hashes(cx, link, &hashes);
             }
-            Answer::Records { .. } => self.send_records(cx, store, (link, is_older), theirs),
+            Answer::Records { .. } => self.send_records(cx, store, link, theirs),
             Answer::Changes => {
-                let round = self
-                    .changes
-                    .as_mut()
-                    .map(|changes| changes.next_round(store.table.seen_by(is_older)));
+                let round = self.changes.as_mut().map(|changes| changes.next_round(&store.table));
                 if round.as_ref().is_none_or(Round::is_last) {
                     self.queue.pop_front();
                 }
@@ -155,16 +139,13 @@ impl Answers {
             Answer::Round(round) => {
                 let (mut records, mut bytes) = (Vec::new(), 0);
                 while bytes < MAX_RECORDS {
-                    let Some((position, key, record)) = round.next(store.table.seen_by(is_older))
-                    else {
+                    let Some((position, key, record)) = round.next(&store.table) else {
                         self.queue.pop_front();
                         break;
                     };
                     // Whether the peer has a changed record is not known, so an old one is no suspect.
                     let is_old = record.live().is_some() && theirs.covers(record.origin());
-                    let is_withheld =
-                        store.withheld.contains(position) || (is_older && store.withholds(&key));
-                    if !is_old && !is_withheld {
+                    if !is_old && !store.withheld.contains(position) {
                         bytes += record.sent_size(&key);
                         records.push((key, record));
                     }
@@ -176,14 +157,8 @@ impl Answers {
     }
 
     /// Sends a message's worth of the records that come next. Several questions can share a message.
-    fn send_records(
-        &mut self,
-        cx: &mut Cx<'_>,
-        store: &mut Store,
-        (link, is_older): (LinkId, bool),
-        theirs: &Horizon,
-    ) {
-        let table = store.table.seen_by(is_older);
+    fn send_records(&mut self, cx: &mut Cx<'_>, store: &mut Store, link: LinkId, theirs: &Horizon) {
+        let table = &store.table;
         let (mut records, mut suspects, mut has_guesses) = (Vec::new(), Vec::new(), false);
         let (mut bytes, mut looked_at) = (0, 0);
         while bytes < MAX_RECORDS && looked_at < MAX_LOOKED_AT {
@@ -201,10 +176,7 @@ impl Answers {
                 looked_at += 1;
                 if known.binary_search(&item.hash).is_ok() {
                     self.probes.on_shared();
-                } else if let Some(record) = table.get(&item.key)
-                    // A whole map would bring its withheld entries along.
-                    && !(is_older && store.withholds(&item.key) && !store.withheld.contains(item.position))
-                {
+                } else if let Some(record) = table.get(&item.key) {
                     let is_covered = table.is_covered(&item.key, &record, theirs);
                     if is_covered && !is_held {
                         self.probes.on_covered(item.position);

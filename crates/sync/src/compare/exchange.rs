@@ -19,7 +19,7 @@ pub(super) struct Exchange {
     pub(super) theirs: Option<Hash>,
     /// Whether the peer has received everything that its own peers had.
     pub(super) is_caught_up: bool,
-    /// From its last state; `None` for a node of release 97e3e5a.
+    /// From its last state, once it has sent one.
     pub(super) details: Option<Details>,
     pub(super) horizon: Horizon,
     /// Its time, as the peer has sent it.
@@ -30,8 +30,6 @@ pub(super) struct Exchange {
     pub(super) fetch: Option<Fetch>,
     /// Whether the peer has passed on a delta to a value that this node lacks, and no fetch has begun since.
     pub(super) lacks_value: bool,
-    /// Whether the peer has ended the last fetch because too many records had changed.
-    pub(super) was_torn: bool,
     pub(super) history: History,
     /// Whether the peer has offered a comparison, and no fetch has brought all its records since.
     pub(super) is_due: bool,
@@ -62,7 +60,6 @@ impl Exchange {
             answers: Answers::default(),
             fetch: None,
             lacks_value: false,
-            was_torn: false,
             history: History::default(),
             is_due: true,
             is_interrupted: false,

@@ -1,6 +1,5 @@
 //! A walk through the tree of a peer, and the records that it has brought.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rs2p_base::Time;
@@ -9,7 +8,6 @@ use rs2p_wire::{Limits, Message};
 use super::history::Outcome;
 use super::staged::Staged;
 use crate::horizon::Horizon;
-use crate::key::position;
 use crate::merkle::{FAN_OUT, Hash, Part, Tree};
 use crate::messages::{MAX_KNOWN, MAX_PARTS, Question};
 use crate::store::Store;
@@ -31,8 +29,6 @@ pub(super) struct Fetch {
     described: usize,
     /// Whether parts were left out, because there were too many.
     pub(super) is_partial: bool,
-    /// How many messages of the present answer have begun with the record at each position.
-    beginnings: BTreeMap<u64, u8>,
     staged: Staged,
     staged_bytes: usize,
     /// Bytes of all messages with records.
@@ -51,7 +47,6 @@ impl Fetch {
             parts: vec![Part::ALL],
             described: 0,
             is_partial: false,
-            beginnings: BTreeMap::new(),
             staged: Staged::default(),
             staged_bytes: 0,
             received: 0,
@@ -74,7 +69,6 @@ impl Fetch {
         let (room, most_parts) = (room(limits), most_parts(limits));
         let most_hashes = (room / size_of::<Hash>()).clamp(SMALL, MAX_KNOWN);
         let (mut questions, mut hashes) = (Vec::new(), 0);
-        self.beginnings.clear();
         while questions.len() < most_parts
             && hashes + SMALL <= most_hashes
             && let Some(part) = self.parts.pop()
@@ -106,19 +100,6 @@ impl Fetch {
         self.staged_bytes += bytes;
         self.received += bytes;
         self.staged.push(message);
-    }
-
-    /// Whether this message shows that the peer sends a record again whenever it changes. An answer that ends has a
-    /// record once in its part, and once among the changes.
-    pub(super) fn begins_to_repeat(&mut self, message: &Message, limits: &Limits) -> bool {
-        let first = message.elements(limits).ok().and_then(|mut payload| payload.nth(2));
-        let Some(key) = first.and_then(|key| key.text_bytes()) else { return false };
-        if self.beginnings.len() >= MAX_BEGINNINGS {
-            self.beginnings.clear();
-        }
-        let count = self.beginnings.entry(position(key)).or_default();
-        *count = count.saturating_add(1);
-        *count == 3
     }
 
     pub(super) fn staged_bytes(&self) -> usize {
@@ -178,7 +159,5 @@ const SMALL: usize = 64;
 const MAX_DESCRIBED: usize = 1 << 18;
 /// Parts that wait to be asked about. An honest peer causes fewer.
 const MAX_WAITING: usize = 1 << 16;
-/// Enough for 256 MiB of messages.
-const MAX_BEGINNINGS: usize = 4_096;
 /// Memory that a message takes besides its bytes.
 const AROUND_MESSAGE: usize = 256;

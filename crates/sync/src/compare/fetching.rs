@@ -34,7 +34,7 @@ use crate::store::Store;
 impl Comparisons {
     /// Fetches what a peer has, if its replica differs from this one and no other peer is sending.
     pub(super) fn fetch_if_different(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
-        let (now, root) = (cx.now(), store.table_for(peer).tree.hash(Part::ALL));
+        let (now, root) = (cx.now(), store.table.tree.hash(Part::ALL));
         let has_turn = |exchange: &Exchange| {
             let Some(fetch) = &exchange.fetch else { return false };
             cx.mesh().link(exchange.link).is_some_and(|link| fetch.has_turn(now, link.last_heard()))
@@ -59,16 +59,12 @@ impl Comparisons {
         store.counts.different += 1;
         tracing::debug!(%peer, "the replicas differ");
         let fetch = exchange.fetch.insert(Fetch::new(now, exchange.horizon.clone()));
-        let questions = fetch.next_questions(&store.table_for(peer).tree, &limits(cx));
+        let questions = fetch.next_questions(&store.table.tree, &limits(cx));
         exchange.lacks_value = false;
-        let was_torn = std::mem::take(&mut exchange.was_torn);
         if exchange.sent_horizon.time() != store.horizon.time() {
             self.send_state(cx, store, peer, Occasion::Notice);
         }
         self.ask(cx, peer, &questions);
-        if was_torn {
-            self.send_state(cx, store, peer, Occasion::NoChanges);
-        }
     }
 
     /// Asks the next questions of a fetch.
@@ -116,13 +112,12 @@ impl Comparisons {
         let fetch = exchange.fetch.as_mut().filter(|fetch| number >= fetch.question)?;
         // Peers answer in order, so the answer to an earlier question is lost.
         let is_lost = number > fetch.question;
-        exchange.was_torn = exchange.details.as_ref().is_some_and(|details| details.is_torn);
-        if is_lost || fetch.is_partial || exchange.was_torn {
+        if is_lost || fetch.is_partial {
             self.give_up(cx, store, peer);
             return None;
         }
         fetch.heard = cx.now();
-        let questions = fetch.next_questions(&store.table_for(peer).tree, &limits(cx));
+        let questions = fetch.next_questions(&store.table.tree, &limits(cx));
         if questions.is_empty() {
             return Some(Fetched { messages: fetch.take_staged(), is_last: true });
         }
@@ -151,9 +146,6 @@ impl Comparisons {
         fetch.stage(message);
         self.catch_up.on_progress(cx.now(), peer);
         let is_retry = exchange.is_interrupted;
-        if fetch.begins_to_repeat(message, &limits(cx)) {
-            self.send_state(cx, store, peer, Occasion::NoChanges);
-        }
         let staged = |exchange: &Exchange| exchange.fetch.as_ref().map_or(0, Fetch::staged_bytes);
         let limit = max_staged(store);
         if self.exchanges.values().map(staged).sum::<usize>() <= limit {
@@ -204,7 +196,7 @@ impl Comparisons {
 
     /// Everything that the peer had is here, as far as it was accepted.
     fn end_fetch(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
-        let (now, root) = (cx.now(), store.table_for(peer).tree.hash(Part::ALL));
+        let (now, root) = (cx.now(), store.table.tree.hash(Part::ALL));
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         let Some(fetch) = exchange.fetch.take() else { return };
         exchange.is_interrupted = false;

@@ -14,7 +14,7 @@ use crate::record::Record;
 pub(crate) enum WriteKind<'a> {
     Value(&'a RawValue),
     Deletion,
-    /// A delta of a legacy peer, or of an older release.
+    /// A delta of a legacy peer.
     Delta,
     /// A delta whose entries are records.
     Entries,
@@ -30,11 +30,6 @@ impl WriteKind<'_> {
         let is_touch =
             (delta.changes.is_empty() && !has_new_term) || held.is_some_and(Record::is_placeholder);
         if is_touch { Self::Touch } else { Self::Entries }
-    }
-
-    /// Older releases would take the others for writes of a legacy peer.
-    pub(crate) fn is_read_by_older(self) -> bool {
-        matches!(self, Self::Value(_) | Self::Deletion | Self::Delta)
     }
 }
 

@@ -77,7 +77,7 @@ fn write_numbers(writer: &mut MessageWriter, numbers: &[u64]) {
     });
 }
 
-/// The key and the delta in a message of this owner. `None` if a legacy peer or an older release wrote it.
+/// The key and the delta in a message of this owner. `None` if a legacy peer wrote it, or it is malformed.
 pub(crate) fn read_delta<'a>(
     message: &'a Message,
     limits: &Limits,

@@ -1,14 +1,13 @@
 //! Applies the deltas of other nodes, which change some entries of a map.
 
 use rs2p_mesh::Received;
-use rs2p_wire::{Element, Limits, Message, RawValue, Value};
+use rs2p_wire::{Element, Limits, Message, Value};
 
 use super::Remote;
 use crate::context::{Cx, limits};
 use crate::key::is_reserved;
 use crate::legacy::{WriteKind, judge_legacy_delta};
-use crate::messages::{Delta, Trailer, read_delta};
-use crate::older::Older;
+use crate::messages::{Delta, read_delta};
 use crate::record::{Record, Touch};
 use crate::store::Verdict;
 
@@ -30,14 +29,15 @@ impl Remote<'_> {
         };
         self.relay(cx, received, (key, &raw_key), write_kind, &owner);
 
-        // What follows the message shows its author: this release, an older one, or a legacy peer.
+        // Only an rs2p node writes an array behind its message.
         let verdict = if let Some((_, delta)) = delta {
             if self.compare_if_late(cx, received) {
                 return;
             }
             self.on_entries(cx, received, key, delta)
-        } else if let Some(trailer) = Trailer::read(received.message(), &limits, &owner) {
-            self.on_older_delta(cx, received, (key, &RawValue::canonical(&entries)), trailer)
+        } else if let Some(Element::Array(_)) = received.message().trailer(&limits) {
+            // This node cannot read the delta. If the peer could, it holds the result.
+            None
         } else {
             let Value::Map(entries) = entries.to_value() else { return };
             Some(judge_legacy_delta(cx, self.store, key, &entries, &owner, received))
@@ -64,29 +64,6 @@ impl Remote<'_> {
         let stamp = delta.touch.stamp.clone();
         let writes = (delta.to_record(self.store.source(received)), delta.entries);
         let verdict = self.store.adopt_with(cx, key, writes, received.message().is_verified());
-        self.note_broadcast(key, &stamp, verdict);
-        if verdict == Verdict::Taken {
-            self.legacy.pass_on(self.store, key, before, None);
-        }
-        Some(verdict)
-    }
-
-    /// As [`on_entries`](Self::on_entries), for the delta of an older release.
-    fn on_older_delta(
-        &mut self,
-        cx: &mut Cx<'_>,
-        received: &Received,
-        (key, entries): (&[u8], &RawValue),
-        trailer: Trailer,
-    ) -> Option<Verdict> {
-        // Legacy peers have rejected a delta that has crossed the lease of another node.
-        let has_crossed = self.store.table.get(key).is_some_and(|held| {
-            !self.store.may_write(&held, &trailer.stamp.owner, trailer.stamp.time)
-        });
-        let before = if has_crossed { self.legacy.before_change(self.store, key) } else { None };
-        let stamp = trailer.stamp.clone();
-        let verdict =
-            Older { store: self.store }.on_delta(cx, received, (key, entries), trailer)?;
         self.note_broadcast(key, &stamp, verdict);
         if verdict == Verdict::Taken {
             self.legacy.pass_on(self.store, key, before, None);

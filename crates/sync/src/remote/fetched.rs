@@ -8,8 +8,6 @@ use super::records::{Delivery, Maps, Way};
 use crate::compare::{Fetched, Outcome};
 use crate::context::Cx;
 use crate::difference::DifferenceCause;
-use crate::older::send_changed_maps;
-use crate::write::Writer;
 
 impl Remote<'_> {
     /// A peer has sent records in a comparison.
@@ -56,7 +54,6 @@ impl Remote<'_> {
         self.store.journal.is_fetching = false;
         self.store.applies_fetch = false;
         self.store.forget_deletions(cx);
-        send_changed_maps(cx, &mut Writer { store: self.store, legacy: self.legacy });
         self.store.counts.repaired += taken;
         let was_any_forged = self.store.counts.unsigned > unsigned_before;
         let forged = if was_any_forged { Some(DifferenceCause::Unsigned) } else { None };

@@ -7,7 +7,6 @@ use crate::event::{Entry, Meta};
 use crate::key::{Key, is_reserved, to_bytes};
 use crate::placeholder;
 use crate::replica::Replica;
-use crate::table::Table;
 
 impl Replica {
     /// The value of a key. Text and bytes are the same key.
@@ -19,7 +18,7 @@ impl Replica {
     /// The value of a key as it is stored: in MessagePack, with maps in the order of their keys.
     #[must_use]
     pub fn get_raw(&self, key: impl AsRef<[u8]>) -> Option<&RawValue> {
-        self.view(false).get(key.as_ref())
+        self.store.table.live(key.as_ref()).filter(|value| !placeholder::is(value))
     }
 
     /// The value of a key, with who wrote it and when. The owner of a locked key is the holder of the lock.
@@ -47,7 +46,7 @@ impl Replica {
     /// How many keys there are.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.view(false).len()
+        self.store.table.len() - self.store.table.placeholders()
     }
 
     /// Whether there are none.
@@ -67,76 +66,32 @@ impl Replica {
     /// on the size of the dictionary.
     #[must_use]
     pub fn keys_from(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Vec<Bytes> {
-        self.view(false).keys(prefix, after, limit)
+        self.range(prefix, after).take(limit).map(|(key, _)| to_bytes(key)).collect()
     }
 
     /// All keys and their [stored values](Self::get_raw), in the order of the keys. It copies and decodes nothing.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &RawValue)> {
-        self.view(false).range(&[], None).map(|(key, value)| (&key[..], value))
+        self.range(&[], None).map(|(key, value)| (&key[..], value))
     }
 
     /// All values, in the order of their keys.
     #[must_use]
     pub fn values(&self) -> Vec<Value> {
-        self.view(false).values()
+        self.iter().map(|(_, value)| value.to_value()).collect()
     }
 
     /// All keys and values, in the order of the keys.
     #[must_use]
     pub fn items(&self) -> Vec<(Bytes, Value)> {
-        self.view(false).items()
-    }
-
-    /// The value of a key, unless the key exists only for its lock.
-    #[cfg(feature = "plain")]
-    pub(crate) fn value(&self, key: &[u8]) -> Option<Value> {
-        self.view(true).get(key).map(RawValue::to_value)
-    }
-
-    pub(crate) fn view(&self, hides_locks: bool) -> View<'_> {
-        View { table: &self.store.table, hides_locks }
-    }
-}
-
-/// The keys and values that a reader sees.
-#[derive(Clone, Copy)]
-pub(crate) struct View<'a> {
-    table: &'a Table,
-    hides_locks: bool,
-}
-
-impl<'a> View<'a> {
-    pub(crate) fn get(self, key: &[u8]) -> Option<&'a RawValue> {
-        self.show(self.table.live(key)?)
-    }
-
-    pub(crate) fn len(self) -> usize {
-        self.table.len() - if self.hides_locks { self.table.placeholders() } else { 0 }
-    }
-
-    pub(crate) fn keys(self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Vec<Bytes> {
-        self.range(prefix, after).take(limit).map(|(key, _)| to_bytes(key)).collect()
-    }
-
-    pub(crate) fn values(self) -> Vec<Value> {
-        self.range(&[], None).map(|(_, value)| value.to_value()).collect()
-    }
-
-    pub(crate) fn items(self) -> Vec<(Bytes, Value)> {
         self.range(&[], None).map(|(key, value)| (to_bytes(key), value.to_value())).collect()
     }
 
-    fn range(
-        self,
+    /// The keys with this prefix that follow `after`, without those that exist only for a lock.
+    fn range<'a>(
+        &'a self,
         prefix: &'a [u8],
         after: Option<&'a [u8]>,
     ) -> impl Iterator<Item = (&'a Key, &'a RawValue)> {
-        self.table
-            .range(prefix, after)
-            .filter_map(move |(key, record)| Some((key, self.show(record)?)))
-    }
-
-    fn show(self, value: &RawValue) -> Option<&RawValue> {
-        (!(self.hides_locks && placeholder::is(value))).then(|| placeholder::shown(value))
+        self.store.table.range(prefix, after).filter(|(_, value)| !placeholder::is(value))
     }
 }

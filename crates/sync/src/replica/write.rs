@@ -57,7 +57,7 @@ impl Replica {
         key: impl AsRef<[u8]>,
         value: impl Into<Value>,
     ) -> Result<bool, WriteError> {
-        let is_absent = self.view(true).get(key.as_ref()).is_none();
+        let is_absent = self.get_raw(key.as_ref()).is_none();
         if is_absent {
             self.set(cx, key, value)?;
         }
@@ -184,7 +184,7 @@ impl Replica {
         options: &WriteOptions,
     ) -> Result<bool, WriteError> {
         let key = key.as_ref();
-        if self.view(true).get(key).is_none() {
+        if self.get_raw(key).is_none() {
             return Ok(false);
         }
         leases::expire(&mut self.writer(), cx, key, options).map(|()| true)
@@ -202,7 +202,7 @@ impl Replica {
         options: &WriteOptions,
     ) -> Result<bool, WriteError> {
         let (key, expected) = (key.as_ref(), edit_to(cx, expected)?);
-        if self.view(true).get(key) != expected.value() {
+        if self.get_raw(key) != expected.value() {
             return Ok(false);
         }
         self.expire(cx, key, options)

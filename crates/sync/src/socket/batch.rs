@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use rs2p_base::net::Stopped;
-use rs2p_wire::{RawValue, Value};
+use rs2p_wire::Value;
 
 use super::{SyncError, SyncSocket};
 use crate::options::WriteOptions;
@@ -20,7 +20,7 @@ impl SyncSocket {
         // The caller's iterator must not run while the node is locked.
         let keys = Vec::from_iter(keys);
         let keys = Vec::from_iter(keys.iter().map(AsRef::as_ref));
-        self.view(|view| keys.iter().map(|key| view.get(key).map(RawValue::to_value)).collect())
+        self.sync.read(|sync| keys.iter().map(|key| sync.get(key)).collect())
     }
 
     /// As [`update`](Self::update), with options for all keys.

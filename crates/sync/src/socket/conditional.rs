@@ -19,7 +19,7 @@ impl SyncSocket {
         let (key, default) = (key.as_ref(), default.into());
         let options = self.options(WriteOptions::new());
         self.write(|sync, cx| {
-            if sync.view(true).get(key).is_none() {
+            if sync.get_raw(key).is_none() {
                 sync.writer().write_value(cx, key, &default, &options)?;
             }
             Ok(sync.get(key).unwrap_or(Value::Nil))
@@ -58,7 +58,7 @@ impl SyncSocket {
     ) -> Result<bool, SyncError> {
         let (key, value, options) = (key.as_ref(), value.into(), self.options(options));
         let attempt = || {
-            let holds = condition(self.sync.read(|sync| sync.value(key))?.as_ref());
+            let holds = condition(self.sync.read(|sync| sync.get(key))?.as_ref());
             self.attempt(|sync, cx| {
                 if holds {
                     sync.writer().write_value(cx, key, &value, &options)?;

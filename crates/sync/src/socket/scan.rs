@@ -56,7 +56,7 @@ impl SyncSocket {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Bytes>, Stopped> {
-        self.view(|view| view.keys(prefix, after, limit))
+        self.sync.read(|sync| sync.keys_from(prefix, after, limit))
     }
 }
 

@@ -20,7 +20,7 @@ pub(crate) enum Kind {
     Written,
     /// The owner has only leased or repeated what another node wrote.
     Borrowed,
-    /// The result of deltas of an [older release](crate::older), with a digest of the record that the first one changed.
+    /// A [whole map](crate::whole_maps): the result of deltas, with a digest of the record that the first one changed.
     WholeMap { base: u32, is_borrowed: bool },
 }
 

@@ -205,11 +205,8 @@ impl Store {
         record.stamps().all(is_sound) && is_above_base && deletion.is_none_or(is_plain_deletion)
     }
 
-    /// The event for a write of this node that is about to lose. The stamps of older releases do not tell.
+    /// The event for a write of this node that is about to lose.
     fn conflict(&mut self, key: &[u8], joined: &Joined) -> Option<SyncEvent> {
-        if !self.older_peers.is_empty() {
-            return None;
-        }
         let held = self.table.get(key)?;
         let Conflict { winner, is_certain } =
             conflict::find(self.id?, &mut self.table, (key, &held), joined, self.applies_fetch)?;

@@ -29,20 +29,15 @@ impl Store {
         if !self.signs {
             return;
         }
-        // Older peers need a signature for each record. And `max_bytes` bounds the file without counting paths.
-        let may_share = self.older_peers.is_empty()
-            && self.check_own_room(0, self.config.max_bytes / 2).is_ok();
-        let mut sharing = Vec::new();
-        for (key, record) in records {
-            // A copy for older peers would lose against an earlier write in the same term.
-            if may_share && !record.stamp.may_share_term() {
-                sharing.push((&*key, record));
-            } else {
+        // `max_bytes` bounds the file without counting paths.
+        if self.check_own_room(0, self.config.max_bytes / 2).is_err() {
+            for (key, record) in records {
                 self.sign(cx, key, record);
             }
+            return;
         }
         let limits = limits(cx);
-        for records in sharing.chunks_mut(MAX_SHARING) {
+        for records in records.chunks_mut(MAX_SHARING) {
             if let [(key, record)] = records {
                 self.sign(cx, key, record);
                 continue;

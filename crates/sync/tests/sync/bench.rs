@@ -3,7 +3,7 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use rs2p_base::{Capability, LinkConfig, LinkId, NodeId, Time};
+use rs2p_base::{LinkConfig, LinkId, NodeId, Time};
 use rs2p_mesh::{Context, MeshConfig, MeshInit, NodeEvent};
 use rs2p_sync::{Changes, Replica, SyncConfig, SyncEvent, SyncNode, SyncStatus, WriteOptions};
 use rs2p_testkit::{PeerBench, START, address};
@@ -51,18 +51,6 @@ impl Bench {
     }
 
     pub(crate) fn at(now: Time, id: NodeId, config: SyncConfig, mesh: MeshConfig) -> Self {
-        let mut bench = Self::older(now, id, config, mesh);
-        bench.upgrade_peers();
-        bench
-    }
-
-    /// Further rs2p peers keep the entries of maps as records.
-    pub(crate) fn upgrade_peers(&mut self) {
-        self.support(Capability::ENTRIES);
-    }
-
-    /// A node whose rs2p peers are of release 0.1.3 or earlier.
-    pub(crate) fn older(now: Time, id: NodeId, config: SyncConfig, mesh: MeshConfig) -> Self {
         let protocol = Replica::network("bench", "Plaintext", config.leasing);
         let mut mesh_init = MeshInit::new("bench", address(100), 7);
         mesh_init.id = id;

@@ -77,21 +77,6 @@ fn an_expired_write_beats_the_value_that_it_replaced_also_if_clocks_differ() {
 }
 
 #[test]
-fn a_node_that_ignores_the_trailer_receives_a_deletion() {
-    let (mut author, mut outdated) = author_and_outdated(11);
-    let answer = all_records(&mut author);
-    assert_eq!(answer.kind(), MainFlag::Whisper);
-    let packets = answer.elements(&Default::default()).unwrap().map(|it| it.to_value());
-    let peer = outdated.join(Kind::Rs2p);
-    outdated.whisper(peer, &packets.collect::<Vec<Value>>());
-    assert_eq!((outdated.value("k"), outdated.status().tombstones), (None, 1));
-    // The deletion does not replace the write for which it stands.
-    let (before, peer) = (author.sync().record("k"), author.join(Kind::Rs2p));
-    author.send(peer, all_records(&mut outdated));
-    assert_eq!(author.sync().record("k"), before);
-}
-
-#[test]
 fn a_peer_with_a_wrong_clock_does_not_end_a_value_early() {
     let (mut author, mut early) = (node(1, 0), node(2, 1_000));
     let options = WriteOptions::new().expire_after(600 * SECOND);

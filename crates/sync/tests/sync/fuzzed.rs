@@ -11,7 +11,7 @@ use bytes::Bytes;
 use rs2p_sync::{SyncConfig, SyncEvent};
 use rs2p_wire::{IdEncoding, RawValue, SubFlag, Value};
 
-use super::bench::{ASK, Bench, HASHES, Kind, RECORDS, STATE, TERM, id};
+use super::bench::{ASK, Bench, HASHES, Kind, RECORDS, TERM, id};
 
 /// Small bounds, so that they are reached.
 const KEYS: usize = 12;
@@ -68,9 +68,9 @@ pub(crate) fn sync(input: &[u8]) {
             }
             10 => {
                 let (number, root) = (input.byte() % 3, Value::Binary(input.take(16).to_vec()));
-                let flags = [author > 1, author > 2].map(Value::from);
-                let [is_caught_up, asks_back] = flags;
-                let payload = [STATE.into(), number.into(), root, is_caught_up, asks_back];
+                let mut payload = super::nonsense::state(number.into(), 0, author > 1);
+                payload[2] = root;
+                payload[4] = (author > 2).into();
                 bench.whisper(peer, &payload);
             }
             11 => {

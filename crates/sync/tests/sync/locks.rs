@@ -483,7 +483,7 @@ fn the_lock_of_an_absent_key_destroys_no_write_that_it_has_not_seen() {
         }
         net.sim.run_for(5 * SECOND);
         let lock = net.lock(holder);
-        assert!(net.sim.wait_for(LEASE, |sim| sim.machine(lock.0).unwrap().contains("job")));
+        assert!(net.sim.wait_for(LEASE, |sim| sim.machine(lock.0).unwrap().entry("job").is_some()));
         if is_released {
             net.unlock(lock);
         }

@@ -33,7 +33,11 @@ pub(crate) fn ask(number: u64, parts: &[(u64, u8, Option<&[u8]>)]) -> Vec<Value>
 /// What a peer says about its replica.
 pub(crate) fn state(answers: u64, root: u8, is_caught_up: bool) -> Vec<Value> {
     let root = Value::Binary(vec![root; 16]);
-    vec![STATE.into(), answers.into(), root, is_caught_up.into(), true.into()]
+    let mut packets = vec![STATE.into(), answers.into(), root, is_caught_up.into(), true.into()];
+    // The peer does not fetch, withholds nothing, and has higher limits than any node.
+    packets.extend([0.into(), false.into(), 0.into(), Value::Nil]);
+    packets.extend([u64::MAX.into(), u64::MAX.into(), Value::Nil]);
+    packets
 }
 
 #[test]

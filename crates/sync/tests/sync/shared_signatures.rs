@@ -7,7 +7,6 @@ use rs2p_testkit::START;
 use rs2p_wire::{Limits, SubFlag, Value};
 
 use crate::sync::bench::{Bench, Kind, RECORDS};
-use crate::sync::nonsense::ask;
 
 /// The packets of a message before its records, and those of each record.
 const HEAD: usize = 2;
@@ -16,12 +15,11 @@ const RECORD: usize = 10;
 fn member(number: u8, config: SyncConfig) -> Bench {
     let identity = Identity::from_secret([number; 32]);
     let id = identity.id();
-    Bench::older(START, id, config, MeshConfig { signer: Some(identity), ..MeshConfig::default() })
+    Bench::at(START, id, config, MeshConfig { signer: Some(identity), ..MeshConfig::default() })
 }
 
 fn with_peer(number: u8) -> (Bench, LinkId) {
     let mut node = member(number, SyncConfig::default());
-    node.upgrade_peers();
     let peer = node.join(Kind::Rs2p);
     (node, peer)
 }
@@ -106,35 +104,9 @@ fn an_update_that_fits_only_without_paths_has_a_signature_for_each_record() {
 #[test]
 fn a_dictionary_that_is_half_full_gets_no_more_paths() {
     let mut author = member(1, SyncConfig { max_bytes: 2_000, ..SyncConfig::default() });
-    author.upgrade_peers();
     let peer = author.join(Kind::Rs2p);
     author.set("large", "x".repeat(1_000));
     assert!(proofs(&update(&mut author, peer, 4)).iter().all(|proof| proof.len() == 96));
-}
-
-#[test]
-fn an_older_peer_gets_copies_that_it_can_verify_and_that_change_nothing_when_they_return() {
-    let (mut author, peer) = with_peer(1);
-    let genuine = update(&mut author, peer, 3);
-    for number in [1, 2] {
-        let (mut source, peer) = with_peer(number);
-        source.call(|sync, _| sync.keep_changes());
-        source.whisper(peer, &genuine);
-        let mut node = member(number, SyncConfig::default());
-        node.restore(&source.save());
-        let before = node.sync().record("0001");
-
-        let older = node.join(Kind::Rs2p);
-        node.whisper(older, &ask(1, &[(0, 0, Some(&[]))]));
-        let copies = last_records(&mut node, older);
-        assert!(proofs(&copies).iter().all(|proof| proof.len() == 96));
-        assert_eq!(taken(&copies), (3, 0));
-        node.whisper(older, &copies);
-        assert_eq!(node.sync().record("0001"), before);
-        // Beside that peer, it shares no signatures.
-        node.call(|sync, cx| sync.update(cx, [("a", 1), ("b", 2)])).unwrap();
-        assert!(proofs(&last_records(&mut node, older)).iter().all(|proof| proof.len() == 96));
-    }
 }
 
 #[test]

@@ -74,18 +74,22 @@ fn a_newcomer_accepts_signed_records_from_others_than_their_owner() {
 
 #[test]
 fn a_delta_that_its_author_has_not_signed_is_not_merged() {
-    use rs2p_wire::{SubFlag, Value};
+    use rs2p_wire::SubFlag;
 
-    use crate::sync::bench::{BEGIN, Bench, Kind};
+    use crate::sync::bench::{Bench, Kind};
 
     let config = SyncConfig { leasing: false, ..SyncConfig::default() };
+    let mut author = Bench::new(config.clone());
+    let listener = author.join(Kind::Rs2p);
+    author.seconds(1);
+    author.call(|sync, cx| sync.apply_delta(cx, "map", &[("a".into(), 1.into())])).unwrap();
+    let delta = author.received(listener, SubFlag::Delta).remove(0);
+
     let mesh = rs2p_mesh::MeshConfig { signer: Some(identity(1)), ..Default::default() };
     let mut bench = Bench::at(rs2p_testkit::START, identity(1).id(), config, mesh);
     let peer = bench.join(Kind::Rs2p);
     bench.call(|sync, cx| sync.apply_delta(cx, "map", &[])).unwrap();
-    let map = Value::Map(vec![("a".into(), 1.into())]);
-    let delta = [SubFlag::Delta.into(), Value::Binary("map".into()), map];
-    bench.write_by(peer, 7, 0, &delta, [BEGIN << 20, BEGIN, 0, 0, 12_345]);
+    bench.send(peer, delta);
     assert_eq!((bench.value("map").unwrap().as_str(), bench.status().counts.unsigned), ("{}", 1));
 }
 

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use rs2p_base::LinkId;
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule, Sim};
 use rs2p_sync::{Replica, SendError, SyncConfig, SyncNode, WriteError};
 use rs2p_wire::{SubFlag, Value};
 
-use crate::sync::bench::{ASK, BEGIN, Bench, Kind, RECORDS, STATE, TERM, records};
+use crate::sync::bench::{BEGIN, Bench, Kind, RECORDS, STATE};
 use crate::sync::network::{SECOND, add, call, mesh_init};
 use crate::sync::nonsense::{ask, state};
 
@@ -139,7 +138,7 @@ fn a_key_that_changes_with_each_message_is_sent_twice() {
     let value = |version: u8| Value::Binary(vec![version; 70_000]);
     bench.set("busy", value(0));
     let peer = bench.join(Kind::Rs2p);
-    bench.whisper(peer, &full_state(0, false));
+    bench.whisper(peer, &state(0, 1, true));
     bench.clear();
     bench.pause(peer);
     bench.whisper(peer, &ask(1, &[(0, 0, Some(&[]))]));
@@ -150,72 +149,6 @@ fn a_key_that_changes_with_each_message_is_sent_twice() {
     while bench.read(peer, 1) > 0 {}
     assert_eq!(bench.received(peer, RECORDS).len(), 2);
     assert_eq!(bench.payloads(peer, STATE).pop().unwrap()[0], 1.into());
-}
-
-/// The state of a peer of 0.1.3 that has caught up, and does not fetch.
-fn full_state(answers: u64, is_torn: bool) -> Vec<Value> {
-    let mut state = state(answers, 1, true);
-    state[4] = false.into();
-    state.extend([0.into(), is_torn.into(), 0.into(), Value::Nil]);
-    state.extend([1_000_000.into(), (256 << 20).into(), Value::Nil]);
-    state
-}
-
-/// The number of the only question that a node has asked.
-fn question(bench: &mut Bench, peer: LinkId) -> u64 {
-    let questions = bench.payloads(peer, ASK);
-    assert_eq!(questions.len(), 1);
-    questions[0][0].as_u64().unwrap()
-}
-
-/// Whether a peer of 0.1.3 has been told to leave out further changes: the last state has no 1 in packet 5.
-fn ends_changes(bench: &mut Bench, peer: LinkId) -> bool {
-    bench.payloads(peer, STATE).last().is_some_and(|state| state[4].as_u64() == Some(3))
-}
-
-#[test]
-fn a_peer_of_0_1_3_that_repeats_a_busy_key_is_told_to_end_its_answer() {
-    let (mut bench, peer) = Bench::with(Kind::Rs2p);
-    bench.whisper(peer, &full_state(0, false));
-    let number = question(&mut bench, peer);
-    for copy in 1..=3 {
-        assert!(!ends_changes(&mut bench, peer));
-        bench.seconds(20);
-        assert!(!bench.sync().serves());
-        bench.whisper(peer, &records("busy", copy, [TERM + copy, BEGIN, BEGIN, 0, 3_600]));
-    }
-    assert!(ends_changes(&mut bench, peer));
-    bench.whisper(peer, &full_state(number, false));
-    assert!(bench.sync().is_caught_up());
-    assert_eq!(bench.value("busy").as_deref(), Some("3"));
-}
-
-#[test]
-fn a_peer_of_0_1_3_that_has_had_too_many_changes_is_asked_for_none() {
-    let (mut bench, peer) = Bench::with(Kind::Rs2p);
-    bench.whisper(peer, &full_state(0, false));
-    let number = question(&mut bench, peer);
-    bench.whisper(peer, &full_state(number, true));
-    assert!(!ends_changes(&mut bench, peer));
-    bench.seconds(2);
-    assert!(ends_changes(&mut bench, peer));
-    assert!(question(&mut bench, peer) > number);
-}
-
-#[test]
-fn a_peer_of_0_1_3_that_asks_for_a_key_again_and_again_gets_no_copy_for_each_question() {
-    use sha2::{Digest as _, Sha256};
-
-    let mut bench = Bench::new(SyncConfig::default());
-    bench.set("busy", Value::Binary(vec![7; 100_000]));
-    let peer = bench.join(Kind::Rs2p);
-    bench.clear();
-    bench.pause(peer);
-    let position = u64::from_be_bytes(*Sha256::digest("busy").first_chunk().unwrap());
-    (1..=50).for_each(|number| bench.whisper(peer, &ask(number, &[(position, 16, Some(&[]))])));
-    while bench.read(peer, 1) > 0 {}
-    assert_eq!(bench.received(peer, RECORDS).len(), 2);
-    assert_eq!(bench.received(peer, STATE).len(), 50);
 }
 
 #[test]

@@ -8,7 +8,7 @@
 //! | `compare/answers` | `MAX_RECORDS`, `MAX_LOOKED_AT`; `MAX_ANSWERS` | `compare`, `whole_updates`; `nonsense` |
 //! | `compare/changes` | `MAX_COPIES` | here |
 //! | `compare/fetch` | `SMALL`; `QUIET`, `TIMEOUT`, `LONGEST_TURN` | `compare`; `nonsense`, `whole_updates` |
-//! | `compare/fetch` | `MAX_WAITING`, `MAX_DESCRIBED`, `MAX_BEGINNINGS`, `max_staged` of several fetches | here |
+//! | `compare/fetch` | `MAX_WAITING`, `MAX_DESCRIBED`, `max_staged` of several fetches | here |
 //! | `compare/history` | `STUCK`; `LONGEST_PAUSE` | `room`; here |
 //! | `compare/in_flight` | `LULL`; `MAX_FETCHED` | `agreement`; here |
 //! | `compare/probes` | `MAX_PROBES` | `withheld` |
@@ -90,7 +90,7 @@ fn a_fetch_with_more_parts_than_any_tree_has_is_not_complete() {
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn a_long_answer_is_applied_and_announced_and_its_repetitions_are_noticed() {
+fn a_long_answer_is_applied_and_announced() {
     let mut bench = Bench::new(SyncConfig::default());
     let (peer, number) = fetching(&mut bench);
     let other = bench.join(Kind::Rs2p);
@@ -101,8 +101,6 @@ fn a_long_answer_is_applied_and_announced_and_its_repetitions_are_noticed() {
         bench.whisper(peer, &record);
     }
     bench.clear();
-    (0..3).for_each(|_| bench.whisper(peer, &record("busy", 1)));
-    assert_eq!(bench.payloads(peer, STATE).pop().unwrap()[4], 3.into());
     bench.whisper(peer, &state(number, 1, true));
     for key in [0, 4_199] {
         let owner = bench.sync().entry(key.to_string()).unwrap().meta.owner;
@@ -165,8 +163,7 @@ fn a_peer_with_a_later_horizon_delays_others_for_half_a_minute_in_ten() {
         bench.seconds(pause);
         let (peer, mut state) = (bench.join(Kind::Rs2p), state(0, 1, true));
         let horizon = [(BEGIN - 10).to_be_bytes(), [0; 8]].concat();
-        state.extend([0.into(), false.into(), 0.into(), Value::Nil, 10.into(), 10.into()]);
-        state.push(Value::Binary(horizon));
+        state[11] = Value::Binary(horizon);
         bench.whisper(peer, &state);
         bench.whisper(other, &ask(1, &[(0, 0, Some(&[]))]));
         let is_answered = |_: &u64| {

@@ -316,7 +316,7 @@ fn a_peer_with_another_old_value_gets_no_withheld_record() {
     let details = [1.into(), false.into(), 0.into(), Value::Nil, 1.into(), 1.into()];
     stale.whisper(
         peer,
-        &[&state(0, 0, true)[..], &details, &[Value::Binary(vec![0xff; 16])]].concat(),
+        &[&state(0, 0, true)[..5], &details, &[Value::Binary(vec![0xff; 16])]].concat(),
     );
     let position =
         u64::from_be_bytes(*<sha2::Sha256 as sha2::Digest>::digest(&key).first_chunk().unwrap());
@@ -379,7 +379,7 @@ fn a_horizon_that_covers_everything_destroys_nothing() {
     let liar = bench.join(Kind::Rs2p);
     let lie = |progress: u8| {
         let details = [progress.into(), false.into(), 0.into(), Value::Nil, 1.into(), 1.into()];
-        [&state(0, 0, true)[..], &details, &[Value::Binary(vec![0xff; 16])]].concat()
+        [&state(0, 0, true)[..5], &details, &[Value::Binary(vec![0xff; 16])]].concat()
     };
     bench.whisper(liar, &lie(1));
     bench.whisper(liar, &ask(1, &[(0, 0, Some(&[]))]));

@@ -88,22 +88,29 @@ fn a_write_that_makes_no_sense_behind_is_refused_and_one_that_has_nothing_there_
 
 #[test]
 fn a_delta_to_what_is_not_held_asks_for_the_whole_value() {
+    let mut author = Bench::at(rs2p_testkit::START, id(7), Default::default(), Default::default());
+    let listener = author.join(Kind::Rs2p);
+    author.set("k", crate::sync::maps::map(&["a"]));
+    for name in ["b", "c"] {
+        author.call(|sync, cx| crate::sync::maps::put(sync, cx, name, 1)).unwrap();
+    }
+    let deltas = author.received(listener, SubFlag::Delta);
+
+    // The author merged them into a map of which this node knows nothing.
     let (mut bench, peer) = Bench::with(Kind::Rs2p);
-    let map = Value::Map(vec![("a".into(), 1.into())]);
-    let delta = [SubFlag::Delta.into(), Value::Binary("k".into()), map.clone()];
     bench.clear();
-    // The author merged it into a map of which this node knows nothing.
-    bench.write_by(peer, 7, 0, &delta, [TERM, BEGIN, 3, 3_600, 12_345]);
+    deltas.iter().for_each(|delta| bench.send(peer, delta.clone()));
     assert_eq!(bench.value("k"), None);
     // The entries of a map are scattered, so it asks for a comparison. Once is enough.
-    bench.write_by(peer, 7, 1, &delta, [TERM, BEGIN, 4, 3_600, 12_345]);
     let states = bench.payloads(peer, STATE);
-    assert_eq!((states.len(), &states[0][3]), (1, &true.into()));
+    assert_eq!((deltas.len(), states.len(), &states[0][3]), (2, 1, &true.into()));
+
     // One that would lose anyway is not asked for.
     let (mut bench, peer) = Bench::with(Kind::Rs2p);
+    bench.seconds(5);
     bench.set("k", 5);
     bench.clear();
-    bench.write_by(peer, 7, 10, &delta, [TERM, BEGIN + 10, 0, 3_600, 12_345]);
+    bench.send(peer, deltas[0].clone());
     assert!(bench.received(peer, STATE).is_empty());
     assert_eq!(bench.value("k").as_deref(), Some("5"));
 }

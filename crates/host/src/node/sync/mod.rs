@@ -58,7 +58,7 @@ impl SyncNode {
         if let Some(path) = &store {
             builder = builder.store(path).adopt_store(options.mesh.adopt_store);
         }
-        let socket = builder.start().await.map_err(failure)?.hide_locks();
+        let socket = builder.start().await.map_err(failure)?;
         listening.settle(socket.mesh())?;
         let network = "--subnet and --no-leasing";
         let mesh = MeshPart::new("sync", &options.mesh, socket.mesh().clone(), network)?;

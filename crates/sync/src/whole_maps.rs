@@ -1,114 +1,36 @@
-//! Turns the deltas and the whole maps of older releases into entries.
+//! Joins *whole maps* with maps that have entries.
 //!
-//! A delta names its entries. A whole map does not say which of them are new, so it is compared with the held one.
+//! Stores of 0.1.3 and earlier hold the result of deltas as one record with a single stamp, and nodes pass such records
+//! on. A whole map does not say which of its entries are new, so it is compared with the held map.
 
-use rs2p_base::Authentication;
-use rs2p_mesh::Received;
-use rs2p_wire::{Element, MainFlag, RawValue};
+use rs2p_wire::{Element, RawValue};
 
-use super::{in_own_name, name_of};
-use crate::context::{Cx, clock, limits};
-use crate::fit;
+use crate::context::{Cx, clock};
 use crate::key::entry_key;
-use crate::merge_rule::{order, order_of_entries};
-use crate::messages::Trailer;
+use crate::merge_rule::order_of_entries;
 use crate::record::entry::{self, Change, Entry, entries_of, is_map};
-use crate::record::{Choice, Overlay, Record, Touch, content};
+use crate::record::{Base, Choice, Overlay, Record, Touch};
 use crate::source::Source;
-use crate::stamp::marks::NO_BASE;
-use crate::stamp::{Kind, Stamp};
+use crate::stamp::marks::{BASES, NO_BASE};
+use crate::stamp::{Kind, Lease, Stamp};
 use crate::store::{Store, Verdict};
-use crate::table::needs_mirror;
 
 /// For so many seconds, the author of a whole map may not have received a write.
 const UNDER_WAY: u64 = 10;
 
-/// Whether one of two records of a key stems from an older release, so that they cannot simply be joined.
-pub(crate) fn needs_translation(store: &Store, key: &[u8], new: &Record) -> bool {
+/// Whether one of two records of a key is a whole map, so that they cannot simply be joined.
+pub(crate) fn involves_whole_map(store: &Store, key: &[u8], new: &Record) -> bool {
     let is_whole = |record: &Record| record.base().is_some_and(Record::is_whole_map);
-    store.table.get(key).is_some_and(|held| {
-        is_whole(&held) || is_whole(new) || (needs_mirror(&held) && store.is_older(new.source))
-    })
+    store.table.get(key).is_some_and(|held| is_whole(&held) || is_whole(new))
 }
 
-/// Passes writes to the store in the form of this release.
-pub(crate) struct Older<'a> {
+/// Passes writes to the store, with entries in place of a whole map.
+pub(crate) struct WholeMaps<'a> {
     pub(crate) store: &'a mut Store,
 }
 
-impl Older<'_> {
-    /// Holds a delta that names its result. `None`: it has changed a value that this node lacks.
-    pub(crate) fn on_delta(
-        &mut self,
-        cx: &mut Cx<'_>,
-        received: &Received,
-        (key, entries): (&[u8], &RawValue),
-        Trailer { stamp, content: digest, signature }: Trailer,
-    ) -> Option<Verdict> {
-        let (held, source) = (self.store.table.get(key), self.store.source(received));
-        let map = held.as_ref().and_then(Record::live);
-        let result = RawValue::with_entries(
-            map,
-            entries_of(entries).map(|(name, value)| (name, Some(value))),
-        );
-        if fit::check(&result, &limits(cx)).is_err() {
-            return Some(Verdict::Lost);
-        }
-        let is_exact = content(&result) == digest;
-        let whole = Record { signature, ..Record::new(Some(result), stamp.clone(), source) };
-        let wins = held.as_ref().is_none_or(|held| held.stamp.cmp(&stamp).is_lt());
-        if is_exact && wins && held.as_ref().is_none_or(|held| held.overlay.is_none()) {
-            return Some(self.store.adopt(cx, key, whole, false));
-        }
-        let Some(held) = held.filter(|held| self.counts_beside(key, held, &stamp)) else {
-            return (!wins).then_some(Verdict::Lost);
-        };
-        if self.store.signs && !is_signed_broadcast(cx, received) {
-            self.store.counts.unsigned += 1;
-            return Some(Verdict::Forged);
-        }
-        // The author of the base probably knew of this delta, and can have changed its entries since.
-        let is_overtaken = held.base().is_some_and(|base| match base.stamp.owner == stamp.owner {
-            true => base.stamp.moment() >= stamp.moment(),
-            false => base.stamp.time > stamp.time.saturating_add(2),
-        });
-        let mut changes = Vec::new();
-        for (name, value) in entries_of(entries) {
-            let counts = match self.store.table.get(&entry_key(key, &name)) {
-                Some(entry) => entry.stamp.term <= stamp.term,
-                None => !is_overtaken || self.value_in(&held, &name).is_none(),
-            };
-            if counts {
-                changes.push((name, Some(value)));
-            }
-        }
-        let restart = match held.restart() {
-            Some((choice, _)) if stamp.ttl > 0 => Some(choice),
-            _ => None,
-        };
-        let verdict = self.write(cx, key, &whole, changes, restart);
-        // Only a comparison proves the signature of the result.
-        if is_exact && verdict == Verdict::Taken && !self.store.signs {
-            self.show(key, whole.without_signatures());
-        }
-        Some(verdict)
-    }
-
-    /// Whether a delta has changed the map that is held, or another result of the same deltas.
-    fn counts_beside(&self, key: &[u8], held: &Record, delta: &Stamp) -> bool {
-        let is_related = match delta.base() {
-            _ if held.overlay.is_some() && delta.term > held.base_term() => true,
-            Some(name) => {
-                name == name_of(held.to_base(key).as_ref())
-                    || held.base().is_some_and(|base| base.stamp.is_sibling(delta))
-            }
-            // Nodes of release 97e3e5a name no base. What is much later than their delta has replaced it.
-            None => !self.store.config.leasing && held.stamp.time <= delta.time.saturating_add(2),
-        };
-        is_related && held.live().is_some_and(is_map)
-    }
-
-    /// As [`Store::adopt_with`], for records that [need it](needs_translation).
+impl WholeMaps<'_> {
+    /// As [`Store::adopt_with`], for records that [involve a whole map](involves_whole_map).
     pub(crate) fn adopt(
         &mut self,
         cx: &mut Cx<'_>,
@@ -124,38 +46,17 @@ impl Older<'_> {
         let sums_up = |whole: &Record, other: &Record| {
             whole.is_whole_map() && other.overlay.is_some() && whole.stamp.term > other.base_term()
         };
-        let verdict = if sums_up(&held, &new) {
-            self.replace_whole_map(cx, key, held, (new.clone(), entries))
-        } else if sums_up(&new, &held) {
-            self.translate(cx, key, &new)
-        } else {
-            let verdict = self.store.adopt_with(cx, key, (new.clone(), entries), true);
-            if verdict == Verdict::Refused {
-                return verdict;
-            }
-            let united = self.unite(cx, key, &held, &new);
-            let restamped = self.restamp(cx, key, &held, &new);
-            [united, restamped].into_iter().find(|part| *part == Verdict::Taken).unwrap_or(verdict)
-        };
-        if verdict != Verdict::Refused && self.store.is_older(new.source) {
-            self.show(key, new);
+        if sums_up(&held, &new) {
+            return self.replace_whole_map(cx, key, held, (new, entries));
+        }
+        if sums_up(&new, &held) {
+            return self.translate(cx, key, &new);
+        }
+        let verdict = self.store.adopt_with(cx, key, (new.clone(), entries), true);
+        if verdict != Verdict::Refused && self.unite(cx, key, &held, &new) == Verdict::Taken {
+            return Verdict::Taken;
         }
         verdict
-    }
-
-    /// An older peer has this record. The mirror keeps it if it has the right value, and has to beat it otherwise.
-    fn show(&mut self, key: &[u8], whole: Record) {
-        let table = &mut self.store.table;
-        if self.store.older_peers.is_empty()
-            || !table.get(key).is_some_and(|held| needs_mirror(&held))
-        {
-            return;
-        }
-        table.open_mirror();
-        if table.mirrored(key).is_none_or(|shown| order(&whole, &shown).is_gt()) {
-            table.set_mirror(&key.into(), Some(whole));
-            table.note_unmirrored(key);
-        }
     }
 
     /// This node had a map only as a whole, and now gets the writes that it results from.
@@ -193,9 +94,9 @@ impl Older<'_> {
         let clock = clock(cx);
         let takes_from_base = match whole.stamp.is_borrowed() {
             _ if is_sibling => true,
-            // A mirror of another node has no write of its own.
+            // A borrowed map has no write of its own.
             true => is_later,
-            false => !held.base().is_some_and(|base| self.is_under_way(&base.stamp, clock)),
+            false => !held.base().is_some_and(|base| is_under_way(&base.stamp, clock)),
         };
         // A sibling has never seen the other entries, so their absence removes none.
         let replaced = if is_sibling { None } else { held.live() };
@@ -210,10 +111,10 @@ impl Older<'_> {
             }
             let counts = match self.store.table.get(&entry_key(key, &name)) {
                 Some(entry) => {
-                    // What came from older nodes themselves, they have seen. But their deltas can cross each other.
+                    // The author of the map has seen the entries that came from whole maps, unless it lacks one.
                     let can_cross = !entry.stamp.is_borrowed()
                         || (value.is_none() && !whole.stamp.is_borrowed());
-                    is_later && !(can_cross && self.is_under_way(&entry.stamp, clock))
+                    is_later && !(can_cross && is_under_way(&entry.stamp, clock))
                 }
                 None => takes_from_base,
             };
@@ -226,15 +127,6 @@ impl Older<'_> {
         }
         let choice = self.choice_of(&held, whole);
         self.write(cx, key, whole, changes, choice)
-    }
-
-    /// Whether older nodes may not have seen a write yet: it is recent, or this node has made it while it
-    /// was cut off, and has only just met one of them.
-    fn is_under_way(&self, write: &Stamp, clock: u64) -> bool {
-        let (met, synced) = self.store.met_older;
-        let is_offline = self.store.is_own(write) && !write.is_borrowed() && write.time >= synced;
-        let sent = if is_offline { write.time.max(met) } else { write.time };
-        clock <= sent.saturating_add(UNDER_WAY)
     }
 
     /// If two bases are whole maps from concurrent deltas, the winner gets the entries that only the other one has.
@@ -270,19 +162,7 @@ impl Older<'_> {
         self.write(cx, key, loser, changes, None)
     }
 
-    /// Takes the lease and the expiry that an older release has given a value without deltas.
-    fn restamp(&mut self, cx: &mut Cx<'_>, key: &[u8], held: &Record, new: &Record) -> Verdict {
-        let is_of_value = held.overlay.is_some()
-            && self.store.is_older(new.source)
-            && new.stamp.term == held.base_term()
-            && (new.live().is_some() || new.is_expired());
-        match self.choice_of(held, new) {
-            Some(choice) if is_of_value => self.write(cx, key, new, Vec::new(), Some(choice)),
-            _ => Verdict::Lost,
-        }
-    }
-
-    /// Whether a whole map has a later write or lease than the held one. The mirror of a signing owner starts lower by one.
+    /// Whether a whole map has a later write or lease than the held one. A map that its owner has signed starts lower by one.
     fn is_restamped(&self, held: &Record, whole: &Record) -> bool {
         let (own, theirs, signs) = (&held.stamp, &whole.stamp, self.store.signs);
         let is_taken_over = theirs.start.saturating_add(signs.into()) < own.start;
@@ -352,12 +232,25 @@ impl Older<'_> {
     }
 }
 
-/// Whether a message is a broadcast that its sender has signed.
-fn is_signed_broadcast(cx: &mut Cx<'_>, received: &Received) -> bool {
-    if received.message().is_verified() {
-        return true;
-    }
-    let context = cx.mesh().local().protocol_text().clone();
-    received.kind() == MainFlag::Broadcast
-        && Authentication::new(None, Some(context)).check(received.message(), &limits(cx)).is_ok()
+/// Whether the author of a whole map may not have seen a write yet.
+fn is_under_way(write: &Stamp, clock: u64) -> bool {
+    clock <= write.time.saturating_add(UNDER_WAY)
+}
+
+/// How a whole map names the record that its first delta has changed. A new lease does not change that. The deltas
+/// behind whole maps removed nothing, so two maps with the same name are united.
+fn name_of(base: Option<&Base>) -> u32 {
+    let Some(base) = base else { return NO_BASE };
+    let inherited = if base.record.live().is_some() { base.record.stamp.base() } else { None };
+    inherited.unwrap_or(((base.content() >> 32) as u32 % BASES).max(NO_BASE + 1))
+}
+
+/// A stamp as this node can sign it. The true owner may go on writing, so its lease does not pass to this node.
+fn in_own_name(cx: &mut Cx<'_>, store: &mut Store, stamp: &Stamp) -> Stamp {
+    let owner = store.me(cx);
+    let lease = match stamp.to_lease() {
+        Lease::Seconds(_) if owner != stamp.owner => Lease::Released,
+        lease => lease,
+    };
+    Stamp { owner, ..stamp.clone() }.with_lease(lease)
 }
