@@ -212,7 +212,6 @@ mod tests {
     fn package(name: &str, dependencies: &[(&str, bool)], features: &[(&str, &str)]) -> Package {
         let dependency = |&(name, optional): &(&str, bool)| Dependency {
             name: name.to_owned(),
-            requirement: "^1".to_owned(),
             dev: false,
             optional,
             local: name.starts_with("rs2p"),
