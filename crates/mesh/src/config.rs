@@ -24,7 +24,7 @@ use crate::gate::PeerMatch;
 /// | new broadcasts of a peer (`broadcast_rate`) | 400,000 per second, twice as many at once | one link of the tree can carry the broadcasts of all nodes | they are dropped, and can arrive from other peers | `over_rate` |
 /// | remembered broadcasts | see `max_seen` | 2 MiB | the older half is forgotten; for 30 s, broadcasts without a number that have the same dates are dropped, unless they are at most 2 s old | `expired` |
 /// | messages that wait for a slow peer | 16 times `soft_send_limit`: 4 MiB; 15 MiB for relayed ones | a peer that is a little slower misses nothing | it gets their ids, and fetches them or reports `MeshEvent::Missed` | `skipped` |
-/// | broadcasts that are kept for peers to fetch | 32 MiB, for 60 s, fixed | twice a send queue; nodes of 0.1.3 accept no older ones | the oldest is dropped | |
+/// | broadcasts that are kept for peers to fetch | 32 MiB, for 60 s, fixed | twice a send queue, and the window of the seen cache | the oldest is dropped | |
 /// | offered broadcasts that a node waits for | 262,144, in equal shares; 12 MiB of one peer | the peer keeps little more | it asks for them at once | |
 /// | authors whose numbers a node follows; each restart counts as another | 16,384, fixed | under 2 MiB | the quarter that has been silent longest is forgotten, losses of that age go unreported, and such an author's next broadcast causes a false report | |
 /// | gaps in those numbers | 65,536, fixed | | further ones are reported at once | |

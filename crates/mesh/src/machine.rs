@@ -18,6 +18,7 @@
 
 mod hooks;
 mod peers;
+mod releases;
 #[cfg(all(feature = "plain", feature = "serde"))]
 mod requests;
 mod sending;
@@ -34,6 +35,7 @@ use rs2p_base::{
 use rs2p_wire::{MainFlag, Message, MessageId, SubFlag};
 
 use self::hooks::Hooks;
+use self::releases::Undecided;
 use crate::broadcast::{Broadcast, SeenCache, on_stalled_due};
 use crate::config::{Bounds, MeshConfig};
 use crate::context::notice::Notice;
@@ -57,12 +59,14 @@ pub struct Mesh {
     unicast: Unicast,
     relay: Relay,
     hooks: Hooks,
+    undecided: Undecided,
     started: Option<Time>,
 }
 
 impl Mesh {
-    /// The version of the mesh's own messages. All releases speak it.
-    pub const VERSION: ProtocolVersion = ProtocolVersion::new("mesh", 1);
+    /// The version of the mesh's own messages. Each release that refuses earlier ones raises it: 0.1.4 speaks only
+    /// version 1, and 0.2 both.
+    pub const VERSION: ProtocolVersion = ProtocolVersion::new("mesh", 2).since(1);
 
     /// Creates a node with this id in this network. It advertises `advertised` to peers, and
     /// derives all random choices from `seed`.
@@ -111,6 +115,7 @@ impl Mesh {
             unicast: Unicast::new(secret),
             relay: Relay::default(),
             hooks: Hooks::default(),
+            undecided: Undecided::default(),
             started: None,
         }
     }
@@ -185,6 +190,10 @@ impl Mesh {
             if self.membership.peers_mut().take_change() {
                 self.broadcast.on_peers_changed(&mut self.cx, &self.membership, now);
             }
+            if let Some((link, message)) = self.undecided.take_first_message() {
+                self.on_message_in(now, link, message);
+                continue;
+            }
             let Some(output) = self.cx.links.poll_output() else { return };
             match output.into_event() {
                 Ok(event) => self.on_link_event(now, event),
@@ -204,11 +213,7 @@ impl Mesh {
     fn on_link_event(&mut self, now: Time, event: LinkEvent) {
         let Self { cx, membership, broadcast, .. } = self;
         match event {
-            LinkEvent::Established { link } => {
-                cx.links.confirm_clock_skew(link);
-                broadcast.on_established(cx, link);
-                self.ask_about_link(now, link);
-            }
+            LinkEvent::Established { link } => self.check_release(now, link),
             LinkEvent::Message { link, message } => self.on_message_in(now, link, message),
             LinkEvent::Malformed { link, error } => {
                 cx.problems.note(now, format_args!("{link}: {error}"));
@@ -217,9 +222,16 @@ impl Mesh {
             event @ LinkEvent::Closed { link, .. } => {
                 membership.on_link_ended(cx, now, event);
                 broadcast.on_closed(cx, membership, now, link);
+                self.undecided.remove(link);
             }
             event => membership.on_link_ended(cx, now, event),
         }
+    }
+
+    fn on_established(&mut self, now: Time, link: LinkId) {
+        self.cx.links.confirm_clock_skew(link);
+        self.broadcast.on_established(&self.cx, link);
+        self.ask_about_link(now, link);
     }
 
     fn admit(&mut self, now: Time, link: LinkId) {
@@ -232,6 +244,9 @@ impl Mesh {
 
     /// The path of a received message: the mesh checks it, then the application, and then it is passed on.
     fn on_message_in(&mut self, now: Time, link: LinkId, message: Message) {
+        if self.undecided.contains(link) {
+            return self.on_first_message(now, link, message);
+        }
         let Some(received) = self.accept(now, link, message) else { return };
         if is_about_the_mesh(received.sub_flag()) {
             // The closures of the application do not see the messages that maintain the mesh.
@@ -272,17 +287,18 @@ impl Mesh {
     }
 
     fn on_notice(&mut self, now: Time, received: &Received) {
-        let Self { cx, membership, broadcast, unicast, .. } = self;
         let (link, peer) = (received.link(), received.neighbour());
+        if Notice::is_outdated_welcome(received.message(), &received.limits) {
+            return self.refuse_outdated(now, link);
+        }
+        let Self { cx, membership, broadcast, unicast, .. } = self;
         // A refused link can still deliver what came before its handshake.
         if !membership.peers().contains_key(&peer) {
             return;
         }
         match Notice::read(received.message(), &received.limits) {
             Some(Notice::Welcome(seeds, sent)) => {
-                if let Some(sent) = sent {
-                    membership.on_clock(now, peer, sent);
-                }
+                membership.on_clock(now, peer, sent);
                 broadcast.on_welcome(cx, now, link);
                 membership.on_welcome(cx, peer, seeds);
             }
@@ -297,7 +313,6 @@ impl Mesh {
             Some(Notice::Found(address, id)) => {
                 unicast.on_announced(cx, membership, now, link, (address, id))
             }
-            None if Notice::is_retired(received.message(), &received.limits) => {}
             // The remaining kinds are the control messages of the broadcast tree.
             None => broadcast.on_notice(cx, now, link, received.message()),
         }

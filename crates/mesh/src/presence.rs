@@ -15,7 +15,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use rand::RngExt as _;
-use rs2p_base::{NodeId, PeerLimit, ProtocolVersion, Time};
+use rs2p_base::{NodeId, PeerLimit, Time};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -307,10 +307,6 @@ impl<T: 'static> Protocol for Presence<T> {
 
     fn configure(&mut self, init: &mut MeshInit) {
         self.id = Some(init.id);
-    }
-
-    fn versions(&self) -> Vec<ProtocolVersion> {
-        vec![ProtocolVersion::new(Self::NAME, Self::VERSION).if_unannounced(|_| None)]
     }
 
     fn event_size(_: &NodeId) -> Option<usize> {

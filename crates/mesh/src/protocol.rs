@@ -163,8 +163,7 @@ pub trait Protocol: Sized + Send + 'static {
     }
 
     /// The versions that the node announces for this protocol. Override it only in a protocol that
-    /// combines several, or that [recognises](ProtocolVersion::if_unannounced) peers without
-    /// announcements.
+    /// combines several.
     fn versions(&self) -> Vec<ProtocolVersion> {
         vec![ProtocolVersion::new(Self::NAME, Self::VERSION).since(Self::OLDEST_VERSION)]
     }

@@ -51,8 +51,7 @@ fn show(key: &[u8]) -> String {
 /// Serializes a value into a packet, which [`from_packet`] and [`Received::parse`](crate::Received::parse) can read.
 ///
 /// Fields and variants are encoded by name, as in JSON, so versions of a type can differ in their
-/// order and in optional fields. Releases up to 97e3e5a read structs in this form, but no enums:
-/// see [`to_positional_packet`].
+/// order and in optional fields.
 ///
 /// # Errors
 /// The type cannot be represented in MessagePack.
@@ -64,8 +63,7 @@ pub fn to_packet<T: Serialize + ?Sized>(value: &T) -> Result<Value, ConvertError
     rmpv::decode::read_value(&mut bytes.as_slice()).map_err(not_sendable)
 }
 
-/// As [`to_packet`], but encodes fields and variants by position, as releases up to 97e3e5a do. Use it
-/// for values that contain enums, while programs of those releases have to read them.
+/// As [`to_packet`], but encodes fields and variants by position.
 ///
 /// The reader's type must have the same fields and variants in the same order, and must skip none.
 ///

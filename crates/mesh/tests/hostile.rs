@@ -26,7 +26,7 @@ async fn stranger(to: SocketAddr, id: NodeId, address: Option<Endpoint>) -> TcpS
         id,
         protocol: NetworkId::new("mesh", "Plaintext").protocol_id().to_string().into(),
         address,
-        methods: [].into(),
+        methods: [rs2p_mesh::Mesh::VERSION.code()].into(),
         capabilities: [Capability::RS2P].into(),
         instance: None,
         encoding: IdEncoding::Bin,

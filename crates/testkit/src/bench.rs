@@ -46,14 +46,14 @@ where
             bench,
             protocol,
             capabilities,
-            versions: Vec::new(),
+            versions: vec![Peer::MESH.code()],
             answers,
             peers: BTreeMap::new(),
             broadcasts: 0,
         }
     }
 
-    /// rs2p peers that connect from now on announce this version. Otherwise they pass for a release without versions.
+    /// rs2p peers that connect from now on also announce this version.
     pub fn announce(&mut self, version: ProtocolVersion) {
         self.versions.push(version.code());
     }

@@ -1,6 +1,6 @@
 //! One peer: its handshake, its messages, and what it answers by itself.
 
-use rs2p_base::{Capability, Endpoint, Handshake, NetworkId, NodeId, Time};
+use rs2p_base::{Capability, Endpoint, Handshake, NetworkId, NodeId, ProtocolVersion, Time};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
 /// When the tests begin: the second in which the recorded exchanges of legacy peers begin.
@@ -54,15 +54,19 @@ pub struct Peer {
 }
 
 impl Peer {
+    /// The version of the mesh that an rs2p peer announces.
+    pub const MESH: ProtocolVersion = ProtocolVersion::new("mesh", 2);
+
     /// A peer that has the id and the address of this number, in this network.
     #[must_use]
     pub fn new(number: u8, kind: PeerKind, protocol: &NetworkId) -> Self {
         let capabilities = if kind == PeerKind::Rs2p { vec![Capability::RS2P] } else { vec![] };
+        let methods = if kind == PeerKind::Rs2p { vec![Self::MESH.code()] } else { vec![] };
         let handshake = Handshake {
             id: id(number),
             protocol: protocol.protocol_id().to_string().into(),
             address: Some(address(number)),
-            methods: [].into(),
+            methods: methods.into(),
             capabilities: capabilities.into(),
             instance: (kind == PeerKind::Rs2p).then_some(number.into()),
             encoding: kind.encoding(),

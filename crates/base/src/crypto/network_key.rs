@@ -72,8 +72,8 @@ pub struct NetworkKey {
 pub(crate) type Secret = [u8; 32];
 
 impl NetworkKey {
-    /// Generates a key with a random secret. It has [format 1](KeyKind::Format1), so members sign. For a new
-    /// network, choose with [`with_signatures`](Self::with_signatures).
+    /// Generates a key with a random secret. Its network trusts its members, as with `rs2p network new`;
+    /// [`with_signatures`](Self::with_signatures) makes them sign.
     ///
     /// # Errors
     /// The system's random number generator failed.
@@ -88,20 +88,20 @@ impl NetworkKey {
             admin: None,
             revoked,
             rotating_to: None,
-            kind: KeyKind::Format1,
+            kind: KeyKind::Trusting,
         })
     }
 
     /// States whether members [sign](Self::signs). All nodes of a network need the same choice. The key
-    /// has format 2 afterwards: its nodes refuse those with format 1, and release 97e3e5a cannot read it.
+    /// has format 2 afterwards: its nodes refuse those with format 1.
     ///
     /// ```
     /// use rs2p_base::NetworkKey;
     ///
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// // What `rs2p network new` creates.
-    /// let key = NetworkKey::generate()?.with_signatures(false);
-    /// assert!(!key.to_text().parse::<NetworkKey>()?.signs());
+    /// // What `rs2p network new --signed` creates.
+    /// let key = NetworkKey::generate()?.with_signatures(true);
+    /// assert!(key.to_text().parse::<NetworkKey>()?.signs());
     /// # Ok(())
     /// # }
     /// ```
@@ -415,7 +415,7 @@ admin 2sei
 
     #[test]
     fn a_key_signs_unless_it_states_that_members_are_trusted() {
-        assert_eq!(NetworkKey::generate().unwrap().kind(), KeyKind::Format1);
+        assert_eq!(NetworkKey::generate().unwrap().kind(), KeyKind::Trusting);
         for (kind, text) in samples() {
             let key: NetworkKey = text.parse().unwrap();
             assert_eq!((key.kind(), key.signs()), (kind, kind != KeyKind::Trusting));

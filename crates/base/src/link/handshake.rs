@@ -38,10 +38,6 @@ impl Capability {
     #[doc(hidden)]
     pub const TREE: Self = Self(0xb4);
 
-    /// The node's dictionary keeps the histories of maps. Only 0.1.3 announces it.
-    #[doc(hidden)]
-    pub const HISTORIES: Self = Self(0xb5);
-
     /// The node's dictionary keeps the entries of maps as records.
     #[doc(hidden)]
     pub const ENTRIES: Self = Self(0xb6);
@@ -51,13 +47,12 @@ impl Capability {
     pub(crate) const TRUSTING_KEY: Self = Self(0xb1);
 
     /// Links and our layers act on these. They are out of the reach of [`new`](Self::new), whose numbers programs may use.
-    const RESERVED: [Self; 7] = [
+    const RESERVED: [Self; 6] = [
         Self::SIGNING_KEY,
         Self::TRUSTING_KEY,
         Self::NO_DIGEST,
         Self::NOTICES,
         Self::TREE,
-        Self::HISTORIES,
         Self::ENTRIES,
     ];
 

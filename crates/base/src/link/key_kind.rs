@@ -9,7 +9,7 @@ use crate::link::handshake::Capability;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KeyKind {
-    /// The key has format 1, which states nothing. Members sign each message, and can run release 97e3e5a.
+    /// The key has format 1, which states nothing. Members sign each message.
     Format1,
     /// Members sign. All of them can verify one signature for a batch of messages.
     Signing,
@@ -18,7 +18,7 @@ pub enum KeyKind {
 }
 
 impl KeyKind {
-    /// The capability that announces the kind. Format 1 has none, since release 97e3e5a announces none.
+    /// The capability that announces the kind. Format 1 has none.
     pub(crate) fn capability(self) -> Option<Capability> {
         match self {
             Self::Format1 => None,

@@ -218,7 +218,9 @@ impl LocalNode {
     }
 
     /// This node's handshake.
-    pub(crate) fn handshake(&self, encoding: IdEncoding, opening: bool) -> Handshake {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn handshake(&self, encoding: IdEncoding, opening: bool) -> Handshake {
         Handshake {
             id: self.id,
             protocol: self.protocol_text.clone(),

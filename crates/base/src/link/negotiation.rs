@@ -11,7 +11,6 @@ use rs2p_wire::{IdEncoding, Message, SubFlag};
 use super::{Link, LinkOutput, LocalNode};
 use crate::link::handshake::{Capability, Handshake};
 use crate::link::key_kind::KeyKind;
-use crate::link::version::{VersionMismatch, announces_versions};
 use crate::machine::CloseReason;
 use crate::node_id::NodeId;
 use rs2p_machine::Time;
@@ -117,12 +116,6 @@ impl Link {
         match reason {
             // The link is established, so the peer has a handshake.
             CloseReason::IdentityChanged => self.end(reason),
-            CloseReason::OtherVersion(mismatch) => self.refuse_version(now, encoding, mismatch),
-            CloseReason::OtherKeyKind { .. } if !announces_versions(handshake) => {
-                let text = "key of format 2: upgrade this node, and copy the key file";
-                self.send_foreign_handshake(now, encoding, text);
-                self.refuse(now, encoding, reason);
-            }
             _ => self.refuse(now, encoding, reason),
         }
     }
@@ -177,26 +170,6 @@ impl Link {
         self.cold.output.push_back(LinkOutput::Established);
         let early = std::mem::take(&mut self.cold.early);
         self.cold.output.extend(early.into_iter().map(LinkOutput::Message));
-    }
-
-    fn refuse_version(&mut self, now: Time, encoding: IdEncoding, mismatch: Box<VersionMismatch>) {
-        if mismatch.release.is_some() {
-            let VersionMismatch { protocol, ours, theirs, .. } = *mismatch;
-            let text =
-                format!("{protocol} version {ours}: upgrade this node from version {theirs}");
-            self.send_foreign_handshake(now, encoding, &text);
-        }
-        self.refuse(now, encoding, CloseReason::OtherVersion(mismatch));
-    }
-
-    /// A peer that announces no versions compares neither versions nor kinds of keys, and would
-    /// take this node for a peer. It is told that this node belongs to another network, whose id it
-    /// shows to its user.
-    fn send_foreign_handshake(&mut self, now: Time, encoding: IdEncoding, text: &str) {
-        let handshake =
-            Handshake { protocol: text.into(), ..self.local.handshake(encoding, false) };
-        self.has_sent_handshake = true;
-        self.queue_handshake(now, &handshake, None);
     }
 
     /// Legacy peers renegotiate only after an error, and py2p then continues with a method that it

@@ -89,10 +89,6 @@ impl ProtocolVersion {
         if !peer.can(Capability::RS2P) {
             return None;
         }
-        if !announces_versions(peer) {
-            let version = (self.unannounced)(peer)?;
-            return Some(Self { version, oldest: version, ..*self });
-        }
         let tag = self.code() >> 16;
         let announced = peer.methods.iter().filter(|code| **code >> 16 == tag).map(|code| {
             let [.., oldest, version] = code.to_be_bytes();
@@ -108,18 +104,27 @@ impl ProtocolVersion {
     /// There is no version that both speak.
     pub fn agree(&self, peer: &Handshake) -> Result<Option<u8>, Box<VersionMismatch>> {
         let Some(theirs) = self.of_peer(peer) else { return Ok(None) };
-        self.common(&theirs).map(Some).ok_or_else(|| {
-            let release = if peer.instance.is_some() { "97e3e5a" } else { "0dac5b3" };
-            Box::new(VersionMismatch {
-                protocol: self.name,
-                ours: self.version,
-                theirs: theirs.version,
-                release: (!announces_versions(peer)).then_some(release),
-                node: peer.id,
-                address: peer.address.clone(),
-                is_setting: self.is_setting,
-            })
-        })
+        let mismatch = || Box::new(self.mismatch(peer, theirs.version));
+        self.common(&theirs).map(Some).ok_or_else(mismatch)
+    }
+
+    /// The reason to refuse a peer that runs a release before 0.1.4, which no version shows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn outdated(&self, peer: &Handshake) -> Box<VersionMismatch> {
+        Box::new(VersionMismatch { is_outdated: true, ..self.mismatch(peer, self.oldest) })
+    }
+
+    fn mismatch(&self, peer: &Handshake, theirs: u8) -> VersionMismatch {
+        VersionMismatch {
+            protocol: self.name,
+            ours: self.version,
+            theirs,
+            is_outdated: false,
+            node: peer.id,
+            address: peer.address.clone(),
+            is_setting: self.is_setting,
+        }
     }
 
     fn common(&self, other: &Self) -> Option<u8> {
@@ -140,8 +145,8 @@ pub struct VersionMismatch {
     pub ours: u8,
     /// The other node's version.
     pub theirs: u8,
-    /// The other node's release of rs2p, if it is one that announces no versions.
-    pub release: Option<&'static str>,
+    /// Whether the other node runs rs2p 0.1.3 or earlier. It has to be upgraded to 0.1.4 first.
+    pub is_outdated: bool,
     /// The other node's id.
     pub node: NodeId,
     /// The other node's address, if known.
@@ -152,7 +157,7 @@ pub struct VersionMismatch {
 
 impl fmt::Display for VersionMismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { protocol, ours, theirs, release, node, address, is_setting } = self;
+        let Self { protocol, ours, theirs, is_outdated, node, address, is_setting } = self;
         match address {
             Some(address) => write!(f, "the node at {address}")?,
             None => write!(f, "the node {node}")?,
@@ -165,17 +170,19 @@ impl fmt::Display for VersionMismatch {
                 " has {protocol} {theirs}, and this node has it {ours}: use the same on all nodes"
             );
         }
-        write!(f, " speaks {protocol} version {theirs}")?;
-        if let Some(release) = release {
-            write!(f, " (rs2p {release})")?;
+        if *is_outdated {
+            return f.write_str(
+                " runs rs2p 0.1.3 or earlier: upgrade all nodes to 0.1.4 first, or stop them all \
+                 and start them with this release",
+            );
         }
         let older = if theirs < ours { "that" } else { "this" };
-        write!(f, ", and this node {protocol} version {ours}: upgrade {older} node")
+        write!(
+            f,
+            " speaks {protocol} version {theirs}, and this node {protocol} version {ours}: \
+             upgrade {older} node"
+        )
     }
 }
 
 impl std::error::Error for VersionMismatch {}
-
-pub(super) fn announces_versions(peer: &Handshake) -> bool {
-    peer.methods.iter().any(|code| ProtocolVersion::CODES.contains(code))
-}

@@ -40,8 +40,8 @@ pub(super) enum ControlMessage {
     Summary(Vec<u64>),
     /// These broadcasts exist.
     Heads(Vec<Head>),
-    /// The sender wants an offer of the broadcasts that were written since this time, but before this link.
-    Recall(Time),
+    /// The sender wants an offer of the broadcasts that are older than this link.
+    Recall,
 }
 
 /// The ids in one offer.
@@ -87,7 +87,7 @@ impl ControlMessage {
             REQUEST => Self::Request(read_list(list?, Self::MAX_ITEMS, u64::from_be_bytes)?),
             SUMMARY => Self::Summary(read_list(list?, MAX_HASHES, u64::from_be_bytes)?),
             HEADS => Self::Heads(read_list(list?, Self::MAX_ITEMS, read_head)?),
-            RECALL => Self::Recall(Time::from_millis(number(1)?)),
+            RECALL => Self::Recall,
             _ => return None,
         })
     }
@@ -110,7 +110,7 @@ impl ControlMessage {
     /// Whether [`read`](Self::read) accepts the length of the message's list, if it has one.
     fn has_valid_length(&self) -> bool {
         let (length, most) = match self {
-            Self::TreeState(_) | Self::Recall(_) => return true,
+            Self::TreeState(_) | Self::Recall => return true,
             Self::Offer(batch) => (batch.ids.len(), Self::MAX_ITEMS),
             Self::Request(places) => (places.len(), Self::MAX_ITEMS),
             Self::Summary(hashes) => (hashes.len(), MAX_HASHES),
@@ -138,7 +138,8 @@ impl ControlMessage {
                 let fields = Vec::from_iter(heads.iter().flat_map(head_fields));
                 (vec![HEADS], to_bytes(&fields))
             }
-            Self::Recall(since) => (vec![RECALL, since.as_millis()], Vec::new()),
+            // Version 1 of the mesh demands a time from which on it offers.
+            Self::Recall => (vec![RECALL, 0], Vec::new()),
         }
     }
 }
@@ -162,8 +163,10 @@ fn tree_state_packets(state: &TreeState) -> Vec<u64> {
     ]
 }
 
-fn head_fields(Head { series, first, last }: &Head) -> [u64; 5] {
-    [series.0, first.number, first.written.as_millis(), last.number, last.written.as_millis()]
+/// A head names a range, of which only the end counts.
+fn head_fields(Head { series, last }: &Head) -> [u64; 5] {
+    let (number, written) = (last.number, last.written.as_millis());
+    [series.0, number, written, number, written]
 }
 
 fn to_bytes(numbers: &[u64]) -> Vec<u8> {
@@ -189,9 +192,8 @@ fn read_offered_id([high, low, id @ ..]: [u8; 18]) -> (u16, Prefix) {
 
 fn read_head(bytes: [u8; 40]) -> Head {
     let field = |index: usize| u64::from_be_bytes(bytes.as_chunks().0[index]);
-    let mark =
-        |at| Mark { number: field(at).min(MAX_NUMBER), written: Time::from_millis(field(at + 1)) };
-    Head { series: Series(field(0)), first: mark(1), last: mark(3) }
+    let last = Mark { number: field(3).min(MAX_NUMBER), written: Time::from_millis(field(4)) };
+    Head { series: Series(field(0)), last }
 }
 
 #[cfg(test)]
@@ -212,8 +214,8 @@ mod tests {
     fn notices_have_these_bytes() {
         let position = Position { root: (Time::from_millis(7), 6), distance: 5 };
         let mark = |number| Mark { number, written: Time::from_millis(number + 1) };
-        let head = Head { series: Series(1), first: mark(2), last: mark(4) };
-        let fields = [1_u64, 2, 3, 4, 5].map(u64::to_be_bytes).concat();
+        let head = Head { series: Series(1), last: mark(4) };
+        let fields = [1_u64, 4, 5, 4, 5].map(u64::to_be_bytes).concat();
         let golden: [(ControlMessage, &[u8]); 7] = [
             (ControlMessage::TreeState(None), b"#\x08"),
             (
@@ -236,7 +238,7 @@ mod tests {
             (ControlMessage::Request(vec![4]), b"#\x0a\xc4\x08\0\0\0\0\0\0\0\x04"),
             (ControlMessage::Summary(vec![4]), b"#\x0b\xc4\x08\0\0\0\0\0\0\0\x04"),
             (ControlMessage::Heads(vec![head]), &[b"#\x0c\xc4\x28", &fields[..]].concat()),
-            (ControlMessage::Recall(Time::from_millis(7)), b"#\x0d\x07"),
+            (ControlMessage::Recall, b"#\x0d\x00"),
         ];
         for (control, bytes) in golden {
             let message = message(&control);

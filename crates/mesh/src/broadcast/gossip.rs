@@ -190,8 +190,7 @@ impl Gossip {
         message: Message,
         number: Option<Number>,
     ) {
-        let written = number.map(|number| number.mark.written);
-        self.unoffered += self.recent.push(now, message, written);
+        self.unoffered += self.recent.push(now, message, number.is_some());
         // In a burst, a broadcast could be evicted before a link has its turn.
         if self.unoffered >= OFFER_AFTER {
             self.unoffered = 0;
@@ -239,8 +238,8 @@ impl Gossip {
             ControlMessage::Request(places) => self.on_request(cx, now, link, &places),
             ControlMessage::Summary(summary) => self.on_summary(cx, now, link, summary),
             ControlMessage::Heads(heads) => self.on_heads(cx, now, link, &heads),
-            ControlMessage::Recall(since) => with_offering(&mut self.offerings, link, |offering| {
-                offering.on_recall(&self.recent, since);
+            ControlMessage::Recall => with_offering(&mut self.offerings, link, |offering| {
+                offering.on_recall(&self.recent);
                 offering.offer_ids(cx, now, link, &self.recent);
             }),
         }
@@ -327,7 +326,7 @@ impl Gossip {
         for link in self.tree.peer_links() {
             if let Err(index) = self.recalled.binary_search(&link) {
                 self.recalled.insert(index, link);
-                ControlMessage::Recall(Time::default()).send(cx, now, link);
+                ControlMessage::Recall.send(cx, now, link);
             }
         }
     }

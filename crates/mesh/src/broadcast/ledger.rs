@@ -46,19 +46,16 @@ pub(super) struct Ledger {
     forgotten: Time,
 }
 
-/// The first and the last broadcast of a series that a node knows of.
+/// The last broadcast of a series that a node knows of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) series: Series,
-    pub(super) first: Mark,
     pub(super) last: Mark,
 }
 
 /// What a node knows of one series.
 #[derive(Debug, Default)]
 struct SeriesState {
-    /// Only nodes of 0.1.3 read it.
-    first: Mark,
     /// The highest number that is known to exist.
     last: Mark,
     /// The highest number that has arrived, or that precedes the node's start. Numbers up to it are copies unless they are in a gap.
@@ -150,7 +147,7 @@ impl Ledger {
     }
 
     /// Learns of the broadcasts that a peer's head names, if it is credible.
-    pub(super) fn on_head(&mut self, times: Times, Head { series, first, last }: Head) {
+    pub(super) fn on_head(&mut self, times: Times, Head { series, last }: Head) {
         let is_credible = match self.series.get(&series) {
             // A false head would return from each peer that still believes it.
             Some(known) if known.was_refuted && last.written > times.network + CURRENT => false,
@@ -158,9 +155,8 @@ impl Ledger {
             // The numbers of a forgotten series would all count as missed.
             None => last.written >= self.forgotten,
         };
-        if is_credible && first.number <= last.number {
+        if is_credible {
             self.learn(times, series, last);
-            self.learn(times, series, first);
         }
     }
 
@@ -211,7 +207,7 @@ impl Ledger {
     /// The series that have grown since the ledger had this version.
     pub(super) fn heads_since(&self, version: u64) -> impl Iterator<Item = Head> {
         let newer = self.series.iter().filter(move |(_, known)| known.version > version);
-        newer.map(|(series, known)| Head { series: *series, first: known.first, last: known.last })
+        newer.map(|(series, known)| Head { series: *series, last: known.last })
     }
 
     /// Hashes of the last numbers, from which a peer finds the heads that can differ. There is at least one.
@@ -243,13 +239,7 @@ impl Ledger {
         if !self.knows(series) {
             self.make_room(times);
         }
-        let known = self
-            .series
-            .entry(series)
-            .or_insert(SeriesState { first: mark, ..SeriesState::default() });
-        if mark.number < known.first.number {
-            known.first = mark;
-        }
+        let known = self.series.entry(series).or_default();
         if mark.number > known.last.number {
             let added = known.last.number + 1..mark.number + 1;
             self.version += 1;

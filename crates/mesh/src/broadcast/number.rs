@@ -31,8 +31,6 @@ pub(super) struct Number {
     /// The end of the author's id. Another author could choose a life with the same series, but not this as well.
     pub(super) author: u64,
     life: u32,
-    /// Milliseconds since the previous broadcast of the series, for nodes of 0.1.3.
-    pause: u32,
 }
 
 impl Number {
@@ -42,7 +40,7 @@ impl Number {
     /// What precedes the first broadcast of an author.
     pub(super) fn zero(sender: &[u8], life: u32) -> Self {
         let author = sender.last_chunk().map_or(0, |end| u64::from_be_bytes(*end));
-        Self { series: Series::of(sender, life), mark: Mark::default(), author, life, pause: 0 }
+        Self { series: Series::of(sender, life), mark: Mark::default(), author, life }
     }
 
     /// The number of the author's next broadcast. A time that has gone back begins a new series.
@@ -52,31 +50,25 @@ impl Number {
             true => Self::zero(sender, self.life.wrapping_add(written.as_millis() as u32 | 1)),
             false => self,
         };
-        let pause = written.as_millis() - last.mark.written.as_millis();
         let mark = Mark { number: last.mark.number + 1, written };
-        Self { mark, pause: u32::try_from(pause).unwrap_or(u32::MAX), ..last }
+        Self { mark, ..last }
     }
 
     pub(super) fn read(message: &Message, limits: &Limits) -> Option<Self> {
         let Element::Ext(kind, bytes) = message.trailer(limits)? else { return None };
         let bits = u128::from_be_bytes(bytes.try_into().ok()?);
         let (life, number) = ((bits >> 96) as u32, (bits >> 48) as u64 & MAX_NUMBER);
-        let (millis, pause) = ((bits >> 32) as u16, bits as u32);
+        let millis = (bits >> 32) as u16;
         let written = message.time().checked_mul(1_000)?.checked_add(millis.into())?;
         let mark = Mark { number, written: Time::from_millis(written) };
-        (kind as u8 == Self::TYPE).then(|| Self {
-            mark,
-            pause,
-            ..Self::zero(message.sender(), life)
-        })
+        (kind as u8 == Self::TYPE).then(|| Self { mark, ..Self::zero(message.sender(), life) })
     }
 
-    /// The trailer of a message that is dated in the second of this number.
+    /// The trailer of a message that is dated in the second of this number. Its last four bytes are unused.
     pub(super) fn trailer(self) -> [u8; 18] {
         let bits = u128::from(self.life) << 96
             | u128::from(self.mark.number) << 48
-            | u128::from(self.mark.written.as_millis() % 1_000) << 32
-            | u128::from(self.pause);
+            | u128::from(self.mark.written.as_millis() % 1_000) << 32;
         let mut trailer = [0; 18];
         trailer[..2].copy_from_slice(&[0xd8, Self::TYPE]);
         trailer[2..].copy_from_slice(&bits.to_be_bytes());
@@ -109,7 +101,7 @@ mod tests {
     #[test]
     fn a_number_has_these_bytes() {
         let (number, limits) = (number_after(&[7_001, 7_005]), Limits::default());
-        assert_eq!(&number.trailer(), b"\xd8N\0\0\0\x09\0\0\0\0\0\x02\0\x05\0\0\0\x04");
+        assert_eq!(&number.trailer(), b"\xd8N\0\0\0\x09\0\0\0\0\0\x02\0\x05\0\0\0\0");
         let (kind, encoding, trailer) = (MainFlag::Broadcast, IdEncoding::Bin, number.trailer());
         let message =
             Message::encode_with_trailer(kind, encoding, AUTHOR, 7, &[0.into()], &trailer, &limits);

@@ -89,12 +89,12 @@ impl Offering {
     }
 
     /// Owes the peer the ids of the numbered broadcasts that are older than the link, ahead of all others.
-    pub(super) fn on_recall(&mut self, recent: &Recent, since: Time) {
+    pub(super) fn on_recall(&mut self, recent: &Recent) {
         // Only the first recall on a link is answered.
         let end = std::mem::take(&mut self.recallable);
         let mut earlier = Places::default();
         for place in recent.places().start..end {
-            if recent.get(place).is_some_and(|kept| kept.written >= Some(since)) {
+            if recent.get(place).is_some_and(|kept| kept.is_numbered) {
                 earlier.push(place);
             }
         }

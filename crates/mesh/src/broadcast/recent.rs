@@ -20,8 +20,8 @@ pub(super) struct Recent {
 #[derive(Debug)]
 pub(super) struct Kept {
     pub(super) message: Message,
-    /// The time in its number, if it has one.
-    pub(super) written: Option<Time>,
+    /// Whether it has a number, which the broadcasts of legacy peers lack.
+    pub(super) is_numbered: bool,
     arrived: Time,
 }
 
@@ -48,11 +48,11 @@ impl Recent {
     }
 
     /// Keeps a broadcast, and returns its weight.
-    pub(super) fn push(&mut self, now: Time, message: Message, written: Option<Time>) -> usize {
+    pub(super) fn push(&mut self, now: Time, message: Message, is_numbered: bool) -> usize {
         while self.weight > Self::MAX_WEIGHT {
             self.drop_oldest();
         }
-        let kept = Kept { message, written, arrived: now };
+        let kept = Kept { message, is_numbered, arrived: now };
         let weight = kept.weight();
         self.weight += weight;
         self.kept.push_back(kept);
@@ -77,7 +77,7 @@ impl Recent {
         own
     }
 
-    /// Drops what is older than the window of the seen cache: a node of 0.1.3 would no longer accept it.
+    /// Drops what is older than the window of the seen cache.
     pub(super) fn expire(&mut self, now: Time) {
         while self.kept.front().is_some_and(|kept| kept.arrived + SeenCache::WINDOW <= now) {
             self.drop_oldest();

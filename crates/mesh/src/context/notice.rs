@@ -8,8 +8,8 @@ use crate::messages::{NOTICE, payload, read_listed};
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Notice {
-    /// The sender has accepted the receiver as a peer, and has these seeds. From 0.1.4 on, the time of its clock follows.
-    Welcome(Vec<SeedKey>, Option<Time>),
+    /// The sender has accepted the receiver as a peer, has these seeds, and its clock shows this time.
+    Welcome(Vec<SeedKey>, Time),
     /// A node is a peer of this seed, or offers to dial it. That node's time identifies copies.
     Seed(SeedKey, Ticket, Time),
     /// The sender closes the link once all that is queued on it has arrived.
@@ -46,10 +46,10 @@ impl Notice {
         link.peer().is_some_and(|peer| peer.can(Capability::NOTICES))
     }
 
-    /// Whether it is a report of lost broadcasts, which only nodes without trees send and read.
-    pub(crate) fn is_retired(message: &Message, limits: &Limits) -> bool {
+    /// Whether a message is a welcome without a clock, as 0.1.3 sends it.
+    pub(crate) fn is_outdated_welcome(message: &Message, limits: &Limits) -> bool {
         let kind = || message.elements(limits).ok()?.nth(1)?.as_u64();
-        matches!(kind(), Some(2 | 7))
+        message.sub_flag() == Some(NOTICE) && message.payload_len() == 3 && kind() == Some(0)
     }
 
     /// Returns `None` for an invalid notice, and for one of another kind.
@@ -58,7 +58,7 @@ impl Notice {
         Some(match packets.nth(1)?.as_u64()? {
             0 => {
                 let (keys, _) = packets.next()?.text_bytes()?.as_chunks();
-                let sent = packets.next().and_then(|time| time.as_u64()).map(Time::from_millis);
+                let sent = Time::from_millis(packets.next()?.as_u64()?);
                 Self::Welcome(keys.iter().take(Self::MAX_SEEDS).copied().collect(), sent)
             }
             1 => {
@@ -93,8 +93,7 @@ impl Notice {
     fn packets(&self) -> Vec<Value> {
         match self {
             Self::Welcome(keys, sent) => {
-                let sent = sent.map(|time| time.as_millis().into());
-                [0.into(), Value::Binary(keys.concat())].into_iter().chain(sent).collect()
+                vec![0.into(), Value::Binary(keys.concat()), sent.as_millis().into()]
             }
             Self::Keep => vec![14.into()],
             Self::Kept => vec![15.into()],
@@ -125,8 +124,8 @@ mod tests {
     fn notices_have_these_bytes() {
         let found = Notice::Found("1.2.3.4:5".parse().unwrap(), "2sei".parse().unwrap());
         let golden: [(Notice, &[u8]); 9] = [
-            (Notice::Welcome(vec![*b"seed key"], None), b"#\x00\xc4\x08seed key"),
-            (Notice::Welcome(Vec::new(), Some(Time::from_millis(7))), b"#\x00\xc4\x00\x07"),
+            (Notice::Welcome(vec![*b"seed key"], Time::default()), b"#\x00\xc4\x08seed key\x00"),
+            (Notice::Welcome(Vec::new(), Time::from_millis(7)), b"#\x00\xc4\x00\x07"),
             (Notice::Keep, b"#\x0e"),
             (Notice::Kept, b"#\x0f"),
             (
@@ -148,7 +147,7 @@ mod tests {
     #[test]
     fn lists_are_read_up_to_their_limits() {
         let read = |notice| Notice::read(&message(&notice), &Limits::default());
-        let welcome = |count| Notice::Welcome(vec![[1; 8]; count], None);
+        let welcome = |count| Notice::Welcome(vec![[1; 8]; count], Time::default());
         assert_eq!(read(welcome(1_000)), Some(welcome(Notice::MAX_SEEDS)));
     }
 }

@@ -15,7 +15,7 @@ impl Mesh {
         self.membership.is_link_steady(peer)
     }
 
-    /// A time that a peer's clock shows no later than this node's shows `time`. `None` for an earlier release.
+    /// A time that a peer's clock shows no later than this node's shows `time`. `None` for a legacy peer.
     pub(crate) fn time_of_peer(&self, peer: NodeId, time: Time) -> Option<Time> {
         let clock = self.membership.clock_of(peer)?;
         let elapsed: Duration = time.since(clock.arrived);

@@ -1,16 +1,16 @@
 //! Holds back the results of calls until a new peer has accepted this node.
 //!
 //! A node that is full, or has banned this one, completes the handshake and then closes the link
-//! unread. A peer shows its acceptance by a [welcome](Notice::Welcome). One that sends no notices
-//! shows it by the answer to a probe. Legacy peers refuse no node.
+//! unread. A peer shows its acceptance by a [welcome](crate::context::notice::Notice::Welcome), or by the answer
+//! to a probe. Legacy peers refuse no node.
 
 use std::time::Duration;
 
-use rs2p_base::{CloseReason, Fanout, LinkId, NodeId, RequestId, Time};
+use rs2p_base::{CloseReason, Fanout, Link, LinkId, NodeId, RequestId, Time};
 use rs2p_wire::{Message, MessageId};
 
 use super::{Call, Membership};
-use crate::context::notice::{Notice, SeedKey};
+use crate::context::notice::SeedKey;
 use crate::context::{Cx, Timer};
 use crate::error::{ConnectError, DeliverError};
 use crate::event::MeshEvent;
@@ -41,21 +41,14 @@ impl Membership {
         peer: NodeId,
         calls: Vec<Call>,
     ) {
-        let via = cx.links.get(link).filter(|via| via.is_rs2p());
-        let via = match via {
-            Some(via) if !self.accepted_by.contains_key(&peer) => via,
-            _ => return self.connect_done(cx, calls, &Ok(peer)),
-        };
-        let welcomes = Notice::is_read_by(via);
+        if !cx.links.get(link).is_some_and(Link::is_rs2p) || self.accepted_by.contains_key(&peer) {
+            return self.connect_done(cx, calls, &Ok(peer));
+        }
         let (calls, others): (Vec<_>, _) = calls.into_iter().partition(|call| call.node.is_none());
         self.connect_done(cx, others, &Ok(peer));
-        let is_probed = !welcomes && !calls.is_empty();
-        if is_probed {
-            self.send_probe(cx, now, link, PROBE, false);
-        }
         self.admissions.insert(
             link,
-            Admission { peer, calls, sent: Vec::new(), is_probed, has_listed: false },
+            Admission { peer, calls, sent: Vec::new(), is_probed: false, has_listed: false },
         );
         cx.timers.set(Timer::Admission(link), Some(now + ACCEPTED_AFTER));
     }

@@ -51,11 +51,12 @@ impl Membership {
         })
     }
 
+    /// Whether a peer is a steady one of rs2p. A legacy peer sends no welcome.
     pub(crate) fn relays_answers(&self, id: NodeId) -> bool {
-        self.clock_of(id).is_some() && self.is_link_steady(id)
+        self.clocks.contains_key(&id) && self.is_link_steady(id)
     }
 
-    /// `None` for a peer before 0.1.4, which knows neither `Keep` nor relayed answers.
+    /// `None` until the welcome of the peer has arrived.
     pub(crate) fn clock_of(&self, id: NodeId) -> Option<PeerClock> {
         self.clocks.get(&id).copied()
     }
@@ -68,9 +69,8 @@ impl Membership {
     }
 
     pub(crate) fn on_drain(&mut self, cx: &mut Cx, now: Time, id: NodeId, link: LinkId) {
-        let reads_keep = self.clocks.contains_key(&id);
         let answer = match self.peers.get_mut(&id) {
-            Some(peer) if peer.link != link || !reads_keep => Notice::Drained,
+            Some(peer) if peer.link != link => Notice::Drained,
             Some(peer) if peer.needed_until > now => Notice::Keep,
             Some(peer) => {
                 peer.consent = Consent::Given;

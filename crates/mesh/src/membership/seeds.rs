@@ -103,7 +103,7 @@ impl Membership {
     }
 
     pub(super) fn welcome(&self, now: Time) -> Notice {
-        Notice::Welcome(self.seeds.iter().map(|seed| seed.key).collect(), Some(now))
+        Notice::Welcome(self.seeds.iter().map(|seed| seed.key).collect(), now)
     }
 
     pub(crate) fn on_seeds_due(&mut self, cx: &mut Cx, now: Time) {

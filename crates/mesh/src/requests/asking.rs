@@ -29,7 +29,7 @@ struct Pending {
 
 #[derive(Debug)]
 enum Asked {
-    /// `is_bound` once it is on a connection whose end fails it. A node of 0.1.3 would dial the asker instead.
+    /// `is_bound` once it is on a connection whose end fails it.
     One {
         node: NodeId,
         is_bound: bool,
@@ -105,7 +105,7 @@ impl Asking {
         match (result, self.pending.get_mut(&number)) {
             (Err(error), Some(_)) => self.end(cx, number, to, Err(RequestError::NotSent(error))),
             (Ok(()), Some(Pending { asked: Asked::One { is_bound, .. }, .. })) => {
-                *is_bound = cx.mesh.time_of_peer(to, cx.now).is_some();
+                *is_bound = true;
                 if cx.timer(Timer::Keep).is_none() {
                     cx.set_timer(Timer::Keep, KEPT_FOR / 2);
                 }

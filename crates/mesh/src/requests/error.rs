@@ -17,7 +17,7 @@ pub enum RequestError {
     /// The request was not sent, so no handler has run.
     #[error(transparent)]
     NotSent(MeshError),
-    /// No answer has arrived in time. The handler may have run. It does not start later, except on a node of 0.1.3.
+    /// No answer has arrived in time. The handler may have run. It does not start later.
     #[error("no answer within {0:?}: the node is slow or offline, or its program has no services")]
     Timeout(Duration),
     /// The node does not serve this name.

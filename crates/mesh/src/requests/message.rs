@@ -14,7 +14,6 @@ pub(super) enum Message {
     Answer(Answer),
 }
 
-/// A node of 0.1.3 sends and reads only the fields up to the value.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Request {
     pub(super) number: u64,
@@ -35,7 +34,7 @@ pub(super) struct Request {
 pub(super) struct Answer {
     pub(super) number: u64,
     pub(super) result: Result<Value, Refusal>,
-    /// The time of its author's clock. A node of 0.1.3 sends none.
+    /// The time of its author's clock. A relay that reports a lost answer does not know it.
     pub(super) sent: Option<Time>,
 }
 
@@ -172,7 +171,7 @@ const ANSWER: u64 = 1;
 const REFUSAL: u64 = 2;
 /// Makes the mesh open a connection. The receiver ignores it.
 pub(super) const CONNECT: u64 = 3;
-/// A request for one node that travels as a broadcast. Nodes of 0.1.3 would all run a plain one.
+/// A request for one node that travels as a broadcast.
 const REPEAT: u64 = 5;
 
 const NO_HANDLER: u64 = 0;
@@ -195,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn times_and_routes_follow_the_packets_that_every_release_reads() {
+    fn times_and_routes_follow_the_value() {
         let (start_by, written) = (Some(Time::from_millis(2)), Some(Time::from_millis(3)));
         let to_all = Request { written, relayed_up_to: 4, ..request() };
         let only = Some(NodeId::from_bytes([0x11; 48]));

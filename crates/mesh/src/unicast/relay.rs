@@ -71,7 +71,7 @@ impl Relay {
         let link = peer.and_then(|peer| membership.peers().link_to(peer));
         let mut try_send = |payload: &[Value], needs_room: bool| {
             let Some(link) = link else {
-                // The route has ended, or leads through an earlier release.
+                // The route has ended, or leads through a legacy peer.
                 let peers = membership.peers();
                 return broadcast.send(cx, peers, now, MainFlag::Broadcast, payload).is_ok();
             };

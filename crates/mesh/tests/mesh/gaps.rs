@@ -235,8 +235,11 @@ fn a_replay_reaches_neither_an_earlier_receiver_nor_a_newcomer() {
         for (replayer, node) in [(8, 2), (9, 3)] {
             net.add_old(replayer, IdEncoding::Bin);
             if knows_trees {
-                net.old_mut(replayer).handshake.capabilities =
-                    [Capability::RS2P, Capability::NOTICES, Capability::TREE].into();
+                net.old_mut(replayer).run_rs2p(&[
+                    Capability::RS2P,
+                    Capability::NOTICES,
+                    Capability::TREE,
+                ]);
             }
             net.dial_by_old(replayer, node);
             net.run_for(1_000);

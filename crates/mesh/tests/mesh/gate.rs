@@ -170,7 +170,7 @@ fn an_rs2p_peer_that_sends_what_is_no_message_is_disconnected_and_a_legacy_peer_
         let mut net = with_old_peers([(3, IdEncoding::Bin)]);
         net.add_old(2, IdEncoding::Bin);
         if kind == PeerKind::Rs2p {
-            net.old_mut(2).handshake.capabilities = [rs2p_base::Capability::RS2P].into();
+            net.old_mut(2).run_rs2p(&[rs2p_base::Capability::RS2P]);
         }
         net.dial_by_old(2, 1);
         net.run_for(100);

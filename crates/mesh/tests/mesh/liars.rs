@@ -26,8 +26,7 @@ fn among(last: u8) -> Net {
 
 fn join(net: &mut Net, number: u8) {
     net.add_old(number, IdEncoding::Bin);
-    net.old_mut(number).handshake.capabilities =
-        [Capability::RS2P, Capability::NOTICES, Capability::TREE].into();
+    net.old_mut(number).run_rs2p(&[Capability::RS2P, Capability::NOTICES, Capability::TREE]);
     net.dial_by_old(number, 1);
     net.run_for(1_000);
     send(net, number, TREE_STATE, [1, 1, number, 0, 0].map(Value::from).into());

@@ -25,6 +25,7 @@ mod other_nodes;
 mod peers;
 mod queue;
 mod recorded;
+mod releases;
 mod reply;
 mod revocations;
 mod seeds;

@@ -9,7 +9,6 @@ use crate::mesh::seeded;
 const NOTICE: u8 = 0x23;
 const WELCOME: u8 = 0;
 const SEED: u8 = 1;
-const GAP: u8 = 2;
 
 /// Node 1 between the scripted peers 2 and 3, and the key of their absent seed.
 fn relay() -> (Net, Value) {
@@ -19,12 +18,12 @@ fn relay() -> (Net, Value) {
     net.add(1, config);
     for number in [2, 3] {
         net.add_old(number, IdEncoding::Bin);
-        net.old_mut(number).handshake.capabilities = [Capability::RS2P, Capability::NOTICES].into();
+        net.old_mut(number).run_rs2p(&[Capability::RS2P, Capability::NOTICES]);
         net.dial_by_old(number, 1);
     }
     net.run_for(1_000);
     let key = received(&net, 3, WELCOME)[0][0].clone();
-    send(&mut net, 3, WELCOME, vec![key.clone()]);
+    send(&mut net, 3, WELCOME, vec![key.clone(), 0.into()]);
     net.run_for(100);
     (net, key)
 }
@@ -62,13 +61,4 @@ fn a_round_passes_on_few_offers_and_still_the_report() {
     net.run_for(1_000);
     let tickets = received(&net, 3, SEED).into_iter().filter_map(|it| it[1].as_u64());
     assert_eq!(Vec::from_iter(tickets), [99, 98, 97, 96, 95, 94, 93, 92, 0]);
-}
-
-#[test]
-fn a_list_of_missed_broadcasts_from_a_node_without_trees_is_ignored() {
-    let (mut net, _) = relay();
-    send(&mut net, 2, GAP, vec![1.into(), Value::Binary(vec![1; 24])]);
-    net.run_for(20_000);
-    assert_eq!(net.mesh(1).status(net.now).counts.malformed, 0);
-    assert!(received(&net, 3, GAP).is_empty());
 }

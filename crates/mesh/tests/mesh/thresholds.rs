@@ -99,8 +99,7 @@ fn among(last: u8, config: MeshConfig) -> Net {
 
 fn join(net: &mut Net, number: u8) {
     net.add_old(number, IdEncoding::Bin);
-    net.old_mut(number).handshake.capabilities =
-        [Capability::RS2P, Capability::NOTICES, Capability::TREE].into();
+    net.old_mut(number).run_rs2p(&[Capability::RS2P, Capability::NOTICES, Capability::TREE]);
     net.dial_by_old(number, 1);
     net.run_for(100);
     send(net, number, STANCE, [1, 1, number, 0, 0].map(Value::from).into());
@@ -282,7 +281,7 @@ fn a_round_trip_counts_at_most_a_second_towards_the_distance_from_the_root() {
         net.add(1, quiet(passive()));
         join(&mut net, 2);
         net.run_for(delay);
-        send(&mut net, 2, WELCOME, vec![Value::Binary(Vec::new())]);
+        send(&mut net, 2, WELCOME, vec![Value::Binary(Vec::new()), 0.into()]);
         net.run_for(10_000);
         let distance = received(&net, 2, STANCE).pop().unwrap()[2].as_u64().unwrap();
         assert!(distances.contains(&distance), "{distance}");
@@ -347,7 +346,7 @@ fn a_peer_that_neither_accepts_nor_refuses_counts_as_connected_after_four_second
     let mut net = Net::new();
     net.add(1, passive());
     net.add_old(2, IdEncoding::Bin);
-    net.old_mut(2).handshake.capabilities = [Capability::RS2P].into();
+    net.old_mut(2).run_rs2p(&[Capability::RS2P]);
     let request = net.call(1, |mesh, now| mesh.connect(now, address(2)));
     net.run_for(4_000);
     assert!(net.connected(1, request).is_none());
@@ -449,7 +448,7 @@ fn nodes_with_more_than_32_seeds_choose_the_same_ones_in_any_order() {
 fn a_ticket_is_known_as_a_copy_for_32_rounds() {
     let mut net = among(3, seeded(&[9]));
     let key = received(&net, 3, WELCOME)[0][0].clone();
-    send(&mut net, 3, WELCOME, vec![key.clone()]);
+    send(&mut net, 3, WELCOME, vec![key.clone(), 0.into()]);
     for drawn in (1..=33).chain([2, 1]) {
         send(&mut net, 2, SEED, vec![key.clone(), 0.into(), drawn.into()]);
         net.run_for(5_000);

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use rs2p_base::{Handshake, ProtocolVersion};
+use rs2p_base::ProtocolVersion;
 use rs2p_mesh::{
-    CloseReason, ConnectError, Context, Limits, MeshEvent, MeshInit, MeshNode, NodeEvent, Protocol,
+    CloseReason, ConnectError, Context, Mesh, MeshEvent, MeshInit, MeshNode, NodeEvent, Protocol,
     Protocols, Received,
 };
 use rs2p_simnet::{Network, NodeInit, Sim, TestBench};
-use rs2p_testkit::{Peer, PeerKind, Recording, START, address};
+use rs2p_testkit::{Peer, PeerKind, START, address};
 
 /// Speaks the versions from `OLDEST` to `VERSION`, and knows which one it has in common with its peer.
 #[derive(Default)]
@@ -46,7 +46,8 @@ fn bench() -> (TestBench<MeshNode<Talk<3, 3>>>, MeshInit) {
 /// A peer that speaks this version alone.
 fn peer(number: u8, version: u8, init: &MeshInit) -> Peer {
     let mut peer = Peer::new(number, PeerKind::Rs2p, &init.network);
-    peer.handshake.methods = [ProtocolVersion::new("talk", version).code()].into();
+    peer.handshake.methods =
+        [Peer::MESH, ProtocolVersion::new("talk", version)].map(|it| it.code()).into();
     peer
 }
 
@@ -57,9 +58,11 @@ fn reports<E>(events: &[NodeEvent<E>]) -> usize {
 #[test]
 fn the_number_of_a_version_is_that_of_the_documentation() {
     let page = include_str!("../../../../docs/protocol/handshake.md");
-    for (name, version) in [("mesh", 1), ("sync", 2), ("chord", 3)] {
-        let code = format!("`{:#x}`", ProtocolVersion::new(name, version).code());
-        assert!(page.contains(&code), "{name}: {code}");
+    for version in
+        [Mesh::VERSION, ProtocolVersion::new("sync", 2), ProtocolVersion::new("chord", 3)]
+    {
+        let code = format!("`{:#x}`", version.code());
+        assert!(page.contains(&code), "{}: {code}", version.name());
     }
 }
 
@@ -159,17 +162,6 @@ fn many_refused_nodes_fill_neither_the_status_nor_the_log_and_are_forgotten() {
 }
 
 #[test]
-fn a_node_without_announcements_has_version_1_and_is_told_why_it_is_refused() {
-    let (mut bench, init) = bench();
-    let link = bench.open(address(2));
-    bench.send(link, Peer::new(2, PeerKind::Rs2p, &init.network).greeting(START));
-    assert!(matches!(bench.close_reason(link), Some(CloseReason::OtherVersion(_))));
-    let [answer] = &bench.take_received(link)[..] else { panic!("one handshake") };
-    let answer = Handshake::decode(answer.message(), &Limits::default()).unwrap();
-    assert_eq!(&*answer.protocol, "talk version 3: upgrade this node from version 1");
-}
-
-#[test]
 fn legacy_peers_are_never_refused_for_a_version() {
     let (mut bench, init) = bench();
     for (number, kind) in (2..).zip(PeerKind::LEGACY) {
@@ -177,22 +169,4 @@ fn legacy_peers_are_never_refused_for_a_version() {
         bench.send(link, Peer::new(number, kind, &init.network).greeting(START));
     }
     assert_eq!(bench.machine().mesh().peer_count(), 2);
-}
-
-#[test]
-fn a_plain_mesh_receives_the_messages_of_every_release() {
-    for release in ["0dac5b3", "97e3e5a"] {
-        for role in Recording::ROLES {
-            let recording = Recording::of(release, "mesh", role);
-            let init = MeshInit::new("mesh", address(100), 7).seeds([address(1)]);
-            let mut bench = TestBench::new(recording.time(), || init.clone().mesh());
-            bench.run_for(Duration::from_millis(1));
-            recording.replay(&mut bench);
-            let packets = bench.events().iter().find_map(|event| match event {
-                MeshEvent::Message(received) => Some(received.packets()),
-                _ => None,
-            });
-            assert_eq!(packets, Some(vec![role.into()]), "{release}");
-        }
-    }
 }

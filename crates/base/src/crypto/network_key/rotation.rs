@@ -166,7 +166,7 @@ mod tests {
         let mut key = NetworkKey::generate().unwrap();
         key.rotate(Add).unwrap();
         let text = key.to_text();
-        let [old, new, note] = text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
+        let [old, new, .., note] = text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
         let next =
             |lines: &[&str]| lines.join("\n").parse::<NetworkKey>().unwrap().next_rotation_step();
         assert_eq!(next(&[new, old, note]), Drop);

@@ -33,7 +33,6 @@ fn a_counter_continues_on_owners_of_both_versions() {
         assert_eq!((counted.value, counted.replicas), (2, 2));
         assert_eq!(node.get(&other).await.unwrap(), Some(2.into()));
 
-        // The released owner refuses text, so this node converts it first.
         let hour = WriteOptions::new().expire_after(Duration::from_secs(3_600));
         node.set_with(&other, "5", hour).await.unwrap();
         assert_eq!(node.increment(&other, 1).await.unwrap().value, 6);

@@ -1,4 +1,5 @@
-//! Today's program beside that of the newest release, which the variable `RS2P_RELEASED` names.
+//! Today's program beside that of the last release, which the variable `RS2P_RELEASED` names, and beside that of the
+//! release before it, in `RS2P_REFUSED`.
 
 mod broadcasts;
 mod clients;
@@ -7,6 +8,7 @@ mod holders;
 mod increments;
 mod load;
 mod machine;
+mod refused;
 mod replicas;
 mod rolling;
 mod signatures;
@@ -18,6 +20,7 @@ use crate::node::PROGRAM;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Version {
+    Refused,
     Released,
     Current,
 }
@@ -28,12 +31,14 @@ impl Version {
         [(Self::Released, Self::Current), (Self::Current, Self::Released)];
 
     fn program(self) -> PathBuf {
-        if self == Self::Current {
-            return PROGRAM.into();
-        }
-        let program = env::var_os("RS2P_RELEASED").and_then(|it| path::absolute(it).ok());
+        let variable = match self {
+            Self::Refused => "RS2P_REFUSED",
+            Self::Released => "RS2P_RELEASED",
+            Self::Current => return PROGRAM.into(),
+        };
+        let program = env::var_os(variable).and_then(|it| path::absolute(it).ok());
         let Some(program) = program.filter(|it| it.is_file()) else {
-            panic!("RS2P_RELEASED must name the released program: run `cargo xtask ci release`");
+            panic!("{variable} must name a released program: run `cargo xtask ci release`");
         };
         program
     }

@@ -1,4 +1,4 @@
-//! The released program verifies only signatures of single records.
+//! Both versions verify the signatures that several records share.
 
 use rs2p_testkit::until;
 

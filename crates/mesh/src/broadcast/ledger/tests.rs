@@ -33,7 +33,7 @@ proptest! {
         earlier in 1..12_usize,
     ) {
         let (all, mut ledger) = (numbers(1, 12), Ledger::default());
-        let head = |last: usize| Head { series: all[0].series, first: all[0].mark, last: all[last].mark };
+        let head = |last: usize| Head { series: all[0].series, last: all[last].mark };
         ledger.on_head(TIMES, head(earlier - 1));
         ledger.expect_above(all[0].series, earlier as u64);
         let mut taken = BTreeSet::new();
@@ -57,8 +57,7 @@ fn a_lie_about_a_number_costs_no_broadcast_and_hides_no_later_loss() {
     let (all, times) = (numbers(1, 9), Times { network: Time::from_secs(3), ..TIMES });
     for (written, is_of_first_peer) in [(2, false), (2, true), (9_999, false), (9_999, true)] {
         let last = Mark { number: MAX_NUMBER, written: Time::from_secs(written) };
-        let (lie, mut ledger) =
-            (Head { series: all[0].series, first: last, last }, Ledger::default());
+        let (lie, mut ledger) = (Head { series: all[0].series, last }, Ledger::default());
         ledger.on_head(times, lie);
         if is_of_first_peer {
             ledger.expect_above(lie.series, MAX_NUMBER);
@@ -104,7 +103,7 @@ fn the_oldest_series_are_forgotten_and_not_missed_when_a_peer_names_them() {
         assert!(ledger.series.len() <= MAX_SERIES);
     }
     let Number { series, mark, .. } = first(5);
-    ledger.on_head(times, Head { series, first: mark, last: mark });
+    ledger.on_head(times, Head { series, last: mark });
     assert_eq!(ledger.is_copy(times, first(5)), None, "its date has to tell");
     assert_eq!(missed(&mut ledger), 0);
 }

@@ -53,6 +53,12 @@ impl OldPeer {
         }
     }
 
+    /// Makes it an rs2p node with these capabilities.
+    pub(crate) fn run_rs2p(&mut self, capabilities: &[rs2p_base::Capability]) {
+        self.peer.handshake.methods = [Peer::MESH.code()].into();
+        self.peer.handshake.capabilities = capabilities.into();
+    }
+
     pub(super) fn dial(&mut self, to: Endpoint) {
         self.output.push_back(Output::Dial { dial: DialId(self.dials), to });
         self.dials += 1;

@@ -1,0 +1,75 @@
+//! A node of the release before the last one is refused, and both remedies that the refusal names work.
+
+use rs2p_testkit::until;
+use serde_json::{Value, json};
+
+use super::Version::{Current, Refused, Released};
+use super::machine::{Machine, ask};
+
+const KINDS: [&[&str]; 3] = [&["mesh"], &["sync"], &["chord", "--partition", "consistency"]];
+
+#[test]
+#[ignore = "needs the released program: cargo xtask ci release runs it"]
+fn a_node_that_skips_the_last_release_gets_no_peer_and_both_sides_name_that_release() {
+    for args in KINDS {
+        let mut machines = Machine::network(args, &[Refused; 2]);
+        machines[0].stop();
+        machines[0].start(Current, &[]);
+        let refusal = machines[0].event("incompatible");
+        assert!(refusal["what"].as_str().unwrap().contains("upgrade all nodes to 0.1.4 first"));
+        until("the remedy on the refused node", || {
+            let status = machines[1].ask(&["status"]).to_string();
+            status.contains("needs 0.1.4 on this node").then_some(()).ok_or(status)
+        });
+        let status = machines[0].ask(&["status"]);
+        assert_eq!(status["peers"], 0, "{status}");
+        assert_eq!(status["incompatible"][0]["id"], machines[1].ready()["id"]);
+
+        machines[1].stop();
+        machines[1].start(Released, &[]);
+        machines.iter().for_each(|machine| machine.await_ready(2));
+        assert_eq!(machines[0].ask(&["status"])["incompatible"], json!([]));
+    }
+}
+
+#[test]
+#[ignore = "needs the released program: cargo xtask ci release runs it"]
+fn a_network_skips_the_last_release_with_its_data_if_all_nodes_stop() {
+    for args in &KINDS[1..] {
+        let mut machines = Machine::network(args, &[Refused; 3]);
+        machines[0].ask(&["set", "colour", "red"]);
+        machines[1].ask(&["delta", "map", r#"{"a":1}"#]);
+        machines[1].ask(&["delta", "map", r#"{"b":2}"#]);
+        let expected = json!({ "colour": "red", "map": { "a": 1, "b": 2 } });
+        await_copies(&machines, &expected);
+        machines.iter_mut().for_each(Machine::stop);
+        machines.iter_mut().for_each(|machine| machine.start(Current, &[]));
+        machines.iter().for_each(|machine| machine.await_ready(3));
+        await_copies(&machines, &expected);
+    }
+}
+
+#[test]
+#[ignore = "needs the released program: cargo xtask ci release runs it"]
+fn the_deltas_of_a_refused_node_arrive_through_a_node_of_the_last_release() {
+    let mut machines = Machine::network(&["sync", "--no-leasing"], &[Released, Refused, Released]);
+    machines[2].stop();
+    machines[2].start(Current, &[]);
+    machines[2].await_ready(2);
+    let mut expected = json!({ "map": {} });
+    for turn in 0..6 {
+        let name = turn.to_string();
+        machines[turn % 3].ask(&["delta", "map", &json!({ &name: 1 }).to_string()]);
+        expected["map"][name] = 1.into();
+        await_copies(&machines, &expected);
+    }
+}
+
+fn await_copies(machines: &[Machine], expected: &Value) {
+    for machine in machines {
+        until("all values", || {
+            let found = ask(&machine.socket(), &["copy"])?["copy"].take();
+            (found == *expected).then_some(()).ok_or(format!("{found} is not {expected}"))
+        });
+    }
+}
