@@ -1,6 +1,8 @@
 //! The lines of the protocol in which one connection runs many commands at once.
 //! `docs/protocol/control.md` specifies it.
 
+pub mod holding;
+
 use serde::{Deserialize, Serialize};
 
 use crate::error::Outcome;
@@ -69,14 +71,11 @@ pub struct End {
     /// Why the stream has ended, unless its client has cancelled it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Why its lock or key may still exist.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub warning: Option<String>,
 }
 
 impl End {
     pub fn because(reason: impl ToString) -> Self {
-        Self { reason: Some(reason.to_string()), warning: None }
+        Self { reason: Some(reason.to_string()) }
     }
 }
 

@@ -15,16 +15,10 @@ pub const CANDIDATES: &str = "candidates";
 /// Adds the text for people to each object, and with an interval starts heartbeats.
 pub const RECORDS: &str = "records";
 
-/// Takes a lock, and holds it for this connection.
+/// Waits for a lock, and takes it for one lease.
 pub const HOLD: &str = "hold";
 
-/// Releases it, or ends the wait for it.
-pub const UNLOCK: &str = "unlock";
-
-/// The event that moves the deadline of the lock.
-pub const LOCK_RENEWED: &str = "lock_renewed";
-
-/// The event that ends the lock before its deadline.
+/// The event that ends a lock before its deadline.
 pub const LOCK_LOST: &str = "lock_lost";
 
 /// The event that shows a client that its node is not frozen.
@@ -36,8 +30,7 @@ pub const STOP_FAILED: &str = "stop_failed";
 /// The option with which a watch begins with the current values.
 pub const CURRENT: &str = "--current";
 
-/// The event for a write that has lost, and the option with which a watch of keys includes it. Released clients would
-/// take it for a change.
+/// The event for a write that has lost, and the option with which a watch of keys includes it.
 pub const CONFLICT: &str = "conflict";
 pub const CONFLICTS: &str = "--conflicts";
 
@@ -52,7 +45,7 @@ pub const RESUME: &str = "--resume";
 /// The option of `keep` that only extends a key which has the value.
 pub const RENEW: &str = "--renew";
 
-/// The option of `hold` and `keep` with which the call ends at its reply, and the client renews.
+/// The last word of `hold` and `keep`, by which the client declares that it renews.
 pub const ONCE: &str = "--once";
 
 /// The option of `watch` that lists the entity tags of the current values.
@@ -93,12 +86,6 @@ pub const WATCH_MESSAGES: &str = "watch_messages";
 
 /// Sets a key that ends with its holder.
 pub const KEEP: &str = "keep";
-
-/// The event that gives that key another time to live.
-pub const KEY_RENEWED: &str = "key_renewed";
-
-/// The event of such a key that was replaced or deleted.
-pub const KEY_LOST: &str = "key_lost";
 
 pub const LOCK_ACQUIRE: &str = "lock_acquire";
 pub const LOCK_RENEW: &str = "lock_renew";

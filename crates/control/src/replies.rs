@@ -51,7 +51,7 @@ pub struct Grant {
     pub warning: Option<String>,
 }
 
-/// Of `hold` and `lock_renewed`.
+/// Of `hold`.
 #[derive(Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockDeadline {

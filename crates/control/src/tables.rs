@@ -10,6 +10,7 @@ mod sync;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use crate::calls::holding;
 use crate::names::BACKUP_STREAM;
 use crate::parameter::word;
 use crate::spec::{CommandSpec, Page, Right};
@@ -72,7 +73,8 @@ pub fn by_url(name: &str) -> Option<&'static CommandSpec> {
         ..CommandSpec::plain(BACKUP_STREAM, "send a copy of the store")
     };
     static ALL: LazyLock<BTreeMap<&str, &CommandSpec>> = LazyLock::new(|| {
-        let unlisted = BUILT_IN.iter().chain(stream::COMMANDS).chain([BACKUP]);
+        let unlisted =
+            BUILT_IN.iter().chain(stream::COMMANDS).chain(holding::COMMANDS).chain([BACKUP]);
         let all = LAYERS.into_iter().flat_map(commands_of).chain(unlisted);
         all.filter(|spec| spec.right.is_some()).map(|spec| (spec.name, spec)).collect()
     });

@@ -9,7 +9,7 @@ use rs2p_control::key;
 use rs2p_control::output::Output;
 use rs2p_control::replies::Renewal;
 use rs2p_mesh::LockGuard;
-use tokio::sync::{OwnedRwLockReadGuard, OwnedSemaphorePermit};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -20,7 +20,8 @@ pub(crate) struct Held {
     pub guard: Option<LockGuard>,
     /// Why the node may not know of other holders.
     pub warning: Option<String>,
-    pub(super) _local: OwnedRwLockReadGuard<()>,
+    /// Lists the key among the locked ones of this node.
+    pub(super) _mark: Arc<()>,
 }
 
 impl Drop for Held {

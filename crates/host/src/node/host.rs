@@ -14,7 +14,7 @@ use rs2p_control::replies::events::{NetworkState, Reason, StoreState};
 use rs2p_control::spec::CommandSpec;
 use rs2p_control::tables::commands_of;
 use rs2p_mesh::{ConnectError, MeshError, MeshSocket};
-use tokio::sync::{RwLock, watch};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::layer::Layer;
@@ -60,7 +60,7 @@ pub struct Host {
     /// The connection that has asked the node to end.
     stopper: OnceLock<Printer>,
     /// Keys that a process on this machine holds or waits for.
-    locks: Mutex<BTreeMap<Vec<u8>, Arc<RwLock<()>>>>,
+    locks: Mutex<BTreeMap<Vec<u8>, Arc<()>>>,
     phase: watch::Sender<Phase>,
 }
 
@@ -289,17 +289,8 @@ impl Host {
 
     /// Completes when the node has [announced its end](Self::announce_end).
     pub(crate) async fn ending(&self) {
-        self.reached(Phase::Ending).await;
-    }
-
-    /// Completes when the node begins to [close](Self::close).
-    pub(crate) async fn closing(&self) {
-        self.reached(Phase::Closing).await;
-    }
-
-    async fn reached(&self, phase: Phase) {
         // The sender lives as long as this.
-        let _ = self.phase.subscribe().wait_for(|current| *current >= phase).await;
+        let _ = self.phase.subscribe().wait_for(|current| *current >= Phase::Ending).await;
     }
 
     /// Stops the node in an orderly way.
@@ -323,8 +314,8 @@ impl Host {
             .collect()
     }
 
-    /// What the command `lock` takes exclusively. `hold` shares it, so that the two exclude each other.
-    pub(crate) fn local_lock(&self, key: &[u8]) -> Arc<RwLock<()>> {
+    /// Counts a key among the locked ones, until the result is dropped.
+    pub(super) fn mark_locked(&self, key: &[u8]) -> Arc<()> {
         let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
         // Those that nobody holds or waits for go whenever the table has doubled.
         if locks.len().is_power_of_two() {

@@ -1,7 +1,7 @@
 //! Locks of the library that the node takes for its clients.
 //!
-//! Any member of a ring renews or releases a lock by its token, so a node keeps no guard for a
-//! client that renews its lock itself. Only the granting node of a dictionary can do that.
+//! Any member of a ring renews or releases a lock by its token, so a node keeps no guard for it. In a
+//! dictionary, only the granting node can do that.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use rs2p_control::output::{Answer, Style};
 use rs2p_control::replies::Grant;
 use rs2p_control::values::Lease;
 use rs2p_mesh::LockGuard;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::grants::{Claimant, Granted, Grants, Held, Id, Issued, not_held, renewal};
 use crate::classify::classify;
@@ -70,12 +70,11 @@ impl Host {
         let left = || wait.map(|wait| wait.saturating_sub(begun.elapsed()));
         let warning = self.ready_for_commands().await;
         self.require_member()?;
-        let local = timeout(left().unwrap_or(Duration::MAX), self.local_lock(key).read_owned());
-        let local = local.await.map_err(|_| not_free())?;
+        let mark = self.mark_locked(key);
         let guard = self.layer.lock(key, lease, left()).await?.ok_or_else(not_free)?;
         // The holder's lease also runs out here if this node is excluded while it waits.
         self.require_member()?;
-        Ok(Held { guard: Some(guard), warning, _local: local })
+        Ok(Held { guard: Some(guard), warning, _mark: mark })
     }
 
     /// On `sync`, a lock rests on the lease of its key, so the library would leave that key out of a deletion.
@@ -93,19 +92,11 @@ impl Host {
         Ok(())
     }
 
-    /// Renews a lock that any member has granted, and returns its deadline.
-    pub(crate) async fn renew_shared(&self, id: &Id) -> Result<Instant, Error> {
-        let locks = self.dictionary()?.shared_locks().ok_or_else(|| {
-            let text = "only the granting node renews a lock of `rs2p sync`: use `rs2p chord`";
-            Error::new(ErrorKind::Unsupported, text)
-        })?;
-        self.require_member()?;
-        locks.renew(&id.0, id.1).await?.ok_or_else(|| ended(id))
-    }
-
     pub(super) async fn renew(&self, id: &Id) -> Answer {
-        if self.dictionary()?.shared_locks().is_some() {
-            return Ok(renewal(LOCK_RENEW, id, self.renew_shared(id).await?));
+        if let Some(locks) = self.dictionary()?.shared_locks() {
+            self.require_member()?;
+            let deadline = locks.renew(&id.0, id.1).await?.ok_or_else(|| ended(id))?;
+            return Ok(renewal(LOCK_RENEW, id, deadline));
         }
         // The network has ended the locks of an excluded node, so the holder has to stop now.
         if self.is_excluded()

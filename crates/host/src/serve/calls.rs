@@ -1,7 +1,7 @@
 //! A connection that begins with `hello`, and then runs many commands at once.
 //!
 //! The `intake` reads the requests. Each `call` that has to wait is a task, which ends by itself when its client
-//! cancels it or leaves. Those with a reply go on as one of the `streams`, and all write to one `outbox`.
+//! cancels it or leaves. A watch goes on as one of the `streams`, and all write to one `outbox`.
 
 mod call;
 mod intake;
@@ -55,8 +55,6 @@ struct Connection {
     outbox: Outbox,
     /// What cancels each running call. Dropping it tells the call that its client has left.
     running: Mutex<BTreeMap<u64, Option<oneshot::Sender<()>>>>,
-    /// When the last line has arrived.
-    heard: Mutex<Instant>,
     /// Why answers may not be those of the network, once the first command has waited for it.
     entered: OnceCell<Option<String>>,
     /// Large requests that may wait for their replies, in units of [`UNIT`].
@@ -99,7 +97,6 @@ pub fn serve(
             remote,
             outbox,
             running: Mutex::default(),
-            heard: Instant::now().into(),
             entered: OnceCell::new(),
             large: Semaphore::new(LARGE_UNITS as usize).into(),
         }));
@@ -134,7 +131,6 @@ impl Reader {
                 Ok(arrival) => arrival,
                 Err(error) => break error,
             };
-            *self.0.heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
             if let Err(error) = self.take(arrival).await {
                 break error;
             }
@@ -213,12 +209,6 @@ impl Drop for Reader {
 impl Connection {
     fn running(&self) -> MutexGuard<'_, BTreeMap<u64, Option<oneshot::Sender<()>>>> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Whether the client may be gone although its connection is open, as after a failure of its machine.
-    fn has_vanished(&self, limit: Duration) -> bool {
-        let heard = *self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        self.remote.is_some() && heard.elapsed() > limit
     }
 }
 

@@ -19,7 +19,6 @@ pub(crate) mod background;
 mod backup;
 pub mod calls;
 pub(crate) mod heartbeat;
-pub(crate) mod hold;
 pub mod lines;
 pub mod server;
 pub mod session;

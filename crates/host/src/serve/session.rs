@@ -17,16 +17,13 @@ use rs2p_control::names::{
 };
 use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::parameter::Completes;
-use rs2p_control::replies::data::OfKey;
 use rs2p_control::replies::files::Identity;
 use rs2p_control::replies::{Cancelled, Candidates, Grant, OwnId, Records};
 use rs2p_control::stream::Subject;
-use rs2p_control::{key, slips, words};
-use tokio::sync::OwnedRwLockWriteGuard;
+use rs2p_control::{slips, words};
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::background::{Background, LAST_WAIT};
-use super::hold;
 use crate::budget::Share;
 use crate::cost;
 use crate::node::dictionary::Reply;
@@ -49,7 +46,6 @@ pub struct Client {
     answers: FuturesOrdered<BoxFuture<'static, Output>>,
     /// Events that were asked for.
     watching: JoinSet<()>,
-    locks: Vec<OwnedRwLockWriteGuard<()>>,
     /// Whether commands can rely on the network by now.
     is_ready: bool,
     /// Whether a script has got its one warning of a [slip](slips).
@@ -97,7 +93,6 @@ impl Client {
             background: Background::default(),
             answers: FuturesOrdered::new(),
             watching: JoinSet::new(),
-            locks: Vec::new(),
             is_ready: false,
             is_advised: false,
         }
@@ -230,14 +225,7 @@ impl Client {
                 let is_process = matches!(self.kind, Kind::Process);
                 ControlFlow::Break(if is_process { End::Stop } else { End::Quit })
             }
-            None => match (&*words, &self.kind) {
-                ([name, words @ ..], Kind::Process) if name == HOLD => {
-                    self.finish_answers().await?;
-                    let held = hold::serve(&self.host, &self.printer, inputs, words, line);
-                    held.await.map_break(|()| End::NoInput)
-                }
-                _ => self.run(&words, line).await,
-            },
+            None => self.run(&words, line).await,
         }
     }
 
@@ -314,7 +302,7 @@ impl Client {
                 self.finish_answers().await?;
                 return self.acquire(words, line).await;
             }
-            (LOCK, [key]) => self.lock(key).await?,
+            (HOLD, _) => Err(Error::new(ErrorKind::Unsupported, HOLD_IS_A_CALL)),
             _ => {
                 let (host, progress) = (self.host.clone(), Progress::new(self.printer.clone(), 0));
                 let reply = async {
@@ -433,21 +421,6 @@ impl Client {
         ControlFlow::Continue(())
     }
 
-    /// Keeps other processes on this machine from locking a key, until this client ends.
-    async fn lock(&mut self, key: &str) -> Flow<Answer> {
-        let key = match key::parse(key) {
-            Ok(key) => key,
-            Err(reason) => return ControlFlow::Continue(Err(Error::failed(reason))),
-        };
-        let (host, wanted) = (self.host.clone(), key.clone());
-        let lock =
-            self.attend(async move { Ok(host.local_lock(&wanted).write_owned().await) }).await?;
-        ControlFlow::Continue(lock.map(|lock| {
-            self.locks.push(lock);
-            Output::reply(LOCK).with(OfKey(&key))
-        }))
-    }
-
     /// Waits for an answer, and prints what else ends meanwhile. At a terminal Ctrl-C ends the wait.
     async fn attend<T>(
         &mut self,
@@ -563,5 +536,5 @@ const KEPT: usize = 32 << 10;
 /// Commands that may run before an earlier one is on the disk.
 const AHEAD: usize = 1_024;
 
-/// Locks a key among the connections of this node. Released clients take its lease themselves.
-const LOCK: &str = "lock";
+const HOLD_IS_A_CALL: &str = "`hold` works only as a call: begin the connection with `hello`, or use \
+                              `lock_acquire`. If a client of rs2p has sent it, upgrade that to 0.1.4 or later";

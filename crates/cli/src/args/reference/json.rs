@@ -1,6 +1,7 @@
 //! The page on replies, events and the status, from the OpenAPI document that nodes serve.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+use rs2p_control::calls::holding;
 use rs2p_control::stream;
 use rs2p_control::tables::{BUILT_IN, LAYERS, commands_of};
 use serde_json::{Value as Json, json};
@@ -39,7 +40,8 @@ fn every_command_has_a_described_reply() {
     let forms = schemas["Reply"]["anyOf"].as_array().unwrap().iter();
     let described =
         Vec::from_iter(forms.flat_map(|it| it["properties"]["reply"]["enum"].as_array().unwrap()));
-    for spec in LAYERS.into_iter().flat_map(commands_of).chain(BUILT_IN).chain(stream::COMMANDS) {
+    let unlisted = BUILT_IN.iter().chain(stream::COMMANDS).chain(holding::COMMANDS);
+    for spec in LAYERS.into_iter().flat_map(commands_of).chain(unlisted) {
         assert!(described.contains(&&json!(spec.name)), "openapi.json lacks `{}`", spec.name);
     }
 }

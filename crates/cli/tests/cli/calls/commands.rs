@@ -15,20 +15,18 @@ fn a_call_that_waits_delays_no_other_and_can_be_cancelled() {
         let node = Node::start_as(layer, &SERVING);
         for mut client in Client::both(&node) {
             assert_eq!([&client.hello["layer"], &client.hello["id"]], [layer, &node.id]);
-            let holder = client.start("hold job 1h");
-            assert!(client.next(holder)["token"].is_string());
-            let waiter = client.start("hold job 1h");
-            let limited = client.start_with("hold job 1h", json!({ "timeout_ms": 50 }));
+            let token = client.hold("job 1h");
+            let waiter = client.start("hold job 1h --once");
+            let limited = client.start_with("hold job 1h --once", json!({ "timeout_ms": 50 }));
             assert_eq!(client.ask("set a 1")["reply"], "set");
             let expected =
                 json!({ "call": client.last + 1, "reply": "get", "key": "a", "value": "1" });
             assert_eq!(client.ask("get a").to_string(), expected.to_string());
             assert_eq!(failure(&client.next(limited)), json!(["timeout", "none", true]));
             assert_eq!(client.cancel(waiter)["kind"], "failed");
-            assert_eq!(client.cancel(holder), json!({ "call": holder, "event": "end" }));
-            let next = client.start("hold job 1h 20s");
-            assert_eq!(client.next(next)["reply"], "hold", "{layer}");
-            client.cancel(next);
+            client.release("job", &token);
+            let next = client.hold("job 1h 20s");
+            client.release("job", &next);
         }
     }
 }
@@ -172,18 +170,18 @@ fn a_node_whose_output_is_not_read_still_serves_its_subscribers() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_that_stops_refuses_new_calls_and_lets_a_holder_release_its_lock() {
-    let ring = Node::chord_ring_with(3, &["--partition", "consistency"]);
-    let mut client = Client::local(&ring[0]);
-    let [holder, watch] = ["hold job 1h", "watch a"].map(|line| client.start(line));
-    assert_eq!([&client.next(holder)["reply"], &client.next(watch)["reply"]], ["hold", "watch"]);
-    ring[0].signal(Signal::SIGTERM);
+    let (one, two) = Node::sync_pair();
+    let mut client = Client::local(&one);
+    let (token, watch) = (client.hold("job 1h"), client.start("watch a"));
+    assert_eq!(client.next(watch)["reply"], "watch");
+    one.signal(Signal::SIGTERM);
     client.wait(|line| line["state"] == "stopping");
     assert_eq!(failure(&client.ask("incr n")), json!(["unreachable", "none", true]));
     assert_eq!(
         client.wait(|it| it["call"] == watch && it["event"] == "end")["reason"],
         "the node stops"
     );
-    assert_eq!(client.cancel(holder).get("reason"), None);
-    let mut next = Client::local(&ring[1]);
-    until("the lock", || next.ask("hold job 1h 1s")["reply"] == "hold");
+    client.release("job", &token);
+    let mut next = Client::local(&two);
+    until("the lock", || next.ask("hold job 1h 1s --once")["reply"] == "hold");
 }

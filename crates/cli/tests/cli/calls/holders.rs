@@ -1,27 +1,38 @@
-//! Locks and keys of a connection, which the node or the client renews.
+//! Locks and keys of a connection, which its client renews.
 
 use std::io::Write as _;
 
-use rs2p_testkit::{Http, until};
+use rs2p_testkit::until;
 use serde_json::json;
 
 use super::{Client, SERVING, failure, socket};
 use crate::node::Node;
 
+impl Client {
+    /// Takes a lock, and returns its token.
+    pub(super) fn hold(&mut self, terms: &str) -> String {
+        let grant = self.ask(&format!("hold {terms} --once"));
+        grant["token"].as_str().unwrap_or_else(|| panic!("{grant}")).to_owned()
+    }
+
+    pub(super) fn release(&mut self, key: &str, token: &str) {
+        let answer = self.ask(&format!("lock_release {key} {token}"));
+        assert_eq!(answer["reply"], "lock_release", "{answer}");
+    }
+}
+
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn another_member_continues_and_releases_the_lock_of_one_that_is_killed() {
     let mut ring = Node::chord_ring_with(3, &["--partition", "consistency"]);
-    let token = Client::local(&ring[2]).ask("hold job 30s")["token"].as_str().unwrap().to_owned();
+    let token = Client::local(&ring[2]).hold("job 30s");
     ring.pop().unwrap().kill();
     let [mut holder, mut rival] = [&ring[0], &ring[1]].map(Client::local);
-    until("the renewal", || holder.ask(&format!("hold job 30s --token={token}"))["token"] == token);
-    let call = holder.last;
-    assert_eq!(failure(&rival.ask("hold job 30s --token=1")), json!(["conflict", "none", false]));
-    assert_eq!(rival.ask("hold job 30s 0s")["kind"], "conflict");
-    assert_eq!(holder.next(call)["event"], "lock_renewed");
-    assert_eq!(holder.cancel(call), json!({ "call": call, "event": "end" }));
-    assert_eq!(rival.ask("hold job 30s 0s")["reply"], "hold");
+    until("the renewal", || holder.ask(&format!("lock_renew job {token}"))["token"] == token);
+    assert_eq!(failure(&rival.ask("lock_renew job 1")), json!(["conflict", "none", false]));
+    assert_eq!(rival.ask("hold job 30s 0s --once")["kind"], "conflict");
+    holder.release("job", &token);
+    rival.hold("job 30s 0s");
 }
 
 #[test]
@@ -42,13 +53,15 @@ fn a_new_owner_names_the_node_of_a_holder_before_any_renewal() {
 }
 
 #[test]
-fn a_release_that_the_ring_does_not_confirm_ends_with_a_warning() {
+fn a_release_that_the_ring_does_not_confirm_fails() {
     let mut ring =
         Node::chord_ring_with(2, &["--memory", "--partition", "consistency", "--timeout", "2s"]);
     let mut client = Client::local(&ring[0]);
-    until("the lock", || client.ask("hold job 1h")["reply"] == "hold");
+    let token =
+        until("the lock", || client.ask("hold job 1h --once")["token"].as_str().map(str::to_owned));
     ring.pop().unwrap().kill();
-    assert!(client.cancel(client.last)["warning"].is_string());
+    let answer = client.ask(&format!("lock_release job {token}"));
+    assert!(answer["error"].is_string() && answer["kind"] != "conflict", "{answer}");
 }
 
 #[test]
@@ -63,80 +76,75 @@ fn any_member_renews_and_releases_an_acquired_lock() {
 }
 
 #[test]
-fn a_cancellation_frees_the_lock_also_if_the_connection_closes_at_once() {
-    let node = Node::start_chord(&SERVING);
-    for mut client in Client::both(&node) {
-        assert_eq!(client.ask("hold job 1h 20s")["reply"], "hold");
-        client.send(json!({ "cancel": 1 }));
+fn a_lock_outlasts_the_connection_of_its_holder() {
+    for layer in ["sync", "chord"] {
+        let node = Node::start_as(layer, &SERVING);
+        for (mut client, key) in Client::both(&node).into_iter().zip(["a", "b"]) {
+            client.hold(&format!("{key} 1h 20s"));
+            drop(client);
+            let rival = Client::local(&node).ask(&format!("hold {key} 1h 200ms --once"));
+            assert_eq!(rival["kind"], "conflict", "{layer}");
+        }
     }
-    assert_eq!(Client::local(&node).ask("hold job 1h 20s")["reply"], "hold");
-    // That connection has closed without a cancellation.
-    assert_eq!(Client::local(&node).ask("hold job 1h 200ms")["kind"], "conflict");
 }
 
 #[test]
 fn a_waiter_that_has_left_does_not_keep_the_lock() {
     let mut node = Node::start_chord(&SERVING);
     let mut client = Client::local(&node);
-    assert_eq!(client.ask("hold job 1h")["reply"], "hold");
+    let token = client.hold("job 1h");
     socket(&node).write_all(b"lock_acquire job 1h 1m\n").unwrap();
     Client::local(&node).start("lock_acquire job 1h 1m");
     assert_eq!(node.ask("lock_acquire job 1h 300ms")["kind"], "conflict");
-    client.cancel(1);
+    client.release("job", &token);
     assert_eq!(node.ask("lock_acquire job 1h 20s")["reply"], "lock_acquire");
 }
 
 #[test]
-fn a_silent_client_by_url_loses_its_lock_and_one_that_answers_keeps_it() {
+fn a_client_that_leaves_the_renewals_to_the_node_has_to_be_upgraded() {
     let node = Node::start_chord(&SERVING);
-    let [mut silent, mut alive] = [(); 2].map(|()| Client::by_url(&Http::of(&node)));
-    assert_eq!([&alive.ask("hold b 3s")["reply"], &silent.ask("hold a 3s")["reply"]], ["hold"; 2]);
-    let begun = rs2p_testkit::now();
-    while begun.elapsed().as_secs() < 6 {
-        assert_eq!(alive.next(1)["event"], "lock_renewed");
-        alive.send("");
+    for mut client in Client::both(&node) {
+        for line in ["hold a 1h", "hold a 1h 0s", "hold a 1h --token=1", "keep a 1 1h --resume"] {
+            let refusal = client.ask(line);
+            assert_eq!(failure(&refusal), json!(["unsupported", "none", false]), "{line}");
+            assert!(refusal["error"].as_str().unwrap().contains("upgrade the client"), "{refusal}");
+        }
+        for line in ["hold a --once", "hold a 1h soon --once", "hold a 25h --once", "keep a --once"]
+        {
+            assert_eq!(failure(&client.ask(line)), json!(["usage", "none", false]), "{line}");
+        }
+        assert_eq!(client.ask("lock_holder a")["kind"], "not_found");
+        assert_eq!(client.ask("get a")["value"], json!(null));
     }
-    let end = silent.wait(|line| line["event"] == "end");
-    assert!(end["reason"].as_str().unwrap().contains("not answered"), "{end}");
-    assert_eq!(Client::local(&node).ask("hold a 3s 20s")["reply"], "hold");
 }
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn a_kept_key_outlives_its_time_and_ends_with_its_holder() {
+fn any_node_renews_a_kept_key_while_that_has_the_value_of_its_holder() {
     let (one, two) = Node::sync_pair();
     for mut nodes in [vec![one, two], Node::chord_ring_with(2, &["--memory"])] {
         let mut client = Client::local(&nodes[0]);
-        assert_eq!(client.ask("keep a here 3s")["reply"], "keep");
-        assert_eq!(client.ask("keep b here 3s")["reply"], "keep");
-        for _ in 0..5 {
-            assert_eq!(client.next(1)["event"], "key_renewed");
-        }
-        assert_eq!(nodes[1].ask("get a")["value"], "here");
-        drop(client);
+        assert_eq!(client.ask("keep a here 5s --once")["reply"], "keep");
+        assert_eq!(client.ask("keep b here 5s --once")["reply"], "keep");
+        nodes[1].ask_until("get b", |it| it["value"] == "here");
 
         // Its holder continues on another node, and the other key expires.
         let mut client = Client::local(&nodes[1]);
-        assert_eq!(client.ask("keep a here 1h")["reply"], "keep");
+        assert_eq!(client.ask("keep a here 1h --renew --once")["reply"], "keep");
         nodes[0].ask_until("get b", |it| it["value"].is_null());
         assert_eq!(nodes[0].ask("get a")["value"], "here");
-        assert_eq!(client.cancel(1), json!({ "call": 1, "event": "end" }));
-        nodes[0].ask_until("get a", |it| it["value"].is_null());
 
-        assert_eq!(client.ask("keep c here 4s")["reply"], "keep");
-        nodes[1].ask("set c other");
-        client.wait(|line| line["event"] == "key_lost");
-        assert_eq!(client.wait(|line| line["event"] == "end")["call"], 2);
-        assert_eq!(nodes[1].ask("ttl c")["ttl_ms"], json!(null));
-
-        assert_eq!(client.ask("keep c here 1h --resume")["kind"], "conflict");
-        assert_eq!(client.ask("keep c other 1h --resume")["reply"], "keep");
-        assert_eq!(client.ask("keep d here 1h --resume")["reply"], "keep");
+        nodes[1].ask("set a other");
+        assert_eq!(client.ask("keep a here 1h --renew --once")["kind"], "conflict");
+        assert_eq!(client.ask("keep a here 1h --resume --once")["kind"], "conflict");
+        assert_eq!(nodes[1].ask("ttl a")["ttl_ms"], json!(null));
+        assert_eq!(client.ask("keep a other 1h --resume --once")["reply"], "keep");
+        assert_eq!(client.ask("keep d here 1h --resume --once")["reply"], "keep");
     }
 }
 
 #[test]
-fn a_call_with_once_ends_at_its_reply_and_leaves_the_renewals_to_its_client() {
+fn hold_and_keep_end_at_their_reply_and_leave_the_renewals_to_their_client() {
     let node = Node::start_sync(&SERVING);
     let mut client = Client::local(&node);
     let token = client.ask("hold job 1h --once")["token"].as_str().unwrap().to_owned();

@@ -22,7 +22,7 @@ fn idle_connections_and_waiters_keep_no_command_out() {
     });
     let mut workers = Vec::from_iter((0..300).map(|_| Client::by_url(&http)));
     for worker in &mut workers {
-        worker.start("hold job 1h");
+        worker.start("hold job 1h --once");
         assert_eq!(worker.ask("incr n")["reply"], "incr");
     }
     assert_eq!(node.command(&["get", "n"]).output().unwrap().stdout, b"300\n");
@@ -35,14 +35,15 @@ fn one_connection_holds_a_thousand_locks_and_waits_for_a_thousand_more() {
     let node = Node::start_chord(&SERVING);
     let mut client = Client::local(&node);
     for key in 0..1_000 {
-        assert_eq!(client.ask(&format!("hold {key} 1h"))["reply"], "hold");
-        client.start("hold shared 1h");
+        client.hold(&format!("{key} 1h"));
+        client.start("hold shared 1h --once");
     }
     let mut tokens = Vec::new();
     for _ in 0..1_000 {
         let grant = client.wait(|line| line["reply"] == "hold" || line["error"].is_string());
-        tokens.push(grant["token"].as_str().unwrap().parse::<u64>().unwrap());
-        client.cancel(grant["call"].as_u64().unwrap());
+        let token = grant["token"].as_str().unwrap();
+        tokens.push(token.parse::<u64>().unwrap());
+        client.release("shared", token);
     }
     assert!(tokens.is_sorted_by(|earlier, later| earlier < later));
 }

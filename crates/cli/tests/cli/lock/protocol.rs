@@ -1,4 +1,4 @@
-//! Locks on the control socket, also with released clients, and `rs2p lock` with a scripted node.
+//! Locks on the control socket, and `rs2p lock` with a scripted node.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -78,38 +78,22 @@ fn stopped_node() -> Node {
 }
 
 #[test]
-fn a_connection_holds_a_lock_until_unlock_and_gets_each_deadline() {
+fn hold_without_hello_takes_no_lock_and_names_the_remedies() {
     let node = Node::start_sync(&[]);
     let mut socket = Socket::connect(&node);
-    assert!(socket.ask("hold job")["error"].as_str().unwrap().starts_with("usage"));
-    // Long enough for a renewal on a busy machine.
-    let held = socket.ask("hold job 12s\n\n# no command");
-    assert!(held["token"].is_string() && held["left_ms"].as_u64().unwrap() < 12_000, "{held}");
-    let renewed = socket.next();
-    assert_eq!(renewed["event"], "lock_renewed");
-    assert!(renewed["until_ms"].as_u64() > held["until_ms"].as_u64(), "{held} {renewed}");
-    assert!(socket.ask("get job")["error"].as_str().unwrap().contains("`unlock`"));
-    let mut waiter = Socket::connect(&node);
-    waiter.send("hold job 1h");
-    assert!(waiter.ask("unlock")["error"].is_string());
-    assert_eq!(waiter.next()["reply"], "unlock");
-    assert_eq!(socket.ask("unlock")["reply"], "unlock");
-    assert_eq!(socket.ask("get job")["reply"], "get");
+    for line in ["hold job 1h", "hold job 1h --once"] {
+        let refusal = socket.ask(line);
+        assert_eq!(refusal["kind"], "unsupported");
+        let text = refusal["error"].as_str().unwrap();
+        assert!(
+            ["`hello`", "`lock_acquire`", "0.1.4"].iter().all(|it| text.contains(it)),
+            "{text}"
+        );
+    }
+    for line in ["unlock", "lock job"] {
+        assert_eq!(socket.ask(line)["kind"], "usage", "{line}");
+    }
     assert_eq!(try_lock(&node), Some(0));
-}
-
-#[test]
-fn the_lock_of_a_released_client_keeps_others_out() {
-    let (one, mut two) = Node::sync_pair();
-    let mut released = Socket::connect(&one);
-    assert_eq!(released.ask("lock job"), json!({ "reply": "lock", "key": "job" }));
-    assert_eq!(try_lock(&one), Some(7));
-    assert_eq!(released.ask(r#"set job 'json:{"locked":true}' 30s"#)["reply"], "set");
-    two.wait("the key", |line| line["key"] == "job");
-    assert_eq!(try_lock(&two), Some(7));
-    assert_eq!(released.ask("del job")["reply"], "del");
-    drop(released);
-    assert_eq!(Holder::start(&one, &[], "true").status(), Some(0));
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn reply(name: &str) -> Vec<Json> {
     match name {
         // `status` has schemas of its own.
         "status" | "watch" | "watch_messages" | "quit" | "stop" | "request_peers" | "update"
-        | "join" | "unlock" | "wait" => Vec::new(),
+        | "join" | "wait" => Vec::new(),
         "health" => vec![of::<all::Readiness>()],
         "hello" => vec![of::<Hello>(), of::<all::Affiliation>(), of::<all::Readiness>()],
         "members" => vec![of::<nodes::MemberList>()],
@@ -176,9 +176,8 @@ fn event(name: &str) -> Vec<Json> {
         "update" => vec![key(), value(), of::<events::Writer>(), of::<events::Current>()],
         "conflict" => vec![key(), value(), of::<events::Winner>()],
         "withheld" => vec![of::<events::WithheldCount>()],
-        "add" | "delete" | "key_renewed" | "lock_lost" => vec![key()],
+        "add" | "delete" | "lock_lost" => vec![key()],
         "unsubscribed" => vec![of::<events::Reason>()],
-        "lock_renewed" => vec![key(), of::<all::LockDeadline>()],
         "health" => vec![of::<all::Readiness>(), of::<all::Affiliation>()],
         "end" => vec![of::<End>()],
         "progress" => vec![of::<files::Advance>(), of::<Total>()],

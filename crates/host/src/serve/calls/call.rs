@@ -1,33 +1,36 @@
 //! One call, from its admission to its last line.
 
 use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::future::OptionFuture;
 use rs2p_control::calls::Failure;
+use rs2p_control::calls::holding::{Hold, Keep};
 use rs2p_control::command::Command;
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::help;
-use rs2p_control::names::{END, HOLD, KEEP, LOCK_ACQUIRE, LOCK_LOST, LOCK_RELEASE};
+use rs2p_control::names::{
+    END, HOLD, KEEP, LOCK_ACQUIRE, LOCK_LOST, LOCK_RELEASE, WATCH, WATCH_MESSAGES,
+};
 use rs2p_control::output::Output;
-use rs2p_control::replies::Warning;
 use rs2p_control::replies::data::OfKey;
+use rs2p_control::replies::{LockDeadline, Warning};
 use rs2p_control::spec::Right;
-use rs2p_control::stream::{self, Claim, Hold, Stream};
+use rs2p_control::stream::{self, Subject};
 use rs2p_control::tables::by_url;
 use rs2p_wire::Value;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{Instant, sleep_until};
 
-use super::Connection;
 use super::outbox::Frame;
-use super::streams::Open;
+use super::{Connection, streams};
 use crate::budget::{Share, Turn};
 use crate::cost;
 use crate::node::dictionary::Reply;
 use crate::node::grants::{Claimant, Id};
 use crate::node::render::on;
-use crate::serve::hold::with_deadline;
+use crate::node::watch::Subscription;
 use crate::streams::progress::Progress;
 
 pub(super) struct Call {
@@ -56,11 +59,11 @@ struct State {
     may_write: bool,
 }
 
-enum Begun<'a> {
+enum Begun {
     Answered(Frame),
     /// The reply with a lock that its client renews.
     Granted(Frame, Id),
-    Stream(Output, Box<Open<'a>>),
+    Stream(Output, Subscription),
 }
 
 impl Call {
@@ -96,10 +99,11 @@ impl Call {
                 }
                 frame
             }
-            Ok(Begun::Stream(reply, open)) => {
+            Ok(Begun::Stream(reply, events)) => {
                 // The node counts watchers apart.
-                state.place.take_if(|_| !is_holder(&name));
-                let end = Box::pin(open.follow(id, &connection, reply, cancelled)).await;
+                state.place = None;
+                let end =
+                    Box::pin(streams::follow(id, &connection, reply, events, cancelled)).await;
                 Frame::of(id, Output::event(END).with(end))
             }
             Err(error) => {
@@ -117,12 +121,12 @@ impl Call {
 }
 
 /// Runs a call up to its reply.
-async fn begin<'a>(
+async fn begin(
     id: u64,
-    connection: &'a Arc<Connection>,
+    connection: &Arc<Connection>,
     order: &mut Order,
     state: &mut State,
-) -> Result<Begun<'a>, Error> {
+) -> Result<Begun, Error> {
     let (host, value) = (&connection.host, order.value.take());
     let [name, words @ ..] = &*order.words else {
         return Err(Error::usage("a call needs a command"));
@@ -138,26 +142,28 @@ async fn begin<'a>(
     let cost = cost::of_words(words) + value.as_ref().map_or(0, |it| cost::of_bytes(it.len()));
     let _share = Share::for_input(cost).await?;
     let malformed = |error: Error| error.with_outcome(Outcome::Refused);
-    if let Some(mut stream) = Stream::parse(name, words).map_err(malformed)? {
-        let kept = if let Stream::Keep(keep) = &mut stream { Some(&mut keep.value) } else { None };
-        attach(kept, value)?;
-        if name == KEEP {
+    match name.as_str() {
+        HOLD => {
+            let hold = Hold::parse(words).map_err(malformed)?;
+            attach(None, value)?;
+            return Box::pin(grant(id, connection, hold, state)).await;
+        }
+        KEEP => {
+            let mut keep = Keep::parse(words).map_err(malformed)?;
+            attach(Some(&mut keep.value), value)?;
             enter(connection).await;
             state.may_write = true;
+            let reply = Box::pin(host.keep(keep)).await?;
+            return Ok(Begun::Answered(Frame::of(id, reply)));
         }
-        return match stream {
-            Stream::Hold(hold) if hold.is_once => {
-                Box::pin(grant(id, connection, hold, state)).await
-            }
-            Stream::Keep(keep) if keep.is_once => {
-                let kept = Box::pin(host.keep(keep)).await?;
-                Ok(Begun::Answered(Frame::of(id, on(KEEP, kept.key()))))
-            }
-            stream => {
-                let (reply, open) = Box::pin(Open::start(host, stream)).await?;
-                Ok(Begun::Stream(reply, Box::new(open)))
-            }
-        };
+        WATCH | WATCH_MESSAGES => {
+            let parse = if name == WATCH { Subject::parse } else { Subject::parse_messages };
+            let subject = parse(words).map_err(malformed)?;
+            attach(None, value)?;
+            let events = Box::pin(host.watch(subject)).await?;
+            return Ok(Begun::Stream(Output::reply(name), events));
+        }
+        _ => {}
     }
     if help::built_in(&order.words).is_some() {
         return Err(Error::usage(format!(
@@ -173,15 +179,12 @@ async fn begin<'a>(
 }
 
 /// Waits for a lock, and grants it for one lease.
-async fn grant<'a>(
+async fn grant(
     id: u64,
     connection: &Arc<Connection>,
-    Hold { key, lease, claim, .. }: Hold,
+    Hold { key, lease, wait }: Hold,
     state: &mut State,
-) -> Result<Begun<'a>, Error> {
-    let Claim::Wait(wait) = claim else {
-        return Err(Error::usage("renew a lock with `lock_renew KEY TOKEN`"));
-    };
+) -> Result<Begun, Error> {
     let held = connection.host.take_lock(&key, lease, wait).await?;
     let (listener, loss) = (Arc::downgrade(connection), Output::event(LOCK_LOST).with(OfKey(&key)));
     let on_loss = Box::new(move || {
@@ -192,8 +195,16 @@ async fn grant<'a>(
     });
     let claimant = Claimant { place: state.place.take(), on_loss };
     let (lock, grant, deadline) = connection.host.hand_over(key, lease, held, claimant)?;
-    let reply = with_deadline(on(HOLD, &lock.0).with(grant), deadline.into_std());
+    let reply = on(HOLD, &lock.0).with(grant).with(by_both_clocks(deadline));
     Ok(Begun::Granted(Frame::of(id, reply), lock))
+}
+
+fn by_both_clocks(deadline: Instant) -> LockDeadline {
+    // In this order, a pause between the two makes the deadline earlier.
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    let left = deadline.saturating_duration_since(Instant::now());
+    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    LockDeadline { left_ms: millis(left), until_ms: millis(now + left) }
 }
 
 async fn execute(

@@ -77,10 +77,12 @@ impl Outbox {
     }
 
     /// Queues a frame when there is room; `false` if nothing is written any more.
-    pub(super) async fn send(&self, frame: Frame) -> bool {
+    pub(super) async fn send(&self, frame: Frame) {
         // A writer that ends drops its queue, and so frees all room.
         let room = self.room.0.clone().acquire_many_owned(self.size(&frame)).await;
-        room.is_ok_and(|room| self.queue.send((frame, room)).is_ok())
+        if let Ok(room) = room {
+            let _ = self.queue.send((frame, room));
+        }
     }
 
     /// Queues a frame, or drops it when too much waits.
