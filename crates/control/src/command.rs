@@ -321,13 +321,9 @@ impl Range {
 }
 
 fn lease(word: &str) -> Result<Lease, Error> {
-    let lease = word.parse().map_err(|reason| {
+    word.parse().map_err(|reason| {
         Error::usage(format!("{reason}; a VALUE of several words has to be quoted"))
-    })?;
-    if let Some(warning) = Lease::warning(word) {
-        tracing::warn!("{warning}");
-    }
-    Ok(lease)
+    })
 }
 
 fn pairs(words: &[String]) -> Result<Vec<(Key, Value)>, Error> {

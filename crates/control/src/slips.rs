@@ -4,14 +4,14 @@ use std::path::Path;
 
 use crate::output::printable;
 use crate::parameter::EXPIRY;
-use crate::values::Lease;
+use crate::values::expiry;
 use crate::words::quote;
 
 /// What the user has probably meant by a command of the prompt. Paths count from this process's directory.
 pub fn advice(words: &[String]) -> Option<String> {
     let (name, arguments) = words.split_first()?;
     match (name.as_str(), arguments) {
-        ("set", [_, _, time]) if time.parse::<Lease>().is_ok() => Some(format!(
+        ("set", [_, _, time]) if expiry(time).is_ok() => Some(format!(
             "`{time}` is a lease, which keeps other nodes from writing the key: the value does not \
              expire. To delete it after that time, write {}",
             quote(&EXPIRY.with(time))

@@ -29,20 +29,6 @@ pub struct Lease(pub Duration);
 impl Lease {
     /// The longest lease of a dictionary or a ring.
     pub const LONGEST: Duration = Duration::from_secs(86_400);
-
-    /// Earlier releases had leases of up to this length. They are accepted, and shortened.
-    const ACCEPTED: Duration = Duration::from_secs(30 * 86_400);
-
-    /// What to say about a valid lease that is shortened.
-    pub fn warning(text: &str) -> Option<String> {
-        let longest = Self::LONGEST;
-        humantime::parse_duration(text).is_ok_and(|lease| lease > longest).then(|| {
-            let longest = humantime::format_duration(longest);
-            format!(
-                "`{text}` is longer than a lease can last, so {longest} applies: renew it in time"
-            )
-        })
-    }
 }
 
 impl FromStr for Lease {
@@ -51,12 +37,11 @@ impl FromStr for Lease {
     fn from_str(text: &str) -> Result<Self, String> {
         let lease = humantime::parse_duration(text)
             .map_err(|_| format!("`{text}` is not a duration such as 90s, 10m, \"2h 30m\""))?;
-        let longest = Self::LONGEST;
-        if lease.subsec_nanos() != 0 || lease.is_zero() || lease > Self::ACCEPTED {
-            let longest = humantime::format_duration(longest);
+        if lease.subsec_nanos() != 0 || lease.is_zero() || lease > Self::LONGEST {
+            let longest = humantime::format_duration(Self::LONGEST);
             return Err(format!("`{text}`: a lease lasts whole seconds, from 1s to {longest}"));
         }
-        Ok(Self(lease.min(longest)))
+        Ok(Self(lease))
     }
 }
 
@@ -170,8 +155,6 @@ mod tests {
         let lease = |text: &str| text.parse::<Lease>().map(|lease| lease.0.as_secs());
         assert_eq!(lease("2h 30m"), Ok(9_000));
         assert_eq!(lease("1day"), Ok(Lease::LONGEST.as_secs()));
-        assert_eq!(lease("30days"), lease("1day"));
-        assert!(Lease::warning("25h").is_some() && Lease::warning("24h").is_none());
         for (wrong, reason) in [
             ("soon", "10m"),
             ("10", "10m"),
@@ -179,7 +162,8 @@ mod tests {
             ("10µ", "10m"),
             ("0s", "1s to 1day"),
             ("1500ms", "whole seconds"),
-            ("31days", "1day"),
+            ("86401s", "1day"),
+            ("30days", "1day"),
             ("99999999999999999999y", "10m"),
         ] {
             let error = lease(wrong).unwrap_err();

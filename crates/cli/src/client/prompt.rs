@@ -153,7 +153,6 @@ fn is_option(parameter: &Parameter) -> bool {
 
 fn to_arg(option: &Parameter) -> Arg {
     let arg = Arg::new(long(option)).long(long(option)).help(option.help);
-    // In a form that nodes of all releases read.
     let seconds = |time: Duration| format!("{}s", time.as_secs());
     match (option.role, option.source) {
         (_, Source::Lease) => arg

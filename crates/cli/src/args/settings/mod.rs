@@ -68,7 +68,6 @@ pub(crate) fn parse(
     }
     let plain = with_defaults(plain.clone(), flags, &sources)?;
     let matches = command.mut_subcommand(name, |_| plain).try_get_matches_from(words)?;
-    matches.subcommand().into_iter().for_each(|(_, options)| outdated::warn_of(options));
     let mut cli = Cli::from_arg_matches(&matches)?;
     let node = match &mut cli.command {
         args::Command::Mesh(options) => &mut options.node,
@@ -195,8 +194,6 @@ fn with_defaults(
     let mut applied: Vec<&Setting> = Vec::new();
     for source in sources {
         let stronger = effective.clone();
-        let on = source.iter().filter(|it| !it.is_off && !decided.contains(&it.id));
-        let on: Vec<Id> = on.map(|it| it.id.clone()).collect();
         for setting in source {
             let Setting { id, values, origin, is_off, .. } = setting;
             if decided.contains(id) {
@@ -208,13 +205,10 @@ fn with_defaults(
                 continue;
             }
             if !is_off {
-                let by = outdated::overridden_by(id.as_str());
-                if let Some(by) = by.filter(|by| on.iter().any(|other| other == by)) {
-                    outdated::warn_overridden(id.as_str(), by);
-                    continue;
-                }
                 if let Some(other) = excluded(&command, id, &effective) {
-                    return Err(wrong(format!("{origin}: {id} cannot be used with {other}")));
+                    return Err(wrong(format!(
+                        "{origin}: {id} cannot be used with {other}: remove one of the two"
+                    )));
                 }
                 effective.push(id.clone());
             }

@@ -176,6 +176,41 @@ fn a_variable_does_not_put_a_node_on_disk_that_is_configured_for_memory() {
 }
 
 #[test]
+fn options_that_contradict_each_other_in_one_source_are_refused() {
+    for (node, variables, file, origin, names) in [
+        (
+            "sync",
+            &[][..],
+            "[sync]\nno_leasing = true\nlease = '2m'\n",
+            "FILE:",
+            ["lease", "no_leasing"],
+        ),
+        ("mesh", &[], "verbose = 1\nquiet = true\n", "FILE:", ["verbose", "quiet"]),
+        ("mesh", &[("RS2P_QUIET", "1"), ("RS2P_VERBOSE", "2")], "", "RS2P_", ["verbose", "quiet"]),
+    ] {
+        let error = parsed(node, variables, file.as_bytes()).unwrap_err();
+        assert!(error.contains(origin) && error.contains("remove one"), "{error}");
+        assert!(names.iter().all(|name| error.contains(name)), "{error}");
+    }
+    // A switch that is off contradicts nothing, and a stronger source wins.
+    assert!(options("mesh", &[], "verbose = 1\nquiet = false\n").contains("verbose: 1"));
+    assert!(options("mesh -q", &[], "verbose = 1\n").contains("verbose: 0, quiet: true"));
+}
+
+#[test]
+fn a_lease_of_more_than_a_day_is_refused_from_every_source() {
+    assert!(options("sync --lease 24h", &[], "").contains("Lease(86400s)"));
+    for (line, variables, file) in [
+        ("sync --lease 25h", &[][..], ""),
+        ("sync", &[("RS2P_LEASE", "7days")], ""),
+        ("sync", &[], "[sync]\nlease = '30days'\n"),
+    ] {
+        let error = parsed(line, variables, file.as_bytes()).unwrap_err();
+        assert!(error.contains("from 1s to 1day"), "{error}");
+    }
+}
+
+#[test]
 fn a_store_at_the_top_of_a_file_applies_to_the_nodes_that_keep_data() {
     for node in ["sync", "chord", "seed", "kad"] {
         assert!(options(node, &[], "store = 'a'\n").contains("file: Some(\"a\")"), "{node}");
