@@ -89,12 +89,7 @@ impl Kept {
     async fn renew(&self, link: Arc<Link>, last: &Written) -> Result<Written, Error> {
         // Without an outage, an absent key was deleted on purpose. After one, it may have expired.
         let is_unbroken = Arc::ptr_eq(&link, &last.link) && last.sent.elapsed() < self.period() / 2;
-        let renewed = if is_unbroken && link.is_old {
-            self.confirm(&link).await
-        } else {
-            self.write(&link, Some(if is_unbroken { RENEW } else { RESUME })).await
-        };
-        match renewed {
+        match self.write(&link, Some(if is_unbroken { RENEW } else { RESUME })).await {
             Err(error) if error.kind() == ErrorKind::Conflict => {
                 // A node that was frozen can get to a renewal when the key has expired.
                 let is_in_time = last.sent.elapsed() < self.period();
@@ -108,20 +103,10 @@ impl Kept {
         }
     }
 
-    /// A node of 0.1.3 renews by itself, as long as the client shows signs of life.
-    async fn confirm(&self, link: &Arc<Link>) -> Result<Written, Error> {
-        let sent = Instant::now();
-        if self.is_own(link).await? == Some(true) {
-            Ok(Written { link: link.clone(), sent })
-        } else {
-            Err(replaced())
-        }
-    }
-
     async fn write(&self, link: &Arc<Link>, option: Option<&str>) -> Result<Written, Error> {
         let request = Request::read(KEEP).key(&self.holder.key).payload(self.value.clone());
-        let request = request.word(&seconds(self.ttl)).optional(option.map(str::to_owned));
-        let request = if link.is_old { request } else { request.word(ONCE) };
+        let request =
+            request.word(&seconds(self.ttl)).optional(option.map(str::to_owned)).word(ONCE);
         let sent = Instant::now();
         link.ask(&request, self.period() / 6).await?;
         Ok(Written { link: link.clone(), sent })

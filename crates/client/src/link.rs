@@ -25,8 +25,6 @@ pub(crate) struct Link {
     pub(crate) name: String,
     pub(crate) id: String,
     pub(crate) is_ring: bool,
-    /// A node of 0.1.3 lacks the options `--once`, `--tags` and `--conflicts`.
-    pub(crate) is_old: bool,
     pub(crate) health: watch::Sender<Health>,
     /// Asks the holders to renew at once: the node has lost a lock, or the link is over.
     pub(crate) news: watch::Sender<()>,
@@ -49,7 +47,7 @@ pub(crate) struct Health {
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Departure {
     Cancel,
-    /// It ends without a word to the node, which could delete its key.
+    /// The call of a holder. It ends without a word to the node, and a bound link still takes it.
     Abandon,
     Stay,
 }
@@ -107,7 +105,6 @@ impl Link {
             name: node.node.clone(),
             id: node.id.clone(),
             is_ring: matches!(&*node.layer, "chord" | "seed"),
-            is_old: node.version == "0.1.3",
             news: watch::Sender::new(()),
             health: watch::Sender::new(Health { is_unready: !node.is_ready, ..Health::default() }),
             target,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rs2p_control::names::{HOLD, LOCK_ACQUIRE, LOCK_RELEASE, LOCK_RENEW, ONCE};
+use rs2p_control::names::{HOLD, LOCK_RELEASE, LOCK_RENEW, ONCE};
 use rs2p_control::values::Lease;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -141,10 +141,8 @@ impl<'a> Lock<'a> {
             let link = holder.if_wanted(search.link()).await?;
             let bond = (!link.is_ring || !route.is_remote()).then(|| link.bind());
             let wait = end.map(|end| end - Instant::now());
-            let is_shortened = link.is_old && wait.is_none_or(|wait| wait > LONGEST_OLD_WAIT);
-            let wait = if is_shortened { Some(LONGEST_OLD_WAIT) } else { wait };
             let (news, sent) = (link.news.subscribe(), Deadline::now());
-            let request = request(&link, &holder.key, lease, wait);
+            let request = request(&holder.key, lease, wait);
             let mut call = link.start(&request, Departure::Cancel, None);
             let answer = tokio::select! {
                 biased;
@@ -163,7 +161,6 @@ impl<'a> Lock<'a> {
                     let warning = grant.warning;
                     return Ok(Self { holder, lease, token, warning, deadline, bond, news });
                 }
-                Err(error) if is_shortened && error.kind() == ErrorKind::Conflict => {}
                 Err(error) => search.on_failure(&link, error).await?,
             }
         }
@@ -250,11 +247,10 @@ impl<'a> Lock<'a> {
     }
 }
 
-fn request(link: &Link, key: &[u8], lease: Duration, wait: Option<Duration>) -> Request {
+fn request(key: &[u8], lease: Duration, wait: Option<Duration>) -> Request {
     // Rounded up, so that the node's message names the wait as the caller did.
     let wait = wait.map(|wait| format!("{}ms", wait.as_micros().div_ceil(10_000) * 10));
-    let request = |command| Request::read(command).key(key).word(&seconds(lease)).optional(wait);
-    if link.is_old { request(LOCK_ACQUIRE) } else { request(HOLD).word(ONCE) }
+    Request::read(HOLD).key(key).word(&seconds(lease)).optional(wait).word(ONCE)
 }
 
 /// After so many grants that have arrived too late to be of use, the lease counts as too short.
@@ -262,6 +258,3 @@ const MAX_LATE_GRANTS: usize = 3;
 
 /// After so long without the confirmation of a release, the client looks for another member.
 const LATE_RELEASE: Duration = Duration::from_secs(1);
-
-/// The limit of `lock_acquire`.
-const LONGEST_OLD_WAIT: Duration = Duration::from_secs(60);

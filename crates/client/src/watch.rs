@@ -157,7 +157,7 @@ impl Source {
             sleep(2 * PAUSE).await;
         }
         let link = self.client.routes().calls.link().await?;
-        let wants_tags = self.skips_current && !self.view.has_caught_up && !link.is_old;
+        let wants_tags = self.skips_current && !self.view.has_caught_up;
         let request = self.request.clone().word(if wants_tags { TAGS } else { CURRENT });
         self.stream = Some(link.open(&request, Departure::Cancel)?);
         Ok(())

@@ -49,9 +49,7 @@ pub struct Connection {
     /// Whether the node could serve when it last reported that.
     pub is_ready: bool,
     pub affiliation: Affiliation,
-    /// The node's release. Known after `hello`.
-    pub version: String,
-    /// The node's id; empty if it has named none.
+    /// The node's id.
     pub id: String,
 }
 
@@ -81,7 +79,7 @@ pub fn adapt(stream: Stream) -> io::Result<impl Duplex> {
 /// How a connection begins.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
-    /// Commands in their order, whose answers have texts for people. All releases have it.
+    /// Commands in their order, whose answers have texts for people.
     Records,
     /// Calls, which can be cancelled, and which hold locks and keys by URL too.
     Calls,
@@ -147,7 +145,6 @@ impl Connection {
             protocol,
             is_ready: true,
             affiliation: Affiliation::default(),
-            version: String::new(),
             id: String::new(),
         };
         let interval = (limit / HEARTBEATS).as_millis().to_string();
@@ -160,15 +157,12 @@ impl Connection {
 
     async fn begin_records(&mut self, interval: &str) -> Result<(), Error> {
         let answer = self.ask(&[RECORDS, interval], |_| {}).await?;
+        if let (Some(ErrorKind::Full), Some(text)) = (answer.kind(), answer.error_text()) {
+            return Err(Error::unreachable(text));
+        }
+        let Records { layer, ready, id } = answer.read().map_err(|_| self.outdated())?;
+        (self.id, self.layer, self.is_ready) = (id, layer, ready);
         self.affiliation = answer.read()?;
-        let reply: Records = answer.read()?;
-        self.layer = match (reply.layer, answer.kind(), answer.error_text()) {
-            (Some(layer), ..) => layer,
-            (None, Some(ErrorKind::Full), Some(text)) => return Err(Error::unreachable(text)),
-            (None, ..) => return Err(self.outdated()),
-        };
-        self.id = reply.id.unwrap_or_default();
-        self.is_ready = reply.ready != Some(false);
         Ok(())
     }
 
@@ -179,7 +173,10 @@ impl Connection {
             return Err(if is_full { Error::new(ErrorKind::Full, error) } else { self.outdated() });
         }
         let Hello { id, layer, version, .. } = reply.read()?;
-        (self.id, self.layer, self.version) = (id, layer, version);
+        if OUTDATED.contains(&&*version) {
+            return Err(self.outdated());
+        }
+        (self.id, self.layer) = (id, layer);
         self.note_health(&reply)
     }
 
@@ -321,16 +318,13 @@ impl Connection {
         self.ask(words, |_| {}).await
     }
 
-    /// Fails unless the node has a command that only dictionaries of this version have.
-    pub async fn require(&mut self, command: &str) -> Result<(), Error> {
-        if self.ask(&["help", command], |_| {}).await?.kind().is_none() {
+    /// Fails unless the node has keys and values.
+    pub fn require_dictionary(&self) -> Result<(), Error> {
+        let Self { node, layer, .. } = self;
+        if matches!(layer.as_str(), "sync" | "chord") {
             return Ok(());
         }
-        let Self { node, layer, .. } = &*self;
-        let text = match layer.as_str() {
-            "sync" | "chord" => return Err(self.outdated()),
-            _ => format!("`{node}` is a {layer} node: this command needs a sync or chord node"),
-        };
+        let text = format!("`{node}` is a {layer} node: this command needs a sync or chord node");
         Err(Error::new(ErrorKind::Unsupported, text))
     }
 
@@ -367,8 +361,12 @@ impl Connection {
         ended(&self.node)
     }
 
-    pub fn outdated(&self) -> Error {
-        let text = format!("the node `{}` runs an older rs2p: restart it with this one", self.node);
+    fn outdated(&self) -> Error {
+        let text = format!(
+            "the node `{}` runs a release before 0.1.4: upgrade it to 0.1.4 first, with the program \
+             of that release",
+            self.node
+        );
         Error::new(ErrorKind::Unsupported, text)
     }
 
@@ -415,6 +413,9 @@ async fn until<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<
 
 /// Heartbeats within the time limit.
 pub const HEARTBEATS: u32 = 10;
+
+/// The releases that answer `hello`, and lack calls that clients need.
+const OUTDATED: [&str; 2] = ["0.1.2", "0.1.3"];
 
 /// Bytes that are read at a time.
 const CHUNK: usize = 64 << 10;

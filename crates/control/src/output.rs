@@ -210,16 +210,10 @@ impl Output {
 
     /// The reply has only a part of the data, for this reason.
     pub fn incomplete(self, reason: &str) -> Self {
-        let output = self
-            .with(Gap { incomplete: reason.to_owned() })
-            .fails(ErrorKind::Incomplete)
-            .with_kind();
+        let mut output =
+            self.with(Gap { incomplete: reason.to_owned() }).fails(ErrorKind::Incomplete);
+        output.json.insert(KIND.to_owned(), serde_json::json!(ErrorKind::Incomplete));
         output.line([(Style::Faint, reason.to_owned())])
-    }
-
-    fn with_kind(mut self) -> Self {
-        self.json.insert(KIND.to_owned(), serde_json::json!(self.kind));
-        self
     }
 
     /// Why the command did not do what it is for, if it did not.
@@ -301,7 +295,7 @@ impl Output {
         let mut json: Map<String, Json> = serde_json::from_str(line)?;
         let lines = json.remove(TEXT).map(serde_json::from_value).transpose()?;
         let status = json.remove(STATUS).and_then(|it| it.as_u64());
-        // Earlier releases send no kind, and later ones may have more.
+        // A reply that fails has only its status, and later releases may have more kinds.
         let named = json.get(KIND).and_then(|it| ErrorKind::deserialize(it).ok());
         let kind = match status {
             Some(status) => Some(named.unwrap_or(ErrorKind::of_status(status))),
@@ -309,9 +303,7 @@ impl Output {
             None if json.contains_key("outcome") => Some(named.unwrap_or(ErrorKind::Failed)),
             None => None,
         };
-        let lacks_kind = json.contains_key("error") && !json.contains_key(KIND);
-        let output = Self { json, lines: lines.unwrap_or_default(), kind, ..Self::default() };
-        Ok(if lacks_kind { output.with_kind() } else { output })
+        Ok(Self { json, lines: lines.unwrap_or_default(), kind, ..Self::default() })
     }
 
     /// The lines for people; nothing for a reply that has none.
@@ -543,11 +535,5 @@ mod tests {
         assert_eq!(read.kind(), Some(ErrorKind::NotFound));
         let full = Output::error("no", ErrorKind::Full, "set").to_record();
         assert_eq!(Output::from_record(&full).unwrap().kind(), Some(ErrorKind::Full));
-    }
-
-    #[test]
-    fn the_error_of_an_earlier_release_gets_the_kind_of_its_status() {
-        let read = Output::from_record(r#"{"error":"leased","status":7}"#).unwrap();
-        assert_eq!(read.to_json(), "{\"error\":\"leased\",\"kind\":\"conflict\"}\n");
     }
 }

@@ -68,15 +68,15 @@ pub struct Renewal {
     pub left_ms: u64,
 }
 
-/// Of `records`. Earlier releases lack fields.
+/// Of `records`.
 #[derive(Deserialize, Serialize)]
 pub struct Records {
-    pub layer: Option<String>,
-    pub ready: Option<bool>,
-    pub id: Option<String>,
+    pub layer: String,
+    pub ready: bool,
+    pub id: String,
 }
 
-/// Of `records`, `hello` and the event `health`: whose data the node has. Earlier releases lack it.
+/// Of `records`, `hello` and the event `health`: whose data the node has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Affiliation {

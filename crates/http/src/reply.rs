@@ -98,16 +98,14 @@ impl Problem {
         self.body.get("error").and_then(Json::as_str).unwrap_or_default()
     }
 
-    /// The answer to the `hello` of a refused page. Pages of 0.1.3 take the kind `usage` for an outdated node.
+    /// The answer to the `hello` of a refused page.
     pub(crate) fn to_line(&self) -> String {
-        let mut body = self.body.clone();
-        body.insert("kind".to_owned(), json!(ErrorKind::Failed));
-        format!("{}\n", json!(body))
+        format!("{}\n", json!(self.body))
     }
 
     /// The whole response, for a connection on which no request could be read.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        let (status, body) = (self.status, format!("{}\n", json!(self.body)));
+        let (status, body) = (self.status, self.to_line());
         let length = body.len();
         let headers = "content-type: application/json\r\nconnection: close";
         format!("HTTP/1.1 {status}\r\n{headers}\r\ncontent-length: {length}\r\n\r\n{body}").into()

@@ -1,6 +1,6 @@
 //! Lists the nodes of an rs2p network, and answers `rs2p members`.
 //!
-//! This is an inspection for operators: it also finds links, legacy peers and earlier releases. To follow the nodes of
+//! This is an inspection for operators: it also finds links and legacy peers. To follow the nodes of
 //! an application, with metadata and events, use `rs2p_mesh::Presence`.
 //!
 //! Add the protocol [`Survey`] to a node, and run [`answer`] beside it. [`list`] then finds the other nodes.

@@ -56,7 +56,7 @@ async fn save(node: &mut Connection, directory: &Path, name: &str) -> Result<u64
         partial.persist_noclobber(name).map_err(|it| unwritable(it.error))?;
         sync_directory(directory).map_err(unwritable)?;
     } else if !is_url(&node.node) {
-        // An earlier release, or a node without room beside its store, can write the file itself.
+        // A node without room beside its store can write the file itself.
         answer = node.ask(&["backup", name], |_| {}).await?;
     }
     let BackupSize { size } = answer.check()?.read()?;

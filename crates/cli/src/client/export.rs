@@ -22,8 +22,8 @@ use super::target::Target;
 use crate::term::stdout::warn;
 
 pub(super) async fn run(target: &Target, path: Option<&Path>, force: bool) -> Result<(), Error> {
-    let mut node = target.connect().await?;
-    node.require(EXPORT_PAGE).await?;
+    let node = target.connect().await?;
+    node.require_dictionary()?;
     let export = Export { node, force, shows_progress: !target.quiet, is_for_terminal: false };
     let Some(path) = path.filter(|path| *path != Path::new("-")) else {
         let is_for_terminal = io::stdout().is_terminal();

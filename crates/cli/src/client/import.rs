@@ -43,8 +43,8 @@ pub(crate) struct Options {
 }
 
 pub(super) async fn run(target: &Target, paths: &[PathBuf], options: Options) -> Result<(), Error> {
-    let mut node = target.connect().await?;
-    node.require(IMPORT_LINES).await?;
+    let node = target.connect().await?;
+    node.require_dictionary()?;
     let name = match paths {
         [path] => name_of(path),
         _ => format!("{} files", paths.len()),

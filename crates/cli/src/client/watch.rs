@@ -40,10 +40,10 @@ pub(super) async fn run(target: &Target, prefix: &str, options: Options) -> Resu
     let client = target.client().await?;
     let lists = options.current || options.reconnect;
     let words: Vec<_> = [prefix].into_iter().chain(lists.then_some(CURRENT)).collect();
-    let open = || Events::open(&client, &words, options.conflicts, options.reconnect);
+    let open = || Events::open(&client, &words, options.reconnect);
     let mut events = open().await?;
     let mut view = View::new(options);
-    // With one node, released scripts expect only changes between two events `caught_up`.
+    // With one node, only changes come between two events `caught_up`.
     view.reports_outages = target.json && target.urls().len() > 1;
     loop {
         let failure = match follow(target, &mut events, &mut view).await {

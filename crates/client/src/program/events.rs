@@ -36,17 +36,9 @@ pub enum Report {
 
 impl Events {
     /// Dials if the client has no connection. Only a watch that `moves` ends when the client finds a better member.
-    pub async fn open(
-        client: &Client,
-        arguments: &[&str],
-        needs_conflicts: bool,
-        moves: bool,
-    ) -> Result<Self, Failure> {
+    pub async fn open(client: &Client, arguments: &[&str], moves: bool) -> Result<Self, Failure> {
         let link = client.routes().calls.link().await.map_err(failure)?;
-        let mut words = arguments.to_vec();
-        if needs_conflicts || !link.is_old {
-            words.push(CONFLICTS);
-        }
+        let words = [arguments, &[CONFLICTS]].concat();
         let request = words.iter().fold(Request::read(WATCH), |request, word| request.word(word));
         let departure = if moves { Departure::Cancel } else { Departure::Stay };
         let stream = link.open(&request, departure).map_err(failure)?;

@@ -4,7 +4,7 @@ use tokio::io::{DuplexStream, duplex};
 
 use super::*;
 
-const GREETING: &str = r#"{"reply":"records","layer":"sync","ready":true}"#;
+const GREETING: &str = r#"{"reply":"records","layer":"sync","ready":true,"id":"a"}"#;
 
 /// A connection whose node has sent these lines, and the node's end of it.
 async fn after(lines: &[&str], protocol: Protocol) -> (Result<Connection, Error>, DuplexStream) {
@@ -46,5 +46,20 @@ async fn a_node_that_refuses_hello_is_either_full_or_outdated() {
         (r#"{"error":"no such command"}"#, ErrorKind::Unsupported),
     ] {
         assert_eq!(after(&[line], Protocol::Calls).await.0.err().unwrap().kind, kind);
+    }
+}
+
+#[tokio::test]
+async fn calls_need_a_node_of_0_1_4_or_later() {
+    for (version, is_refused) in
+        [("0.1.2", true), ("0.1.3", true), ("0.1.4", false), ("0.1.30", false), ("0.2.0", false)]
+    {
+        let hello = serde_json::json!({
+            "reply": "hello", "id": "a", "listen": "", "layer": "sync", "version": version,
+            "now_ms": 0, "ready": true, "state": "ready", "warnings": [],
+        });
+        let refusal = after(&[&hello.to_string()], Protocol::Calls).await.0.err();
+        assert_eq!(refusal.is_some(), is_refused, "{version}");
+        assert!(refusal.is_none_or(|it| it.text.contains("upgrade it to 0.1.4")));
     }
 }

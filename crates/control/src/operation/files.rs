@@ -71,7 +71,7 @@ impl Sharing {
         }
     }
 
-    /// Whether it shares whole paths for good, as `kad` nodes and earlier releases do.
+    /// Whether it shares whole paths for good, as `kad` nodes do.
     pub fn is_basic(&self) -> bool {
         self.exclude.is_empty() && !self.once
     }

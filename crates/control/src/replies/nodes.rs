@@ -1,4 +1,4 @@
-//! The replies that list other nodes. Earlier releases lack fields.
+//! The replies that list other nodes.
 
 use std::collections::BTreeMap;
 

@@ -32,7 +32,7 @@ pub(super) struct Download {
     head: Option<Head>,
     /// The holder that the link names as its author.
     sharer: Option<NodeId>,
-    /// The head of its file hashes. Releases up to 0.1.1 have none, and report no states.
+    /// The head of its file hashes. A link with the plain salt has none, and its holders report no states.
     hashes: Option<Head>,
     /// Whether no other holder can exist.
     is_direct: bool,

@@ -108,7 +108,7 @@ impl Shelf {
         self.items.retain(|topic, it| !it.has_paths_of(&item) || self.fetched.contains(topic));
         let mut head = item.head.salted(key, &item.path);
         if let (Some((hashes, table)), Some(sharer)) = (item.hashes.take(), sharer) {
-            // Releases up to 0.1.1 gave out this link for the same files.
+            // Users have saved this link from releases up to 0.1.1, and the same files keep their link.
             self.insert(Item { is_alias: true, ..item.clone().with_head(head.clone()) });
             let hashes = hashes.salted(blake3::hash(head.as_bytes()).as_bytes(), &item.path);
             head = head.naming(&hashes, sharer);

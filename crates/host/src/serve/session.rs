@@ -270,11 +270,12 @@ impl Client {
                     let (host, printer) = (self.host.clone(), self.printer.clone());
                     self.watching.spawn(super::heartbeat::send(host, printer, interval.clone()));
                 }
-                let layer = Some(self.host.layer.name().to_owned());
+                let layer = self.host.layer.name().to_owned();
                 let (readiness, affiliation) = self.host.standing();
-                let ready = Some(readiness.ready);
-                let id = self.host.layer.ready().read().ok().map(|it: OwnId| it.id);
-                Ok(Output::reply(RECORDS).with(Records { layer, ready, id }).with(affiliation))
+                let ready = readiness.ready;
+                self.host.layer.ready().read().map(|OwnId { id }| {
+                    Output::reply(RECORDS).with(Records { layer, ready, id }).with(affiliation)
+                })
             }
             (CANDIDATES, [of, begun]) if matches!(self.kind, Kind::Process) => {
                 let (host, of, begun) = (self.host.clone(), Completes::of_name(of), begun.clone());

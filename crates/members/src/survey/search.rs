@@ -30,7 +30,7 @@ pub(super) struct Neighbour {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Answers = 0,
-    /// An earlier release, or a program without this protocol.
+    /// A program without this protocol.
     Other = 1,
     Py2p = 2,
     Js2p = 3,

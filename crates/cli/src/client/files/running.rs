@@ -80,7 +80,7 @@ async fn share_paths(
         } else {
             "Move it to a place that both see, or use --temporary"
         };
-        require_same(node, path, paths.len() == 1 && sharing.is_basic(), remedy).await?;
+        require_same(node, path, remedy).await?;
         words.push(path_word(path)?);
     }
     let (answer, printed) = answer_of(node, target, &words).await?;
@@ -126,7 +126,7 @@ pub(super) async fn fetch(
         _ => "Fetch to a place that both see, such as the node's data directory",
     };
     let existing = to.ancestors().find(|it| it.exists()).unwrap_or(&to);
-    require_same(&mut node, existing, mode == FetchMode::New, remedy).await?;
+    require_same(&mut node, existing, remedy).await?;
     let path = path_word(&to)?;
     let words = [&["fetch"], mode.words(), &[link, &path]].concat();
     let words = Vec::from_iter(words.into_iter().map(str::to_owned).chain(rate_words(rate)));
@@ -147,29 +147,16 @@ pub(super) async fn fetch(
     printed.map(|()| answer)
 }
 
-/// Fails if an existing path leads the node elsewhere. Nodes up to 0.1.1 cannot tell, and only run what `is_basic`.
-async fn require_same(
-    node: &mut Connection,
-    path: &Path,
-    is_basic: bool,
-    remedy: &str,
-) -> Result<(), Error> {
+/// Fails if an existing path leads the node elsewhere.
+async fn require_same(node: &mut Connection, path: &Path, remedy: &str) -> Result<(), Error> {
     let reply = node.ask(&[IDENTIFY, &path_word(path)?], |_| {}).await?;
-    let name = &node.node;
-    let theirs: Option<Identity> = reply.check().ok().map(Output::read).transpose()?;
-    match (theirs, identity(path)) {
-        (None, _) if !is_basic => {
-            let text = format!(
-                "the node `{name}` runs an older rs2p, which lacks these options: restart it with this one"
-            );
-            Err(Error::new(ErrorKind::Unsupported, text))
-        }
-        (Some(theirs), Some(ours)) if theirs.identity.as_ref() != Some(&ours) => {
-            Err(Error::failed(format!(
-                "the node `{name}` does not see the same {path:?} as this command: it may run in a sandbox, or as \
-             another user. {remedy}"
-            )))
-        }
+    let Identity { identity: theirs } = reply.check()?.read()?;
+    match identity(path) {
+        Some(ours) if theirs.as_ref() != Some(&ours) => Err(Error::failed(format!(
+            "the node `{}` does not see the same {path:?} as this command: it may run in a sandbox, or as \
+             another user. {remedy}",
+            node.node
+        ))),
         _ => Ok(()),
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rs2p_base::{CloseReason, IpScope};
 use rs2p_control::connection::Connection;
-use rs2p_control::error::Error;
+use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::output::Output;
 use rs2p_control::places::Places;
 use rs2p_control::replies::Readiness;
@@ -40,13 +40,11 @@ pub(super) async fn check(report: &mut Report, limit: Duration) {
     let answers = join_all(names.iter().map(async |name| {
         let mut node = Connection::open(Some(name), limit).await?;
         let status = node.ask(&["status"], |_| {}).await?;
-        // Earlier releases have only the status.
-        let health: Option<Readiness> = node.ask(&["health"], |_| {}).await?.read().ok();
+        let health: Readiness = node.ask(&["health"], |_| {}).await?.read()?;
         // Only in a small ring does `health` ask the other nodes.
-        let is_whole = health.as_ref().and_then(|it| it.tolerance).is_some_and(|it| it.whole_ring);
+        let is_whole = health.tolerance.is_some_and(|it| it.whole_ring);
         let mut findings = MemberList::default();
-        let has_warnings = health.as_ref().is_some_and(|it| !it.warnings.is_empty());
-        if matches!(&*node.layer, "chord" | "sync") && (!is_whole || has_warnings) {
+        if matches!(&*node.layer, "chord" | "sync") && (!is_whole || !health.warnings.is_empty()) {
             findings = node.ask(&["members"], |_| {}).await?.read()?;
         }
         // `kad` has no such command, and a node with too many clients refuses it. All errors are shown then.
@@ -59,17 +57,19 @@ pub(super) async fn check(report: &mut Report, limit: Duration) {
             Ok((layer, status, health, findings, peers)) => match Summary::read(&layer, &status) {
                 Ok(status) => {
                     check_node(report, name, &layer, &status);
-                    let is_sound = health.as_ref().is_some_and(|it| is_sound(it, &findings));
+                    let is_sound = is_sound(&health, &findings);
                     check_recent(report, name, &status.mesh, |it| settles(&peers, it, is_sound));
-                    if let Some(health) = health {
-                        check_health(report, name, &status, health, findings);
-                    }
+                    check_health(report, name, &status, health, findings);
                 }
                 Err(error) => report.wrong(name, error.text, "restart the node"),
             },
             Err(failure) => {
                 let text = failure.text().unwrap_or("it does not answer");
-                report.wrong(name, text, "resume its process, or restart it");
+                let advice = match failure.kind {
+                    ErrorKind::Unsupported => "until then, check it with its own program",
+                    _ => "resume its process, or restart it",
+                };
+                report.wrong(name, text, advice);
             }
         }
     }

@@ -21,7 +21,7 @@ pub(super) fn settles(list: &PeerList, error: &Problem, is_sound: bool) -> bool 
 pub(super) fn points_to_key(errors: &[Problem]) -> bool {
     let mut stopped: Vec<&str> = Vec::new();
     for error in errors.iter().rev() {
-        // The error has no kind, in any release. A node that stops during a handshake causes it too.
+        // The error has no kind. A node that stops during a handshake causes it too.
         if error.what.contains("another network key") {
             if !stopped.iter().any(|address| error.what.contains(address)) {
                 return true;

@@ -49,7 +49,7 @@ pub(super) fn run(
     // Nodes forget a peer as soon as they read the list, so they are asked first.
     let wanted = nodes.iter().map(|id| id.text.clone()).collect();
     let known = known::ask(&file.key, &wanted, node.as_deref(), access)?;
-    // Earlier releases have also listed the beginnings of ids, which exclude no node.
+    // A stored list can have the beginnings of ids, which exclude no node.
     let listed = revoked(&file.key).into_iter().map(|id| id.to_string());
     let listed: BTreeSet<_> = listed.filter(|id| id.len() >= SHORTEST_ID).collect();
     let ids: BTreeSet<_> = (nodes.iter().map(|id| complete(id, &known, &listed)))
@@ -83,7 +83,7 @@ pub(super) fn run(
              list to all others: check `revoked` in `rs2p status`."
         ),
         None => "A node that runs with this file sends the list to all others: check `revoked` in \
-                 `rs2p status`. Restart a node of 0.1.1, or one with a credential of systemd."
+                 `rs2p status`. Restart a node with a credential of systemd."
             .to_owned(),
     };
     Ok(format!(

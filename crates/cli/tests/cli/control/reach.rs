@@ -124,13 +124,17 @@ fn against_mock(args: &[&str], answers: &[&str]) -> std::process::Output {
     rs2p(&home, &[&["-n", "mock"], args].concat()).stdin(script).output().unwrap()
 }
 
-const RECORDS: &str = r#"{"reply":"records","layer":"sync"}"#;
+const RECORDS: &str = r#"{"reply":"records","layer":"sync","ready":true,"id":"a"}"#;
 
 #[test]
-fn a_node_without_heartbeats_has_to_be_restarted() {
-    let done = against_mock(&["get", "a"], &[r#"{"error":"no command","status":2}"#]);
-    let error = String::from_utf8(done.stderr).unwrap();
-    assert!(done.status.code() == Some(2) && error.contains("restart it"), "{error}");
+fn a_node_with_an_earlier_greeting_has_to_be_upgraded() {
+    for greeting in
+        [r#"{"error":"no command","status":2}"#, r#"{"reply":"records","layer":"sync"}"#]
+    {
+        let done = against_mock(&["get", "a"], &[greeting]);
+        let error = String::from_utf8(done.stderr).unwrap();
+        assert!(done.status.code() == Some(2) && error.contains("upgrade it to 0.1.4"), "{error}");
+    }
 }
 
 #[test]

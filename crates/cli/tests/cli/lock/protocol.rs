@@ -97,13 +97,18 @@ fn hold_without_hello_takes_no_lock_and_names_the_remedies() {
 }
 
 #[test]
-fn a_node_of_an_earlier_release_has_to_be_restarted() {
+fn a_node_of_an_earlier_release_has_to_be_upgraded() {
     let node = stopped_node();
-    let (holder, mut socket) = imitate(&node);
     let error = "there is no command `hello`: did you mean `help`?";
-    socket.send(json!({ "error": error, "command": "hello", "status": 2 }));
-    let (status, lines, errors) = holder.end();
-    assert!(status == Some(2) && lines.is_empty() && errors.contains("restart it"), "{errors}");
+    let mut earlier = hello();
+    earlier["version"] = "0.1.3".into();
+    for answer in [json!({ "error": error, "command": "hello", "status": 2 }), earlier] {
+        let (holder, mut socket) = imitate(&node);
+        socket.send(answer);
+        let (status, lines, errors) = holder.end();
+        assert!(status == Some(2) && lines.is_empty(), "{errors}");
+        assert!(errors.contains("upgrade it to 0.1.4"), "{errors}");
+    }
 }
 
 #[test]
