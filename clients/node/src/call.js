@@ -22,7 +22,6 @@ const { MAX_DELAY } = require("./timer.js");
  * @property {boolean} [holds] A lock or a registration makes it. It must not wait behind bulk data.
  * @property {boolean} [waits] It can wait for long at its node, as for a lock.
  * @property {Link} [link] Only this link can take it.
- * @property {Departure} [departure]
  * @property {(page: Answer) => boolean} [onPage] Returns whether the call is to be sent again.
  * @property {"shared" | "own"} [plain] It needs a connection without call ids.
  * @property {number} [patience] A lower limit than `timeout` for finding a member by URL.
@@ -184,8 +183,8 @@ class Call {
   /** @returns {Departure} */
   departure() {
     if (this.isOver) return "abandon";
-    const { stream, departure, writes, link } = this.request;
-    return stream?.departure() ?? departure ?? (writes || link ? "stay" : "cancel");
+    const { stream, writes, link } = this.request;
+    return stream?.departure() ?? (writes || link ? "stay" : "cancel");
   }
 
   /** Asks the node to end the call, whose reply can still arrive. */

@@ -78,11 +78,11 @@ class Control {
     return this.start(request, options).reply;
   }
 
-  /** The milliseconds that a node makes of a lease. @param {number} lease */
+  /** The lease of a lock. A shorter one only means more renewals. @param {number} lease */
   lease(lease) {
     checkDuration(lease);
     if (lease >= 0 && lease <= DAY) return Math.max(1, Math.ceil(lease / 1000)) * 1000;
-    if (!(lease > DAY && lease <= 30 * DAY)) return lease;
+    if (!(lease > DAY && lease < Infinity)) return lease;
     this.members.warn(`a lease lasts at most one day, so that of ${lease} ms is shortened`);
     return DAY;
   }

@@ -80,7 +80,7 @@ class Dictionary extends Mesh {
 
   /** @param {Key} key @param {unknown} value @param {WriteOptions} [options] */
   async set(key, value, options) {
-    const rest = this.#writeOptions(options);
+    const rest = only(options, WRITE);
     await this.control.ask(withValue(write("set", key), stored(value), rest), rest);
   }
 
@@ -91,7 +91,7 @@ class Dictionary extends Mesh {
    * @param {WriteOptions} [options]
    */
   async setIf(key, expected, value, options) {
-    const rest = this.#writeOptions(options);
+    const rest = only(options, WRITE);
     const request = withValue(
       write("set_if", key, valueWord(expected ?? null)),
       value ?? null,
@@ -311,12 +311,6 @@ class Dictionary extends Mesh {
     };
     await this.control.ask({ words, keys: "all", onPage }, rest);
     return pages;
-  }
-
-  /** @param {WriteOptions} [options] */
-  #writeOptions(options) {
-    const given = only(options, WRITE);
-    return given.lease ? { ...given, lease: this.control.lease(given.lease) } : given;
   }
 }
 

@@ -74,11 +74,6 @@ class Link {
     return this.node.layer === "chord";
   }
 
-  /** A node of 0.1.3 lacks the option `--once`. */
-  get isOld() {
-    return this.node.version === "0.1.3";
-  }
-
   /** Counts as silent until anything arrives. */
   markLate() {
     this.#connection.isLate = true;
@@ -92,7 +87,7 @@ class Link {
     if (hello.limit) throw new Rs2pError("usage", `${this.endpoint.name}: ${hello.error}`, hello);
     if (hello.error && (hello.kind ?? "usage") !== "usage")
       throw new Rs2pError(hello.kind, hello.error, hello);
-    if (hello.layer === undefined)
+    if (hello.layer === undefined || OUTDATED.includes(hello.version))
       throw new Rs2pError("unsupported", `${this.endpoint.name} ${TOO_OLD}`);
     this.#noteHealth(hello);
     this.node = hello;
@@ -253,6 +248,8 @@ class Link {
 const TICKS = 10;
 /** After more silent checks, another member is preferred. */
 const SUSPECT_TICKS = 2;
-const TOO_OLD = "runs a release before 0.1.3: upgrade it";
+/** The releases that answer `hello`, and lack calls that this client needs. */
+const OUTDATED = ["0.1.2", "0.1.3"];
+const TOO_OLD = "runs a release before 0.1.4: upgrade it to 0.1.4 first";
 
 exports.Link = Link;

@@ -112,33 +112,22 @@ class Lock {
 
   /** @param {number} end */
   async #awaitGrant(end) {
-    let isShortened = false;
-    const words = (/** @type {Link} */ link) => {
-      const left = Math.max(0, end - performance.now());
-      isShortened = link.isOld && left > LONGEST_OLD_WAIT;
+    if (this.#holder.isOver) return;
+    const left = () => Math.max(0, end - performance.now());
+    const words = () => {
       // Rounded up, so that the node's message names the wait as the caller did.
-      const wait = isShortened ? LONGEST_OLD_WAIT : Math.ceil(left / 10) * 10;
-      const terms = [
-        this.#key,
-        timeWord(this.#lease),
-        ...(wait < Infinity ? [timeWord(wait)] : []),
-      ];
-      return link.isOld ? ["lock_acquire", ...terms] : ["hold", ...terms, "--once"];
+      const wait = end < Infinity ? [timeWord(Math.ceil(left() / 10) * 10)] : [];
+      return ["hold", this.#key, timeWord(this.#lease), ...wait, "--once"];
     };
-    while (!this.#holder.isOver) {
-      const patience = Math.max(0, end - performance.now());
-      const request = { words, patience, waits: true, persists: this.#control.isLazy };
-      const grant = await this.#holder.ask(request, Infinity).catch((error) => {
-        if (this.#holder.isOver) throw closed();
-        if (!isShortened || error.kind !== "conflict") throw error;
-      });
-      if (!grant) continue;
-      this.token = BigInt(grant.answer.token);
-      this.warning = grant.answer.warning ?? undefined;
-      this.#isGranted = true;
-      this.#bond = grant.link.isRing && this.#control.keepsLocks ? undefined : grant.link;
-      return this.#extend(grant);
-    }
+    const request = { words, patience: left(), waits: true, persists: this.#control.isLazy };
+    const grant = await this.#holder.ask(request, Infinity).catch((error) => {
+      throw this.#holder.isOver ? closed() : error;
+    });
+    this.token = BigInt(grant.answer.token);
+    this.warning = grant.answer.warning ?? undefined;
+    this.#isGranted = true;
+    this.#bond = grant.link.isRing && this.#control.keepsLocks ? undefined : grant.link;
+    this.#extend(grant);
   }
 
   async #keepRenewing() {
@@ -230,7 +219,5 @@ class Lock {
 
 /** After so many grants that have arrived too late to be of use, the lease counts as too short. */
 const MAX_LATE_GRANTS = 3;
-/** The limit of `lock_acquire`. */
-const LONGEST_OLD_WAIT = 60_000;
 
 exports.Lock = Lock;

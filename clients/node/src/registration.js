@@ -4,6 +4,7 @@ const { keyWord, secondsWord, valueIn, valueWord } = require("./codec.js");
 const { Rs2pError, allow, closed } = require("./error.js");
 const { Holder, LATE_RELEASE, PAUSE, awaitBegin } = require("./holder.js");
 
+/** @import { Request } from "./call.js" */
 /** @import { Key } from "./codec.js" */
 /** @import { Control } from "./control.js" */
 /** @import { Link } from "./link.js" */
@@ -50,7 +51,7 @@ class Registration {
     control.admit(options);
     control.holders.add(registration.#onClose);
     try {
-      const written = registration.#write(() => registration.#words());
+      const written = registration.#write(registration.#words());
       registration.#writing = written.catch(() => {});
       await awaitBegin(written, options);
       if (registration.#closing) throw closed();
@@ -95,9 +96,7 @@ class Registration {
       // Without an outage, an absent key was deleted on purpose. After one, it may have expired.
       isUnbroken =
         link === this.#holder.link && performance.now() - this.#sentAt < this.#period / 2;
-      if (!isUnbroken) return this.#words("--resume");
-      // A node of 0.1.3 renews by itself, as long as the client shows signs of life.
-      return link.isOld ? ["get", this.#key] : this.#words("--renew");
+      return this.#words(isUnbroken ? "--renew" : "--resume");
     };
     try {
       await this.#write(words);
@@ -114,16 +113,9 @@ class Registration {
     }
   }
 
-  /** @param {(link: Link) => string[]} command */
-  async #write(command) {
-    const words = (/** @type {Link} */ link) => {
-      const all = command(link);
-      return link.isOld ? all : [...all, "--once"];
-    };
-    const request = { words, departure: /** @type {const} */ ("abandon") };
-    const { answer, sentAt, link } = await this.#holder.ask(request, this.#period / 6);
-    if (answer.reply === "get" && valueWord(valueIn(answer) ?? null) !== this.#value)
-      throw new Rs2pError("conflict", "it was replaced or deleted");
+  /** @param {Request["words"]} words */
+  async #write(words) {
+    const { sentAt, link } = await this.#holder.ask({ words }, this.#period / 6);
     this.#mayExist = true;
     this.#sentAt = sentAt;
     this.#holder.attend(link);
@@ -131,7 +123,7 @@ class Registration {
 
   /** @param {string[]} options */
   #words(...options) {
-    return ["keep", this.#key, this.#value, this.#time, ...options];
+    return ["keep", this.#key, this.#value, this.#time, ...options, "--once"];
   }
 
   /** @param {Rs2pError} error */

@@ -142,6 +142,16 @@ describe("nodes", suite, () => {
     await fails(a.send("closed"), "unreachable");
   });
 
+  it("shorten the lease of a lock to a day, and refuse a longer one for a write", async (t) => {
+    const [warnings, day] = [[], 86_400_000];
+    const node = await rs2p.sync({ timeout: LONG, onWarning: (it) => warnings.push(it) });
+    t.after(() => node.close());
+    const left = await node.withLock("job", (lock) => lock.remaining, { lease: 40 * day });
+    assert.ok(left <= day && warnings.some((it) => it.includes("at most one day")));
+    await node.set("a", 1, { lease: day });
+    await fails(node.set("a", 2, { lease: day + 1 }), "usage", { message: /1day/ });
+  });
+
   it("report the lease of another node, and an overwritten lock", async (t) => {
     const a = await start(t, rs2p.sync);
     const lock = await a.lock("job", { lease });

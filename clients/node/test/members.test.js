@@ -270,7 +270,7 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     }
   });
 
-  it("a redirection is not followed, and a released node is named as such", async (t) => {
+  it("a redirection is not followed, and an outdated node is named as such", async (t) => {
     const node = await ScriptedNode.remote(t);
     const server = http.createServer((_, it) => it.writeHead(307, { location: node.url }).end());
     t.after(() => server.close());
@@ -278,7 +278,10 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     const options = { token: TOKEN, timeout: LONG, onWarning() {} };
     const url = `http://127.0.0.1:${server.address().port}`;
     await fails(rs2p.attach(url, options), "failed", { message: /307/ });
-    node.hello = { error: "unknown command", kind: "usage" };
-    await fails(rs2p.attach([node.url, node.url], options), "unsupported", { message: /upgrade/ });
+    const outdated = { ...node.hello, version: "0.1.3" };
+    for (node.hello of [{ error: "unknown command", kind: "usage" }, outdated]) {
+      const attached = rs2p.attach([node.url, node.url], options);
+      await fails(attached, "unsupported", { message: /upgrade it to 0\.1\.4/ });
+    }
   });
 });

@@ -47,8 +47,8 @@ class BrowserEndpoint {
   #open(token, ...[use, fail, read]) {
     // A page can set no other header, and proxies log URLs.
     const socket = new WebSocket(this.#url, [PROTOCOL, `rs2p-token.${toHex(token)}`]);
-    // A browser hides the status of a refusal, which is all that a node of 0.1.3 sends.
-    let problem = "is down, or runs 0.1.3 and refuses the token or this page: see --allow-origin";
+    // A browser hides the status of a refusal, such as that of a proxy.
+    let problem = "is down, or cannot be reached";
     const write = (/** @type {string | Uint8Array} */ data) => {
       const bytes = toBytes(data);
       for (let at = 0; at < bytes.length; at += MAX_FRAME)

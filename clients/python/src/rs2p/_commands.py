@@ -20,7 +20,6 @@ from ._values import (
     items_of,
     key_of,
     key_word,
-    lease_of,
     stored,
     value_of,
     value_parts,
@@ -31,14 +30,14 @@ from ._values import (
 _REQUIRED: Any = object()
 #: Keys in a page. The node also ends one at a few megabytes.
 _PAGE = "10000"
-_LASTING = ("hello", "hold", "keep", "lock", "watch", "watch_messages", "records", "quit", "exit")
+_LASTING = ("hello", "hold", "keep", "watch", "watch_messages", "records", "quit", "exit")
 
 
 def command(self: Client, name: str, *words: str) -> Steps[Object]:
     """Runs a command of the JSON interface, and returns its reply as it is."""
     if name in _LASTING:
         raise Usage(f"`{name}` would change a connection that other callers share")
-    if name in ("stop", "wait", "cancel", "unlock"):
+    if name in ("stop", "wait", "cancel"):
         return (yield from self._pool.ask_alone([name, *words]))
     return as_json((yield from self._ask(name, *words)))
 
@@ -272,7 +271,7 @@ def _bytes_of(key: Key) -> bytes:
 
 
 def _options(expire: Duration | None, lease: Duration | None, force: bool) -> list[str]:
-    words = [] if lease is None else [duration_word(lease_of(lease))]
+    words = [] if lease is None else [duration_word(whole_seconds(lease) or 1)]
     if expire is not None:
         words.append(f"--expire={duration_word(whole_seconds(expire))}")
     return [*words, "--force"] if force else words

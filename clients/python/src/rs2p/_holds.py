@@ -118,7 +118,7 @@ class Holder:
         link.attend(lasts=True)
         overdue = monotonic() + patience
         while not request.items:
-            if request.words[0] in ("hold", "lock_acquire") and not self._is_wanted():
+            if request.words[0] == "hold" and not self._is_wanted():
                 request.cancel()  # The grant may be on its way, so the answer still matters.
             if monotonic() >= deadline:
                 raise Timeout("no node has answered in time")
@@ -256,8 +256,8 @@ class Hold(Holder):
         while self._is_wanted():
             self._attend(None)
             try:
-                if (yield from self._request((yield from pool.link_for_holds(math.inf)), end)):
-                    return
+                yield from self._request((yield from pool.link_for_holds(math.inf)), end)
+                return
             except Error as error:
                 if self._link and not error.answer:
                     patience = monotonic() + pool.limits.silence  # A node has served until now.
@@ -272,26 +272,18 @@ class Hold(Holder):
             yield from sleep(PAUSE)
         raise closed()
 
-    def _request(self, link: Link, end: float) -> Steps[bool]:
-        """Returns False if the wait has to go on."""
+    def _request(self, link: Link, end: float) -> Steps[None]:
         self._bond = None if link.keeps_locks else link
         self._attend(link, is_bound=not link.keeps_locks)
-        left = max(end - monotonic(), 0)
-        wait = min(left, _LONGEST_OLD_WAIT) if link.is_old else left
+        wait = max(end - monotonic(), 0)
         words = [self._key, duration_word(self._lease)]
         if wait < math.inf:
             words.append(f"{math.ceil(wait * 100) * 10}ms")
-        request = Request(["lock_acquire", *words] if link.is_old else ["hold", *words, "--once"])
+        request = Request(["hold", *words, "--once"])
         request.moves, sent = True, (monotonic(), time())
-        try:
-            grant = yield from self._ask(link, request, math.inf)
-        except Conflict:
-            if wait < left:
-                return False
-            raise
+        grant = yield from self._ask(link, request, math.inf)
         self.token, self.warning = int(grant["token"]), grant.get("warning")
         self._extend(sent, grant)
-        return True
 
     def _renew(self, deadline: float) -> Steps[None]:
         while self._is_wanted():
@@ -429,10 +421,7 @@ class Kept(Holder):
         now = monotonic()
         is_unbroken = link is self._written[0] and now - self._written[1] < self._expire / 2
         try:
-            if is_unbroken and link.is_old:
-                yield from self._confirm(link)
-            else:
-                yield from self._write(link, "--renew" if is_unbroken else "--resume")
+            yield from self._write(link, "--renew" if is_unbroken else "--resume")
         except Conflict as error:
             # A node that was frozen can get to a renewal when the key has expired.
             if is_unbroken and monotonic() - self._written[1] < self._expire:
@@ -442,17 +431,9 @@ class Kept(Holder):
             # The key has expired, or the last node of a dictionary has its lease, which runs out.
             raise Incomplete(str(error)) from None
 
-    def _confirm(self, link: Link) -> Steps[None]:
-        """A node of 0.1.3 renews by itself, as long as the client shows signs of life."""
-        sent = monotonic()
-        self._attend(link)
-        if (yield from self._read(link)) != self._value:
-            raise Conflict("it was replaced or deleted")
-        self._written = link, sent
-
     def _write(self, link: Link, *options: str) -> Steps[None]:
-        words = ["keep", self._key, self._word, self._time, *options]
-        request = Request(words if link.is_old else [*words, "--once"], self._data)
+        words = ["keep", self._key, self._word, self._time, *options, "--once"]
+        request = Request(words, self._data)
         request.moves, sent = True, monotonic()
         self._attend(link)
         yield from self._ask(link, request, max(self._expire / 6, PAUSE))
@@ -479,5 +460,3 @@ _MAX_LATE_GRANTS = 3
 _SHORTEST_SEARCH = 1.0
 #: Seconds without the confirmation of a release, after which the client looks for another member.
 _LATE_RELEASE = 1.0
-#: The limit of `lock_acquire`, in seconds.
-_LONGEST_OLD_WAIT = 60.0

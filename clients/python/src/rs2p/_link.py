@@ -92,8 +92,6 @@ class Link:
         self.name = name
         self.id = greeting.get("id")
         self.health = greeting
-        #: A node of 0.1.3 lacks the option `--once`.
-        self.is_old = greeting.get("version") == "0.1.3"
         self.is_ring = greeting.get("layer") in ("chord", "seed")
         self.is_remote = wire.is_remote
         #: Whether a lock can continue after the end of this link.
@@ -212,8 +210,7 @@ class Link:
                 self._silence /= 3
             moving = [it for it in self.requests.values() if it.moves]
             for request in moving:
-                if request.words[0] != "keep":  # A node of 0.1.3 would delete the key.
-                    self.cancel(request)
+                self.cancel(request)
                 self._forget(request)
         for request in moving:
             request.deliver(Unreachable(f"the node {self.name} does not serve"), 0)

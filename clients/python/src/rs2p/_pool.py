@@ -448,8 +448,10 @@ class Pool:
         greeting = wire.ask(["hello", self._interval()])
         if greeting.get("kind") in ("full", "unreachable"):
             raise error_of(greeting)
-        if greeting.get("reply") != "hello":
-            raise Unsupported(f"the node {address} runs a release before 0.1.3: upgrade it")
+        if greeting.get("reply") != "hello" or greeting.get("version") in _OUTDATED:
+            raise Unsupported(
+                f"the node {address} runs a release before 0.1.4: upgrade it to 0.1.4 first"
+            )
         if self.identity and self.identity["id"] != greeting["id"]:
             self._check_successor(address, wire, greeting)
         if (ring := self.identity.get("ring")) and greeting.get("ring") != ring:
@@ -546,6 +548,8 @@ def _summary(errors: list[Error]) -> Error:
 
 #: Seconds between two attempts of a call, and between those to reach two addresses.
 PAUSE = 0.1
+#: The releases that answer `hello`, and lack calls that this client needs.
+_OUTDATED = ("0.1.2", "0.1.3")
 _STAGGER = 0.5
 #: Dials of a single URL whose members are unready.
 _DIALS = 3

@@ -127,8 +127,8 @@ def whole_seconds(duration: Duration) -> float:
 
 
 def lease_of(lease: Duration) -> float:
-    """The seconds that a node makes of a lease."""
-    if not _DAY < (seconds := whole_seconds(lease) or 1) <= 30 * _DAY:
+    """The lease of a lock, in seconds. A shorter one only means more renewals."""
+    if not _DAY < (seconds := whole_seconds(lease) or 1) < math.inf:
         return seconds
     log.warning("a lease lasts at most one day, so that of %g s is shortened", seconds)
     return _DAY
