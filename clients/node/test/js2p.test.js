@@ -1,4 +1,4 @@
-// Runs the unchanged network tests of an installed js2p against `rs2p/compat`.
+// Runs the unchanged network tests of an installed js2p against `rs2p/js2p`.
 //
 // Those tests use fixed ports and fixed waits. Here each port stands for a free one, and
 // `setTimeout` waits until the test's network is idle, so that load cannot fail them.
@@ -12,7 +12,7 @@ const { describe, it } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { isDeepStrictEqual } = require("node:util");
 const vm = require("node:vm");
-const compat = require("rs2p/compat");
+const js2p = require("rs2p/js2p");
 const { allow } = require("../src/error.js");
 const { LONG, until, unique } = require("./support.js");
 
@@ -35,13 +35,13 @@ class Network {
 
   observe(Socket) {
     const network = this;
-    const args = Socket === compat.ChordSocket ? ["--timeout=2m"] : [];
+    const args = Socket === js2p.ChordSocket ? ["--timeout=2m"] : [];
     return class extends Socket {
       constructor(host, port, { subnet, encryption }, ...rest) {
         super(
           host,
           0,
-          new compat.Protocol(network.name + subnet, encryption, { timeout: LONG, args }),
+          new js2p.Protocol(network.name + subnet, encryption, { timeout: LONG, args }),
           ...rest,
         );
         this.listening = this.addr;
@@ -52,7 +52,7 @@ class Network {
         this.run((node) => {
           spy(node, "send", () => (network.undelivered += network.sockets.size - 1));
           spy(node, "sendTo", () => network.undelivered++);
-          if (node.set) spy(node, "set", (key) => network.written.add(key));
+          if (node.set) spy(node, "set", (key) => network.written.add(`${key}`));
         });
       }
 
@@ -88,12 +88,13 @@ class Network {
 
   /** What all sockets have to agree on. Throws while a socket is catching up. */
   async view(socket) {
-    if (socket instanceof compat.MeshSocket) return null;
+    if (!socket.set) return null;
     const node = await socket.ready;
     const { chord } = await node.status();
     if (chord) assert.ok(chord.serves && chord.replicas.length === this.sockets.size);
     const entries = new Map(await node.entries());
-    if (!chord) assert.deepEqual(new Map(socket.items()), entries);
+    const asText = ([key, value]) => [`${key}`, value];
+    if (!chord) assert.deepEqual(new Map(Array.from(socket.items(), asText)), entries);
     for (const key of this.written) assert.ok(entries.has(key));
     return [chord?.ring_id, entries];
   }
@@ -120,10 +121,10 @@ function spy(object, name, notice) {
 function load(layer, network) {
   const file = path.join(TESTS, `test_${layer}.js`);
   const modules = {
-    "../base.js": compat.base,
-    "../mesh.js": { MeshSocket: network.observe(compat.mesh.MeshSocket) },
-    "../sync.js": { SyncSocket: network.observe(compat.sync.SyncSocket) },
-    "../chord.js": { ChordSocket: network.observe(compat.chord.ChordSocket) },
+    "../base.js": js2p.base,
+    "../mesh.js": { MeshSocket: network.observe(js2p.mesh.MeshSocket) },
+    "../sync.js": { SyncSocket: network.observe(js2p.sync.SyncSocket) },
+    "../chord.js": { ChordSocket: network.observe(js2p.chord.ChordSocket) },
   };
   const tests = new Map();
   const scope = {

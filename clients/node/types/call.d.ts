@@ -42,7 +42,6 @@ export type Request = {
      * Only this link can take it.
      */
     link?: Link;
-    departure?: Departure;
     /**
      * Returns whether the call is to be sent again.
      */
@@ -87,7 +86,6 @@ export type Limit = {
  * @property {boolean} [holds] A lock or a registration makes it. It must not wait behind bulk data.
  * @property {boolean} [waits] It can wait for long at its node, as for a lock.
  * @property {Link} [link] Only this link can take it.
- * @property {Departure} [departure]
  * @property {(page: Answer) => boolean} [onPage] Returns whether the call is to be sent again.
  * @property {"shared" | "own"} [plain] It needs a connection without call ids.
  * @property {number} [patience] A lower limit than `timeout` for finding a member by URL.

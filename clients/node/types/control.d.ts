@@ -45,7 +45,7 @@ declare class Control {
     start(request: Request, options?: CallOptions): Call;
     /** @param {Request} request @param {CallOptions} [options] */
     ask(request: Request, options?: CallOptions): Promise<import("./codec.js").Answer>;
-    /** The milliseconds that a node makes of a lease. @param {number} lease */
+    /** The lease of a lock. A shorter one only means more renewals. @param {number} lease */
     lease(lease: number): number;
     /** @param {string} [reason] */
     releaseAll(reason?: string): Promise<PromiseSettledResult<void>[]>;

@@ -33,8 +33,6 @@ declare class Link {
     get isHealthy(): boolean;
     get isSilent(): boolean;
     get isRing(): boolean;
-    /** A node of 0.1.3 lacks the option `--once`. */
-    get isOld(): boolean;
     /** Counts as silent until anything arrives. */
     markLate(): void;
     /** Completes the handshake. */

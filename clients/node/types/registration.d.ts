@@ -2,6 +2,7 @@ export { Registration };
 import type { Key } from "./codec.js";
 import type { Control } from "./control.js";
 import type { CallOptions } from "./options.js";
+/** @import { Request } from "./call.js" */
 /** @import { Key } from "./codec.js" */
 /** @import { Control } from "./control.js" */
 /** @import { Link } from "./link.js" */

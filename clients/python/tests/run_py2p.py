@@ -1,4 +1,4 @@
-"""Runs the mesh and sync tests of the installed py2p against `rs2p.compat`, all at once.
+"""Runs the mesh and sync tests of the installed py2p against `rs2p.py2p`, all at once.
 
 They sleep for fixed times, which a loaded machine can exceed. A test that fails runs again with
 longer sleeps, and the output says so.
@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from support import interop
 
-from rs2p import compat
+from rs2p import py2p
 
 
 def load():
@@ -22,8 +22,8 @@ def load():
     sys.dont_write_bytecode = True
     warnings.filterwarnings("ignore", "Unknown pytest.mark")
     for name, members in {
-        "py2p": {"__path__": [], "flags": compat.flags, "mesh": compat, "sync": compat},
-        "py2p.base": {"BaseConnection": compat.Connection, "Message": compat.Message},
+        "py2p": {"__path__": [], "flags": py2p.flags, "mesh": py2p.mesh, "sync": py2p.sync},
+        "py2p.base": {"BaseConnection": py2p.base.BaseConnection, "Message": py2p.base.Message},
         "py2p.test": {"__path__": [str(directory)]},
     }.items():
         sys.modules[name] = types.ModuleType(name)
@@ -39,7 +39,7 @@ def fails(test):
         # The next attempt needs the same ports.
         for frame, _ in traceback.walk_tb(error.__traceback__):
             for value in [*frame.f_locals.values(), *frame.f_locals.get("nodes", [])]:
-                if isinstance(value, compat.MeshSocket) and hasattr(value, "node"):
+                if isinstance(value, py2p.MeshSocket) and hasattr(value, "node"):
                     value.close()
         return True
     return False

@@ -1,7 +1,7 @@
 """Shared dictionaries, locks and messages between processes, without a server.
 
 `sync`, `chord` and `mesh` start a node as a child process, and `attach` uses running ones by name
-or URL. `rs2p.aio` has the same for asyncio, and `rs2p.compat` has the classes of py2p. The node's
+or URL. `rs2p.aio` has the same for asyncio, and `rs2p.py2p` has the classes of py2p. The node's
 warnings go to the logger `rs2p`.
 """
 

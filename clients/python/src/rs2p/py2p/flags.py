@@ -1,8 +1,6 @@
 """The kinds of message that applications send."""
 
-from .. import compat
-
 __all__ = ["broadcast", "whisper"]
 
-broadcast: int = compat.flags.broadcast
-whisper: int = compat.flags.whisper
+broadcast: int = 0
+whisper: int = 2

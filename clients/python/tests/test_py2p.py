@@ -10,13 +10,13 @@ import pytest
 from support import LIMIT, interop, until
 
 import rs2p
-from rs2p import compat
+from rs2p import py2p
 
 
 @pytest.fixture
 def create(stack, home):
     def create(kind):
-        socket = kind("127.0.0.1", 0, compat.Protocol(os.path.basename(home), "Plaintext"))
+        socket = kind("127.0.0.1", 0, py2p.Protocol(os.path.basename(home), "Plaintext"))
         stack.callback(socket.node._process.kill)
         return socket
 
@@ -24,14 +24,12 @@ def create(stack, home):
 
 
 def test_a_protocol_has_the_id_of_py2p():
-    assert (
-        compat.Protocol("mesh", "Plaintext").id == b"EpAmyZWv9rZUKmjQgU3FTUD4GrJHvVEXizmghVBc8eGD"
-    )
+    assert py2p.Protocol("mesh", "Plaintext").id == b"EpAmyZWv9rZUKmjQgU3FTUD4GrJHvVEXizmghVBc8eGD"
 
 
 def test_a_mesh_emits_events_and_survives_a_failing_listener(create):
-    first, second = create(compat.MeshSocket), create(compat.MeshSocket)
-    first.once("connect")(lambda socket: socket.send("hello", flag=compat.flags.whisper))
+    first, second = create(py2p.MeshSocket), create(py2p.MeshSocket)
+    first.once("connect")(lambda socket: socket.send("hello", flag=py2p.flags.whisper))
     second.once("message", lambda _: 1 / 0)
     second.connect(*first.out_addr)
     assert until(second.recv).packets == (2, "hello")
@@ -49,11 +47,11 @@ def test_a_mesh_emits_events_and_survives_a_failing_listener(create):
 def test_a_refused_connection_is_an_os_error(create):
     with socket.socket() as unused, pytest.raises(OSError):
         unused.bind(("127.0.0.1", 0))
-        create(compat.MeshSocket).connect(*unused.getsockname())
+        create(py2p.MeshSocket).connect(*unused.getsockname())
 
 
 def test_a_dictionary_emits_its_changes(create):
-    shared, events = create(compat.SyncSocket), queue.Queue()
+    shared, events = create(py2p.SyncSocket), queue.Queue()
     shared.on("update", lambda _, key, value, meta: events.put((key, value, meta.owner)))
     shared.on("delete", lambda _, key: events.put(key))
     shared["k"] = [{"bin": "text"}, b"\0"]
@@ -64,19 +62,20 @@ def test_a_dictionary_emits_its_changes(create):
     assert events.get(timeout=LIMIT) == b"k"
 
 
-def test_a_ring_returns_promises(create):
-    first, second, added = create(compat.ChordSocket), create(compat.ChordSocket), []
+def test_a_ring_returns_values_and_a_promise_for_a_delta(create):
+    first, second, added = create(py2p.ChordSocket), create(py2p.ChordSocket), []
     first.on("add", lambda _, key: added.append(key))
     first.join()
     second.connect(*first.out_addr)
     second.join()
     until(lambda: second.apply_delta("k", {"a": 1}).get(LIMIT) == {"a": 1})
-    until(lambda: first.get("k").then(len).get(LIMIT) == 1)
+    until(lambda: first.get("k") == {"a": 1})
+    assert first.apply_delta("k", {"b": 2}).then(len).get(LIMIT) == 2
     until(lambda: first.getSync("absent", 7) == 7)
     until(lambda: list(first) == [b"k"])
     # The node reports no keys until it has subscribed at their owner.
     until(lambda: added or second.set(os.urandom(8), 1))
-    assert first.get(7).catch(type).get(LIMIT) is TypeError
+    assert first.apply_delta(7, {}).catch(type).get(LIMIT) is TypeError
     second.unjoin()
 
 
@@ -84,23 +83,23 @@ def test_bootstrap_finds_nodes_through_a_seed(spawn, stack):
     seed = spawn(os.environ["RS2P_BIN"], "seed", "--memory", "--json", "--listen=127.0.0.1:0")
     seeds = [json.loads(seed.stdout.readline())["listen"]]
     for _ in range(2):
-        network = compat.Protocol("seeded", "Plaintext")
-        mesh = compat.bootstrap(compat.MeshSocket, network, "127.0.0.1", 0, seeds=seeds)
+        network = py2p.Protocol("seeded", "Plaintext")
+        mesh = py2p.bootstrap(py2p.MeshSocket, network, "127.0.0.1", 0, seeds=seeds)
         stack.callback(mesh.close)
     until(lambda: mesh.routing_table)
 
 
 def test_a_node_that_advertises_no_address_has_the_one_on_which_it_listens(create, monkeypatch):
     monkeypatch.setattr(rs2p.Node, "status", lambda _: {"advertised": None})
-    node = create(compat.MeshSocket)
+    node = create(py2p.MeshSocket)
     assert "{}:{}".format(*node.out_addr) == node.node.address
 
 
 def test_a_dictionary_takes_leasing_in_either_place_and_has_the_methods_of_a_dict(stack, home):
-    network = compat.Protocol(os.path.basename(home), "Plaintext")
-    first = compat.SyncSocket("127.0.0.1", 0, False, network)
+    network = py2p.Protocol(os.path.basename(home), "Plaintext")
+    first = py2p.SyncSocket("127.0.0.1", 0, False, network)
     stack.callback(first.close)
-    second = compat.SyncSocket("127.0.0.1", 0, network, leasing=False)
+    second = py2p.SyncSocket("127.0.0.1", 0, network, leasing=False)
     stack.callback(second.close)
     assert (first.setdefault("k", 1), first.setdefault("k", 2)) == (1, 1)
     assert second.connect(*first.out_addr) is None
@@ -110,11 +109,15 @@ def test_a_dictionary_takes_leasing_in_either_place_and_has_the_methods_of_a_dic
 
 
 def test_hashes_ids_and_constants_are_those_of_py2p(create, spawn):
-    first, second = create(compat.ChordSocket), create(compat.ChordSocket)
+    first, second = create(py2p.ChordSocket), create(py2p.ChordSocket)
     second.connect(*first.out_addr)
     code = f"""
 from py2p import chord
 print([chord.get_hashes(b"key"), chord.max_outgoing, chord.b58decode_int({first.id!r})])
 """
-    ours = [compat.get_hashes(b"key"), compat.max_outgoing, second.routing_table[first.id].id_10]
+    ours = [
+        py2p.chord.get_hashes(b"key"),
+        py2p.chord.max_outgoing,
+        second.routing_table[first.id].id_10,
+    ]
     assert spawn(interop("py/bin/python"), "-Bc", code).stdout.read().strip() == str(ours)

@@ -4,7 +4,7 @@
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const { describe, it } = require("node:test");
-const { ChordSocket, MeshSocket, Protocol, SyncSocket, chord, mesh, sync } = require("rs2p/compat");
+const { ChordSocket, MeshSocket, Protocol, SyncSocket, chord, mesh, sync } = require("rs2p/js2p");
 const { LONG, home, until, unique } = require("./support.js");
 
 function open(t, Socket, options) {
@@ -17,18 +17,18 @@ function open(t, Socket, options) {
   return socket;
 }
 
-describe("compat", { concurrency: 4, timeout: 4 * LONG }, () => {
-  it("a dictionary shows its writes at once, and takes back a refused one", async (t) => {
+describe("the sockets of js2p", { concurrency: 4, timeout: 4 * LONG }, () => {
+  it("a dictionary shows its writes at once, and refuses one of a leased key", async (t) => {
     const [a, b] = [open(t, SyncSocket), open(t, SyncSocket)];
     const written = a.set("__proto__", 1);
-    assert.deepEqual([...a.items()], [["__proto__", 1]]);
+    assert.deepEqual([...a.items()], [[Buffer.from("__proto__"), 1]]);
     await written;
     const [[, key, value, { owner }]] = await Promise.all([
       once(b, "update"),
       b.connect(...a.addr),
     ]);
-    assert.deepEqual([key, value, owner], ["__proto__", 1, a.id]);
-    await assert.rejects(b.set(key, 2), { kind: "conflict" });
+    assert.deepEqual([key, value, owner], [Buffer.from("__proto__"), 1, a.id]);
+    assert.throws(() => b.set(key, 2), { kind: "conflict" });
     assert.deepEqual([...b.values()], [1]);
     assert.deepEqual(a.popitem(), [key, 1]);
     await once(b, "delete");
@@ -36,12 +36,22 @@ describe("compat", { concurrency: 4, timeout: 4 * LONG }, () => {
     await Promise.all([a.set("last", 1), a.close()]);
   });
 
+  it("a dictionary takes back a write that its node refuses", async (t) => {
+    const socket = open(t, SyncSocket, { maxValue: 100 });
+    await socket.set("key", 1);
+    const written = socket.set("key", "x".repeat(200));
+    assert.equal(socket.get("key").length, 200);
+    await assert.rejects(written, { kind: "too_large" });
+    assert.equal(socket.get("key"), 1);
+  });
+
   it("a ring lists old and new keys", async (t) => {
     const [a, b] = [0, 1].map(() => open(t, ChordSocket, { args: ["--timeout=2m"] }));
-    assert.throws(() => [...b.keys()], { kind: "incomplete" });
     await a.join();
     await a.set("old", 1);
-    assert.ok(await b.connect(...a.addr));
+    const connected = b.connect(...a.addr);
+    assert.throws(() => [...b.keys()], { kind: "incomplete" });
+    assert.ok(await connected);
     await b.set("new", 2);
     await until(() => [...b.keys()].length === 2);
     assert.deepEqual(await b.copy(), { old: 1, new: 2 });
@@ -83,9 +93,13 @@ describe("compat", { concurrency: 4, timeout: 4 * LONG }, () => {
     assert.equal(`${b.id_10}`, `${js2p("base").from_base_58(b.id)}`);
   });
 
-  it("a read of a ring that does not answer in time rejects", async (t) => {
-    const socket = open(t, ChordSocket, { args: ["--timeout=2m"] });
-    await assert.rejects(socket.get("key", "fallback", 0.05), { kind: "timeout" });
+  it("a read of a ring that does not answer gives the fallback only with a timeout", async (t) => {
+    const [a, b] = [0, 1].map(() => open(t, ChordSocket, { args: ["--timeout=500ms"] }));
+    await b.ready;
+    // Neither joins.
+    assert.ok(await a.connect(...b.addr));
+    assert.equal(await a.get("key", "fallback", 0.05), "fallback");
+    await assert.rejects(a.get("key", "fallback"), { message: /call `join` on a socket/ });
   });
 
   it("failures are visible", async (t) => {
