@@ -1,8 +1,6 @@
 //! The lines of the protocol in which one connection runs many commands at once.
 //! `docs/protocol/control.md` specifies it.
 
-pub mod holding;
-
 use serde::{Deserialize, Serialize};
 
 use crate::error::Outcome;

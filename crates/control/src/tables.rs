@@ -3,6 +3,7 @@
 mod chord;
 mod dictionary;
 mod files;
+pub mod holding;
 mod kad;
 mod mesh;
 mod sync;
@@ -10,7 +11,6 @@ mod sync;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use crate::calls::holding;
 use crate::names::BACKUP_STREAM;
 use crate::parameter::word;
 use crate::spec::{CommandSpec, Page, Right};

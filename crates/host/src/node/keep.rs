@@ -1,13 +1,13 @@
 //! Keys that end with their holder. A key belongs to its holder while it has the holder's value, so
 //! any node can take over its renewal.
 
-use rs2p_control::calls::holding::{Expects, Keep};
 use rs2p_control::command::Write;
 use rs2p_control::condition::Condition;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::key;
 use rs2p_control::names::KEEP;
 use rs2p_control::output::Answer;
+use rs2p_control::tables::holding::{Expects, Keep};
 use rs2p_wire::Value;
 
 use super::dictionary::Conditional;

@@ -1,8 +1,8 @@
 //! The page on replies, events and the status, from the OpenAPI document that nodes serve.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-use rs2p_control::calls::holding;
 use rs2p_control::stream;
+use rs2p_control::tables::holding;
 use rs2p_control::tables::{BUILT_IN, LAYERS, commands_of};
 use serde_json::{Value as Json, json};
 

@@ -5,7 +5,6 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::future::OptionFuture;
 use rs2p_control::calls::Failure;
-use rs2p_control::calls::holding::{Hold, Keep};
 use rs2p_control::command::Command;
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::help;
@@ -18,6 +17,7 @@ use rs2p_control::replies::{LockDeadline, Warning};
 use rs2p_control::spec::Right;
 use rs2p_control::stream::{self, Subject};
 use rs2p_control::tables::by_url;
+use rs2p_control::tables::holding::{Hold, Keep};
 use rs2p_wire::Value;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
