@@ -409,12 +409,6 @@ impl Trial for SyncLayer {
                 let record = world.machine(node).and_then(|sync| sync.record(Truth::name(key)));
                 if let Some(record) = record.as_deref().and_then(Record::read) {
                     let id = self.truth.note(key, world.sim.elapsed(), node, &record, over);
-                    if self.truth.write(id).is_patch
-                        && let Some(map) =
-                            world.machine(node).and_then(|it| it.get(Truth::name(key)))
-                    {
-                        self.truth.note_result(id, &map);
-                    }
                     let entry = world.machine(node).and_then(|sync| sync.entry(Truth::name(key)));
                     let date = entry.map_or(record.time, |entry| entry.meta.timestamp);
                     self.expected.note(world, plan, (id, date), &before);

@@ -45,8 +45,6 @@ pub(super) struct Write {
     is_dropped: bool,
     term: u64,
     mark: Mark,
-    /// The digest of the map that its author held after a delta.
-    result: Option<u64>,
     /// Those who have held it and have not lost their memory since, a bit each.
     known_by: Vec<u64>,
 }
@@ -201,7 +199,6 @@ impl Truth {
             is_dropped: false,
             term,
             mark,
-            result: None,
             known_by,
         });
         if self.of_key.len() <= key as usize {
@@ -210,11 +207,6 @@ impl Truth {
         self.of_key[key as usize].push(id);
         self.learn(id, by);
         id
-    }
-
-    /// A peer of an older release gets this result in place of a delta.
-    pub(super) fn note_result(&mut self, id: WriteId, map: &Value) {
-        self.writes[id as usize].result = Some(digest(map));
     }
 
     /// A node holds a write with this expiry. A write that is redated or merged can get an earlier one.
@@ -268,12 +260,7 @@ impl Truth {
         let known = self.by_mark.get(&mark).copied();
         let known = known.or_else(|| self.redated_by_author(key, mark));
         let known = known.or_else(|| self.stamped(key, mark, record));
-        known.or_else(|| self.redated(key, mark, record.term)).or_else(|| self.with_result(mark))
-    }
-
-    /// The delta after which its author held this value.
-    fn with_result(&self, (key, .., value): Mark) -> Option<WriteId> {
-        self.of_key(key).iter().rev().copied().find(|id| self.write(*id).result == Some(value))
+        known.or_else(|| self.redated(key, mark, record.term))
     }
 
     /// Whether a wrong clock has destroyed the value of this record, as the loss of a disk would.
@@ -488,16 +475,6 @@ mod tests {
 
     fn deletion(time: u64) -> Record {
         Record { time, ..Record::of_number(None) }
-    }
-
-    #[test]
-    fn a_whole_map_stands_only_for_the_delta_that_has_led_to_it() {
-        let mut truth = Truth::default();
-        let delta = write(&mut truth, 100, None);
-        truth.note_result(0, &numbered(0, 5));
-        let whole = |size| Record { value: numbered(0, size), ..delta.clone() };
-        assert_eq!(truth.identify(0, &whole(5)), Some(0));
-        assert_eq!(truth.identify(0, &whole(6)), None);
     }
 
     #[test]
