@@ -1,5 +1,6 @@
 //! The mesh under test: who hears what.
 
+mod acquaintance;
 mod broadcasts;
 mod byzantine;
 mod evidence;
@@ -26,6 +27,7 @@ use serde::Deserialize;
 use crate::describe;
 use crate::harness::population::Population;
 use crate::harness::traffic::{ENDLESS, Traffic};
+use acquaintance::Acquaintance;
 use broadcasts::Broadcasts;
 use reports::Reports;
 
@@ -58,6 +60,7 @@ pub struct MeshLayer {
     /// Nodes that have reported missed broadcasts in this phase.
     told: BTreeSet<NodeIndex>,
     reports: Reports,
+    acquaintance: Acquaintance,
     has_slow_readers: bool,
 }
 
@@ -177,11 +180,7 @@ impl MeshLayer {
             Some("endless-memory") => usize::MAX,
             _ => self.max_seen(),
         };
-        let seeds = match self.common_seeds() {
-            Some(count) => (0..count as u32).map(|node| NodeIndex(node).address()).collect(),
-            // Some of the nodes may be gone when it returns.
-            None => init.seeds(if init.lives > 0 { Self::SEEDS } else { 1 }),
-        };
+        let seeds = self.seeds(init).into_iter().map(NodeIndex::address).collect();
         let limit = self.options.soft_send_limit.map(|it| it.draw(self.seed, "queues") as usize);
         let soft_send_limit = limit.unwrap_or(usual.link.soft_send_limit);
         MeshConfig {
@@ -192,6 +191,14 @@ impl MeshLayer {
             max_addresses: self.max_addresses(),
             max_seen,
             ..usual
+        }
+    }
+
+    fn seeds(&self, init: &NodeInit<Mesh>) -> Vec<NodeIndex> {
+        match self.common_seeds() {
+            Some(count) => (0..count as u32).map(NodeIndex).collect(),
+            // Some of the nodes may be gone when it returns.
+            None => init.others(if init.lives > 0 { Self::SEEDS } else { 1 }),
         }
     }
 
@@ -289,6 +296,7 @@ impl Trial for MeshLayer {
             duplicates: BTreeSet::new(),
             told: BTreeSet::new(),
             reports: Reports::default(),
+            acquaintance: Acquaintance::default(),
             has_slow_readers: false,
         }
     }
@@ -314,6 +322,7 @@ impl Trial for MeshLayer {
         }
         self.ids[index] = id;
         self.reports.on_start(init.node);
+        self.acquaintance.on_start(init.node, self.seeds(&init));
         Mesh::new(id, &self.protocol, Some(init.address), config, init.seed)
     }
 
@@ -330,6 +339,11 @@ impl Trial for MeshLayer {
             return Some(Box::new(tampers::Eclipse(self.conspiracy.clone())));
         }
         byzantine::behaviour(does, self.seed, node)
+    }
+
+    fn stranded(&self, world: &World<Mesh>) -> Vec<NodeIndex> {
+        let nodes = world.sim.nodes().zip(self.ids.iter().copied());
+        self.acquaintance.stranded(&nodes.filter(|(node, _)| world.is_core(*node)).collect())
     }
 
     fn begin(&mut self, world: &World<Mesh>) {
@@ -391,7 +405,8 @@ impl Trial for MeshLayer {
                     }
                 }
             }
-            MeshEvent::Connected(_) => {
+            MeshEvent::Connected(peer) => {
+                self.acquaintance.on_connected(self.ids[node.0 as usize], peer.id);
                 self.reports.on_connected(node, world.sim.elapsed());
                 Ok(())
             }

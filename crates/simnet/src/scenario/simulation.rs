@@ -100,8 +100,12 @@ impl<L: Trial> Simulation<L> {
             self.world.sim.nodes().filter(|node| !self.world.is_byzantine(*node)).collect();
         nodes.shuffle(&mut stream(self.world.sim.seed(), "core", phase as u64));
         nodes.truncate((nodes.len() as f64 * share).ceil() as usize);
-        self.world.core = Some(nodes.into_iter().collect());
+        self.world.core = Some(nodes.iter().copied().collect());
         self.nemesis.spare_core(&mut self.world, &mut self.layer);
+        // The end of a fault can restart a node, which then has other seeds.
+        let stranded = self.layer.stranded(&self.world);
+        nodes.retain(|node| !stranded.contains(node));
+        self.world.core = Some(nodes.into_iter().collect());
     }
 }
 

@@ -124,6 +124,12 @@ pub trait Trial: Sized {
         None
     }
 
+    /// Returns the nodes of a new core that have no way to find the others, for example because all
+    /// their seeds are outside of it. They are not judged.
+    fn stranded(&self, _world: &World<Self::Machine>) -> Vec<NodeIndex> {
+        Vec::new()
+    }
+
     /// Called when a phase begins.
     fn begin(&mut self, _world: &World<Self::Machine>) {}
 
