@@ -35,18 +35,32 @@ const FORGERIES: &[&str] =
     &["overwrite", "erase", "mutate", "misdate", "impersonate", "equivocate"];
 
 pub(super) fn behaviour(does: &str, seed: u64, node: NodeIndex) -> Option<Boxed> {
-    let mut rng = stream(seed, does, node.0.into());
+    let does = drawn(does, seed, node)?;
+    let rng = stream(seed, does, node.0.into());
     Some(match does {
-        "disrupt" => return behaviour(DISRUPTIONS.choose(&mut rng)?, seed, node),
-        "forge" => return behaviour(FORGERIES.choose(&mut rng)?, seed, node),
         "misroute" => Box::new(Byzantine::new(Misroute, rng)),
         "deny" => Box::new(Byzantine::new(Deny, rng)),
         "withhold" => Box::new(Byzantine::new(Withhold, rng)),
-        "lie" => return behaviour(["withhold", "forge"].choose(&mut rng)?, seed, node),
         "overwrite" => Box::new(Byzantine::new(Rewrite { erases: false }, rng)),
         "erase" => Box::new(Byzantine::new(Rewrite { erases: true }, rng)),
         _ => return common(does, seed, node),
     })
+}
+
+/// Whether a node can keep its votes from a claim or a round, and does not only send further messages.
+pub(super) fn can_block(does: &str, seed: u64, node: NodeIndex) -> bool {
+    !matches!(drawn(does, seed, node), Some("replay" | "flood"))
+}
+
+/// The one behaviour of a node, if `does` names a choice of several.
+fn drawn(does: &str, seed: u64, node: NodeIndex) -> Option<&str> {
+    let choices = match does {
+        "disrupt" => DISRUPTIONS,
+        "forge" => FORGERIES,
+        "lie" => &["withhold", "forge"],
+        _ => return Some(does),
+    };
+    drawn(choices.choose(&mut stream(seed, does, node.0.into()))?, seed, node)
 }
 
 struct Misroute;

@@ -5,6 +5,8 @@ figures! {
     "in_order", Network, "share", "Members with the correct neighbours";
     "ordered_s", Network, "s", "Time until all neighbours stay correct";
     "ok", Result, "share", "Reads with a correct result in time";
+    "ok_sound", Result, "share", "Correct reads under attack, of keys with a sound majority of replicas";
+    "ok_written", Result, "share", "Correct reads under attack, of keys with an acknowledged write";
     "reads", Operations, "reads", "Completed reads";
     "failed", Result, "reads", "Reads without a result";
     "pending", Result, "operations", "Operations in progress";

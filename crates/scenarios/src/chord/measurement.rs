@@ -12,6 +12,7 @@ impl ChordLayer {
         let verdict = verdict::judge(world, &self.operations.truth, &self.config, &mut self.load);
         self.note_records(world, &verdict);
         let mut figures = self.operations.figures(self.circle.len() as f64);
+        figures.extend(self.attacked.figures());
         figures.insert("in_order", self.in_order(world));
         figures.insert("lost", verdict.lost.len() as f64);
         figures.extend(self.progress.was_slow().map(|was_slow| ("slow", f64::from(was_slow))));

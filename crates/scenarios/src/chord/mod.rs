@@ -1,5 +1,6 @@
 //! The DHT under test: whether the ring is one, lookups are short, and what was written is read.
 
+mod attacked;
 mod byzantine;
 mod circle;
 mod counters;
@@ -47,6 +48,7 @@ use crate::harness::findings::Findings;
 use crate::harness::locks::Locks;
 use crate::harness::samples::Samples;
 use crate::harness::traffic::{ENDLESS, Traffic};
+use attacked::Attacked;
 use circle::Circle;
 use counters::Counters;
 use focus::Focus;
@@ -127,6 +129,7 @@ pub struct ChordLayer {
     /// The figures of a mass failure.
     destroyed: Option<[(&'static str, f64); 2]>,
     findings: Findings,
+    attacked: Attacked,
 }
 
 const RING: &str = "the ring is one, and safe";
@@ -284,6 +287,7 @@ impl Trial for ChordLayer {
             load: Samples::default(),
             destroyed: None,
             findings: Findings::default(),
+            attacked: Attacked::default(),
         }
     }
 
@@ -296,6 +300,9 @@ impl Trial for ChordLayer {
     }
 
     fn behaviour(&mut self, does: &str, node: NodeIndex) -> Option<Boxed> {
+        if byzantine::can_block(does, self.seed, node) {
+            self.attacked.note_blocker(node);
+        }
         byzantine::behaviour(does, self.seed, node)
     }
 
@@ -303,6 +310,7 @@ impl Trial for ChordLayer {
         self.phases += 1;
         self.operations.begin_phase(world.sim.elapsed());
         self.findings.clear();
+        self.attacked.begin_phase();
         self.counters.ended = (0, 0);
         self.progress.begin_phase();
         self.last_copies.begin_phase();
@@ -376,7 +384,11 @@ impl Trial for ChordLayer {
                 .chord_mut(now)?
                 .with(now, |chord, cx| plan.begin(chord, cx, number, expected, self.patience)),
         });
-        self.operations.begun(world, plan.node, request.flatten(), open);
+        let request = request.flatten();
+        if request.is_none() && open.is_read {
+            self.count_attacked(world, plan.node, &open, Some("the node has rejected it"));
+        }
+        self.operations.begun(world, plan.node, request, open);
     }
 
     fn on_event(&mut self, world: &World<Node>, node: NodeIndex, told: Told) -> Verdict {

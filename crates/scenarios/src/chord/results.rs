@@ -44,6 +44,9 @@ impl ChordLayer {
         let is_full = matches!(event, ChordEvent::Written { result: Err(error), .. } if *error == Refusal::Full.into())
             && self.has_no_room(now);
         self.progress.on_ended(world, node, &open, failure(event).filter(|_| !is_full))?;
+        if let ChordEvent::Read { result, .. } = event {
+            self.count_attacked(world, node, &open, result.as_ref().err());
+        }
         match event {
             ChordEvent::Listed { result: Ok(page), .. } => {
                 return self.operations.on_listed(node, open, page);

@@ -189,6 +189,11 @@ impl Truth {
         self.of_key.iter().filter(move |(_, ids)| ids.iter().any(is_known)).map(|(key, _)| *key)
     }
 
+    /// Whether a write of this key had been acknowledged by then.
+    pub(super) fn was_acknowledged(&self, key: Key, at: Duration) -> bool {
+        self.of_key.get(&key).into_iter().flatten().any(|id| self.writes[*id as usize].known <= at)
+    }
+
     /// How many keys can have a value, if an expiry takes up to a second.
     pub(super) fn live_keys(&self, now: Duration) -> usize {
         let last = self.of_key.values().filter_map(|ids| Some(self.writes[*ids.last()? as usize]));

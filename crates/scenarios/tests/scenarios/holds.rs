@@ -35,7 +35,8 @@ scenarios! {
     mesh_forgery: "mesh/forgery", 4 => 1..3;
     mesh_memory: "mesh/memory", 30 => 1..3;
     mesh_chaos: "mesh/chaos", 3 => 1..4, 12 => 1..2;
-    mesh_core: "mesh/core", 40 => 1..3;
+    // In the last one, a node restarts with a new id, and both of its seeds stay cut off.
+    mesh_core: "mesh/core", 40 => 1..3, 100 => [91_001];
     mesh_clones: "mesh/clones", 40 => 1..6, 300 => [337_246_274_016];
     mesh_eclipse: "mesh/eclipse", 10 => 1..5, 4 => 126..127;
     mesh_swarm: "mesh/swarm", 3 => 1..21;
@@ -80,7 +81,8 @@ scenarios! {
     chord_misroute: "chord/misroute", 8 => 1..5;
     chord_signed: "chord/signed", 8 => 1..4;
     chord_denial: "chord/denial", 4 => 1..2;
-    chord_forgery: "chord/forgery", 8 => 1..2, 16 => [12_240_016];
+    // In the last one, three forgers among five neighbours block their ranges.
+    chord_forgery: "chord/forgery", 8 => 1..2, 16 => [12_240_016, 91_001];
     chord_chaos: "chord/chaos", 3 => 1..4, 8 => 1..2;
     chord_swarm: "chord/swarm", 3 => 1..13;
     // Two seeds each: a watch reads large values on a slow line, a deletion reaches its mirrors late,
@@ -90,7 +92,8 @@ scenarios! {
     chord_changes: "chord/changes", 4 => 1..13;
     // A wrong clock drops values that have replaced others.
     sync_swarm: "sync/swarm", 3 => 1..13, 3 => [272, 305, 31_130, 31_341, 35_221, 35_342, 36_070, 37_358, 1_002_110, 1_002_443, 1_003_404, 1_003_594, 12_262_093, 12_264_222, 12_273_057, 549_555_088_048];
-    chord_byzantine: "chord/byzantine", 4 => 1..9, 16 => 1..3;
+    // In the last one, all three replicas of a range are byzantine.
+    chord_byzantine: "chord/byzantine", 4 => 1..9, 16 => [1, 2, 91_003];
     kad_lookup: "kad/lookup", 40 => 1..2;
     kad_values: "kad/values", 40 => 1..2;
     kad_loss: "kad/loss", 24 => 1..2;
