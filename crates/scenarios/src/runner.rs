@@ -12,7 +12,7 @@ pub struct RealRunner {
     #[arg(
         long,
         value_name = "N",
-        conflicts_with_all = ["nodes", "runs", "jobs", "bug", "shrink", "compare", "shard",
+        conflicts_with_all = ["nodes", "runs", "time", "jobs", "bug", "shrink", "compare", "shard",
             "shards", "list", "check"],
     )]
     real: Option<u32>,

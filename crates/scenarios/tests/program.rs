@@ -98,6 +98,36 @@ fn equal_seeds_give_equal_digests_whatever_core_or_order() {
 }
 
 #[test]
+fn each_scenario_runs_once_even_without_time() {
+    let runs = lines(&ended(&simnet(&here(), "quick.toml --time 0s --seed 7 --json"), 0));
+    assert_eq!(Vec::from_iter(runs.iter().map(|run| run.seed)), [7]);
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn each_scenario_runs_further_seeds_until_its_time_is_over() {
+    let here = here();
+    let quick = fs::read_to_string(here.path().join("quick.toml")).unwrap();
+    fs::write(here.path().join("other.toml"), quick.replacen("quick", "other", 1)).unwrap();
+    let line = "quick.toml other.toml --time 3s --seed 7 --nodes 3 --jobs 1 --json";
+    let runs = lines(&ended(&simnet(&here, line), 0));
+    for name in ["quick", "other"] {
+        let own = Vec::from_iter(runs.iter().filter(|run| run.scenario == name));
+        assert!(own.len() > 1, "{name}");
+        for (run, seed) in own.iter().zip(7..) {
+            assert_eq!(run.seed, seed);
+            let command = run.reproduce.as_deref().unwrap();
+            assert!(
+                command.ends_with(&format!("{name}.toml --seed {seed} --nodes 3")),
+                "{command}"
+            );
+        }
+        let before_the_last: f64 = own.iter().rev().skip(1).map(|run| run.speed.wall).sum();
+        assert!(before_the_last < 3.0, "{name}: {before_the_last} s");
+    }
+}
+
+#[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn shards_merged_are_what_one_run_is() {
     let here = here();

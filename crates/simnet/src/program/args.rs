@@ -67,6 +67,16 @@ pub(super) struct RunArgs {
     #[arg(long, value_name = "K", default_value = "1")]
     pub(super) runs: NonZeroU64,
 
+    /// Run seeds from S on until each scenario has had this time on one core, such as 30s. Each
+    /// runs at least once, and its last run is completed.
+    #[arg(
+        long,
+        value_name = "TIME",
+        value_parser = seconds,
+        conflicts_with_all = ["runs", "trace", "compare", "shard", "shards"],
+    )]
+    pub(super) time: Option<f64>,
+
     /// Number of concurrent runs [default: one per core].
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
@@ -229,6 +239,7 @@ fn examples(launch: &str, scenario: &str) -> String {
         "Examples:
   {launch}
   {launch} --full                        # all built-in scenarios
+  {launch} --full --time 30s             # each with as many seeds as fit into 30 s
   {launch} --list
   {launch} {scenario} --nodes 500 --seed 7
   {launch} mine.toml --runs 100          # which of 100 seeds fail?
@@ -287,6 +298,9 @@ mod tests {
             "--full mesh/flood",
             "--full --showcase",
             "--runs 0",
+            "--time soon",
+            "--time 1s --runs 2",
+            "--time 1s --shard 0/2",
             "--nodes 0",
             "--nodes 1000001",
             "--jobs 0",

@@ -4,11 +4,16 @@ use std::fmt::Write as _;
 
 use super::numbers;
 use super::results::Results;
+use crate::scenario::outcome::Outcome;
 
-/// A paragraph for each of the first [`RUNS`] failed runs; empty if all passed.
+/// A paragraph for each of the first [`RUNS`] failed runs of each scenario; empty if all passed.
 pub(super) fn text(results: &Results) -> String {
+    results.by_scenario().values().map(|runs| of_scenario(runs)).collect()
+}
+
+fn of_scenario(runs: &[&Outcome]) -> String {
     let mut text = String::new();
-    let failed: Vec<_> = results.outcomes().filter(|run| !run.passed()).collect();
+    let failed: Vec<_> = runs.iter().filter(|run| !run.passed()).collect();
     for run in failed.iter().take(RUNS) {
         let (name, seed) = (&run.scenario, run.seed);
         // Writing to a string does not fail.
@@ -48,6 +53,7 @@ const SEEDS: usize = 100;
 
 #[cfg(test)]
 mod tests {
+    use super::super::plan::Job;
     use super::super::results::tests::{outcome, results};
     use super::*;
 
@@ -58,6 +64,14 @@ mod tests {
         let expected = "\nmesh/flood, seed 6, FAILED:\n  heard >= 0.99: it is not so, at 1.000 s\n";
         assert!(text.starts_with(expected), "{text}");
         assert!(text.ends_with("  repeat it with: simnet a --seed 6\n"), "{text}");
+    }
+
+    #[test]
+    fn a_scenario_that_often_fails_hides_no_failure_of_another_one() {
+        let run = |seed: u64| outcome(seed, &[], "heard >= 0.99", None, false);
+        let mut results = results((0..50).map(run));
+        results.add(&Job { place: 1, seed: 77, weight: 1 }, run(77));
+        assert!(text(&results).ends_with("  repeat it with: simnet a --seed 77\n"));
     }
 
     #[test]

@@ -120,17 +120,28 @@ fn scenarios(catalog: &Catalog, args: &RunArgs) -> Result<bool, ProgramError> {
     let out = args.out();
     store::make_directory(&out)?;
 
-    let jobs = plan.jobs(shard);
+    let mut jobs = plan.jobs(shard);
+    if args.time.is_some() {
+        // All scenarios take the same time.
+        for job in &mut jobs {
+            job.weight = 1;
+        }
+    }
     let runs_all = args.scenarios.is_empty();
     let lines = match args.verbose {
         0 if runs_all => Lines::WithoutTerminal,
         0 => Lines::None,
         _ => Lines::EachRun,
     };
-    let progress = Progress::new(&jobs, lines);
+    let progress = match args.time {
+        Some(_) => Progress::timed(&jobs, lines),
+        None => Progress::new(&jobs, lines),
+    };
     let mut results = Results::default();
-    let runs = pool::Runs { catalog, plan: &plan, jobs: &jobs, progress: &progress };
-    let ended = runs.run(args.jobs(), runs_all, |job, outcome| {
+    let runs =
+        pool::Runs { catalog, plan: &plan, jobs: &jobs, time: args.time, progress: &progress };
+    let one_alone = runs_all && args.time.is_none();
+    let ended = runs.run(args.jobs(), one_alone, |job, outcome| {
         progress.ended(&outcome);
         results.add(job, outcome);
     });

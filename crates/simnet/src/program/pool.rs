@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::thread;
+use std::time::Instant;
 
 use super::panics;
 use super::plan::{Job, Plan};
@@ -16,6 +17,8 @@ pub(super) struct Runs<'a> {
     pub(super) catalog: &'a Catalog,
     pub(super) plan: &'a Plan,
     pub(super) jobs: &'a [Job],
+    /// For how many seconds each job continues with the following seeds.
+    pub(super) time: Option<f64>,
     pub(super) progress: &'a Progress,
 }
 
@@ -31,25 +34,19 @@ impl Runs<'_> {
         one_alone: bool,
         mut ended: impl FnMut(&Job, Outcome),
     ) -> Result<(), (usize, ScenarioError)> {
-        let Self { catalog, plan, jobs, progress } = *self;
+        let jobs = self.jobs;
         let mut order = longest_first(jobs);
         let first = order.first().map(|&at| &jobs[at]);
-        let run = |job: &Job| {
-            let mut share = progress.share(job);
-            let source = &plan.scenarios[job.place].source;
-            let settings = plan.settings(job);
-            let mut outcome = panics::run(catalog, source, &settings, &mut |done| share.is(done))?;
-            outcome.reproduce = Some(plan.command(job));
-            share.is(1.0);
+        let mut ended = |job: &Job, mut outcome: Outcome| {
             if first != Some(job) {
                 // It reused memory that earlier runs had released, so the difference is too small.
                 outcome.speed.bytes_per_node = None;
             }
-            Ok(outcome)
+            ended(job, outcome);
         };
         if one_alone && !order.is_empty() {
             let job = &jobs[order.remove(0)];
-            ended(job, run(job).map_err(|error: ScenarioError| (job.place, error))?);
+            self.run_job(job, &mut ended).map_err(|error| (job.place, error))?;
         }
         let next = AtomicUsize::new(0);
         let (give, take) = mpsc::channel();
@@ -62,25 +59,51 @@ impl Runs<'_> {
                     while let Some(job) =
                         order.get(next.fetch_add(1, Ordering::Relaxed)).and_then(|&at| jobs.get(at))
                     {
-                        if give.send((job, run(job))).is_err() {
-                            break;
+                        // The channel only closes after an error, which also ends this loop.
+                        let send = |job: &Job, outcome| _ = give.send(Ok((job.clone(), outcome)));
+                        if let Err(error) = self.run_job(job, send) {
+                            next.store(order.len(), Ordering::Relaxed);
+                            _ = give.send(Err((job.place, error)));
                         }
                     }
                 };
                 scope.spawn(work);
             }
             drop(give);
-            for (job, outcome) in take {
-                match outcome {
-                    Ok(outcome) => ended(job, outcome),
-                    Err(error) => {
-                        next.store(order.len(), Ordering::Relaxed);
-                        return Err((job.place, error));
-                    }
-                }
+            for result in take {
+                let (job, outcome) = result?;
+                ended(&job, outcome);
             }
             Ok(())
         })
+    }
+
+    /// Runs the seed of a job, and then the following seeds while the job has time left.
+    fn run_job(
+        &self,
+        job: &Job,
+        mut ended: impl FnMut(&Job, Outcome),
+    ) -> Result<(), ScenarioError> {
+        #[expect(clippy::disallowed_methods, reason = "how long it takes this computer")]
+        let started = Instant::now();
+        let source = &self.plan.scenarios[job.place].source;
+        let mut share = self.progress.share(job);
+        let mut show_progress = |done_of_run| match self.time {
+            Some(time) => share.is(started.elapsed().as_secs_f64() / time),
+            None => share.is(done_of_run),
+        };
+        for seed in job.seed..=u64::MAX {
+            let job = Job { seed, ..*job };
+            let settings = self.plan.settings(&job);
+            let mut outcome = panics::run(self.catalog, source, &settings, &mut show_progress)?;
+            outcome.reproduce = Some(self.plan.command(&job));
+            ended(&job, outcome);
+            if self.time.is_none_or(|time| started.elapsed().as_secs_f64() >= time) {
+                break;
+            }
+        }
+        share.is(1.0);
+        Ok(())
     }
 }
 

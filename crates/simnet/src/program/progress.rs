@@ -15,16 +15,27 @@ pub(super) struct Progress {
     bar: ProgressBar,
     lines: Lines,
     steps_per_weight: f64,
-    runs: usize,
+    total: Total,
     ended: AtomicUsize,
     failed: AtomicUsize,
+}
+
+/// How many runs there will be.
+#[derive(Clone, Copy)]
+enum Total {
+    Runs(usize),
+    /// Each scenario runs for a time, from this seed on.
+    Unknown {
+        first_seed: u64,
+    },
 }
 
 /// Which lines are printed in addition to the bar.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lines {
     None,
-    /// Up to [`MOST_LINES`] in all, if there is no terminal for the bar.
+    /// Up to [`MOST_LINES`] in all, or one for each scenario that runs for a time, if there is no
+    /// terminal for the bar.
     WithoutTerminal,
     /// The verdict and the digest of each run.
     EachRun,
@@ -39,6 +50,16 @@ pub(super) struct Share<'a> {
 
 impl Progress {
     pub(super) fn new(jobs: &[Job], lines: Lines) -> Self {
+        Self::of(jobs, lines, Total::Runs(jobs.len()))
+    }
+
+    /// As [`new`](Self::new), for jobs that continue with further seeds.
+    pub(super) fn timed(jobs: &[Job], lines: Lines) -> Self {
+        let first_seed = jobs.first().map_or(0, |job| job.seed);
+        Self::of(jobs, lines, Total::Unknown { first_seed })
+    }
+
+    fn of(jobs: &[Job], lines: Lines, total: Total) -> Self {
         let weight = jobs.iter().map(|job| job.weight).fold(0, u64::saturating_add);
         let bar = ProgressBar::new(STEPS);
         if let Ok(style) = ProgressStyle::with_template(TEMPLATE) {
@@ -48,7 +69,7 @@ impl Progress {
             bar,
             lines,
             steps_per_weight: STEPS as f64 / weight.max(1) as f64,
-            runs: jobs.len(),
+            total,
             ended: AtomicUsize::new(0),
             failed: AtomicUsize::new(0),
         };
@@ -69,8 +90,13 @@ impl Progress {
             self.failed.fetch_add(1, Ordering::Relaxed);
         }
         self.count();
-        let step = |ended: usize| ended * MOST_LINES / self.runs.max(1);
-        let is_due = step(before + 1) > step(before);
+        let is_due = match self.total {
+            Total::Runs(runs) => {
+                let step = |ended: usize| ended * MOST_LINES / runs.max(1);
+                step(before + 1) > step(before)
+            }
+            Total::Unknown { first_seed } => outcome.seed == first_seed,
+        };
         if self.lines == Lines::WithoutTerminal && self.bar.is_hidden() && is_due {
             let verdict = if outcome.passed() { "passed" } else { "FAILED" };
             let line = format!("{}: {} {verdict}\n", self.bar.message(), outcome.scenario);
@@ -99,7 +125,10 @@ impl Progress {
         let (ended, failed) =
             (self.ended.load(Ordering::Relaxed), self.failed.load(Ordering::Relaxed));
         let failed = if failed > 0 { format!(", {failed} failed") } else { String::new() };
-        self.bar.set_message(format!("{ended} of {} runs{failed}", self.runs));
+        self.bar.set_message(match self.total {
+            Total::Runs(runs) => format!("{ended} of {runs} runs{failed}"),
+            Total::Unknown { .. } => format!("{ended} runs{failed}"),
+        });
     }
 }
 
