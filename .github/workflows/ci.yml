@@ -19,7 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # `cargo xtask ci release` builds an earlier commit.
+          # `cargo xtask ci release` builds two earlier commits.
           fetch-depth: 0
       # The job is not root, and since Ubuntu 24.04 AppArmor denies it the use of user namespaces.
       # The tests of the manual, of deploy/ and of port mappings would be skipped.

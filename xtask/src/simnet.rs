@@ -59,7 +59,7 @@ fn has(arguments: &[OsString], option: &str) -> bool {
 }
 
 /// With this variable, `rs2p-scenarios` is built without its code for real processes.
-pub(crate) const WITHOUT_PROCESSES: &str = "SIMNET_WITHOUT_PROCESSES";
+const WITHOUT_PROCESSES: &str = "SIMNET_WITHOUT_PROCESSES";
 
 const RELEASE: &str = "--release";
 

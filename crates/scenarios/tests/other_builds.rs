@@ -10,7 +10,7 @@ use rs2p_simnet::Outcome;
 use tempfile::TempDir;
 
 #[test]
-#[ignore = "needs other builds: cargo xtask ci mixed runs it"]
+#[ignore = "needs other builds: cargo xtask ci emulators runs it"]
 fn a_simulation_has_the_same_digest_in_every_build() {
     let native = digests(env!("CARGO_BIN_EXE_simnet").as_ref());
     assert_eq!(native.len(), SCENARIOS.len());

@@ -2,73 +2,46 @@
 //!
 //! They are all ignored tests that no other step selects, so none can be forgotten.
 
-use std::path::Path;
-
 use super::{Outcome, Verdict};
-use crate::simnet::WITHOUT_PROCESSES;
-use crate::step::{Step, StepError};
+use crate::step::Step;
 use crate::test::{Report, cargo_test, steady, targets_without};
 use crate::workspace::Workspace;
 
-/// Runs the simulations in an optimized build, and the other tests in the build of `cargo xtask test`.
-pub(super) fn check(workspace: &Workspace) -> Verdict {
-    let root = &workspace.root;
-    let plain = targets_without(workspace, OTHER_PROGRAMS);
-    let rest = without(names(ignored(&plain), root)?, &names(optimized(), root)?);
-
-    let mut report = Report::of(&[steady(optimized())], root);
-    // Without a name, all tests would run.
-    if !rest.is_empty() {
-        let step = cargo_test("heavy", &format!("--no-fail-fast {plain} -- --ignored --exact"));
-        report.run(&steady(rest.into_iter().fold(step, Step::arg)), root);
-    }
-    report.finish()?;
+/// All but the simulations, in the build of `cargo xtask test`.
+pub(super) fn programs(workspace: &Workspace) -> Verdict {
+    let others = targets_without(workspace, &[OTHER_PROGRAMS, SIMULATED].concat());
+    let steps = [ignored(&others), ignored(&simulated()).arg(REAL_PROCESSES)];
+    Report::of(&steps, &workspace.root).finish()?;
     Ok(Outcome::Passed)
 }
 
-/// Without default features, the layers have no code for sockets and stores, which is slow to optimize.
-fn optimized() -> Step {
-    let targets = OPTIMIZED.iter().map(|name| format!(" -p rs2p-{name} --test {name}"));
-    let targets: String = targets.collect();
-    let step = ignored(&format!("--profile optimized --no-default-features{targets}"));
-    step.env(WITHOUT_PROCESSES, "1").arg("--skip").arg("real::")
+/// The integration tests of the layers and the scenarios, in the optimized build of `long`.
+pub(super) fn simulations(workspace: &Workspace) -> Verdict {
+    let step = ignored(&format!("--profile optimized {}", simulated()));
+    Report::of(&[step.arg("--skip").arg(REAL_PROCESSES)], &workspace.root).finish()?;
+    Ok(Outcome::Passed)
+}
+
+fn simulated() -> String {
+    SIMULATED.iter().map(|name| format!(" --test {name}")).collect()
 }
 
 fn ignored(targets: &str) -> Step {
-    let step = Step::new("heavy", &format!("cargo test --no-fail-fast {targets} -- --ignored"));
-    OTHER_MODULES.iter().fold(step, |step, module| step.arg("--skip").arg(*module))
-}
-
-fn names(step: Step, root: &Path) -> Result<Vec<String>, StepError> {
-    let list = step.arg("--list").capture(root)?;
-    Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
-}
-
-fn without(mut names: Vec<String>, others: &[String]) -> Vec<String> {
-    for other in others {
-        if let Some(index) = names.iter().position(|name| name == other) {
-            names.remove(index);
-        }
+    let mut step = cargo_test("heavy", &format!("--no-fail-fast {targets} -- --ignored"));
+    for module in OTHER_MODULES {
+        step = step.arg("--skip").arg(*module);
     }
-    names
+    steady(step)
 }
 
-/// The crates whose integration tests save more time than their optimization takes.
-const OPTIMIZED: &[&str] = &["bytestag", "chord", "mesh", "scenarios", "sync"];
+/// The test programs that save more time than their optimization takes.
+const SIMULATED: &[&str] = &["bytestag", "chord", "mesh", "scenarios", "sync"];
 
-/// The steps `web`, `deploy` and `interop` run the ignored tests of these programs.
+/// The tests of this module start `rs2p`, which the optimized tests do not build.
+const REAL_PROCESSES: &str = "real::";
+
+/// The steps `browsers`, `deploy` and `interop` run the ignored tests of these programs.
 const OTHER_PROGRAMS: &[&str] = &["browser", "deploy", "interop"];
 
-/// The steps `long`, `mixed` and `release` run the ignored tests of these modules.
+/// The steps `long`, `emulators` and `release` run the ignored tests of these modules.
 const OTHER_MODULES: &[&str] = &["long::", "other_builds::", "upgrade::"];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_test_remains_if_only_its_namesake_in_another_program_is_optimized() {
-        let all = ["twice", "optimized", "plain", "twice"].map(str::to_owned);
-        assert_eq!(without(all.to_vec(), &all[..2]), ["plain", "twice"]);
-    }
-}

@@ -5,7 +5,19 @@ use crate::step::Step;
 use crate::tools;
 use crate::workspace::Workspace;
 
-pub(super) fn check(workspace: &Workspace, target: &str, packages: &str) -> Verdict {
+pub(super) fn browser(workspace: &Workspace) -> Verdict {
+    check(workspace, tools::BROWSER, "-p rs2p-web")
+}
+
+pub(super) fn windows(workspace: &Workspace) -> Verdict {
+    check(workspace, "x86_64-pc-windows-msvc", TESTS)
+}
+
+pub(super) fn macos(workspace: &Workspace) -> Verdict {
+    check(workspace, "aarch64-apple-darwin", TESTS)
+}
+
+fn check(workspace: &Workspace, target: &str, packages: &str) -> Verdict {
     let Some(rustc) = tools::rustc_for(&workspace.root, target) else {
         return Ok(Outcome::Skipped(format!("the target is missing: rustup target add {target}")));
     };
@@ -21,3 +33,6 @@ pub(super) fn check(workspace: &Workspace, target: &str, packages: &str) -> Verd
     step.env("CARGO_FEATURE_PURE", "1").run(&workspace.root)?;
     Ok(Outcome::Passed)
 }
+
+/// What `cargo xtask test` builds.
+const TESTS: &str = "--tests --examples";

@@ -1,29 +1,43 @@
-//! The search for seeds with which a scenario fails.
+//! The runs of the simulator: new seeds, and a comparison with real processes.
 
-use std::fs;
 use std::hash::{BuildHasher as _, RandomState};
+use std::{env, fs};
 
 use serde_json::Value;
 
 use super::{Outcome, Verdict};
 use crate::step::Step;
-use crate::test::Report;
+use crate::test::cargo_test;
 use crate::workspace::Workspace;
 
-pub(super) fn new_seeds(workspace: &Workspace) -> Verdict {
-    let seed = RandomState::new().hash_one(()) % 1_000_000_000_000;
-    println!("New seeds: {seed} to {}.", seed + SWARM_RUNS - 1);
-    let step = |what: &str| {
-        Step::new("seeds", &format!("cargo xtask simnet --release {what} --seed {seed}"))
-    };
-    let steps = [
-        step("--full"),
-        step(&format!("mesh/swarm chord/swarm sync/swarm --runs {SWARM_RUNS} --out {OUT}")),
-    ];
-    Report::of(&steps, &workspace.root).finish()?;
+/// Searches new seeds of each scenario for the same time, so that a cheap one gets many.
+pub(super) fn search(workspace: &Workspace) -> Verdict {
+    with_new_seeds(&format!("--full --time {TIME_OF_EACH}")).run(&workspace.root)?;
+    Ok(Outcome::Passed)
+}
+
+/// Judges the share of the ring's slow seeds. That needs a fixed number of runs, however long they take.
+pub(super) fn speed(workspace: &Workspace) -> Verdict {
+    with_new_seeds(&format!("chord/swarm --runs {SWARM_RUNS} --out {OUT}")).run(&workspace.root)?;
     let outcomes = fs::read(workspace.root.join(OUT).join("outcome.json"))?;
     println!("{}", judge_speed(&serde_json::from_slice::<Vec<Value>>(&outcomes)?)?);
     Ok(Outcome::Passed)
+}
+
+/// Runs a scenario with processes of the program that `cargo xtask test` has built.
+pub(super) fn real_processes(workspace: &Workspace) -> Verdict {
+    // Cargo builds the program for any integration test of its package, and puts it beside this one.
+    cargo_test("build", "--test deploy --no-run").run(&workspace.root)?;
+    let program = env::current_exe()?.with_file_name(format!("rs2p{}", env::consts::EXE_SUFFIX));
+    let line = "cargo xtask simnet mesh/crash --real 20 --out target/simnet/real --rs2p";
+    Step::new("real processes", line).arg(program.to_string_lossy()).run(&workspace.root)?;
+    Ok(Outcome::Passed)
+}
+
+/// The step prints its command line, and so the first seed.
+fn with_new_seeds(arguments: &str) -> Step {
+    let seed = RandomState::new().hash_one(()) % 1_000_000_000_000;
+    Step::new("seeds", &format!("cargo xtask simnet --release {arguments} --seed {seed}"))
 }
 
 /// A single slow seed of the ring is not a fault, but more than one in [`RARE`] are.
@@ -41,10 +55,12 @@ fn judge_speed(outcomes: &[Value]) -> Result<String, String> {
     if judged.is_empty() || slow.len() * RARE > judged.len() { Err(text) } else { Ok(text) }
 }
 
+/// The time of each scenario on one core.
+const TIME_OF_EACH: &str = "30s";
 /// Each seed of a swarm draws other options and faults.
 const SWARM_RUNS: u64 = 300;
 const RARE: usize = 200;
-const OUT: &str = "target/simnet";
+const OUT: &str = "target/simnet/speed";
 
 #[cfg(test)]
 mod tests {

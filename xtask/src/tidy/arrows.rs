@@ -14,7 +14,7 @@
 //!   `writer`, in files `net`). `net` adds network keys and stores to `plain`.
 //! - **portmap** knows no node, and needs tokio. mesh and bytestag depend on it only with their feature `upnp`.
 //! - **nat** is no dependency of any default feature: its dependencies take longer to build than everything else.
-//!   `cargo xtask ci` compiles it, and `cargo xtask nat` tests it.
+//!   `cargo xtask ci` lints it, and `cargo xtask nat` tests it.
 //! - **control** and **client** depend on no layer and not on clap, so that a client of the program builds neither.
 //! - **The drivers** are interchangeable: no crate depends on their internals.
 

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use crate::node::{PROGRAM, reserved_address};
 
 #[test]
-#[ignore = "needs other builds: cargo xtask ci mixed runs it"]
+#[ignore = "needs other builds: cargo xtask ci emulators runs it"]
 fn a_ring_of_all_builds_keeps_its_keys_while_each_build_opens_each_store() {
     let builds = builds();
     let homes: [_; 3] = std::array::from_fn(|_| TempDir::new().unwrap());
@@ -53,7 +53,7 @@ fn a_ring_of_all_builds_keeps_its_keys_while_each_build_opens_each_store() {
 }
 
 #[test]
-#[ignore = "needs other builds: cargo xtask ci mixed runs it"]
+#[ignore = "needs other builds: cargo xtask ci emulators runs it"]
 fn the_store_of_a_lone_node_moves_through_all_builds() {
     for kind in ["sync", "chord"] {
         let (home, mut written) = (TempDir::new().unwrap(), Vec::new());
