@@ -117,6 +117,7 @@ impl Step {
     ///
     /// # Errors
     /// As [`run`](Self::run).
+    #[cfg(test)]
     pub(crate) fn capture(&self, root: &Path) -> Result<String, StepError> {
         let output = self.command(root).stderr(Stdio::inherit()).output();
         let output = output.map_err(|error| self.failed(error))?;
