@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use std::{env, fmt, fs};
+use std::{env, fmt};
 
 use rs2p_control::error::Error as Failure;
 use rs2p_control::places::Places;
+use rs2p_control::text;
 use rs2p_control::values::{is_url, sought_name};
 
 use crate::client::Client;
@@ -168,13 +169,12 @@ impl Token {
     }
 }
 
-/// Reads ASCII, also after a byte order mark, and in the UTF-16 that Windows PowerShell writes.
+/// Reads tokens or certificates, as the program does.
 fn read_text(path: &Path) -> Result<String, String> {
-    let text = match &*fs::read(path).map_err(|error| error.to_string())? {
-        [0xff, 0xfe, wide @ ..] | [0xfe, 0xff, wide @ ..] => {
-            String::from_utf8_lossy(wide).replace('\0', "")
-        }
-        [0xef, 0xbb, 0xbf, bytes @ ..] | bytes => String::from_utf8_lossy(bytes).into_owned(),
-    };
-    Ok(text)
+    let text = text::read_file(path, MAX_FILE).map_err(|error| error.to_string())?;
+    let text = text.checked_except_comments().map_err(|fault| fault.to_string())?;
+    Ok(text::lines(&text).flat_map(|line| [line, "\n"]).collect())
 }
+
+/// Far more than all certificate authorities take.
+const MAX_FILE: usize = 16 << 20;

@@ -35,6 +35,7 @@ pub mod parameter;
 pub mod replies;
 pub mod spec;
 pub mod stream;
+pub mod text;
 #[cfg(unix)]
 mod unix;
 pub mod values;

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rs2p_control::error::Error;
+use rs2p_control::text;
 use rs2p_host::config::http::HttpOptions;
 use rs2p_host::config::key_file::{Exposure, exposure, read_text};
 use rs2p_host::config::secret::Role;
-use rs2p_host::streams::text;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;

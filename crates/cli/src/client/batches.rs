@@ -4,8 +4,8 @@ use std::io::Read;
 
 use rs2p_control::export::Line;
 use rs2p_control::line::MAX_LINE;
+use rs2p_control::text::Lines;
 use rs2p_host::cost;
-use rs2p_host::streams::text::Lines;
 
 /// The batches of a file. An error is the last item, and follows all records before it.
 pub(super) struct Batches<R> {

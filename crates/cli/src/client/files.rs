@@ -233,7 +233,7 @@ fn has_no_node(target: &Target) -> bool {
 /// Reads only until the link is whole: a sharer that writes into the pipe keeps it open.
 fn read_link() -> Result<String, Error> {
     let mut line = String::new();
-    for next in io::stdin().lock().take(MAX_LINK).lines() {
+    for next in rs2p_control::text::Decoded::new(io::stdin().take(MAX_LINK)).lines() {
         line += &next.map_err(|error| {
             Error::failed(format!("cannot read the link from standard input: {error}"))
         })?;
@@ -241,7 +241,7 @@ fn read_link() -> Result<String, Error> {
             break;
         }
     }
-    match line.trim_start_matches('\u{feff}').trim() {
+    match line.trim() {
         "" => Err(Error::usage("standard input has no link on its first line")),
         link => Ok(link.to_owned()),
     }

@@ -14,7 +14,7 @@ use std::io::{self, BufReader, BufWriter, Read, Seek as _, Write as _};
 use rs2p_control::export::{Line, Record};
 use rs2p_control::key;
 use rs2p_control::line::MAX_LINE;
-use rs2p_host::streams::text::Decoded;
+use rs2p_control::text::Decoded;
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use sha2::{Digest as _, Sha256};
 

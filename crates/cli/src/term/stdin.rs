@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc as blocking;
 
 use rs2p_control::line::MAX_LINE;
+use rs2p_control::text::{Fault, LineError, Lines};
 use rs2p_host::streams::input::{Input, Inputs, Typed};
-use rs2p_host::streams::text::{Lines, TextError};
 use tokio::sync::mpsc;
 
 /// Whether a person sits at both ends.
@@ -37,14 +37,11 @@ pub(crate) fn read_input_then(last: fn() -> Input) -> Inputs {
             let (input, goes_on) = match lines.next() {
                 Ok(Some(line)) => (Input::Line(line), true),
                 Ok(None) => (last(), false),
-                Err(TextError::Io(error)) => {
+                Err(LineError::Io(error)) => {
                     (Input::Wrong(format!("standard input cannot be read: {error}")), false)
                 }
-                Err(TextError::Encoding(at)) => {
-                    let reason = format!(
-                        "the line is not UTF-8 from byte {at} on: save the script as UTF-8, and \
-                         write binary as json:{{\"bin\":\"<hex>\"}}"
-                    );
+                Err(LineError::Fault(fault @ (Fault::Encoding | Fault::Zero))) => {
+                    let reason = format!("{fault}, and write binary as json:{{\"bin\":\"<hex>\"}}");
                     (Input::Wrong(reason), true)
                 }
                 Err(error) => (Input::Wrong(error.to_string()), true),

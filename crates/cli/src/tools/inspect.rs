@@ -107,8 +107,9 @@ fn positions(key: &[u8]) -> Json {
 }
 
 fn read_standard_input() -> Result<String, Error> {
-    let read = rs2p_host::streams::text::read(io::stdin(), MAX_INPUT);
-    Ok(read.map_err(|error| Error::failed(format!("standard input: {error}")))?.text)
+    rs2p_control::text::read(io::stdin(), MAX_INPUT)
+        .and_then(|text| Ok(text.checked()?))
+        .map_err(|error| Error::failed(format!("standard input: {error}")))
 }
 
 /// The largest frame, with three characters for each byte.

@@ -112,7 +112,7 @@ fn a_line_that_is_no_text_or_blank_does_no_harm() {
     let mut node = Node::start(&[]);
     node.process.child.stdin.as_ref().unwrap().write_all(b"\n  \n\r\nid \xff\n").unwrap();
     let error = node.wait("an error", |line| !line["error"].is_null());
-    assert!(text(&error["error"]).contains("not UTF-8 from byte 3"), "{error}");
+    assert!(text(&error["error"]).contains("not UTF-8"), "{error}");
     node.process.child.stdin.as_ref().unwrap().write_all(b"id\r\n").unwrap();
     assert_eq!(node.wait("a reply", |line| line["reply"] == "id")["id"], node.id);
 }

@@ -86,8 +86,7 @@ fn a_key_that_windows_has_saved_is_read() {
     let saved = format!("\u{feff}{}", fs::read_to_string(&key).unwrap().replace('\n', "\r\n"));
     let utf16: Vec<u8> = saved.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let latin1 = [b"# B\xfcro\n", &fs::read(&key).unwrap()[..]].concat();
-    let only_cr = saved.replace('\n', "").into_bytes();
-    for bytes in [saved.into_bytes(), utf16, latin1, only_cr] {
+    for bytes in [saved.into_bytes(), utf16, latin1] {
         fs::write(&key, bytes).unwrap();
         let mut other = Node::start(&["--key", &key, "--connect", &node.address]);
         assert_eq!(other.event("connect")["peer"], node.id);

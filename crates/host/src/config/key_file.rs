@@ -8,11 +8,10 @@ use std::path::{Path, PathBuf};
 
 use rs2p_base::{Identity, NetworkKey, NetworkKeyError};
 use rs2p_control::error::Error;
-use rs2p_control::words;
+use rs2p_control::{text, words};
 
 use crate::config::descriptors;
 use crate::config::secret::{MAX_BYTES, Role, parse_admin};
-use crate::streams::text;
 
 /// A key file that is being changed.
 pub struct KeyFile<'a> {
@@ -69,6 +68,7 @@ fn read(path: &Path) -> Result<(NetworkKey, String), Error> {
                  permissions of its directory"
             }
             io::ErrorKind::IsADirectory => "Name the key file in it",
+            io::ErrorKind::InvalidData => "The file is unchanged",
             _ if descriptors::are_exhausted(&error) => descriptors::RAISE,
             _ => COPY,
         };
@@ -197,7 +197,7 @@ fn keep_owner(_: &Path, _: &File, _: bool) -> io::Result<()> {
 
 /// Bytes of other encodings can only be in comments.
 pub fn read_text(path: &Path) -> io::Result<String> {
-    Ok(text::read_file(path, MAX_BYTES)?.text)
+    Ok(text::read_file(path, MAX_BYTES)?.checked_except_comments()?)
 }
 
 fn directory_of(file: &Path) -> io::Result<File> {

@@ -5,8 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use rs2p_base::{Identity, NetworkKey};
-
-use crate::streams::text;
+use rs2p_control::text;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
@@ -45,7 +44,7 @@ impl Role {
             return Some(Self::Token);
         }
         let beside = (path.extension()? == "admin").then(|| path.with_extension(""))?;
-        let key: NetworkKey = text::read_file(&beside, MAX_BYTES).ok()?.text.parse().ok()?;
+        let key: NetworkKey = text::read_file(&beside, MAX_BYTES).ok()?.lossy().parse().ok()?;
         (key.admin() == Some(id)).then_some(Self::Admin)
     }
 
@@ -85,8 +84,9 @@ impl Secret {
         if beginning.starts_with(STORE_LABEL) {
             return Some(Self::Store);
         }
-        let text = text::read(beginning, MAX_BYTES).ok()?.text;
-        let lines = || text::lines(&text).filter(|it| !it.is_empty() && !it.starts_with('#'));
+        let text = text::read(beginning, MAX_BYTES).ok()?;
+        let text = text.lossy();
+        let lines = || text::lines(text).filter(|it| !it.is_empty() && !it.starts_with('#'));
         let is_digits = |it: &str| it.len() == 64 && it.bytes().all(|it| it.is_ascii_hexdigit());
         let has = |label: &str| {
             text.contains(label)

@@ -4,4 +4,3 @@ pub mod input;
 pub mod printer;
 pub mod progress;
 pub mod signals;
-pub mod text;

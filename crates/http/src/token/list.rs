@@ -4,8 +4,8 @@ use std::io;
 use std::path::Path;
 
 use rs2p_control::error::Error;
+use rs2p_control::text;
 use rs2p_host::config::secret::{Role, TOKEN_LABEL};
-use rs2p_host::streams::text;
 
 /// Reads the tokens of a file that has at least one, and no invalid line.
 pub(crate) fn read(path: &Path) -> Result<Vec<Entry>, Error> {
@@ -46,11 +46,14 @@ impl List {
             Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
                 return Ok(Self { entries: Vec::new(), problem: Some(error.to_string()) });
             }
-            read => read?.text,
+            read => read?,
         };
-        let mut list = Self::parse(&text, is_token);
-        if let Err(other) = Role::Token.check(path, &text) {
+        // A running node withdraws the tokens that the file lacks, even if it has a fault.
+        let mut list = Self::parse(text.lossy(), is_token);
+        if let Err(other) = Role::Token.check(path, text.lossy()) {
             list.problem = Some(other.to_owned());
+        } else if let Err(fault) = text.checked_except_comments() {
+            list.problem = Some(fault.to_string());
         }
         Ok(list)
     }

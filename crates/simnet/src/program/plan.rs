@@ -214,7 +214,20 @@ fn source(catalog: &Catalog, given: &str) -> Result<String, ProgramError> {
             "there is no built-in scenario `{given}` (see --list), and no such file"
         )));
     }
-    fs::read_to_string(path).map_err(|cause| ProgramError::read(path, cause))
+    let bytes = fs::read(path).map_err(|cause| ProgramError::read(path, cause))?;
+    text_of(&bytes).map_err(|problem| usage(format!("{given}: {problem}")))
+}
+
+/// A byte order mark selects UTF-8 or UTF-16. Without one, the file is UTF-8.
+fn text_of(bytes: &[u8]) -> Result<String, &'static str> {
+    let (text, _, has_replacements) = encoding_rs::UTF_8.decode(bytes);
+    if has_replacements || text.contains('\0') {
+        Err("the text is neither UTF-8, nor UTF-16 with a byte order mark: save the file as UTF-8")
+    } else if text.lines().any(|line| line.contains('\r')) {
+        Err("a line ends with CR alone: save the file with LF or CRLF line endings")
+    } else {
+        Ok(text.into_owned())
+    }
 }
 
 /// The number of events grows with the nodes and the time.
@@ -326,5 +339,15 @@ pub(crate) mod tests {
         assert!(error.contains("mesh/no-such") && error.contains("--list"), "{error}");
         let error = source(&EMPTY, "no-such.toml").unwrap_err().to_string();
         assert!(error.starts_with("no-such.toml: cannot be read"), "{error}");
+    }
+
+    #[test]
+    fn a_scenario_file_is_read_by_its_byte_order_mark_or_refused_with_the_cause() {
+        assert_eq!(text_of(b"\xff\xfea\0\r\0\n\0"), Ok("a\r\n".to_owned()));
+        assert_eq!(text_of(b"\xef\xbb\xbfa"), Ok("a".to_owned()));
+        for bytes in [&b"a\0\n\0"[..], b"caf\xe9"] {
+            assert!(text_of(bytes).unwrap_err().contains("save the file as UTF-8"));
+        }
+        assert!(text_of(b"a\rb\r").unwrap_err().contains("CR alone"));
     }
 }

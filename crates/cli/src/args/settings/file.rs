@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, Command, Error, value_parser};
-use rs2p_host::streams::text::{self, Text};
+use rs2p_control::text::{self, FaultyLine};
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
@@ -41,12 +41,12 @@ pub(super) fn read(
 
 fn text(path: &Path) -> Result<String, Error> {
     let shown = path.display();
-    let Text { text, invalid_line } = text::read_file(path, MAX_BYTES)
+    let text = text::read_file(path, MAX_BYTES)
         .map_err(|error| wrong(format!("cannot read the configuration file {shown}: {error}")))?;
-    if let Some(line) = invalid_line {
-        return Err(wrong(format!("{shown}:{line}: this is not UTF-8: save the file as UTF-8")));
-    }
-    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+    let text = text
+        .checked()
+        .map_err(|FaultyLine { number, fault }| wrong(format!("{shown}:{number}: {fault}")))?;
+    Ok(text.replace("\r\n", "\n"))
 }
 
 struct File<'a> {
