@@ -272,8 +272,7 @@ const fixed =
 /** @param {Access} access */
 function readToken({ token, tokenFile = env("TOKEN_FILE") }) {
   if (token === undefined && tokenFile !== undefined) {
-    const text = decode(read(tokenFile, "the token file"));
-    const lines = text.split(/[\r\n]/).flatMap((line) => line.trim() || []);
+    const lines = readLines(tokenFile, "the token file").filter((line) => line !== "");
     // A generated password on the only line can begin with `#`.
     const line = lines.length === 1 ? lines[0] : lines.find((it) => !it.startsWith("#"));
     token = line ?? "";
@@ -288,17 +287,37 @@ function readToken({ token, tokenFile = env("TOKEN_FILE") }) {
   return typeof token === "function" ? token : tokenIn(token);
 }
 
-/** Windows PowerShell writes UTF-16. @param {Buffer} bytes */
-function decode(bytes) {
-  const mark = bytes.toString("hex", 0, 2);
-  if (mark === "feff" && bytes.length % 2 === 0) return bytes.swap16().toString("utf16le");
-  return bytes.toString(mark === "fffe" ? "utf16le" : "utf8");
+/**
+ * A byte order mark selects UTF-8 or UTF-16. Without one, the file is UTF-8.
+ * @param {string} file @param {string} what
+ */
+function readLines(file, what) {
+  const bytes = read(file, what);
+  const encoding = { fffe: "utf-16le", feff: "utf-16be" }[bytes.toString("hex", 0, 2)] ?? "utf-8";
+  const lines = new TextDecoder(encoding).decode(bytes).split("\n");
+  for (const [index, line] of lines.entries()) {
+    const fault = faultOf(line);
+    if (fault) throw usage(`cannot use ${what} ${file}: line ${index + 1}: ${fault}`);
+  }
+  return lines.map((line) => line.trim());
+}
+
+/** @param {string} line */
+function faultOf(line) {
+  if (line.includes("\0"))
+    return "the text has zero bytes, like UTF-16 without a byte order mark: save the file as UTF-8";
+  if (/\r[^\r]/.test(line))
+    return "a line ends with CR alone: save the file with LF or CRLF line endings";
+  if (line.split("#")[0].includes("\ufffd"))
+    return "the text is not UTF-8, or is damaged: save the file as UTF-8";
+  return undefined;
 }
 
 /** @param {Access["ca"]} source */
 function readTrust(source) {
   if (source === undefined) return {};
-  const ca = typeof source === "string" ? read(source, "`ca`") : Buffer.from(source);
+  const ca =
+    typeof source === "string" ? readLines(source, "`ca`").join("\n") : Buffer.from(source);
   const given = ca.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
   if (!given) throw usage("`ca` contains no certificate in PEM format");
   /** @param {string} host @param {PeerCertificate} certificate */

@@ -50,14 +50,8 @@ class Access:
         # As in a file, its rights can follow it.
         token = re.split("[ \t]", (self.token or "").strip())[0]
         if self.token_file:
-            try:
-                data = Path(self.token_file).read_bytes()
-                # Windows PowerShell writes UTF-16.
-                is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-                lines = data.decode("utf-16" if is_wide else "utf-8-sig").splitlines()
-            except (OSError, ValueError) as error:
-                raise Usage(f"cannot use the token file {self.token_file}: {error}") from None
-            words = [line.split() for line in lines if line.strip()]
+            lines = _read_lines(self.token_file, "the token file")
+            words = [line.split() for line in lines if line]
             # A generated password can begin with `#`.
             tokens = (it[0] for it in words if len(words) == 1 or not it[0].startswith("#"))
             token = next(tokens, "")
@@ -67,6 +61,27 @@ class Access:
                 "or `token_file`, or set RS2P_TOKEN_FILE. `rs2p status` on its machine has the file"
             )
         return token
+
+
+def _read_lines(file: str | os.PathLike[str], what: str) -> list[str]:
+    """A byte order mark selects UTF-8 or UTF-16. Without one, the file is UTF-8."""
+    try:
+        data = Path(file).read_bytes()
+    except (OSError, ValueError) as error:
+        raise Usage(f"cannot use {what} {file}: {error}") from None
+    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    lines = data.decode("utf-16" if is_wide else "utf-8", "replace").split("\n")
+    for number, line in enumerate(lines, 1):
+        if "\0" in line:
+            fault = "the text has zero bytes, like UTF-16 without a byte order mark: save as UTF-8"
+        elif "\r" in line.rstrip("\r"):
+            fault = "a line ends with CR alone: save the file with LF or CRLF line endings"
+        elif "\ufffd" in line.partition("#")[0]:
+            fault = "the text is not UTF-8, or is damaged: save the file as UTF-8"
+        else:
+            continue
+        raise Usage(f"cannot use {what} {file}: line {number}: {fault}")
+    return [line.lstrip("\ufeff").strip() for line in lines]
 
 
 class Url:
@@ -184,7 +199,14 @@ class Url:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = checks_name
         try:
-            context.load_verify_locations(ca) if ca else context.load_default_certs()
+            if ca:
+                # `ssl` takes only ASCII, and other characters can only be between the certificates.
+                lines = _read_lines(ca, "the certificates in")
+                text = "\n".join(line for line in lines if line.isascii())
+                # It would take an empty text for an omitted argument.
+                context.load_verify_locations(cadata=text + "\n")
+            else:
+                context.load_default_certs()
         except OSError as error:
             raise Usage(f"cannot use the certificates in {ca}: {error}") from None
         wire = self._dial(machine, timeout)
