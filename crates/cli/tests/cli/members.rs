@@ -83,8 +83,8 @@ async fn converse(
 ) -> io::Result<()> {
     let head = BufReader::new(&stream).lines().map_while(Result::ok);
     let head = Vec::from_iter(head.take_while(|line| !line.is_empty()));
-    let key = head.iter().find_map(|line| line.strip_prefix("Sec-WebSocket-Key: "));
-    let accept = websocket::accept(key.unwrap_or_default().as_bytes());
+    let key = head.iter().find_map(|line| line.strip_prefix("sec-websocket-key: "));
+    let accept = tungstenite::handshake::derive_accept_key(key.unwrap_or_default().as_bytes());
     write!(&stream, "HTTP/1.1 101 Switching Protocols\r\nSec-WebSocket-Accept: {accept}\r\n\r\n")?;
     stream.set_nonblocking(true)?;
     let (stream, mut writer) =

@@ -1,14 +1,17 @@
 //! Commands to a node at a URL.
 
+pub(crate) mod tunnel;
+
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-use rs2p_testkit::{DEADLINE, Http, Process, feed, until};
+use rs2p_testkit::{Http, Process, feed, until};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use self::tunnel::Tunnel;
 use crate::http::client::pem;
 use crate::node::{Node, reserved_address, rs2p};
 
@@ -128,17 +131,10 @@ fn a_mistake_gets_its_remedy_and_never_shows_the_token() {
 #[test]
 fn the_node_itself_refuses_other_commands_and_takes_one_on_each_connection() {
     let mut node = Node::start_sync(&HTTP);
-    let token = fs::read_to_string(token_file(&node)).unwrap();
-    let address = url(&node).trim_start_matches("http://").to_owned();
+    let http = Http::of(&node);
     let answers = |lines: &str| -> Vec<Value> {
-        let mut stream = TcpStream::connect(&address).unwrap();
-        stream.set_read_timeout(Some(DEADLINE)).unwrap();
-        let head = format!(
-            "GET /v1/control HTTP/1.1\r\nHost: {address}\r\nAuthorization: Bearer {}\r\n\
-             Connection: upgrade\r\nUpgrade: rs2p-control\r\n\r\n{lines}\n",
-            token.trim()
-        );
-        stream.write_all(head.as_bytes()).unwrap();
+        let mut stream = Tunnel::open(&http);
+        stream.write_all(format!("{lines}\n").as_bytes()).unwrap();
         let lines = BufReader::new(stream).lines().map(Result::unwrap);
         lines.filter_map(|line| serde_json::from_str(&line).ok()).collect()
     };
@@ -205,6 +201,34 @@ fn a_frozen_node_is_unresponsive_after_the_time_limit() {
 }
 
 #[test]
+fn a_refusal_is_read_in_chunks_and_other_protocols_are_named() {
+    let directory = TempDir::new().unwrap();
+    let chunked = "HTTP/1.1 503 Busy\r\nTransfer-Encoding: chunked\r\n\r\n\
+                   c\r\n{\"error\":\"no\r\n7\r\n room\"}\r\n0\r\n\r\n";
+    let long_head = format!("HTTP/1.1 200 OK\r\nX: {}\r\n\r\n", "x".repeat(200_000));
+    for (response, error) in [
+        (chunked, "503 Service Unavailable: no room"),
+        ("HTTP/1.1 503 Busy\r\nContent-Length: 9\r\n\r\n{", "has reached no member"),
+        ("SSH-2.0-OpenSSH\r\n", "no HTTP response"),
+        (&long_head, "no HTTP response"),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let response = response.to_owned();
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().map(Result::unwrap) {
+                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+                lines.take_while(|line| !line.is_empty()).for_each(drop);
+                // The client can leave at any time.
+                let _ = stream.write_all(response.as_bytes());
+            }
+        });
+        let (status, _, message) = run(&mut at(&directory, &url, "get a"));
+        assert!(status != Some(0) && message.contains(error), "{message}");
+    }
+}
+
+#[test]
 fn an_endless_answer_is_refused_while_it_is_read() {
     let directory = TempDir::new().unwrap();
     for (status, error) in
@@ -217,8 +241,8 @@ fn an_endless_answer_is_refused_while_it_is_read() {
             let lines = BufReader::new(&stream).lines().map(Result::unwrap);
             let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
             let key =
-                head.iter().find_map(|line| line.strip_prefix("Sec-WebSocket-Key: ")).unwrap();
-            let accept = rs2p_control::websocket::accept(key.as_bytes());
+                head.iter().find_map(|line| line.strip_prefix("sec-websocket-key: ")).unwrap();
+            let accept = tungstenite::handshake::derive_accept_key(key.as_bytes());
             write!(stream, "HTTP/1.1 {status}\r\nSec-WebSocket-Accept: {accept}\r\n\r\n").unwrap();
             // The header of a binary frame of 4 GiB.
             stream.write_all(&[0x82, 127, 0, 0, 0, 1, 0, 0, 0, 0]).unwrap();

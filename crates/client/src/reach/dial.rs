@@ -4,24 +4,31 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
+use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use http::StatusCode;
+use http::{Request, Response, StatusCode, header};
+use http_body_util::{BodyExt as _, Empty, Limited};
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
 use rs2p_control::connection::{Dialer, Duplex};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::output::printable;
 use rs2p_control::websocket::{self, PROTOCOL, Side};
 use serde_json::Value as Json;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::rustls::CertificateError;
 use tokio_rustls::rustls::pki_types::{ServerName, UnixTime};
 use tokio_rustls::{TlsConnector, rustls};
+use tungstenite::handshake::client::generate_key;
+use tungstenite::handshake::derive_accept_key;
 
 use super::trust::connector;
 use super::url::Url;
@@ -116,26 +123,47 @@ impl Dial {
     }
 
     async fn open(&self, machine: &[SocketAddr]) -> Result<Stream, Error> {
-        let key = websocket::new_key()?;
-        let response = self.request(machine, &key).await?;
-        if response.status != StatusCode::SWITCHING_PROTOCOLS
-            || response.header("sec-websocket-accept") != Some(&websocket::accept(key.as_bytes()))
+        let key = generate_key();
+        let request = self.request(&key)?;
+        let stream = TokioIo::new(self.connect(machine).await?);
+        let (mut sender, connection) = http1::Builder::new()
+            .max_buf_size(MAX_RESPONSE)
+            .handshake(stream)
+            .await
+            .map_err(|error| self.no_response(&error))?;
+        let mut exchange = pin!(async {
+            let response = sender.send_request(request).await;
+            self.upgrade(response.map_err(|error| self.no_response(&error))?, &key).await
+        });
+        // The connection ends before the exchange, which also receives its error.
+        tokio::select! {
+            opened = &mut exchange => opened,
+            _ = connection.with_upgrades() => exchange.await,
+        }
+    }
+
+    fn request(&self, key: &str) -> Result<Request<Empty<Bytes>>, Error> {
+        Request::get(&self.url.path)
+            .header(header::HOST, &self.url.authority)
+            .header(header::AUTHORIZATION, format!("Bearer {}", self.token))
+            .header(header::CONNECTION, "upgrade")
+            .header(header::UPGRADE, "websocket")
+            .header(header::SEC_WEBSOCKET_VERSION, "13")
+            .header(header::SEC_WEBSOCKET_KEY, key)
+            .header(header::SEC_WEBSOCKET_PROTOCOL, PROTOCOL)
+            .body(Empty::new())
+            .map_err(|error| Error::usage(format!("cannot use {}: {error}", self.url.text)))
+    }
+
+    async fn upgrade(&self, response: Response<Incoming>, key: &str) -> Result<Stream, Error> {
+        let accept = response.headers().get(header::SEC_WEBSOCKET_ACCEPT);
+        if response.status() != StatusCode::SWITCHING_PROTOCOLS
+            || accept.is_none_or(|accept| *accept != derive_accept_key(key.as_bytes()))
         {
             return Err(self.refusal(response).await);
         }
-        Ok(Box::new(websocket::open(response.stream, Side::Client).0))
-    }
-
-    async fn request(&self, machine: &[SocketAddr], key: &str) -> Result<Response, Error> {
-        let Self { url: Url { path, authority, is_https, .. }, token, .. } = self;
-        let request = format!(
-            "GET {path} HTTP/1.1\r\nHost: {authority}\r\nAuthorization: Bearer {token}\r\n\
-             Connection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
-             Sec-WebSocket-Key: {key}\r\nSec-WebSocket-Protocol: {PROTOCOL}\r\n\r\n"
-        );
-        let hint = if *is_https { "" } else { ". If it has --http-cert, use https://" };
-        let response = Response::to(&request, self.connect(machine).await?).await;
-        response.map_err(|error| self.url.unreachable(format!("{error}{hint}")))
+        let upgraded = hyper::upgrade::on(response).await.map_err(|it| self.no_response(&it))?;
+        Ok(Box::new(websocket::open(TokioIo::new(upgraded), Side::Client).0))
     }
 
     async fn connect(&self, machine: &[SocketAddr]) -> Result<Stream, Error> {
@@ -147,10 +175,11 @@ impl Dial {
     }
 
     /// Redirections are refusals, too: the token is only for the URL that the user gave.
-    async fn refusal(&self, response: Response) -> Error {
-        let (url, status) = (&self.url.text, response.status);
-        let refuses_token = response.head.contains(CHALLENGE);
-        let reason = response.reason().await;
+    async fn refusal(&self, response: Response<Incoming>) -> Error {
+        let (url, status) = (&self.url.text, response.status());
+        let mut challenges = response.headers().get_all(header::WWW_AUTHENTICATE).iter();
+        let refuses_token = challenges.any(|it| it.to_str().is_ok_and(|it| it.contains(CHALLENGE)));
+        let reason = reason(response.into_body()).await;
         let text = match (status, reason) {
             (StatusCode::UNAUTHORIZED, _) => format!(
                 "{url} does not accept the token. If `rs2p network ring` has set it up, use the \
@@ -180,6 +209,14 @@ impl Dial {
         };
         let kind = if self.is_proven { ErrorKind::Unreachable } else { ErrorKind::Failed };
         Error::new(kind, format!("no secure connection to {}: {why}", self.url.text))
+    }
+
+    fn no_response(&self, error: &hyper::Error) -> Error {
+        let hint = if self.url.is_https { "" } else { ". If it has --http-cert, use https://" };
+        match std::error::Error::source(error) {
+            Some(cause) => self.url.unreachable(format!("{cause}{hint}")),
+            None => self.url.unreachable(format!("it has sent no HTTP response{hint}")),
+        }
     }
 
     fn not_connected(&self, error: &io::Error) -> Error {
@@ -218,46 +255,11 @@ fn certificate_fault(fault: &CertificateError) -> String {
     }
 }
 
-/// The head of an answer, and the stream after it.
-struct Response {
-    status: StatusCode,
-    head: String,
-    stream: BufReader<Stream>,
-}
-
-impl Response {
-    async fn to(request: &str, stream: Stream) -> io::Result<Self> {
-        let (mut stream, mut head) = (BufReader::new(stream), Vec::new());
-        stream.write_all(request.as_bytes()).await?;
-        stream.flush().await?;
-        let invalid = || io::Error::other("it has sent no HTTP response");
-        let mut limited = (&mut stream).take(MAX_RESPONSE);
-        while !(head.ends_with(b"\n\r\n") || head.ends_with(b"\n\n")) {
-            if limited.read_until(b'\n', &mut head).await? == 0 || !head.starts_with(b"HTTP/1.") {
-                return Err(invalid());
-            }
-        }
-        let status = head.get(9..12).and_then(|it| StatusCode::from_bytes(it).ok());
-        let head = String::from_utf8_lossy(&head).into_owned();
-        Ok(Self { status: status.ok_or_else(invalid)?, head, stream })
-    }
-
-    fn header(&self, name: &str) -> Option<&str> {
-        let mut headers = self.head.lines().filter_map(|line| line.split_once(':'));
-        headers.find(|header| header.0.eq_ignore_ascii_case(name)).map(|header| header.1.trim())
-    }
-
-    /// The error in a node's body, which a proxy may have turned into a chunk.
-    async fn reason(self) -> Option<String> {
-        let length = self.header("content-length").and_then(|it| it.parse().ok());
-        let mut rest = self.stream.take(length.unwrap_or(u64::MAX).min(MAX_RESPONSE));
-        let mut body = Vec::new();
-        // The part that has arrived may have the reason.
-        let _ = timeout(BODY_WAIT, rest.read_to_end(&mut body)).await;
-        let object = &body[body.iter().position(|byte| *byte == b'{')?..];
-        let object: Json = serde_json::Deserializer::from_slice(object).into_iter().next()?.ok()?;
-        object.get("error")?.as_str().map(printable)
-    }
+/// The error in the body of a node's response.
+async fn reason(body: Incoming) -> Option<String> {
+    let body = timeout(BODY_WAIT, Limited::new(body, MAX_RESPONSE).collect()).await.ok()?.ok()?;
+    let object: Json = serde_json::from_slice(&body.to_bytes()).ok()?;
+    object.get("error")?.as_str().map(printable)
 }
 
 const RENEW: &str =
@@ -270,6 +272,6 @@ const CHALLENGE: &str = "Bearer realm=\"rs2p\"";
 const HEAD_START: Duration = Duration::from_millis(250);
 
 /// Bytes of the head of a response, and of its body.
-const MAX_RESPONSE: u64 = 64 << 10;
+const MAX_RESPONSE: usize = 64 << 10;
 
 const BODY_WAIT: Duration = Duration::from_secs(2);
