@@ -1,4 +1,4 @@
-//! `/v1/control`: the protocol of the control socket over WebSocket, or on a plain upgraded connection.
+//! `/v1/control`: the protocol of the control socket over WebSocket.
 //!
 //! The [client](super::client) thus prints, fails and times out by URL as it does on the node's machine.
 //! A connection takes `records`, and then one command. After `hello`, it takes any number of calls.
@@ -53,11 +53,8 @@ pub(crate) fn routes() -> Routes {
 
 fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> Response {
     let Some(upgrade) = Upgrade::of(&request) else {
-        let offer = [
-            (CONNECTION, "upgrade"),
-            (UPGRADE, "websocket, rs2p-control"),
-            (SEC_WEBSOCKET_VERSION, "13"),
-        ];
+        let offer =
+            [(CONNECTION, "upgrade"), (UPGRADE, "websocket"), (SEC_WEBSOCKET_VERSION, "13")];
         let text =
             "this path needs `Upgrade: websocket` over HTTP/1.1, which a proxy has to pass on";
         let problem = Problem::new(StatusCode::UPGRADE_REQUIRED, ErrorKind::Usage, text);
@@ -75,16 +72,11 @@ fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> R
     tokio::spawn(async move {
         let _held = (place, descriptor, api.begin_tunnel());
         let Ok(stream) = hyper::upgrade::on(request).await else { return };
-        match upgrade {
-            Upgrade::Plain => serve(api, caller, Box::new(TokioIo::new(stream))).await,
-            Upgrade::WebSocket { .. } => {
-                let (stream, mut writer) = websocket::open(TokioIo::new(stream), Side::Server);
-                serve(api, caller, Box::new(stream)).await;
-                // This changes nothing if the conversation has sent its own close frame.
-                if writer.close(GOING_AWAY).is_ok() {
-                    let _ = timeout(LAST_FRAME, writer.shutdown()).await;
-                }
-            }
+        let (stream, mut writer) = websocket::open(TokioIo::new(stream), Side::Server);
+        serve(api, caller, Box::new(stream)).await;
+        // This changes nothing if the conversation has sent its own close frame.
+        if writer.close(GOING_AWAY).is_ok() {
+            let _ = timeout(LAST_FRAME, writer.shutdown()).await;
         }
     });
     response

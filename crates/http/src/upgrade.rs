@@ -1,4 +1,4 @@
-//! The handshake of `/v1/control`: WebSocket, or the upgrade without frames that earlier clients ask for.
+//! The WebSocket handshake of `/v1/control`.
 
 use axum::http::header::{
     CONNECTION, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL,
@@ -8,44 +8,35 @@ use axum::http::{HeaderMap, HeaderName, Request, StatusCode, Version};
 use axum::response::{IntoResponse as _, Response};
 use rs2p_control::websocket::{self, PATH, PROTOCOL, TOKEN_PROTOCOL};
 
-pub(crate) enum Upgrade {
-    WebSocket { accept: String, has_subprotocol: bool },
-    Plain,
+/// A valid request for a WebSocket.
+pub(crate) struct Upgrade {
+    accept: String,
+    has_subprotocol: bool,
 }
 
 impl Upgrade {
-    /// The first protocol of a request that this node speaks.
+    /// tungstenite's own check would refuse a list in `Upgrade`, and a second line of `Connection`.
     pub(crate) fn of<B>(request: &Request<B>) -> Option<Self> {
-        if request.uri().path() != PATH || request.version() != Version::HTTP_11 {
-            return None;
-        }
         let headers = request.headers();
-        listed(headers, UPGRADE).find_map(|name| match &*name.to_ascii_lowercase() {
-            PROTOCOL => Some(Self::Plain),
-            "websocket" => Self::websocket(headers),
-            _ => None,
+        let has = |name, item| listed(headers, name).any(|found| found.eq_ignore_ascii_case(item));
+        let key = headers.get(SEC_WEBSOCKET_KEY)?.as_bytes();
+        let is_valid = request.uri().path() == PATH
+            && request.version() == Version::HTTP_11
+            && has(CONNECTION, "upgrade")
+            && has(UPGRADE, "websocket")
+            && headers.get(SEC_WEBSOCKET_VERSION)? == "13"
+            && websocket::is_key(key);
+        is_valid.then(|| Self {
+            accept: websocket::accept(key),
+            has_subprotocol: listed(headers, SEC_WEBSOCKET_PROTOCOL).any(|name| name == PROTOCOL),
         })
     }
 
-    fn websocket(headers: &HeaderMap) -> Option<Self> {
-        let key = headers.get(SEC_WEBSOCKET_KEY)?.as_bytes();
-        let upgrades = listed(headers, CONNECTION).any(|name| name.eq_ignore_ascii_case("upgrade"));
-        if !upgrades || headers.get(SEC_WEBSOCKET_VERSION)? != "13" || !websocket::is_key(key) {
-            return None;
-        }
-        let has_subprotocol = listed(headers, SEC_WEBSOCKET_PROTOCOL).any(|name| name == PROTOCOL);
-        Some(Self::WebSocket { accept: websocket::accept(key), has_subprotocol })
-    }
-
     pub(crate) fn response(&self) -> Response {
-        let status = StatusCode::SWITCHING_PROTOCOLS;
-        let Self::WebSocket { accept, has_subprotocol } = self else {
-            return (status, [(CONNECTION, "upgrade"), (UPGRADE, PROTOCOL)]).into_response();
-        };
         let headers =
-            [(CONNECTION, "upgrade"), (UPGRADE, "websocket"), (SEC_WEBSOCKET_ACCEPT, accept)];
-        let subprotocol = has_subprotocol.then_some([(SEC_WEBSOCKET_PROTOCOL, PROTOCOL)]);
-        (status, headers, subprotocol, ()).into_response()
+            [(CONNECTION, "upgrade"), (UPGRADE, "websocket"), (SEC_WEBSOCKET_ACCEPT, &self.accept)];
+        let subprotocol = self.has_subprotocol.then_some([(SEC_WEBSOCKET_PROTOCOL, PROTOCOL)]);
+        (StatusCode::SWITCHING_PROTOCOLS, headers, subprotocol, ()).into_response()
     }
 }
 

@@ -19,7 +19,7 @@ use crate::upgrade::{self, Upgrade};
 /// Nothing unless the request comes from the client for browsers, which sends its token as a subprotocol.
 pub(super) fn upgrade_of(request: &Request<Incoming>) -> Option<Upgrade> {
     upgrade::token(request)?;
-    Upgrade::of(request).filter(|upgrade| matches!(upgrade, Upgrade::WebSocket { .. }))
+    Upgrade::of(request)
 }
 
 /// The connection keeps its place among those without a token.

@@ -13,6 +13,7 @@ use rs2p_testkit::{DEADLINE, Http, until};
 use serde_json::{Value, json};
 
 use crate::node::Node;
+use crate::url::tunnel::Tunnel;
 
 const SERVING: [&str; 3] = ["--memory", "--http", "127.0.0.1:0"];
 
@@ -34,17 +35,7 @@ impl Client {
     }
 
     fn by_url(http: &Http) -> Self {
-        let mut stream: BufReader<Box<dyn Stream>> = BufReader::new(Box::new(http.connect()));
-        let head = format!(
-            "GET /v1/control HTTP/1.1\r\nHost: {}\r\nAuthorization: Bearer {}\r\n\
-             Connection: upgrade\r\nUpgrade: rs2p-control\r\n\r\n",
-            http.address, http.token
-        );
-        stream.get_mut().write_all(head.as_bytes()).unwrap();
-        let head = (&mut stream).lines().map(Result::unwrap).take_while(|it| !it.is_empty());
-        let head = Vec::from_iter(head);
-        assert!(head[0].contains(" 101 "), "{head:?}");
-        Self::greet(stream)
+        Self::greet(BufReader::new(Box::new(Tunnel::open(http))))
     }
 
     fn both(node: &Node) -> [Self; 2] {

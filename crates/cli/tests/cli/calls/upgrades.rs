@@ -79,14 +79,17 @@ fn a_websocket_ends_with_the_status_of_a_violation_or_of_a_stop() {
 }
 
 #[test]
-fn an_upgrade_can_be_one_of_a_list_and_needs_http_1_1() {
+fn an_upgrade_can_be_one_of_a_list_and_needs_websocket_and_http_1_1() {
     let node = Node::start_sync(&SERVING);
     let http = Http::of(&node);
     let bearer = format!("Authorization: Bearer {}", http.token);
     for (version, upgrade, status) in [
-        ("1.1", "Upgrade: h2c, RS2P-Control", " 101 "),
-        ("1.0", "Upgrade: rs2p-control", " 426 "),
         ("1.1", WEBSOCKET, " 101 "),
+        ("1.1", &WEBSOCKET.replace("Upgrade: ", "Upgrade: h2c, "), " 101 "),
+        ("1.1", &format!("Connection: keep-alive\r\n{WEBSOCKET}"), " 101 "),
+        ("1.0", WEBSOCKET, " 426 "),
+        ("1.1", "Upgrade: rs2p-control", " 426 "),
+        ("1.1", &WEBSOCKET.replace("dGhlIHNhbXBsZSBub25jZQ==", "c2hvcnQ="), " 426 "),
         ("1.1", &WEBSOCKET.replace("13", "8"), " 426 "),
     ] {
         let head = ask(&http, &format!("/v1/control HTTP/{version}"), &[upgrade, &bearer]);

@@ -22,8 +22,15 @@ fn large_heads_and_bodies_are_refused_before_they_are_read() {
 #[test]
 fn unfinished_commands_by_url_share_the_memory_of_bodies() {
     let (_node, client) = start("sync", &["--memory"]);
-    let upgrade = ["Connection: upgrade", "Upgrade: rs2p-control"];
-    let part = vec![b'x'; 24 << 20];
+    let upgrade = [
+        "Connection: upgrade",
+        "Upgrade: websocket",
+        "Sec-WebSocket-Version: 13",
+        "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==",
+    ];
+    // The start of a binary frame of 4 GiB, with a mask of zeros.
+    let mut part = vec![0x82, 0xff, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0];
+    part.resize(24 << 20, b'x');
     let tunnels = [(); 3].map(|()| {
         let mut stream = client.connect();
         stream.write_all(&client.request("GET /v1/control", &upgrade, b"")).unwrap();
