@@ -6,7 +6,9 @@ use axum::http::header::{
 };
 use axum::http::{HeaderMap, HeaderName, Request, StatusCode, Version};
 use axum::response::{IntoResponse as _, Response};
-use rs2p_control::websocket::{self, PATH, PROTOCOL, TOKEN_PROTOCOL};
+use data_encoding::BASE64;
+use rs2p_control::websocket::{PATH, PROTOCOL, TOKEN_PROTOCOL};
+use tungstenite::handshake::derive_accept_key;
 
 /// A valid request for a WebSocket.
 pub(crate) struct Upgrade {
@@ -25,9 +27,9 @@ impl Upgrade {
             && has(CONNECTION, "upgrade")
             && has(UPGRADE, "websocket")
             && headers.get(SEC_WEBSOCKET_VERSION)? == "13"
-            && websocket::is_key(key);
+            && BASE64.decode(key).is_ok_and(|nonce| nonce.len() == 16);
         is_valid.then(|| Self {
-            accept: websocket::accept(key),
+            accept: derive_accept_key(key),
             has_subprotocol: listed(headers, SEC_WEBSOCKET_PROTOCOL).any(|name| name == PROTOCOL),
         })
     }
