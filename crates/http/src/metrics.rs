@@ -9,17 +9,16 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use metrics_exporter_prometheus::PrometheusHandle;
 use rs2p_control::error::ErrorKind;
 use rs2p_host::node::host::Host;
 use tokio::time::Instant;
 
-use self::recorder::Registry;
 use crate::api::{Api, Routes};
 use crate::reply::Problem;
 
-static REGISTRY: Registry = Registry::new();
-/// When it was installed.
-static STARTED: OnceLock<Instant> = OnceLock::new();
+/// The recorder, and when it was installed.
+static INSTALLED: OnceLock<(PrometheusHandle, Instant)> = OnceLock::new();
 
 pub(crate) fn routes() -> Routes {
     vec![("/metrics", get(scrape))]
@@ -27,9 +26,10 @@ pub(crate) fn routes() -> Routes {
 
 /// Begins to collect the metrics of this process. Call it before the node starts.
 pub(crate) fn install() {
-    if let Err(error) = metrics::set_global_recorder(&REGISTRY) {
-        return tracing::warn!("cannot collect metrics: {error}");
-    }
+    let recorder = match recorder::install() {
+        Ok(recorder) => recorder,
+        Err(error) => return tracing::warn!("cannot collect metrics: {error}"),
+    };
     for &(name, help) in HELP {
         if name.ends_with("_total") {
             describe_counter!(name, help);
@@ -39,12 +39,12 @@ pub(crate) fn install() {
             describe_gauge!(name, help);
         }
     }
-    STARTED.get_or_init(Instant::now);
+    INSTALLED.get_or_init(|| (recorder, Instant::now()));
 }
 
 async fn scrape(State(api): State<Api>) -> Result<Response, Problem> {
     static REGISTERED: Once = Once::new();
-    let started = STARTED.get().ok_or_else(|| {
+    let (recorder, started) = INSTALLED.get().ok_or_else(|| {
         let text = "metrics are not collected: the log of the node has the reason";
         Problem::new(StatusCode::INTERNAL_SERVER_ERROR, ErrorKind::Failed, text)
     })?;
@@ -52,7 +52,7 @@ async fn scrape(State(api): State<Api>) -> Result<Response, Problem> {
     gauge!("rs2p_uptime_seconds").set(started.elapsed());
     api.host.measure();
     let kind = [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
-    Ok((kind, REGISTRY.render()).into_response())
+    Ok((kind, recorder.render()).into_response())
 }
 
 /// Creates series before their first event, which `increase` would otherwise miss.

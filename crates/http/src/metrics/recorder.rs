@@ -1,126 +1,33 @@
-//! Collects metrics, and formats them for Prometheus.
+//! Installs the recorder that collects the metrics of this process.
 
-use std::collections::BTreeMap;
-use std::fmt::Write as _;
-use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::error::Error;
+use std::time::Duration;
 
-use metrics::atomics::AtomicU64;
-use metrics::{
-    Counter, Gauge, GaugeFn as _, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder,
-    SharedString, Unit,
+use metrics_exporter_prometheus::{
+    BuildError, PrometheusBuilder, PrometheusHandle, PrometheusRecorder,
 };
 
-/// All series of the process.
-pub(super) struct Registry {
-    /// Keys are ordered by their names first, so the series of a metric are adjacent, as the format demands.
-    series: RwLock<BTreeMap<Key, Arc<Series>>>,
-    help: RwLock<BTreeMap<String, SharedString>>,
+pub(super) fn install() -> Result<PrometheusHandle, Box<dyn Error>> {
+    let recorder = build()?;
+    let handle = recorder.handle();
+    metrics::set_global_recorder(recorder)?;
+    tokio::spawn(fill_buckets(handle.clone()));
+    Ok(handle)
 }
 
-struct Series {
-    kind: &'static str,
-    /// A count, or the bits of a gauge or of a histogram's sum.
-    value: Arc<AtomicU64>,
-    /// Of a histogram: the samples in each bucket, and above the last.
-    counts: [AtomicU64; BUCKETS.len() + 1],
+fn build() -> Result<PrometheusRecorder, BuildError> {
+    Ok(PrometheusBuilder::new().set_buckets(&BUCKETS)?.build_recorder())
 }
 
-impl Registry {
-    pub(super) const fn new() -> Self {
-        Self { series: RwLock::new(BTreeMap::new()), help: RwLock::new(BTreeMap::new()) }
-    }
-
-    /// In version 0.0.4 of the text format.
-    pub(super) fn render(&self) -> String {
-        let all = self.series.read().unwrap_or_else(PoisonError::into_inner);
-        let help = self.help.read().unwrap_or_else(PoisonError::into_inner);
-        let (mut text, mut last) = (String::new(), "");
-        for (key, series) in all.iter() {
-            let name = key.name();
-            if std::mem::replace(&mut last, name) != name {
-                let _ = help.get(name).map(|help| writeln!(text, "# HELP {name} {help}"));
-                let _ = writeln!(text, "# TYPE {name} {}", series.kind);
-            }
-            series.render(key, &mut text);
-        }
-        text
-    }
-
-    fn series(&self, key: &Key, kind: &'static str) -> Arc<Series> {
-        let known = self.series.read().unwrap_or_else(PoisonError::into_inner).get(key).cloned();
-        known.unwrap_or_else(|| {
-            let new = Series { kind, value: Arc::default(), counts: Default::default() };
-            let mut all = self.series.write().unwrap_or_else(PoisonError::into_inner);
-            all.entry(key.clone()).or_insert(Arc::new(new)).clone()
-        })
+/// A histogram keeps each sample until this runs, so a node that nobody scrapes would grow.
+async fn fill_buckets(handle: PrometheusHandle) {
+    loop {
+        tokio::time::sleep(UPKEEP).await;
+        handle.run_upkeep();
     }
 }
 
-impl Recorder for Registry {
-    fn describe_counter(&self, name: KeyName, _: Option<Unit>, help: SharedString) {
-        let mut all = self.help.write().unwrap_or_else(PoisonError::into_inner);
-        all.insert(name.as_str().to_owned(), help);
-    }
-
-    fn describe_gauge(&self, name: KeyName, unit: Option<Unit>, help: SharedString) {
-        self.describe_counter(name, unit, help);
-    }
-
-    fn describe_histogram(&self, name: KeyName, unit: Option<Unit>, help: SharedString) {
-        self.describe_counter(name, unit, help);
-    }
-
-    fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
-        Counter::from_arc(self.series(key, "counter").value.clone())
-    }
-
-    fn register_gauge(&self, key: &Key, _: &Metadata<'_>) -> Gauge {
-        Gauge::from_arc(self.series(key, "gauge").value.clone())
-    }
-
-    fn register_histogram(&self, key: &Key, _: &Metadata<'_>) -> Histogram {
-        Histogram::from_arc(self.series(key, "histogram"))
-    }
-}
-
-impl Series {
-    fn render(&self, key: &Key, text: &mut String) {
-        let mut line = |suffix: &str, bound: Option<String>, value: String| {
-            let labels = key.labels().map(|it| (it.key(), it.value()));
-            let labels = labels.chain(bound.as_deref().map(|bound| ("le", bound)));
-            let escape =
-                |it: &str| it.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
-            let labels =
-                Vec::from_iter(labels.map(|(key, it)| format!("{key}=\"{}\"", escape(it))));
-            let labels =
-                if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
-            let _ = writeln!(text, "{}{suffix}{labels} {value}", key.name());
-        };
-        let value = self.value.load(Relaxed);
-        match self.kind {
-            "counter" => line("", None, value.to_string()),
-            "gauge" => line("", None, f64::from_bits(value).to_string()),
-            _ => {
-                let bounds = BUCKETS.iter().map(f64::to_string).chain(["+Inf".to_owned()]);
-                let mut total = 0;
-                for (bound, count) in bounds.zip(&self.counts) {
-                    total += count.load(Relaxed);
-                    line("_bucket", Some(bound), total.to_string());
-                }
-                line("_sum", None, f64::from_bits(value).to_string());
-                line("_count", None, total.to_string());
-            }
-        }
-    }
-}
-
-impl HistogramFn for Series {
-    fn record(&self, value: f64) {
-        self.counts[BUCKETS.partition_point(|bound| *bound < value)].fetch_add(1, Relaxed);
-        self.value.increment(value);
-    }
-}
+const UPKEEP: Duration = Duration::from_secs(5);
 
 /// In seconds: from a read in memory to the timeout of a ring.
 const BUCKETS: [f64; 14] =
@@ -133,23 +40,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_metric_is_one_group_with_escaped_labels_and_cumulative_buckets() {
-        let registry = Registry::new();
-        with_local_recorder(&registry, || {
+    fn metrics_keep_their_names_and_histograms_have_cumulative_buckets() {
+        let recorder = build().unwrap();
+        with_local_recorder(&recorder, || {
             describe_counter!("a_total", "Things");
             counter!("a_total", "kind" => "\"x\"\n").increment(2);
             gauge!("b").set(0.5);
-            counter!("a_total").increment(1);
             [0.001, 2.0, 64.0].into_iter().for_each(|it| histogram!("c").record(it));
+            let _ = histogram!("unused");
         });
-        let text = registry.render();
-        let head = "# HELP a_total Things\n# TYPE a_total counter\na_total 1\n\
-            a_total{kind=\"\\\"x\\\"\\n\"} 2\n# TYPE b gauge\nb 0.5\n# TYPE c histogram\n";
-        assert!(text.starts_with(head), "{text}");
-        for line in
-            ["\"0.00025\"} 0", "\"0.001\"} 1", "\"10\"} 2", "\"+Inf\"} 3\nc_sum 66.001\nc_count 3"]
-        {
-            assert!(text.contains(&format!("c_bucket{{le={line}\n")), "{text}");
+        recorder.handle().run_upkeep();
+        let text = recorder.handle().render();
+        for lines in [
+            "# HELP a_total Things\n# TYPE a_total counter\na_total{kind=\"\\\"x\\\"\\n\"} 2\n",
+            "# TYPE b gauge\nb 0.5\n",
+            "# TYPE c histogram\nc_bucket{le=\"0.0001\"} 0\nc_bucket{le=\"0.00025\"} 0\n",
+            "c_bucket{le=\"0.001\"} 1\n",
+            "c_bucket{le=\"10\"} 2\nc_bucket{le=\"+Inf\"} 3\nc_sum 66.001\nc_count 3\n",
+            "unused_count 0\n",
+        ] {
+            assert!(text.contains(lines), "{lines} is not in {text}");
         }
     }
 }
