@@ -98,7 +98,8 @@ fn load(chain: Vec<CertificateDer<'static>>, cert: &Path, key: &Path) -> Result<
                         with subjectAltName=DNS:NAME";
         unusable("--http-cert", cert, error, expected)
     })?;
-    let validity = Validity::of(&chain[0]);
+    let validity = Validity::of(&chain[0])
+        .map_err(|error| unusable("--http-cert", cert, error, "a certificate of X.509"))?;
     let secret = read_pem(key)
         .and_then(|pem| PrivateKeyDer::from_pem_slice(&pem).map_err(|error| error.to_string()))
         .map_err(|error| unusable("--http-key", key, error, "an unencrypted private key in PEM"))?;

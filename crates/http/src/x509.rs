@@ -7,7 +7,9 @@ use tokio_rustls::rustls::Error::InvalidCertificate;
 use tokio_rustls::rustls::client::verify_server_name;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::server::ParsedCertificate;
-use yasna::{ASN1Result, BERReader, parse_ber};
+use x509_parser::error::X509Error;
+use x509_parser::parse_x509_certificate;
+use x509_parser::time::ASN1Time;
 
 /// In seconds since 1970.
 #[derive(Clone, Copy)]
@@ -17,12 +19,12 @@ pub(crate) struct Validity {
 }
 
 impl Validity {
-    /// Invalid dates count as 1970.
-    pub(crate) fn of(certificate: &CertificateDer<'_>) -> Self {
-        let dates = field(certificate, VALIDITY)
-            .and_then(|der| parse_ber(&der, |it| it.collect_sequence_of(read_time)).ok());
-        let [start, end] = dates.and_then(|dates| dates.try_into().ok()).unwrap_or([0, 0]);
-        Self { start, end }
+    pub(crate) fn of(certificate: &CertificateDer<'_>) -> Result<Self, X509Error> {
+        let (_, parsed) = parse_x509_certificate(certificate)?;
+        // A date before 1970 is in the past, like 1970 itself.
+        let seconds = |time: ASN1Time| time.timestamp().try_into().unwrap_or(0);
+        let dates = parsed.validity();
+        Ok(Self { start: seconds(dates.not_before), end: seconds(dates.not_after) })
     }
 
     pub(crate) fn lifetime(self) -> u64 {
@@ -56,46 +58,21 @@ pub(crate) fn has_name(certificate: &CertificateDer<'_>, host: &str) -> bool {
         Err(InvalidCertificate(NotValidForNameContext { presented, .. }))
             if presented.is_empty() =>
         {
-            common_name(certificate).is_some_and(|it| it.eq_ignore_ascii_case(host.as_bytes()))
+            common_name(certificate).is_some_and(|it| it.eq_ignore_ascii_case(host))
         }
         result => result.is_ok(),
     }
 }
 
-fn common_name(certificate: &CertificateDer<'_>) -> Option<Vec<u8>> {
-    const COMMON_NAME: [u64; 4] = [2, 5, 4, 3];
-    let attribute = |reader: BERReader<'_, '_>| {
-        reader.read_sequence(|pair| Ok((pair.next().read_oid()?, pair.next().read_tagged_der()?)))
-    };
-    let subject = parse_ber(&field(certificate, SUBJECT)?, |name| {
-        name.collect_sequence_of(|part| part.collect_set_of(attribute))
-    });
-    let (_, text) =
-        subject.ok()?.into_iter().flatten().find(|(id, _)| *id.components() == COMMON_NAME)?;
-    Some(text.value().to_vec())
-}
-
-/// A field of the signed part of a certificate of version 3, by its position in RFC 5280, 4.1.
-fn field(certificate: &[u8], position: usize) -> Option<Vec<u8>> {
-    let items =
-        |der: &[u8]| parse_ber(der, |all| all.collect_sequence_of(|item| item.read_der())).ok();
-    items(items(certificate)?.first()?)?.into_iter().nth(position)
-}
-
-fn read_time(reader: BERReader<'_, '_>) -> ASN1Result<u64> {
-    let seconds = match reader.lookahead_tag()? {
-        yasna::tags::TAG_UTCTIME => reader.read_utctime()?.datetime().unix_timestamp(),
-        _ => reader.read_generalized_time()?.datetime().unix_timestamp(),
-    };
-    Ok(seconds.try_into().unwrap_or(0))
+fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
+    let (_, parsed) = parse_x509_certificate(certificate).ok()?;
+    Some(parsed.subject().iter_common_name().next()?.as_str().ok()?.to_owned())
 }
 
 fn date(seconds: u64) -> humantime::Rfc3339Timestamp {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds))
 }
 
-const VALIDITY: usize = 4;
-const SUBJECT: usize = 5;
 const WEEK: u64 = 7 * 86_400;
 
 #[cfg(test)]
@@ -117,9 +94,14 @@ mod tests {
         let mut params = rcgen::CertificateParams::default();
         [params.not_before, params.not_after] =
             [2020, 2060].map(|year| rcgen::date_time_ymd(year, 1, 1));
-        let validity =
-            Validity::of(params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().der());
+        let issued = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+        let validity = Validity::of(issued.der()).unwrap();
         assert_eq!([validity.start, validity.end], [1_577_836_800, 2_840_140_800]);
+
+        let mut damaged = issued.der().to_vec();
+        let date = damaged.windows(6).position(|bytes| bytes == b"200101").unwrap();
+        damaged[date + 2] = b'x';
+        assert!(Validity::of(&damaged.into()).is_err());
     }
 
     #[test]

@@ -2,12 +2,15 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
+use pem::Pem;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
 };
+use rs2p_control::text;
 use sha2::{Digest as _, Sha256};
+use x509_parser::parse_x509_certificate;
+use x509_parser::x509::X509Name;
 
 pub(super) struct Authority {
     key: KeyPair,
@@ -26,21 +29,25 @@ pub(super) struct Issued {
 impl Authority {
     pub(super) fn generate() -> Result<Self, rcgen::Error> {
         let key = KeyPair::generate()?;
-        let certificate = pem(CERTIFICATE, parameters(&key).self_signed(&key)?.der());
+        let certificate = parameters(&key).self_signed(&key)?.pem();
         Ok(Self { key, certificate })
     }
 
     /// `None` unless the secret is that of one of the `trusted` certificates.
     pub(super) fn read(secret: &str, trusted: &str) -> Option<Self> {
-        let key = KeyPair::try_from(blocks(SECRET, secret).next()?).ok()?;
-        let is_own =
-            |der: &Vec<u8>| contains(der, key.public_key_raw()) && contains(der, name(&key));
-        let certificate = pem(CERTIFICATE, &blocks(CERTIFICATE, trusted).find(is_own)?);
+        let key = KeyPair::try_from(blocks(SECRET, secret).first()?.contents()).ok()?;
+        let is_own = |block: &&Pem| {
+            parse_x509_certificate(block.contents()).is_ok_and(|(_, certificate)| {
+                *certificate.public_key().subject_public_key.data == *key.public_key_raw()
+                    && common_name(certificate.subject()) == name(&key)
+            })
+        };
+        let certificate = pem::encode(blocks(CERTIFICATE, trusted).iter().find(is_own)?);
         Some(Self { key, certificate })
     }
 
     pub(super) fn secret(&self) -> String {
-        pem(SECRET, &self.key.serialize_der())
+        self.key.serialize_pem()
     }
 
     /// A certificate for a year, with a new key.
@@ -55,8 +62,8 @@ impl Authority {
         let key = KeyPair::generate()?;
         let issued = params.signed_by(&key, &Issuer::new(parameters(&self.key), &self.key))?;
         Ok(Issued {
-            chain: pem(CERTIFICATE, issued.der()) + &self.certificate,
-            secret: pem(SECRET, &key.serialize_der()),
+            chain: issued.pem() + &self.certificate,
+            secret: key.serialize_pem(),
             end: params.not_after.into(),
         })
     }
@@ -64,20 +71,20 @@ impl Authority {
 
 /// Whether the operator has put this certificate of another authority in place of the issued one.
 pub(super) fn is_foreign(chain: &str, trusted: &str) -> bool {
-    blocks(CERTIFICATE, chain).next().is_some_and(|der| {
-        // 0.1.3 has written one self-signed certificate to both files.
-        let is_of_release =
-            contains(&der, "rs2p 1") && blocks(CERTIFICATE, trusted).any(|other| other == der);
-        !is_of_release && !contains(&der, NAME)
-    })
+    let Some(first) = blocks(CERTIFICATE, chain).into_iter().next() else { return false };
+    let issuer = issuer(&first);
+    // 0.1.3 has written one self-signed certificate to both files.
+    let is_of_release =
+        issuer.starts_with("rs2p 1") && blocks(CERTIFICATE, trusted).contains(&first);
+    !is_of_release && !issuer.starts_with(NAME)
 }
 
 /// Whether one of these certificates is that of a ring's authority.
 pub(super) fn is_among(trusted: &str) -> bool {
-    blocks(CERTIFICATE, trusted).any(|der| contains(&der, NAME))
+    blocks(CERTIFICATE, trusted).iter().any(|block| issuer(block).starts_with(NAME))
 }
 
-/// All but the dates follow from the key, so that issuing needs no parser of certificates.
+/// All but the dates follow from the key, so that the key alone can issue.
 fn parameters(key: &KeyPair) -> CertificateParams {
     // Its end would change a file of each application.
     let mut params = with_lifetime(CertificateParams::default(), 100 * YEAR);
@@ -99,23 +106,24 @@ fn with_lifetime(mut params: CertificateParams, lifetime: Duration) -> Certifica
     params
 }
 
-fn pem(label: &str, der: &[u8]) -> String {
-    let lines: String = der.chunks(48).map(|line| BASE64_STANDARD.encode(line) + "\n").collect();
-    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
+/// The PEM blocks with this label. A damaged one hides no other.
+fn blocks(label: &str, text: &str) -> Vec<Pem> {
+    let text: String = text::lines(text).flat_map(|line| [line, "\n"]).collect();
+    let end = format!("-----END {label}-----");
+    let parts = text.split_inclusive(&end).filter_map(|part| pem::parse_many(part).ok());
+    parts.flatten().filter(|block| block.tag() == label).collect()
 }
 
-/// The contents of the PEM blocks with this label.
-fn blocks(label: &str, text: &str) -> impl Iterator<Item = Vec<u8>> {
-    let begin = format!("-----BEGIN {label}-----");
-    let bodies = text.split(&begin).skip(1).filter_map(|rest| rest.split_once("-----END "));
-    let decoded = bodies.filter_map(|(body, _)| {
-        BASE64_STANDARD.decode(String::from_iter(body.split_whitespace())).ok()
-    });
-    Vec::from_iter(decoded).into_iter()
+/// The common name of a certificate's issuer; empty if it has none.
+fn issuer(block: &Pem) -> String {
+    match parse_x509_certificate(block.contents()) {
+        Ok((_, certificate)) => common_name(certificate.issuer()).to_owned(),
+        Err(_) => String::new(),
+    }
 }
 
-fn contains(der: &[u8], part: impl AsRef<[u8]>) -> bool {
-    der.windows(part.as_ref().len()).any(|window| window == part.as_ref())
+fn common_name<'a>(name: &'a X509Name<'_>) -> &'a str {
+    name.iter_common_name().find_map(|attribute| attribute.as_str().ok()).unwrap_or_default()
 }
 
 const NAME: &str = "rs2p authority ";
