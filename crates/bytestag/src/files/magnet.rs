@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use rs2p_base::NodeId;
 use rs2p_kad::{Key, KeyError};
 use thiserror::Error;
@@ -200,9 +201,8 @@ impl fmt::Display for Magnet {
         }
         for (number, (name, value)) in self.parameters.iter().enumerate() {
             f.write_str(if number == 0 { "?" } else { "&" })?;
-            encode(f, name)?;
-            f.write_str("=")?;
-            encode(f, value)?;
+            let [name, value] = [name, value].map(|text| utf8_percent_encode(text, ESCAPED));
+            write!(f, "{name}={value}")?;
         }
         Ok(())
     }
@@ -262,33 +262,12 @@ fn without_number(mut name: String) -> String {
 
 /// A `+` is a space, `%XX` a byte; what is no UTF-8 then is replaced.
 fn decoded(text: &str) -> String {
-    let digit = |byte: Option<&u8>| byte.and_then(|byte| char::from(*byte).to_digit(16));
-    let bytes = text.as_bytes();
-    let mut out = Vec::with_capacity(bytes.len());
-    let mut at = 0;
-    while let Some(byte) = bytes.get(at) {
-        let (decoded, length) = match (byte, digit(bytes.get(at + 1)), digit(bytes.get(at + 2))) {
-            (b'%', Some(high), Some(low)) => ((high * 16 + low) as u8, 3),
-            (b'+', ..) => (b' ', 1),
-            _ => (*byte, 1),
-        };
-        out.push(decoded);
-        at += length;
-    }
-    String::from_utf8_lossy(&out).into_owned()
+    percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
 
-fn encode(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
-    for byte in text.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' | b':' | b'/' => {
-                write!(f, "{}", char::from(byte))?;
-            }
-            _ => write!(f, "%{byte:02X}")?,
-        }
-    }
-    Ok(())
-}
+/// All but the unreserved characters of RFC 3986, `:` and `/`.
+const ESCAPED: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b':').remove(b'/');
 
 const BYTESTAG: &str = "urn:bstagih:";
 const BITTORRENT: &str = "urn:btih:";
