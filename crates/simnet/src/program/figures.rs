@@ -66,12 +66,12 @@ const COLUMNS: &[Common] = &[
     column("heard", |run| run.figure("heard"), numbers::share),
     column("p50", |run| run.figure("p50_ms"), millis),
     column("p99", |run| run.figure("p99_ms"), millis),
-    column("copies", |run| run.figure("copies"), numbers::digits),
-    column("hops", |run| run.figure("hops"), numbers::digits),
-    column("parts", |run| run.figure("components"), numbers::short),
-    column("links", |run| run.figure("links"), numbers::digits),
-    column("events/s", events_per_second, numbers::short),
-    column("memory/node", |run| run.speed.bytes_per_node.map(|bytes| bytes as f64), numbers::bytes),
+    column("copies", |run| run.figure("copies"), numbers::plain),
+    column("hops", |run| run.figure("hops"), numbers::plain),
+    column("parts", |run| run.figure("components"), numbers::plain),
+    column("links", |run| run.figure("links"), numbers::plain),
+    column("events/s", events_per_second, |rate| numbers::with_unit(rate, "")),
+    column("memory/node", |run| run.speed.bytes_per_node.map(|bytes| bytes as f64), bytes),
 ];
 
 const fn column(
@@ -85,17 +85,17 @@ const fn column(
 /// Formats a figure with the unit at the end of its name.
 pub(super) fn write(name: &str, figure: f64) -> String {
     match name.rsplit('_').next() {
-        Some("s") => numbers::seconds(figure),
-        Some("ms") => millis(figure),
-        Some("bytes") => numbers::bytes(figure),
-        // Three digits would hide that 0.9995 is less than 0.9999.
-        _ if figure.abs() < 1.0 => format!("{}", (figure * 1e6).round() / 1e6),
-        _ => numbers::short(figure),
+        Some(unit @ ("s" | "ms" | "bytes")) => numbers::with_unit(figure, unit),
+        _ => numbers::with_unit(figure, ""),
     }
 }
 
 fn millis(figure: f64) -> String {
-    numbers::seconds(figure / 1e3)
+    numbers::with_unit(figure, "ms")
+}
+
+fn bytes(figure: f64) -> String {
+    numbers::with_unit(figure, "bytes")
 }
 
 fn events_per_second(run: &Outcome) -> Option<f64> {
@@ -116,6 +116,6 @@ mod tests {
             write("heard", 0.9995),
             write("links", 7.456),
         ];
-        assert_eq!(texts, ["75 s", "75 ms", "2 KiB", "0.9995", "7.46"]);
+        assert_eq!(texts, ["75 s", "75 ms", "2 KiB", "0.9995", "7.456"]);
     }
 }

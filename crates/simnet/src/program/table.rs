@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn each_run_has_a_row_and_unknown_figures_have_no_column() {
-        let good = outcome(1, &[("heard", 1.0), ("hops", 3.456)], "heard >= 0.99", None, true);
+        let good = outcome(1, &[("heard", 1.0), ("hops", 3.46)], "heard >= 0.99", None, true);
         let bad = outcome(10, &[("heard", 0.5)], "heard >= 0.99", None, false);
         let text = table(&results([good, bad]), true);
         assert_eq!(

@@ -13,7 +13,7 @@ mod figure;
 mod gallery;
 mod glossary;
 mod graph;
-mod number;
+pub(crate) mod number;
 mod overview;
 mod page;
 mod phases;

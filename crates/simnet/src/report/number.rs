@@ -1,14 +1,14 @@
 //! Numbers as people read them: few digits, a unit, and never rounder than they are.
 
 /// Between a number and its unit: a space at which no line breaks.
-const SPACE: char = '\u{a0}';
+pub(crate) const SPACE: char = '\u{a0}';
 
 /// Differences that are arithmetic, not measurement.
 const NOISE: f64 = 1e-11;
 
 /// A figure by itself, to four digits; more where it would look whole without being so, as 0.99999
 /// would.
-pub(super) fn plain(value: f64) -> String {
+pub(crate) fn plain(value: f64) -> String {
     let size = value.abs();
     let whole = value.round();
     if !value.is_finite() {
@@ -25,12 +25,12 @@ pub(super) fn plain(value: f64) -> String {
 }
 
 /// A share of 1, as a percentage.
-pub(super) fn percent(share: f64) -> String {
+pub(crate) fn percent(share: f64) -> String {
     format!("{}{SPACE}%", plain(share * 100.0))
 }
 
 /// A value with its unit, to three digits, in the multiple of the unit that suits it.
-pub(super) fn humane(value: f64, unit: &str) -> String {
+pub(crate) fn humane(value: f64, unit: &str) -> String {
     let scale = Scale::of(unit, value.abs());
     scale.with_suffix(&shortest(value * scale.factor, unit))
 }
@@ -111,7 +111,7 @@ pub(super) fn is_bytes(unit: &str) -> bool {
 }
 
 /// A whole number, its thousands set apart.
-pub(super) fn grouped(whole: f64) -> String {
+pub(crate) fn grouped(whole: f64) -> String {
     // Adding nought takes the sign off a negative nought.
     let digits = format!("{:.0}", whole + 0.0);
     let (sign, digits) = digits.strip_prefix('-').map_or(("", &*digits), |rest| ("-", rest));
