@@ -64,7 +64,7 @@ const TOKEN: &str = "rs2p_token";
 
 /// Bytes of a request for nodes without a token: the answer may have at most [`MAX_ANSWER`] times its
 /// length, which is enough for [`MAX_NODES`] nodes.
-pub(crate) const PADDED: usize = 400;
+const PADDED: usize = 400;
 
 /// The length of an answer to a request without a token, in multiples of the request. Its source can be
 /// forged, and the answer would go to a third party.

@@ -155,14 +155,11 @@ impl Peers {
         }
     }
 
-    /// Records and returns the version of the sender of a request of `length` bytes.
-    pub(crate) fn on_request(
-        &mut self,
-        from: SocketAddr,
-        request: &Request,
-        length: usize,
-    ) -> Option<u64> {
-        self.versions.of_request(from, request, length)
+    /// Records the version that a request announces.
+    pub(crate) fn on_request(&mut self, from: SocketAddr, request: &Request) {
+        if let Some(version) = request.version {
+            self.versions.note(from, version);
+        }
     }
 
     /// A peer has sent a token outside of a response.
@@ -184,7 +181,7 @@ impl Peers {
         self.compact.contains(peer)
     }
 
-    /// A peer has not answered, or has stopped. An earlier release may run at its address next.
+    /// A peer has not answered, or has stopped. A legacy peer may run at its address next.
     pub(crate) fn forget_compact(&mut self, peer: &SocketAddr) {
         self.compact.remove(peer);
     }

@@ -143,7 +143,7 @@ impl Server {
         request: &mut Request,
         length: usize,
     ) -> Budget {
-        request.version = cx.peers.on_request(from, request, length);
+        cx.peers.on_request(from, request);
         request.token = request.token.filter(|token| self.tokens.is_valid(cx.now, from, *token));
         let bytes = if request.token.is_some() { MAX_SENT } else { length * MAX_ANSWER };
         Budget { bytes, ping: None }

@@ -216,11 +216,6 @@ impl Streams {
             Err(reason) => {
                 let transfer = stream.transfer;
                 self.datagrams.push_back((to, Frame::Refused { transfer, reason }.write()));
-                if reason == Refusal::Unreadable {
-                    // Earlier releases do not know that reason.
-                    let absent = Frame::Refused { transfer, reason: Refusal::Absent };
-                    self.datagrams.push_back((to, absent.write()));
-                }
                 self.end(unread.stream, Outcome::Refused);
                 self.fill(now, to);
             }

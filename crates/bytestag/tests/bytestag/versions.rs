@@ -18,7 +18,7 @@ fn holder() -> Bench {
     Bench::holding(DhtConfig::default(), BEGIN, vec![Held::of(&value())])
 }
 
-/// The recorded datagrams of the release with this version.
+/// The recorded datagrams of the first or the second release. Both announce version 1.
 fn release(version: u64) -> Json {
     cases("releases", 2).into_iter().find(|case| case["version"] == version).unwrap()
 }
@@ -66,64 +66,58 @@ fn getting() -> (Bench, Sent) {
 
 #[test]
 fn requests_of_version_1_are_answered_in_the_plain_protocol() {
-    let (mut bench, old) = (holder(), release(1));
-    for name in ["findnode", "findval"] {
-        let answer = replay(&mut bench, &old, name);
-        assert!(is_plain(&answer), "{answer}");
+    for old in [release(1), release(2)] {
+        let mut bench = holder();
+        for name in ["findnode", "findval"] {
+            let answer = replay(&mut bench, &old, name);
+            assert!(is_plain(&answer), "{answer}");
+        }
+        let getval = unpack(&bytes(&old, "getval"));
+        bench.say_unproven(address(0), &getval);
+        assert!(bench.sent().iter().all(|sent| !sent.is_binary()));
+        // Without the member, so that the bench adds no token; the transfer has begun already.
+        let mut again = getval;
+        again.as_object_mut().unwrap().remove("rs2p");
+        assert_eq!(bench.fetch(address(0), &again), Some(value()));
+        assert!(is_plain(&replay(&mut bench, &old, "store")));
     }
-    let getval = unpack(&bytes(&old, "getval"));
-    bench.say_unproven(address(0), &getval);
-    assert!(bench.sent().iter().all(|sent| !sent.is_binary()));
-    // Without the member, so that the bench adds no token; the transfer has begun already.
-    let mut again = getval;
-    again.as_object_mut().unwrap().remove("rs2p");
-    assert_eq!(bench.fetch(address(0), &again), Some(value()));
-    assert!(is_plain(&replay(&mut bench, &old, "store")));
 }
 
 #[test]
 fn a_value_is_fetched_from_version_1_in_the_plain_protocol() {
-    let (mut bench, question) = getting();
-    answer(&mut bench, &question, &release(1), "findval_answer");
-    let getval = bench.sent().into_iter().find(|sent| sent.is("getval")).unwrap();
-    assert!(is_plain(&getval.json), "{}", getval.json);
-    deliver(&mut bench, &getval);
-    assert_eq!(versions(&bench), [1]);
+    for old in [release(1), release(2)] {
+        let (mut bench, question) = getting();
+        answer(&mut bench, &question, &old, "findval_answer");
+        let getval = bench.sent().into_iter().find(|sent| sent.is("getval")).unwrap();
+        assert!(is_plain(&getval.json), "{}", getval.json);
+        deliver(&mut bench, &getval);
+        assert_eq!(versions(&bench), [1]);
+    }
 }
 
 #[test]
-fn a_value_is_stored_with_the_windowed_transfer_only_on_the_same_version() {
-    for version in [1, 2] {
-        let (mut bench, peer) = (Bench::knowing(DhtConfig::default(), 1), release(version));
+fn a_value_is_stored_on_version_1_in_the_plain_protocol() {
+    for old in [release(1), release(2)] {
+        let mut bench = Bench::knowing(DhtConfig::default(), 1);
         bench.call(|dht, now| dht.put(now, None, value().into()).unwrap());
         let question = bench.sent_one();
         bench.answer(&question, 0, json!({ "nodes": [] }));
         let offer = bench.sent().into_iter().find(|sent| sent.is("store")).unwrap();
-        answer(&mut bench, &offer, &peer, "store_answer");
+        answer(&mut bench, &offer, &old, "store_answer");
         bench.pass_legacy_delay();
-        let first = bench.sent().remove(0);
-        assert_eq!((first.is_chunk(), first.is_binary()), (version == 1, version == 2));
+        assert!(bench.sent().remove(0).is_chunk());
     }
 }
 
 #[test]
-fn the_release_of_version_2_that_announces_1_keeps_the_extension() {
-    let (mut bench, old) = (holder(), release(2));
-    // The peer was upgraded at the same address.
-    replay(&mut bench, &release(1), "findnode");
-    for name in ["findnode", "findval", "store"] {
-        assert_eq!(replay(&mut bench, &old, name)["rs2p"], PROTOCOL_VERSION, "{name}");
-    }
-    // Its token has expired.
-    let mut getval = unpack(&bytes(&old, "getval"));
-    getval.as_object_mut().unwrap().remove("rs2p_token");
-    bench.say_unproven(address(0), &getval);
-    assert!(bench.sent().iter().any(Sent::is_binary));
-
+fn a_peer_that_is_upgraded_at_its_address_gets_the_extension() {
     let (mut bench, question) = getting();
-    answer(&mut bench, &question, &old, "findval_answer");
-    let getval = bench.sent().into_iter().find(|sent| sent.is("getval")).unwrap();
-    assert_eq!(getval.json["rs2p"], PROTOCOL_VERSION);
+    answer(&mut bench, &question, &release(1), "findval_answer");
+    assert_eq!(versions(&bench), [1]);
+    bench.sent();
+    let request = joined(findval(0, &ValueId::of(b"other")), json!({ "rs2p": PROTOCOL_VERSION }));
+    bench.say(address(0), &request);
+    assert_eq!(bench.sent_one().json["rs2p"], PROTOCOL_VERSION);
     assert!(versions(&bench).is_empty());
 }
 

@@ -175,7 +175,7 @@ impl Answer {
     /// Parses a reply. `nodes` and `entries` are `None` if they are missing or contain an invalid
     /// item: like legacy peers, the node discards the whole list.
     pub(crate) fn read(body: &Object) -> Self {
-        let version = version::of_answer(body);
+        let version = version::announced(body);
         // A later version may give these members another meaning.
         let is_later = version > Some(PROTOCOL_VERSION);
         let extension = |member| if is_later { None } else { body.get(member) };

@@ -31,7 +31,7 @@ impl Dht {
             }
             return;
         };
-        let version = version::of_answer(&reply.body);
+        let version = version::announced(&reply.body);
         self.on_answer(call, reply.sender, version, Answer::read(&reply.body));
     }
 

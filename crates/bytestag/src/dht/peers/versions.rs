@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use tracing::debug;
 
-use crate::codec::packet::{Ask, PADDED, Request};
 use crate::codec::version::PROTOCOL_VERSION;
 
 /// Peers whose version is not [`PROTOCOL_VERSION`].
@@ -13,26 +12,6 @@ use crate::codec::version::PROTOCOL_VERSION;
 pub(crate) struct OtherVersions(BTreeMap<SocketAddr, u64>);
 
 impl OtherVersions {
-    /// The version of the sender of a request of `length` bytes; `None` if it announces none.
-    pub(crate) fn of_request(
-        &mut self,
-        from: SocketAddr,
-        request: &Request,
-        length: usize,
-    ) -> Option<u64> {
-        let version = match (request.version?, &request.ask) {
-            (1, _) if request.token.is_some() => 2,
-            // Version 2 pads these requests if it has no token.
-            (1, Ask::FindNode { .. } | Ask::FindValue { .. }) if length >= PADDED => 2,
-            (1, Ask::FindNode { .. } | Ask::FindValue { .. }) => 1,
-            // The others are equal in both versions, but version 1 sends a lookup first.
-            (1, _) if self.0.get(&from) != Some(&1) => 2,
-            (announced, _) => announced,
-        };
-        self.note(from, version);
-        Some(version)
-    }
-
     /// The version of a peer, if it is known to be another one.
     pub(crate) fn get(&self, peer: &SocketAddr) -> Option<u64> {
         self.0.get(peer).copied()
