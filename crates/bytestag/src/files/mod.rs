@@ -27,6 +27,8 @@ pub use magnet::{Magnet, MagnetError, Topic};
 pub use part_source::{PartSource, ReadError};
 pub use parts::{HashedFile, PART_SIZE, PartHasher};
 pub use record::RecordError;
+#[cfg(feature = "net")]
+pub(crate) use record::is_listed;
 pub use scan::{Known, Scan, ScanPreview, ScanProgress};
 pub use shared_file::{Mark, Modified, SharedFile};
 pub use torrent::{TorrentDocument, TorrentError};

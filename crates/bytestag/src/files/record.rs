@@ -1,5 +1,7 @@
 //! Serialises a shared file's metadata, so that a restart need not hash the file again.
 
+mod listed;
+
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
@@ -9,10 +11,11 @@ use rs2p_kad::Key;
 use serde_json::{Map, Value};
 use thiserror::Error;
 
+#[cfg(feature = "net")]
+pub(crate) use self::listed::is_listed;
 use super::parts::HashedFile;
 use super::shared_file::{Mark, Modified, SharedFile, Timestamps};
-use crate::codec::canonical::{Object, push_text};
-use crate::codec::info::FileInfo;
+use crate::codec::canonical::Object;
 
 impl SharedFile {
     /// Serialises the file's metadata as one line of JSON, for [`from_record`](Self::from_record).
@@ -33,17 +36,9 @@ impl SharedFile {
             object.text("mark", mark_name(mark));
         }
         object.number("nanos", u64::from(modified.nanos));
-        // Every release reads a list, so a rollback keeps the file shared. The compact form is for
-        // files that the first release cannot share.
-        let is_list = self.parts().len() <= FileInfo::MAX_PARTS;
-        if !is_list {
-            let parts: Vec<u8> = self.parts().iter().flat_map(|key| *key.as_bytes()).collect();
-            object.text("part_hashes", &BASE64_STANDARD.encode(parts));
-        }
+        let parts: Vec<u8> = self.parts().iter().flat_map(|key| *key.as_bytes()).collect();
+        object.text("part_hashes", &BASE64_STANDARD.encode(parts));
         object.number("part_size", u64::from(self.part_size().get()));
-        if is_list {
-            object.list("parts", self.parts(), |out, part| push_text(out, &part.to_base64()));
-        }
         match self.path().to_str() {
             Some(path) => object.text("path", path),
             None => object.text("path_hex", &path_to_hex(self.path())?),
@@ -66,27 +61,20 @@ impl SharedFile {
         if record.len() > MAX_BYTES {
             return Err(RecordError::TooLong { found: record.len(), limit: MAX_BYTES });
         }
-        let members: Map<String, Value> = serde_json::from_str(record)
+        let mut members: Map<String, Value> = serde_json::from_str(record)
             .map_err(|error| RecordError::NotJson { reason: error.to_string() })?;
+        listed::convert(&mut members)?;
         let wrong = |member| RecordError::Member { member };
         let text = |member| members.get(member).and_then(Value::as_str).ok_or(wrong(member));
         let number = |member| members.get(member).and_then(Value::as_u64).ok_or(wrong(member));
         let small =
             |member| number(member).and_then(|n| u32::try_from(n).map_err(|_| wrong(member)));
-        let parts = match members.get("parts").and_then(Value::as_array) {
-            Some(parts) => {
-                let key = |part: &Value| part.as_str().and_then(|part| part.parse().ok());
-                parts.iter().map(key).collect::<Option<Vec<Key>>>().ok_or(wrong("parts"))?
-            }
-            None => {
-                let hashes = BASE64_STANDARD.decode(text("part_hashes")?);
-                let hashes = hashes.map_err(|_| wrong("part_hashes"))?;
-                let (hashes, []) = hashes.as_chunks::<20>() else {
-                    return Err(wrong("part_hashes"));
-                };
-                hashes.iter().copied().map(Key::new).collect()
-            }
+        let hashes =
+            BASE64_STANDARD.decode(text("part_hashes")?).map_err(|_| wrong("part_hashes"))?;
+        let (hashes, []) = hashes.as_chunks::<20>() else {
+            return Err(wrong("part_hashes"));
         };
+        let parts = hashes.iter().copied().map(Key::new).collect();
         let mark = match members.contains_key("mark") {
             true => Some(mark_of(text("mark")?).ok_or(wrong("mark"))?),
             false => None,
@@ -110,8 +98,7 @@ impl SharedFile {
         let hash = text("hash")?.parse().map_err(|_| wrong("hash"))?;
         let hashed = HashedFile { hash, parts, size: number("size")? };
         let times = Timestamps { modified, changed };
-        let member = if members.contains_key("parts") { "parts" } else { "part_hashes" };
-        Self::new(path, times, part_size, hashed, mark).ok_or(wrong(member))
+        Self::new(path, times, part_size, hashed, mark).ok_or(wrong("part_hashes"))
     }
 }
 
@@ -154,14 +141,9 @@ fn mark_of(name: &str) -> Option<Mark> {
 
 #[cfg(unix)]
 fn path_to_hex(path: &Path) -> Option<String> {
-    use std::fmt::Write as _;
     use std::os::unix::ffi::OsStrExt as _;
 
-    let mut hex = String::new();
-    for byte in path.as_os_str().as_bytes() {
-        write!(hex, "{byte:02x}").ok()?;
-    }
-    Some(hex)
+    Some(data_encoding::HEXLOWER.encode(path.as_os_str().as_bytes()))
 }
 
 #[cfg(unix)]
@@ -169,13 +151,7 @@ fn path_of_hex(hex: &str) -> Option<PathBuf> {
     use std::ffi::OsString;
     use std::os::unix::ffi::OsStringExt as _;
 
-    let digit = |digit: u8| char::from(digit).to_digit(16);
-    let (pairs, rest) = hex.as_bytes().as_chunks::<2>();
-    if !rest.is_empty() {
-        return None;
-    }
-    let byte = |&[high, low]: &[u8; 2]| Some((digit(high)? * 16 + digit(low)?) as u8);
-    let bytes = pairs.iter().map(byte).collect::<Option<Vec<_>>>()?;
+    let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(hex.as_bytes()).ok()?;
     Some(OsString::from_vec(bytes).into())
 }
 
@@ -223,21 +199,15 @@ mod tests {
     }
 
     #[test]
-    fn the_hashes_are_written_as_the_first_release_reads_them_and_read_in_both_forms() {
+    fn the_hashes_are_written_as_one_text_and_also_read_from_a_list() {
         let file = file("p".into(), b"abc", 1, None);
         let part = file.key().to_base64();
-        let (record, list) = (file.to_record().unwrap(), format!("\"parts\":[\"{part}\"]"));
-        assert!(record.contains(&list), "{record}");
-        let compact = record.replace(&list, &format!("\"part_hashes\":\"{part}\""));
-        assert_eq!(SharedFile::from_record(&compact), Ok(file));
-    }
-
-    #[test]
-    fn a_file_with_too_many_parts_for_a_list_is_read_back() {
-        let file = file("p".into(), &vec![7; FileInfo::MAX_PARTS * 4 + 1], 1, None);
-        let record = file.to_record().unwrap();
-        assert!(record.contains("\"part_hashes\""));
-        assert_eq!(SharedFile::from_record(&record), Ok(file));
+        let (record, text) = (file.to_record().unwrap(), format!("\"part_hashes\":\"{part}\""));
+        assert!(record.contains(&text), "{record}");
+        let listed = record.replace(&text, &format!("\"parts\":[\"{part}\"]"));
+        assert_eq!(SharedFile::from_record(&listed), Ok(file));
+        let damaged = record.replace(&text, "\"parts\":[7]");
+        assert_eq!(SharedFile::from_record(&damaged), Err(RecordError::Member { member: "parts" }));
     }
 
     #[cfg(unix)]
@@ -259,7 +229,7 @@ mod tests {
             SharedFile::from_record(&record.replace(from, to)).unwrap_err()
         };
         let wrong = |member| RecordError::Member { member };
-        assert_eq!(read("\"size\":6", "\"size\":9"), wrong("parts"));
+        assert_eq!(read("\"size\":6", "\"size\":9"), wrong("part_hashes"));
         assert_eq!(read("\"size\":6", "\"size\":-6"), wrong("size"));
         assert_eq!(read("\"part_size\":4", "\"part_size\":0"), wrong("part_size"));
         assert_eq!(read("\"path\"", "\"pathos\""), wrong("path"));

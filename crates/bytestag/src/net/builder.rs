@@ -309,6 +309,7 @@ impl Saved {
     async fn open(path: PathBuf) -> Result<Self, DhtStartError> {
         blocking(move || {
             let store = Store::open(path, DiskContents::KIND).map_err(name_newer_format)?;
+            convert_shares(&store)?;
             let id = store.meta(ID)?.and_then(|id| Key::try_from(&id[..]).ok());
             let secret = store.meta(SECRET)?.and_then(|secret| secret.try_into().ok());
             let (known, shares) = (KnownNodes::load(&store)?, Shares::load(&store)?);
@@ -345,6 +346,17 @@ impl Saved {
         dht.remember(known.addresses());
         Ok((dht, shares, Box::new(move |node| known.save(node, &writer))))
     }
+}
+
+/// One transaction converts all entries or none.
+#[cfg(feature = "net")]
+fn convert_shares(store: &Store) -> Result<(), DhtStartError> {
+    let changes = super::shares::conversion::of(store)?;
+    if changes.is_empty() {
+        return Ok(());
+    }
+    let bytes = changes.bytes();
+    store.write(&changes).map_err(|source| DhtStartError::Conversion { bytes, source })
 }
 
 /// Distinguishes the file of a later release from that of another kind of node.
@@ -399,6 +411,18 @@ pub enum DhtStartError {
     #[cfg(feature = "net")]
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// The stored shares have an outdated form, and the current one cannot be written. They are unchanged.
+    #[cfg(feature = "net")]
+    #[error(
+        "cannot convert the stored shares, which are unchanged: {source}. Start again when the \
+         disk can be written, and has room for at least {bytes} more bytes"
+    )]
+    Conversion {
+        /// The size of the converted entries.
+        bytes: usize,
+        /// The failure of the write.
+        source: StoreError,
+    },
     /// The values in the store cannot be read.
     #[error(transparent)]
     Contents(#[from] ContentsError),

@@ -1,12 +1,13 @@
 //! The shared roots and files of a node, and their entries in its store.
 
+#[cfg(feature = "net")]
+pub(super) mod conversion;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-#[cfg(feature = "net")]
-use rs2p_files::fs::real_path;
 use rs2p_kad::Key;
 #[cfg(feature = "net")]
 pub(crate) use rs2p_store::Changes;
@@ -49,15 +50,13 @@ pub struct ShareSummary {
 /// What a node shares. Each file is below a root, so that the user can list and unshare it.
 #[derive(Debug, Default)]
 pub(crate) struct Shares {
-    /// By their [real paths](real_path): whether hidden files are shared too.
+    /// By their real paths: whether hidden files are shared too.
     roots: BTreeMap<PathBuf, bool>,
     catalog: Arc<Catalog>,
     /// The descriptions of the directories among the roots.
     collections: BTreeMap<PathBuf, Result<Collection, InfoError>>,
     /// Files whose entries cannot be read, with the names of these entries.
     lost: BTreeMap<PathBuf, Vec<u8>>,
-    /// Replaces the entries that earlier versions wrote in another form, with the next change.
-    migration: Changes,
     /// The shared files that were not on the disk at the last check.
     pub(super) missing: BTreeSet<PathBuf>,
     /// The shared files that had changed at the last check.
@@ -65,7 +64,7 @@ pub(crate) struct Shares {
 }
 
 impl Shares {
-    /// What was shared before a restart.
+    /// What was shared before a restart. The store has had its [`conversion`].
     #[cfg(feature = "net")]
     pub(crate) fn load(store: &Store) -> Result<Self, StoreError> {
         let mut shares = Self::default();
@@ -80,27 +79,14 @@ impl Shares {
                 }
             }
         })?;
-        let mut roots = Vec::new();
         for (kind, hidden) in [(ROOT, false), (ROOT_WITH_HIDDEN, true)] {
-            store.entries_of(&[kind], |name, path| {
-                let Ok(path) = str::from_utf8(path).map(PathBuf::from) else { return };
-                let Ok(real) = real_path(&path) else { return };
-                let is_current = name == entry(kind, &real);
-                if !is_current {
-                    shares.migration.remove(name.to_vec());
-                }
-                // Earlier versions removed the files of such an entry, but not the entry.
-                if is_current || files.keys().any(|file| file.starts_with(&path)) {
-                    roots.push((path, real, hidden));
+            store.entries_of(&[kind], |_, path| {
+                if let Ok(path) = str::from_utf8(path) {
+                    shares.roots.insert(path.into(), hidden);
                 }
             })?;
         }
-        for (path, real, hidden) in roots {
-            if path != real {
-                shares.move_files(&mut files, &path, &real);
-            }
-            *shares.roots.entry(real).or_default() |= hidden;
-        }
+        // A root whose path is not Unicode has no entry.
         for path in files.keys().chain(shares.lost.keys()) {
             if !path.ancestors().any(|root| shares.roots.contains_key(root)) {
                 shares.roots.insert(path.clone(), false);
@@ -109,20 +95,6 @@ impl Shares {
         shares.catalog = Arc::new(Catalog::of(files.into_values()));
         shares.describe(|_| true);
         Ok(shares)
-    }
-
-    /// Gives the files of a root their real paths.
-    #[cfg(feature = "net")]
-    fn move_files(&mut self, files: &mut BTreeMap<PathBuf, SharedFile>, from: &Path, to: &Path) {
-        let below: Vec<_> = files.extract_if(.., |path, _| path.starts_with(from)).collect();
-        for (path, file) in below {
-            let mut moved = to.to_owned();
-            moved.extend(path.iter().skip(from.iter().count()));
-            let file = file.moved_to(moved.clone());
-            self.migration.remove(entry(FILE, &path));
-            save(&mut self.migration, &file);
-            files.insert(moved, file);
-        }
     }
 
     pub(crate) const fn catalog(&self) -> &Arc<Catalog> {
@@ -220,7 +192,7 @@ impl Shares {
         let is_root = !scan.files.is_empty();
         // Of two files with one path, the later one counts.
         scan.files.splice(..0, self.catalog.files().filter(stays).cloned());
-        let mut changes = std::mem::take(&mut self.migration);
+        let mut changes = Changes::default();
         if is_root {
             self.roots.insert(path.clone(), root.hidden);
         } else {
@@ -235,8 +207,7 @@ impl Shares {
         scan.files.retain(|file| {
             file.path().ancestors().any(|ancestor| self.roots.contains_key(ancestor))
         });
-        let changes = std::mem::take(&mut self.migration);
-        self.apply(scan, |_| true, changes)
+        self.apply(scan, |_| true, Changes::default())
     }
 
     fn apply(

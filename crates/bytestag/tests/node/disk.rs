@@ -6,8 +6,10 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rs2p_bytestag::DhtNode;
+use rs2p_bytestag::{DhtNode, DhtStartError, DiskContents, Known, Scan, ScanConfig};
+use rs2p_store::{Changes, Store};
 
+use super::shares::{go_on, listed_record, stored_shares};
 use crate::node::{nodes, within};
 
 /// A file system of 4 MB, if this user may have one.
@@ -102,4 +104,30 @@ async fn a_node_that_is_closed_while_its_disk_fails_says_that_something_is_lost(
     }
     let error = within(node.close()).await.unwrap_err();
     assert!(matches!(error, rs2p_bytestag::DhtError::Unsaved(_)), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shares_that_cannot_be_converted_stay_whole_until_there_is_room() {
+    let Some(disk) = SmallDisk::mount() else {
+        return skip();
+    };
+    let (store, directory) = (disk.0.path().join("node.store"), tempfile::tempdir().unwrap());
+    let root = dunce::canonicalize(directory.path()).unwrap();
+    for number in 0..1_000 {
+        fs::write(root.join(format!("{number:0200}")), number.to_string()).unwrap();
+    }
+    let mut changes = Changes::new();
+    changes.put(format!("d{}", root.display()), root.to_str().unwrap());
+    for file in Scan::run(&[root.into()], &Known::new(), &ScanConfig::default(), go_on).files {
+        changes.put(format!("s{}", file.path().display()), listed_record(&file));
+    }
+    Store::open(&store, DiskContents::KIND).unwrap().write(&changes).unwrap();
+    let before = stored_shares(&store);
+
+    let ballast = disk.fill();
+    let error = within(DhtNode::builder().store(&store).start()).await.err().unwrap();
+    assert!(matches!(error, DhtStartError::Conversion { .. }), "{error}");
+    fs::remove_file(ballast).unwrap();
+    assert!(stored_shares(&store) == before);
+    assert_eq!(start(&store).await.shared().len(), 1_000);
 }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use rs2p_bytestag::{
-    DhtNode, DiskContents, Known, Scan, ScanConfig, ScanProgress, ScanRoot, SkipReason,
+    DhtNode, DiskContents, Known, Scan, ScanConfig, ScanProgress, ScanRoot, SharedFile, SkipReason,
 };
 use rs2p_store::{Changes, Store};
 use tempfile::TempDir;
@@ -25,7 +25,25 @@ fn write(top: &Path, name: &str) {
     fs::write(top.join(name), name).unwrap();
 }
 
-fn go_on(_: ScanProgress<'_>) -> ControlFlow<()> {
+/// A record as 0.1 wrote it.
+pub(super) fn listed_record(file: &SharedFile) -> String {
+    let mut record: serde_json::Value = serde_json::from_str(&file.to_record().unwrap()).unwrap();
+    record.as_object_mut().unwrap().remove("part_hashes").unwrap();
+    record["parts"] = file.parts().iter().map(|part| part.to_base64()).collect();
+    record.to_string()
+}
+
+/// The names and contents of the entries of shared files and roots.
+pub(super) fn stored_shares(store: &Path) -> Vec<[String; 2]> {
+    let (store, mut all) = (Store::open(store, DiskContents::KIND).unwrap(), Vec::new());
+    for kind in [b"d", b"h", b"s"] {
+        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
+        store.entries_of(kind, |name, value| all.push([text(name), text(value)])).unwrap();
+    }
+    all
+}
+
+pub(super) fn go_on(_: ScanProgress<'_>) -> ControlFlow<()> {
     ControlFlow::Continue(())
 }
 
@@ -126,4 +144,39 @@ async fn every_stored_file_is_listed_and_can_be_unshared_whatever_wrote_its_entr
     within(node.share(&b, go_on)).await.unwrap();
     within(node.close()).await.unwrap();
     assert_eq!(listed(&start(&top).await), [(b, 1, 0)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_converts_outdated_entries_without_any_other_change() {
+    let (_directory, top) = directory(&["a/one", "b/two", "c/three"]);
+    let (store, a, b) = (top.join("node.store"), top.join("a"), top.join("b"));
+    let entry = |kind: &str, path: &Path, value: &str| {
+        [format!("{kind}{}", path.display()), value.to_owned()]
+    };
+    let root = |kind: &str, path: &Path| entry(kind, path, path.to_str().unwrap());
+    let scan = |a: &Path| {
+        let roots = [a.to_owned().into(), b.clone().into()];
+        Scan::run(&roots, &Known::new(), &ScanConfig::default(), go_on).files
+    };
+    let typed = |name: &str| std::path::absolute(top.join("c").join("..").join(name)).unwrap();
+    let mut old = vec![root("h", &typed("a")), root("d", &b)];
+    // Windows removes the `..`.
+    if cfg!(unix) {
+        old.push(root("d", &typed("unshared")));
+    }
+    old.extend(scan(&typed("a")).iter().map(|file| entry("s", file.path(), &listed_record(file))));
+    let mut changes = Changes::new();
+    for [name, value] in old {
+        changes.put(name, value);
+    }
+    Store::open(&store, DiskContents::KIND).unwrap().write(&changes).unwrap();
+
+    let mut current = vec![root("d", &b), root("h", &a)];
+    current.extend(scan(&a).iter().map(|file| entry("s", file.path(), &file.to_record().unwrap())));
+    for _ in 0..2 {
+        let node = start(&top).await;
+        assert_shared(&node, &top, &["a/one", "b/two"]);
+        within(node.close()).await.unwrap();
+        assert_eq!(stored_shares(&store), current);
+    }
 }
