@@ -308,7 +308,7 @@ function faultOf(line) {
     return "the text has zero bytes, like UTF-16 without a byte order mark: save the file as UTF-8";
   if (/\r[^\r]/.test(line))
     return "a line ends with CR alone: save the file with LF or CRLF line endings";
-  if (line.split("#")[0].includes("\ufffd"))
+  if (/^[^#]*\ufffd/.test(line))
     return "the text is not UTF-8, or is damaged: save the file as UTF-8";
   return undefined;
 }
