@@ -83,6 +83,25 @@ fn an_application_keeps_its_files_after_a_renewal_and_at_a_new_address() {
 }
 
 #[test]
+fn a_folder_that_windows_has_saved_keeps_its_authority_and_its_names() {
+    let (folder, _) = Folder::new("a,b,c");
+    for file in ["authority.key", "tls.crt", "tls.names", "member/tls.crt"] {
+        let text = format!("\u{feff}{}", folder.read(file).replace('\n', " \r\n"));
+        let bytes = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+        fs::write(folder.path(file), bytes).unwrap();
+    }
+    assert!(folder.run("ring ring a,b,d").contains("applications keep their files"));
+    assert_eq!(folder.read("tls.names"), "a\nb\nc\nd\n");
+
+    // An empty list counts as a missing one, so the host that is replaced keeps its name.
+    fs::write(folder.path("tls.names"), "").unwrap();
+    folder.run("ring ring a,b,e");
+    assert_eq!(folder.read("tls.names"), "a\nb\nd\ne\n");
+    fs::write(folder.path("tls.names"), "a\rb\r").unwrap();
+    folder.refuses("ring ring a,b,e", "line 1: a line ends with CR alone");
+}
+
+#[test]
 fn a_folder_that_cannot_issue_stays_as_it_is_and_names_the_remedy() {
     let (folder, _) = Folder::new("a,b,c");
     let (other, _) = Folder::new("a,b,c");

@@ -129,4 +129,18 @@ mod tests {
             assert_eq!(count(comment), 0, "{comment}");
         }
     }
+
+    #[test]
+    fn a_file_with_a_fault_names_it_and_still_shows_which_tokens_remain() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (bytes, cause) in [
+            (&b"a-token-that-remains\ncaf\xe9\n"[..], "line 2: the text is not UTF-8"),
+            (b"# tokens\ra-token-that-remains\r", "line 1: a line ends with CR alone"),
+        ] {
+            std::fs::write(&file, bytes).unwrap();
+            let list = List::read(file.path(), may_be_password).unwrap();
+            assert!(list.problem.unwrap().starts_with(cause), "{cause}");
+            assert_eq!(list.entries[0].secret, "a-token-that-remains");
+        }
+    }
 }

@@ -125,10 +125,10 @@ fn with_replicas(settings: &str, had: usize, wanted: usize) -> String {
 fn certify(files: &mut Files, args: &RingArgs, former: &[String]) -> Result<Certificate, Error> {
     let trusted = files.read(TRUSTED)?.unwrap_or_default();
     // Former hosts stay, because an application may still use that name for a member.
-    let mut names = match files.read(NAMES)? {
-        Some(text) => read_names(&text)?,
-        None => former.to_vec(),
-    };
+    let mut names = read_names(&files.read(NAMES)?.unwrap_or_default())?;
+    if names.is_empty() {
+        names = former.to_vec();
+    }
     names.extend(without(&args.hosts, &names));
 
     if args.new_authority {
