@@ -1,9 +1,6 @@
 //! A copy of a store, which gets its name only when it is complete.
 //!
-//! A backup, and the migration of a file of format 1 (one database entry per key) or 2 (buckets
-//! without a log), are written as `NAME.partial` from one read transaction, and renamed when they
-//! are on the disk. Without room for the copy, a file stays in its format and in use. A newer
-//! format, of the first page or of the database, is refused before a byte is written.
+//! A backup is written as `NAME.partial` from one snapshot, and renamed when it is on the disk.
 //!
 //! A backup also gets a random number. A Chord member saves the number of its file among its
 //! entries, and so notices that it has been restored.
@@ -13,12 +10,12 @@ use std::io;
 use std::path::Path;
 
 use crate::changes::Changes;
-use crate::database::Database;
 use crate::error::StoreError;
+use crate::layout::Snapshot;
 use crate::opening;
 
 /// Copies `original` to a new file at `path`, and returns its size.
-pub(crate) fn write(path: &Path, kind: &str, original: &Database) -> Result<u64, StoreError> {
+pub(crate) fn write(path: &Path, kind: &str, original: &dyn Snapshot) -> Result<u64, StoreError> {
     if fs::symlink_metadata(path).is_ok() {
         return Err(StoreError::AlreadyExists { path: path.to_owned() });
     }

@@ -67,6 +67,21 @@ pub enum StoreError {
         /// The format that this version reads.
         known: u8,
     },
+    /// The file has an earlier format, and its conversion has failed. It still has all its data.
+    #[error(
+        "{} cannot be converted to the current format, and keeps all its data ({cause}). The conversion replaces it \
+         by a copy, which needs {} MiB of free space, and the right to create and rename files in its directory",
+        path.display(),
+        needed.div_ceil(1 << 20)
+    )]
+    Migration {
+        /// The path of the file.
+        path: PathBuf,
+        /// The free space that the conversion needs, in bytes.
+        needed: u64,
+        /// Why it has failed.
+        cause: Box<Self>,
+    },
     /// The store is damaged, and was renamed. Opening the path again creates a new store.
     #[error("{} is damaged ({why}); it was kept as {}, and opening again begins a new one", path.display(), set_aside.display())]
     Damaged {
@@ -226,6 +241,7 @@ impl rs2p_base::Retryable for StoreError {
             Self::InUse { .. } | Self::DiskFull { .. } | Self::Io { .. } | Self::Stopped { .. } => {
                 rs2p_base::Retry::Safe
             }
+            Self::Migration { cause, .. } => cause.retry(),
             _ => rs2p_base::Retry::Never,
         }
     }

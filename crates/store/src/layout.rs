@@ -1,4 +1,4 @@
-//! The layout of entries in the database's tables: the parts that all formats share, and the earlier formats.
+//! The layout of entries in the database's tables.
 //!
 //! redb rounds a large entry up to a power of two and leaves pages of small ones partly empty. The
 //! store therefore gives it only pieces that fill one page. The entries of a range of keys lie
@@ -7,49 +7,10 @@
 //! piece. The cost is that an access reads a whole bucket.
 
 pub(crate) mod bucket;
-mod packed;
 pub(crate) mod pages;
-mod plain;
-
-use redb::{ReadTransaction, WriteTransaction};
-
-use crate::changes::Changes;
 
 /// Receives a key and its value.
 pub(crate) type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), redb::Error> + 'a;
-
-/// The tables of a file of an earlier format. It stays in use only while it cannot be migrated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Layout {
-    /// Format 1.
-    Plain,
-    /// Format 2.
-    Packed,
-}
-
-impl Layout {
-    /// The store as the transaction sees it.
-    pub(crate) fn read(
-        self,
-        transaction: &ReadTransaction,
-    ) -> Result<Box<dyn Snapshot>, redb::Error> {
-        Ok(match self {
-            Self::Plain => Box::new(plain::Reader::new(transaction)?),
-            Self::Packed => Box::new(packed::Reader::new(transaction)?),
-        })
-    }
-
-    pub(crate) fn write(
-        self,
-        transaction: &WriteTransaction,
-        changes: &Changes,
-    ) -> Result<(), redb::Error> {
-        match self {
-            Self::Plain => plain::write(transaction, changes),
-            Self::Packed => packed::write(transaction, changes),
-        }
-    }
-}
 
 /// A store at one moment.
 pub(crate) trait Snapshot {

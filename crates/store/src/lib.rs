@@ -37,7 +37,8 @@
 //!
 //! - A damaged file is never read in part and never emptied: [`Store::open`] renames it and returns
 //!   an error. The next call creates a new file. Files that are not stores, and stores of a newer
-//!   format, are rejected and left unchanged. Stores of an earlier format are migrated.
+//!   format, are rejected and left unchanged. A store of an earlier format is converted when it is
+//!   opened, which needs room for a copy.
 //! - Each read is verified. A value that is damaged while the store is open gives an error until it is replaced.
 //! - Calls block: do not use them on the threads of an async runtime.
 //! - Keys have at most [`MAX_KEY_BYTES`], values [`MAX_VALUE_BYTES`].
@@ -54,7 +55,6 @@ mod file;
 mod follower;
 mod header;
 mod layout;
-#[cfg(feature = "follow")]
 mod migration;
 #[cfg(feature = "follow")]
 mod node_file;

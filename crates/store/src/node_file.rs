@@ -170,7 +170,7 @@ impl NodeFile {
         if let Some(kind) = new_kind {
             let content = content(label.clone(), node.take_unsaved(true)?, known_peers.as_deref());
             let replaced =
-                unblock(move || migration::replace(&store, &kind, &carried, &content)).await;
+                unblock(move || migration::kind::replace(&store, &kind, &carried, &content)).await;
             store = Arc::new(replaced.map_err(Arc::new)?);
             tracing::info!(path = %store.path().display(), "migrated the store");
         }

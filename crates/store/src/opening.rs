@@ -8,7 +8,8 @@ use crate::database::{Database, is_damage};
 use crate::error::StoreError;
 use crate::file::{self, StoreFile};
 use crate::header::{self, FORMAT, HEADER_BYTES, Judgement, MAX_KIND_BYTES, READY, STATE_OFFSET};
-use crate::layout::Layout;
+use crate::layout::Snapshot;
+use crate::migration::Earlier;
 
 /// Opens the file, or creates it, and checks every byte that counts. Only a file that begins like a
 /// store, or is empty, is ever changed.
@@ -19,9 +20,12 @@ pub(crate) fn open(path: &Path, kind: &str) -> Result<(StoreFile, Database), Sto
     let file = StoreFile::open(path)?;
     let database = match judge(&file).map_err(|source| StoreError::io(path, source))? {
         Judgement::Empty => create(path, &file, kind, None)?,
+        Judgement::Ready { kind: found, format: FORMAT } if found == kind => {
+            let database = Database::open(&file).map_err(|error| unopened(path, error))?;
+            return fit_regions(path, kind, (file, database));
+        }
         Judgement::Ready { kind: found, format } if found == kind => {
-            let database = check(path, &file, earlier_layout(format))?;
-            return update(path, kind, (file, database));
+            return migrate(path, kind, &file, format);
         }
         Judgement::Ready { kind: found, .. } => {
             let expected = kind.to_owned();
@@ -35,14 +39,6 @@ pub(crate) fn open(path: &Path, kind: &str) -> Result<(StoreFile, Database), Sto
         Judgement::Damaged { why } => return Err(set_aside(path, why.to_owned())),
     };
     Ok((file, database))
-}
-
-fn earlier_layout(format: u8) -> Option<Layout> {
-    match format {
-        1 => Some(Layout::Plain),
-        2 => Some(Layout::Packed),
-        _ => None,
-    }
 }
 
 /// One zeroed byte makes a whole store look like a creation that never ended. A creation commits all of
@@ -61,32 +57,55 @@ fn judge(file: &StoreFile) -> io::Result<Judgement> {
 }
 
 fn has_data(file: &StoreFile, first_page: &[u8]) -> bool {
-    let Ok(database) = Database::open(file, earlier_layout(header::format(first_page))) else {
-        return false;
+    let is_used = |snapshot: &dyn Snapshot| -> Result<bool, redb::Error> {
+        Ok(snapshot.len()? > 0 || !snapshot.meta_names()?.is_empty())
     };
-    database.read(|it| Ok(it.len()? > 0 || !it.meta_names()?.is_empty())).unwrap_or(true)
+    let opened = match header::format(first_page) {
+        format @ 1..FORMAT => Earlier::open(file, format).map(|old| is_used(old.snapshot())),
+        _ => Database::open(file).map(|database| database.read(is_used)),
+    };
+    opened.is_ok_and(|is_used| is_used.unwrap_or(true))
 }
 
-/// Replaces an outdated file by a copy. The file keeps its name until the copy is on the disk, and
-/// stays in use if that fails.
-fn update(
+/// Replaces a file of an earlier format by a copy in the current one.
+fn migrate(
     path: &Path,
     kind: &str,
-    old: (StoreFile, Database),
+    file: &StoreFile,
+    format: u8,
 ) -> Result<(StoreFile, Database), StoreError> {
-    if !old.1.is_outdated().map_err(|error| StoreError::database(path, error))? {
-        return Ok(old);
+    let old = Earlier::open(file, format).map_err(|error| unopened(path, error))?;
+    let room = old.room().map_err(|error| StoreError::database(path, error))?;
+    let new =
+        replace(path, kind, file, old.snapshot()).map_err(|cause| room.failure(path, cause))?;
+    // Until the new name is durable, a crash can bring the old file back.
+    sync_directory(path).map_err(|source| StoreError::io(path, source))?;
+    tracing::info!(path = %path.display(), from = format, to = FORMAT, "converted the store");
+    Ok(new)
+}
+
+/// Replaces a file whose regions do not suit its data by a copy. The file keeps its name until the copy is on the
+/// disk, and stays in use if that fails.
+fn fit_regions(
+    path: &Path,
+    kind: &str,
+    (file, database): (StoreFile, Database),
+) -> Result<(StoreFile, Database), StoreError> {
+    let unreadable = |error| StoreError::database(path, error);
+    if database.has_suitable_regions().map_err(unreadable)? {
+        return Ok((file, database));
     }
-    match replace(path, kind, &old.0, &old.1) {
+    let replaced = replace(path, kind, &file, &database.snapshot().map_err(unreadable)?);
+    match replaced {
         Ok(new) => {
             // Until the new name is durable, a crash can bring the old file back.
             sync_directory(path).map_err(|source| StoreError::io(path, source))?;
-            tracing::info!(path = %path.display(), format = FORMAT, "rewrote the store");
+            tracing::info!(path = %path.display(), "rewrote the store");
             Ok(new)
         }
         Err(error) => {
             tracing::warn!(%error, "the store cannot be rewritten, and is slower or larger than necessary until a restart succeeds in that");
-            Ok(old)
+            Ok((file, database))
         }
     }
 }
@@ -96,13 +115,13 @@ pub(crate) fn replace(
     path: &Path,
     kind: &str,
     file: &StoreFile,
-    database: &Database,
+    original: &dyn Snapshot,
 ) -> Result<(StoreFile, Database), StoreError> {
     let io = |source| StoreError::io(path, source);
     // Where the path is a link, the file is what must be replaced.
     let target = fs::canonicalize(path).map_err(io)?;
     let partial = free_partial_name(&target)?;
-    let new = create_copy(&partial, kind, database)?;
+    let new = create_copy(&partial, kind, original)?;
     let renamed = new.0.inherit(file).and_then(|()| fs::rename(&partial, &target));
     renamed.inspect_err(|_| drop(fs::remove_file(&partial))).map_err(io)?;
     Ok(new)
@@ -128,7 +147,7 @@ pub(crate) fn free_partial_name(path: &Path) -> Result<PathBuf, StoreError> {
 pub(crate) fn create_copy(
     path: &Path,
     kind: &str,
-    original: &Database,
+    original: &dyn Snapshot,
 ) -> Result<(StoreFile, Database), StoreError> {
     let file = StoreFile::create(path)?;
     match create(path, &file, kind, Some(original)) {
@@ -147,7 +166,7 @@ fn create(
     path: &Path,
     file: &StoreFile,
     kind: &str,
-    original: Option<&Database>,
+    original: Option<&dyn Snapshot>,
 ) -> Result<Database, StoreError> {
     let io = |source| StoreError::io(path, source);
     file.set_len(0).map_err(io)?;
@@ -159,15 +178,13 @@ fn create(
     Ok(database)
 }
 
-/// A database that is whole. One that is not is set aside.
-fn check(path: &Path, file: &StoreFile, earlier: Option<Layout>) -> Result<Database, StoreError> {
-    Database::open(file, earlier).map_err(|error| {
-        if is_damage(&error) {
-            set_aside(path, error.to_string())
-        } else {
-            StoreError::database(path, error)
-        }
-    })
+/// The error for a database that does not open. A damaged one is set aside.
+fn unopened(path: &Path, error: redb::Error) -> StoreError {
+    if is_damage(&error) {
+        set_aside(path, error.to_string())
+    } else {
+        StoreError::database(path, error)
+    }
 }
 
 /// Whether the path leads to no store yet, or to one whose creation never ended.

@@ -16,7 +16,6 @@ use crate::database::{Database, is_damage, is_of_value};
 use crate::error::StoreError;
 use crate::file::{self, StoreFile};
 use crate::header::HEADER_BYTES;
-use crate::layout::Layout;
 use crate::{backup, opening};
 
 /// A durable map of byte strings in one file, with a few additional named values.
@@ -58,7 +57,6 @@ struct Open {
     file: StoreFile,
     /// `None` after an error: a database refuses everything from then on, until it is opened again.
     database: Option<Database>,
-    earlier: Option<Layout>,
     first_page: Vec<u8>,
 }
 
@@ -72,7 +70,7 @@ impl Store {
     /// damaged and the power has failed within seconds after them.
     ///
     /// A file of an earlier format is migrated: a copy is written as `PATH.partial`, and replaces the
-    /// file when it is on the disk. Without room for the copy, the file is used as it is.
+    /// file when it is on the disk. If that fails, the error is [`StoreError::Migration`].
     ///
     /// # Errors
     ///
@@ -148,7 +146,10 @@ impl Store {
     /// `path` exists ([`StoreError::AlreadyExists`]), the copy cannot be written, or the store is damaged
     /// ([`StoreError::WentBad`]). No file is left behind.
     pub fn backup(&self, path: impl AsRef<Path>) -> Result<u64, StoreError> {
-        match self.read(|database| Ok(backup::write(path.as_ref(), &self.kind, database)))? {
+        let write = |database: &Database| {
+            Ok(backup::write(path.as_ref(), &self.kind, &database.snapshot()?))
+        };
+        match self.read(write)? {
             // It is the original that is damaged, and this finds out how badly.
             Err(StoreError::WentBad { why, .. }) => {
                 let found = StoreError::WentBad { path: self.path.clone(), why };
@@ -300,7 +301,7 @@ impl Store {
     ) -> Result<bool, redb::Error> {
         let open = self.shared();
         let Some((_, database)) = database_of(&open) else { return Ok(false) };
-        let Some((current, inner)) = database.current() else { return Ok(false) };
+        let (current, inner) = database.parts()?;
         let looks = schedule.looks(load, began);
         let has_checkpoint = current.checkpoint_if_due(inner, load, looks)?;
         // A backup keeps the pages that a compaction frees.
@@ -338,7 +339,7 @@ impl Store {
     #[cfg(feature = "follow")]
     pub(crate) fn take_damaged(&self) -> Option<Vec<Vec<u8>>> {
         // The caller must not wait for the disk.
-        database_of(&*self.open.try_read().ok()?)?.1.current()?.0.take_damaged()
+        database_of(&*self.open.try_read().ok()?)?.1.parts().ok()?.0.take_damaged()
     }
 
     /// Nobody knows everything any more. If the file loses data, all calls fail from then on: new entries among
@@ -402,7 +403,8 @@ impl Store {
         let created = {
             let open = self.opened()?;
             let Some((_, database)) = database_of(&open) else { return Err(self.stopped()) };
-            opening::create_copy(&self.path, &self.kind, database)?
+            let snapshot = self.guarded(|| database.snapshot())?;
+            opening::create_copy(&self.path, &self.kind, &snapshot)?
         };
         let path = self.path.display();
         tracing::warn!(%path, "the store was deleted while it was open, and has been written again");
@@ -514,11 +516,11 @@ impl Open {
     fn new(path: &Path, (file, database): (StoreFile, Database)) -> Result<Self, StoreError> {
         let (_, first_page) =
             file.beginning(HEADER_BYTES).map_err(|error| StoreError::io(path, error))?;
-        Ok(Self { file, earlier: database.earlier(), database: Some(database), first_page })
+        Ok(Self { file, database: Some(database), first_page })
     }
 
     fn open_database(&mut self) -> Result<(), redb::Error> {
-        self.database = Some(Database::open(&self.file, self.earlier)?);
+        self.database = Some(Database::open(&self.file)?);
         Ok(())
     }
 

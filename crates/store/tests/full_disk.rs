@@ -142,10 +142,20 @@ fn a_store_opens_on_a_full_disk_with_all_that_was_durable() {
 }
 
 #[test]
-fn a_store_of_format_1_opens_on_a_full_disk() {
-    let Some(disk) = SmallDisk::mount() else { return };
-    fs::write(disk.store(), include_bytes!("samples/format-1.store")).unwrap();
-    let _ballast = disk.fill();
-    assert_eq!(Store::open(disk.store(), "sample 1").unwrap().len().unwrap(), 42);
-    assert_eq!(fs::read_dir(disk.directory.path()).unwrap().count(), 2);
+fn a_store_of_an_earlier_format_needs_room_and_opens_with_as_much_as_the_error_names() {
+    let samples: [&[u8]; 2] =
+        [include_bytes!("samples/format-1.store"), include_bytes!("samples/format-2.store")];
+    for sample in samples {
+        let Some(disk) = SmallDisk::mount() else { return };
+        fs::write(disk.store(), sample).unwrap();
+        let ballast = disk.fill();
+        let error = Store::open(disk.store(), "sample 1").unwrap_err();
+        let StoreError::Migration { needed, cause, .. } = &error else { unreachable!("{error}") };
+        assert!(matches!(**cause, StoreError::DiskFull { .. }), "{error}");
+        assert_eq!(fs::read_dir(disk.directory.path()).unwrap().count(), 2);
+
+        let ballast = File::options().write(true).open(ballast).unwrap();
+        ballast.set_len(ballast.metadata().unwrap().len() - needed).unwrap();
+        assert_eq!(Store::open(disk.store(), "sample 1").unwrap().len().unwrap(), 42);
+    }
 }

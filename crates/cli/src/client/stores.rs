@@ -202,6 +202,7 @@ fn unusable(error: StoreError) -> Error {
         | StoreError::DamagedInPlace { why, .. }
         | StoreError::WentBad { why, .. } => damaged(&why),
         StoreError::NewerFormat { .. } | StoreError::OtherDatabase { .. } => Error::failed(LATER),
+        StoreError::Migration { cause, .. } => unusable(*cause),
         StoreError::DiskFull { source, .. } => no_room(source),
         error => Error::failed(format!("cannot read a temporary copy of the store: {error}")),
     }

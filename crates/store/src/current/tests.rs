@@ -98,7 +98,7 @@ fn a_store_with_scattered_changes_is_a_map_also_after_a_kill() {
         assert!(store.get(&key).unwrap().as_ref() == model.get(&key), "round {round}");
         let inspect =
             |current: &super::Current| (current.view().deferred.len(), current.is_passing());
-        let (count, is_passing) = store.read(|it| Ok(inspect(it.current().unwrap().0))).unwrap();
+        let (count, is_passing) = store.read(|it| Ok(inspect(&it.parts().unwrap().0))).unwrap();
         (deferred, passes) = (deferred.max(count), passes + usize::from(is_passing));
         if round % 20 == 0 {
             fs::copy(store.path(), killed.path().join("a")).unwrap();

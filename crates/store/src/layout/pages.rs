@@ -54,10 +54,6 @@ impl<'a> Pages<'a> {
         &self.table
     }
 
-    pub(crate) fn read(&self, run: Run, bytes: &mut Vec<u8>) -> Result<(), redb::Error> {
-        read(&self.table, run, bytes)
-    }
-
     pub(crate) fn add(&mut self, bytes: &[u8]) -> Result<Run, redb::Error> {
         self.last += 1;
         // A cursor rebuilds the branches once, and not for each piece.

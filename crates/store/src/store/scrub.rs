@@ -36,8 +36,8 @@ impl Store {
             return false;
         }
         let file = match database_of(&self.shared()) {
-            Some((open, database)) if database.current().is_some() => open.file.clone(),
-            _ => return false,
+            Some((open, _)) => open.file.clone(),
+            None => return false,
         };
         if scrub.table == 0 && now - scrub.evicted >= LAP {
             evict(&self.path);
@@ -65,7 +65,8 @@ impl Store {
         self.guarded(|| Ok(self.entries(|_, _| ()))).inspect_err(|_| self.close_database())??;
         let copy = match database_of(&self.shared()) {
             Some((open, database)) => {
-                opening::replace(&self.path, &self.kind, &open.file, database)?
+                let snapshot = self.guarded(|| database.snapshot())?;
+                opening::replace(&self.path, &self.kind, &open.file, &snapshot)?
             }
             None => return Err(self.stopped()),
         };

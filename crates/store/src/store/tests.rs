@@ -309,28 +309,31 @@ fn a_kill_at_any_step_of_a_migration_loses_nothing() {
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn a_file_that_cannot_be_migrated_is_used_as_it_is() {
+fn an_error_at_any_step_of_a_migration_is_reported_and_loses_nothing() {
     for (sample, format) in EARLIER.into_iter().zip(1..) {
-        let mut unmigrated = 0;
+        let expected = state(&restore(&[("a".into(), sample.to_vec())].into()).open());
+        assert_eq!(expected.0.len(), 42);
+        let mut refused = 0;
         let last = (0..1000).find(|number| {
             let bench = Bench::new();
             fs::write(&bench.path, sample).unwrap();
-            let mut opened = None;
+            let mut error = None;
             let has_failed = bench.disk.fail_once(*number, || {
-                opened = Store::open(&bench.path, KIND).ok();
+                error = Store::open(&bench.path, KIND).err();
             });
-            let store = opened.unwrap_or_else(|| bench.open());
-            unmigrated += usize::from(bench.files() == (format, 1));
-            store.write(values(0..1, 9000).remove("key 1")).unwrap();
-            assert_eq!(store.get(&[0]).unwrap(), Some(vec![0; 9000]));
-            let written = state(&store);
-            assert_eq!(written.0.len(), 42);
-            drop(store);
-            assert!(state(&bench.open()) == written, "operation {number}");
+            match error {
+                Some(StoreError::Migration { .. }) => {
+                    assert_eq!(bench.files(), (format, 1), "operation {number}");
+                    refused += 1;
+                }
+                Some(_) => {}
+                None => assert_eq!(bench.files(), (3, 1), "operation {number}"),
+            }
+            assert!(state(&bench.open()) == expected, "operation {number}");
             assert_eq!(bench.files(), (3, 1));
             !has_failed
         });
-        assert!(last.is_some() && unmigrated > 20, "{last:?}, {unmigrated}");
+        assert!(last.is_some() && refused > 20, "{last:?}, {refused}");
     }
 }
 

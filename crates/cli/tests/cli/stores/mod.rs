@@ -1,5 +1,6 @@
 //! What nodes have stored stays theirs: through upgrades, keys, backups and restarts.
 
+mod conversions;
 mod copies;
 mod creation;
 mod imports;

@@ -75,6 +75,25 @@ impl Sample {
         Node::start_as(self.expected["command"].as_str().unwrap(), &options)
     }
 
+    /// Checks the id and all data of another copy of the sample's store.
+    pub(super) fn assert_whole(&self, store: &Path) {
+        fs::copy(store, self.path("store")).unwrap();
+        if self.expected["command"] == "kad" {
+            self.renew_foreign_values();
+        }
+        let mut node = self.open(&[]);
+        assert_eq!(node.id, self.expected["id"]);
+        self.assert_data(&mut node);
+        node.kill();
+    }
+
+    /// The command and the options that open the sample's store.
+    pub(super) fn args(&self) -> Vec<&str> {
+        let options = self.expected["options"].as_array().unwrap();
+        let args = [&self.expected["command"]].into_iter().chain(options);
+        args.map(|arg| arg.as_str().unwrap()).collect()
+    }
+
     fn open(&self, more: &[&str]) -> Node {
         self.node(&[&["--store", &self.path("store")], more].concat())
     }

@@ -1,12 +1,10 @@
 //! Format 1: each entry of the store is an entry of the database.
 
 use redb::{
-    ReadOnlyTable, ReadTransaction, ReadableTable as _, ReadableTableMetadata as _,
-    TableDefinition, WriteTransaction,
+    ReadOnlyTable, ReadTransaction, ReadableTable as _, ReadableTableMetadata as _, TableDefinition,
 };
 
-use super::{Snapshot, Visitor};
-use crate::changes::Changes;
+use crate::layout::{Snapshot, Visitor};
 
 pub(super) struct Reader {
     entries: ReadOnlyTable<&'static [u8], &'static [u8]>,
@@ -50,24 +48,6 @@ impl Snapshot for Reader {
     fn occupied(&self) -> Result<Option<u64>, redb::Error> {
         Ok(None)
     }
-}
-
-pub(super) fn write(transaction: &WriteTransaction, changes: &Changes) -> Result<(), redb::Error> {
-    if changes.clears() {
-        transaction.delete_table(ENTRIES)?;
-    }
-    let mut entries = transaction.open_table(ENTRIES)?;
-    let mut meta = transaction.open_table(META)?;
-    for (key, value) in changes.entries() {
-        match value {
-            Some(value) => drop(entries.insert(key, value)?),
-            None => drop(entries.remove(key)?),
-        }
-    }
-    for (name, value) in changes.meta() {
-        meta.insert(name, value)?;
-    }
-    Ok(())
 }
 
 const ENTRIES: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("entries");
