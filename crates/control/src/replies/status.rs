@@ -1,6 +1,6 @@
 //! The reply of `status`. Users read the comments of its fields, in `openapi.json` and in the manual.
 //!
-//! Times are in seconds since 1970. Earlier releases lack fields, which then have their default.
+//! Times are in seconds since 1970. A field that another release lacks has its default.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
@@ -59,8 +59,6 @@ pub struct Status {
     /// Seconds by which the clocks of most peers are ahead of this node's, if that is more than 20;
     /// else 0.
     pub clock_offset: i64,
-    /// The earlier name of `clock_offset`.
-    pub clock_off: i64,
     /// When the node lost its last peer, in seconds since 1970, if it is isolated; else `null`.
     pub isolated_since: Option<u64>,
     pub counts: MeshCounts,
@@ -106,7 +104,7 @@ pub type Versions = Map<String, Json>;
 pub struct Problem {
     pub time: u64,
     pub what: String,
-    /// What has happened to the connection with `addr`. Earlier releases lack both.
+    /// What has happened to the connection with `addr`. Other problems lack both.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub kind: Option<ProblemKind>,
@@ -170,8 +168,6 @@ pub struct MeshCounts {
     pub malformed: u64,
     /// Requests not answered because a peer sent too many.
     pub rate_limited: u64,
-    /// The earlier name of `rate_limited`.
-    pub unanswered: u64,
     /// Peers lists dropped because nobody asked for them.
     pub unrequested: u64,
     /// Broadcasts of others dropped because of their size.
@@ -278,8 +274,6 @@ pub struct SyncCounts {
     pub repaired: u64,
     /// Records that their owner has not signed, in a network that signs.
     pub unsigned: u64,
-    /// Always 0: nodes never drop a key because their peers lack it.
-    pub given_up: u64,
     /// Comparisons with peers that found no difference.
     pub same: u64,
     /// Comparisons with peers that found a difference.
@@ -336,8 +330,6 @@ pub struct ChordStatus {
     /// Keys known from announcements, which are only made while legacy peers are present; the
     /// command `len` counts all keys.
     pub keys: Option<usize>,
-    /// The earlier name of `suspect_peers`.
-    pub silent_peers: usize,
     /// Path of the store file; `null` with `--memory`.
     pub store: Option<String>,
     /// Size of that file; `null` with `--memory`.
@@ -420,14 +412,6 @@ pub struct ChordCounts {
     pub suspected: u64,
     /// Connections of distant members that were closed to keep room for neighbours.
     pub displaced: u64,
-    /// The earlier name of `transferred`.
-    pub repaired: u64,
-    /// The earlier name of `suspected`.
-    pub silent: u64,
-    /// Always 0: the owner of a key orders its writes.
-    pub redated: u64,
-    /// Always 0: reads repair nothing.
-    pub read_repairs: u64,
 }
 
 /// The status of a kad node.

@@ -152,13 +152,11 @@ impl ChordNode {
             withheld: status.withheld,
             cached_bytes: status.cached_bytes,
             operations: status.operations,
-            // Two fields of earlier releases.
             keys: self
                 .chord()
                 .map(|it| it.read(Chord::announced_keys))
                 .transpose()
                 .map_err(classify)?,
-            silent_peers: status.suspect_peers,
             store: self.store.as_ref().map(|path| path.to_string_lossy().into_owned()),
             store_bytes: self.socket.store_size(),
             store_problem,
@@ -180,12 +178,6 @@ impl ChordNode {
                 malformed: counts.malformed,
                 suspected: counts.suspected,
                 displaced: counts.displaced,
-                // Fields of earlier releases. Owners order all writes, so none is dated anew, and reads
-                // repair nothing.
-                repaired: counts.transferred,
-                silent: counts.suspected,
-                redated: 0,
-                read_repairs: 0,
             },
             ring_id: status.ring.id.map(|id| id.to_string()),
             replication: status.ring.replicas,
@@ -278,9 +270,6 @@ fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
         NotServing::AwaitsInit { .. } => {
             "start those nodes, and check that this one has their key. It then joins their ring; a new ring \
              also needs `rs2p init`"
-        }
-        NotServing::EarlierRelease { .. } => {
-            "`rs2p members` on that node shows the versions; after the upgrade, this node joins by itself"
         }
         NotServing::LostData => AFTER_DAMAGE,
         NotServing::Electing { .. } => "if that node has stopped, start it, or restart this one",

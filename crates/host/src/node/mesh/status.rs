@@ -43,7 +43,6 @@ pub(super) fn status_fields(status: &MeshStatus, traffic: &TrafficCount, rest: S
         observed: status.observed.map(|ip| ip.to_string()),
         reached_from: status.reached_from.map(|it| scope(it).to_owned()),
         clock_offset: status.clock_offset,
-        clock_off: status.clock_offset,
         isolated_since: status.isolated_since.map(Time::as_secs),
         counts: MeshCounts {
             sent: counts.sent,
@@ -53,7 +52,6 @@ pub(super) fn status_fields(status: &MeshStatus, traffic: &TrafficCount, rest: S
             expired: counts.expired,
             malformed: counts.malformed,
             rate_limited: counts.rate_limited,
-            unanswered: counts.rate_limited,
             unrequested: counts.unrequested,
             oversized: counts.oversized,
             over_rate: counts.over_rate,

@@ -107,7 +107,6 @@ impl SyncNode {
                 repaired: counts.repaired,
                 unsigned: counts.unsigned,
                 // Nodes never drop a key because their peers lack it. Scripts may check that.
-                given_up: 0,
                 same: counts.same,
                 different: counts.different,
                 conflicts: counts.conflicts,
