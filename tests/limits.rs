@@ -3,7 +3,7 @@
 
 use rs2p::base::net::NetConfig;
 use rs2p::bytestag::{DhtConfig, MAX_VALUE};
-use rs2p::chord::ChordConfig;
+use rs2p::chord::{Chord, ChordConfig};
 use rs2p::mesh::MeshConfig;
 use rs2p::sync::SyncConfig;
 
@@ -12,6 +12,7 @@ fn the_manual_has_the_default_limits_of_data() {
     let (sync, ring, kad) = (SyncConfig::default(), ChordConfig::default(), DhtConfig::default());
     assert_row("key", &[size(sync.max_key), size(ring.max_key)]);
     assert_row("encoded value", &[sync.max_value, ring.max_value, MAX_VALUE].map(size));
+    let ring = Chord::new(ring).status();
     let records = [sync.max_keys, ring.max_records, kad.max_values];
     assert_row("records", &records.map(|count| count.to_string()));
     let capacity = usize::try_from(kad.capacity).unwrap();

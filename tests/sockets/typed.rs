@@ -88,7 +88,7 @@ async fn a_typed_watch_reports_when_its_first_values_are_complete() {
 
 #[tokio::test]
 async fn a_watch_that_ends_at_a_limit_names_it() {
-    let config = ChordConfig { max_keys: 10, ..ChordConfig::default() };
+    let config = ChordConfig { max_keys: Some(10), ..ChordConfig::default() };
     let node = ChordSocket::builder().chord_config(config).start().await.unwrap();
     let (mut typed, mut plain) = (node.typed::<u8>("").watch().unwrap(), node.watch("").unwrap());
     node.update((0..20).map(|number| (number.to_string(), 1))).await.unwrap();

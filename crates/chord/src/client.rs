@@ -334,7 +334,7 @@ impl Client {
         };
         let answer = self.answer_for(&operation, &op, result);
 
-        if let Some(change) = next_step(&operation.kind, &op, &answer) {
+        if let Some(change) = next_step(&operation.kind, &answer) {
             self.run(cx, calls, operation, write(key.clone(), change));
             return;
         }
@@ -353,7 +353,7 @@ impl Client {
         let known_value = value_after(&operation.kind, &op, &answer);
         let signed = signed(&op);
         let result = match answer {
-            Err(reason) if !was_sent => events::of_unsent_write(cx, &operation, op, reason),
+            Err(reason) if !was_sent => events::of_unsent_write(cx, reason),
             answer => events::of_write(cx, &operation, op, answer),
         };
         self.finish_earlier(cx, key, &result);
@@ -451,7 +451,7 @@ impl Client {
                 self.run(cx, calls, operation, op);
                 return;
             }
-            let result = events::of_unsent_write(cx, &next.operation, next.op, reason);
+            let result = events::of_unsent_write(cx, reason);
             self.finish(cx, ChordEvent::Written { request: next.operation.request, result });
         }
         self.queues.remove(key);
@@ -514,7 +514,7 @@ fn count_hops(cx: &mut Cx<'_>, reply: &Reply) {
 }
 
 /// The change with which a write continues after this answer, if it needs another call.
-fn next_step(kind: &Kind, op: &Op, answer: &Result<Answer, Unavailable>) -> Option<Change> {
+fn next_step(kind: &Kind, answer: &Result<Answer, Unavailable>) -> Option<Change> {
     match (kind, answer) {
         // A pop deletes the value that it has read, or the one on which its last swap has failed.
         (
@@ -524,11 +524,6 @@ fn next_step(kind: &Kind, op: &Op, answer: &Result<Answer, Unavailable>) -> Opti
                 | Answer::Written { is_applied: false, value: Some(value), .. },
             ),
         ) => Some(Change::Swap { expected: Some(value.clone()), value: None }),
-        // If an attempt is still on its way, the higher number of the substitute outdates it.
-        (Kind::Write(_), Ok(Answer::Unsupported) | Err(Unavailable::Unsupported)) => {
-            let Op::Write { change, .. } = op else { return None };
-            change.substitute()
-        }
         _ => None,
     }
 }

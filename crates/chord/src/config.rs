@@ -89,19 +89,20 @@ pub struct ChordConfig {
     /// Records from which the node is full; deletions do not count. A range rejects new keys if no majority of its
     /// replicas has room, so a node holds up to twice as many. Each replica and each
     /// [mirror](ChordOptions::mirrors) of a key is a record.
-    /// Default 2,000,000; on Linux, a socket or a `Node` replaces that with as many as fit into the memory, and at most
-    /// one for each 600 bytes of it.
-    pub max_records: usize,
-    /// The same for the bytes of all keys and values. Default 512 MiB, or less on a small machine; with a store, it
+    /// By default (`None`), a socket or a `Node` on Linux takes as many as fit into the memory, and at most one for each
+    /// 600 bytes of it. Other nodes take 2,000,000.
+    pub max_records: Option<usize>,
+    /// The same for the bytes of all keys and values. By default (`None`) 512 MiB, or less on a small machine; with a store, it
     /// [follows the free disk](ChordOptions::follows_disk).
-    pub max_bytes: usize,
+    pub max_bytes: Option<usize>,
     /// The longest key, in bytes. Default 1,024.
     pub max_key: usize,
     /// The largest value, in bytes of its encoding. It has to fit into a frame with some 4 KiB to
     /// spare. Default 1 MiB.
     pub max_value: usize,
-    /// The most keys that the node remembers from announcements. Default 1,000,000.
-    pub max_keys: usize,
+    /// The most keys that the node remembers from announcements. By default (`None`) 1,000,000, or fewer on a small
+    /// machine.
+    pub max_keys: Option<usize>,
     /// The most concurrent operations of this node's user. Default 16,384.
     pub max_operations: usize,
 }
@@ -115,27 +116,31 @@ pub struct ChordOptions {
     /// legacy peers, always use these positions. Use the same on all nodes. Default `true`.
     pub mirrors: bool,
     /// Whether a node with a store may fill 40 % of the room on its disk, its own file included. It applies only while
-    /// [`ChordConfig::max_bytes`] has its default. Default `true`.
+    /// [`ChordConfig::max_bytes`] is `None`. Default `true`.
     pub follows_disk: bool,
     /// The memory in which a node with a store keeps the values that it has used last, in bytes. It reads other values
-    /// of 256 bytes or more from its file. Any size works, also 0. Default 32 MiB, and at most a 32nd of the memory.
-    pub cache_bytes: usize,
+    /// of 256 bytes or more from its file. Any size works, also 0. By default (`None`) 32 MiB, and at most a 32nd of
+    /// the memory.
+    pub cache_bytes: Option<usize>,
     /// Addresses that the application connects to itself, but that count as seeds for the
     /// [creation](ChordConfig::creates) of a ring. Default none.
+    ///
+    /// With [consistency](Partition::Consistency), an empty member joins only the ring of a seed, or of a node that the
+    /// application connects to: another ring can dial it because one of its members had this address. A client, a node
+    /// that searches the local network, and one without other seeds than itself join any ring.
     pub extra_seeds: Vec<rs2p_base::Endpoint>,
-    /// With [consistency](Partition::Consistency): an empty node joins only the ring of a seed, or of a node that the
-    /// application connects to. Otherwise it also joins a ring that dials it, because one of its members had this address.
-    /// A node without other seeds than itself joins any ring. Default `false`.
-    pub joins_only_through_seeds: bool,
+    /// For the program: the node starts without [`ChordConfig::joins`], but it is meant as a member.
+    #[doc(hidden)]
+    pub joins_later: bool,
     /// With [consistency](Partition::Consistency): the node never creates a ring by itself, and joins only the ring of a
     /// seed. The operator creates the ring once, with [`init`](crate::Chord::init), so no loss of disks can lead to a
     /// second one. It overrides [`ChordConfig::creates`], and [`ChordConfig::replicas`](field@ChordConfig::replicas) then
     /// applies only to a new ring. Default `false`.
     pub awaits_init: bool,
     /// Declares that the node's store is an old copy. The node then counts towards no majority until
-    /// it has caught up, and forgets the peers of its original: it needs a seed, or a member that dials it. With
-    /// [`joins_only_through_seeds`](Self::joins_only_through_seeds), only a seed or `connect` leads it into the original's
-    /// ring, in both modes. A file that `backup` has written declares this itself. Default `false`.
+    /// it has caught up, and forgets the peers of its original: it needs a seed, or a member that dials it. If it
+    /// [has seeds](Self::extra_seeds), only those or `connect` lead it into the original's ring, in both modes.
+    /// A file that `backup` has written declares this itself. Default `false`.
     pub restored: bool,
     /// With [consistency](Partition::Consistency) and a store: for how long a member can be absent before its records are
     /// copied to another one. That one votes and stores new writes at once, and gets the records early if a second replica
@@ -155,9 +160,9 @@ impl Default for ChordOptions {
         Self {
             mirrors: true,
             follows_disk: true,
-            cache_bytes: 32 << 20,
+            cache_bytes: None,
             extra_seeds: Vec::new(),
-            joins_only_through_seeds: false,
+            joins_later: false,
             awaits_init: false,
             restored: false,
             zone: None,
@@ -165,6 +170,12 @@ impl Default for ChordOptions {
             record_memory: None,
             value_memory: None,
         }
+    }
+}
+
+impl ChordOptions {
+    pub(crate) fn cache_bytes(&self) -> usize {
+        self.cache_bytes.unwrap_or(32 << 20)
     }
 }
 
@@ -202,11 +213,11 @@ impl Default for ChordConfig {
             stabilise: Duration::from_secs(5),
             shortcuts: 16,
             tombstone_age: Duration::from_secs(86_400),
-            max_records: 2_000_000,
-            max_bytes: 512 << 20,
+            max_records: None,
+            max_bytes: None,
             max_key: 1_024,
             max_value: 1 << 20,
-            max_keys: 1_000_000,
+            max_keys: None,
             max_operations: 16_384,
         }
     }
@@ -214,6 +225,18 @@ impl Default for ChordConfig {
 
 impl ChordConfig {
     pub(crate) const MAX_REPLICAS: usize = 8;
+
+    pub(crate) fn max_records(&self) -> usize {
+        self.max_records.unwrap_or(2_000_000)
+    }
+
+    pub(crate) fn max_bytes(&self) -> usize {
+        self.max_bytes.unwrap_or(512 << 20)
+    }
+
+    pub(crate) fn max_keys(&self) -> usize {
+        self.max_keys.unwrap_or(1_000_000)
+    }
 
     pub(crate) fn replicas(&self) -> usize {
         self.replicas.clamp(1, Self::MAX_REPLICAS)

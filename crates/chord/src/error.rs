@@ -102,13 +102,13 @@ pub enum WriteError {
     /// The sum of an increment does not fit an `i64`.
     #[error("the sum does not fit a signed integer of 64 bits: set or delete the key first")]
     Overflow,
-    /// The time of an increment or a new expiry has ended before the request could leave this node. It has no effect.
+    /// The time has ended before the write could leave this node. It has no effect.
     #[error("the write was not sent, and has no effect, because {reason}")]
     NotSent {
         /// Why it could not leave.
         reason: Unavailable,
     },
-    /// The owner of the key, or a member on the way to it, does not know the operation.
+    /// Only legacy peers store, and they can neither increment a key nor change its expiry.
     #[error("{}", Unavailable::Unsupported)]
     Unsupported,
 }
@@ -203,9 +203,9 @@ pub enum Unavailable {
          give them up with `recover`"
     )]
     StoresAway,
-    /// The last attempt has met a member that does not know the operation. The answer comes at once.
+    /// The last attempt has found that only legacy peers store, which lack the operation. The answer comes at once.
     #[error(
-        "the owner of the key, or a member on the way to it, does not know this operation: upgrade all members"
+        "only py2p or js2p nodes store keys, and they lack this operation: start an rs2p member"
     )]
     Unsupported,
     /// In an available ring, the last write of the key is [only in memory](Refusal::Unsaved), so a restart could take
@@ -316,9 +316,4 @@ pub enum ReplicasError {
     /// The node is a client, or does not serve its range.
     #[error("this node does not serve a range: use a member that is ready")]
     NotServing,
-    /// A peer runs a release that would take the changed ring for another one.
-    #[error(
-        "a node of this ring runs rs2p 0.1.2 or earlier: upgrade all members and clients first"
-    )]
-    EarlierRelease,
 }

@@ -41,7 +41,7 @@ use self::reconciler::Reconciler;
 pub(crate) use self::view::{Effect, View};
 use self::view::{Effects, Io};
 use crate::context::Cx;
-use crate::route::{Answer, Calls, Completed, Op, Reply, Request, Route};
+use crate::route::{Answer, Calls, Change, Completed, Op, Reply, Request, Route};
 
 #[derive(Debug, Default)]
 pub(crate) struct Legacy {
@@ -159,6 +159,8 @@ impl Legacy {
                 self.effects.push_back(Effect::Answer(route, answer));
                 true
             }
+            // The renewal of an ephemeral key waits for a member.
+            Op::Write { change: Change::Expire { expected: Some(_), .. }, .. } => false,
             Op::Write { change, .. } if !change.works_without_owner() => {
                 self.effects.push_back(Effect::Answer(route, Answer::Unsupported));
                 true

@@ -39,7 +39,7 @@ pub enum LockState {
 pub struct LockHolder {
     /// The node that has taken or last renewed it. Between a change of the lock's owner and the next renewal, it is the
     /// node that has taken it. It is `None` in that time if neither the owner nor this node has been connected to that
-    /// one, or if that one runs rs2p 0.1.1 or earlier.
+    /// one.
     pub node: Option<NodeId>,
     /// Its fencing token.
     pub token: u64,

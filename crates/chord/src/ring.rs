@@ -23,15 +23,21 @@ mod places;
 mod redials;
 mod rules;
 
+use rs2p_base::Capability;
+
 pub(crate) use admission::Admission;
 pub(crate) use election::{Election, Right};
 pub(crate) use member::Member;
 pub(crate) use message::{Neighbours, RING, RingMessage, Role};
-pub(crate) use peers::{Peers, ProbePayload, REVISIONS, Reach};
+pub(crate) use peers::{Peers, ProbePayload, Reach};
 #[cfg(feature = "plain")]
 pub(crate) use places::even_place;
 pub(crate) use redials::{Redials, Tally};
 pub use rules::{Ring, Step, View, between};
 
 /// What a node with this protocol announces.
-pub(crate) const CAPABILITY: rs2p_base::Capability = rs2p_base::Capability::new(2);
+pub(crate) const CAPABILITY: Capability = Capability::new(2);
+
+/// Capabilities that every peer has. A node announces them because 0.1.4 refuses a peer that lacks one.
+pub(crate) const REVISIONS: [Capability; 3] =
+    [Capability::new(5), Capability::new(6), Capability::new(9)];

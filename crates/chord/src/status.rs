@@ -138,7 +138,7 @@ pub enum NotServing {
         "this node has withdrawn from the ring, because its line is far slower than those of the others"
     )]
     SlowLine,
-    /// It [joins only through its seeds](crate::ChordOptions::joins_only_through_seeds), and some of them do not answer.
+    /// It [joins only through its seeds](crate::ChordOptions::extra_seeds), and some of them do not answer.
     #[error(
         "a ring has reached this node, but none of the nodes to connect to confirms that it is the right one"
     )]
@@ -148,18 +148,6 @@ pub enum NotServing {
     AwaitsInit {
         /// The seeds that do not answer, and so may have the ring.
         silent: Vec<Endpoint>,
-    },
-    /// It has no member among its peers, and refuses one that runs rs2p 0.1.2 or earlier.
-    #[error(
-        "this node refuses node {peer:.8}{}, because that runs rs2p 0.1.2 or earlier: upgrade all members and clients to \
-         0.1.3 first, one at a time, or stop them all and start them with this release",
-        .address.as_ref().map_or(String::new(), |address| format!(" at {address}"))
-    )]
-    EarlierRelease {
-        /// The id of the peer.
-        peer: NodeId,
-        /// The address that it advertises.
-        address: Option<Endpoint>,
     },
 }
 

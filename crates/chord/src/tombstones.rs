@@ -139,7 +139,7 @@ impl Tombstones {
 /// A purge can need a new epoch, whose cost grows with the live records.
 fn has_many(cx: &Cx<'_>, store: &Store) -> bool {
     let live = store.len() - store.tombstones();
-    store.tombstones() > live.max((cx.config.max_records / 4).min(FEW)).min(MANY)
+    store.tombstones() > live.max((cx.config.max_records() / 4).min(FEW)).min(MANY)
 }
 
 const MARKS: u64 = 16;

@@ -22,6 +22,9 @@ pub struct MeshInit {
     pub config: MeshConfig,
     /// The seed of the mesh's random number generator.
     pub seed: u64,
+    /// Whether the node also looks for peers on the local network.
+    #[doc(hidden)]
+    pub searches_lan: bool,
 }
 
 impl MeshInit {
@@ -32,7 +35,7 @@ impl MeshInit {
         let network = NetworkId::new(subnet, "Plaintext");
         let id = NodeId::derive(&address.to_string(), &network.protocol_id(), &seed.to_string());
         let config = MeshConfig::default();
-        Self { id, network, advertised: Some(address), config, seed }
+        Self { id, network, advertised: Some(address), config, seed, searches_lan: false }
     }
 
     /// Adds seed addresses.

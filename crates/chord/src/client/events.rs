@@ -73,16 +73,7 @@ pub(super) fn of_read(
 }
 
 /// The result of a write that has never left this node.
-pub(super) fn of_unsent_write(
-    cx: &Cx<'_>,
-    operation: &Operation,
-    op: Op,
-    reason: Unavailable,
-) -> WriteResult {
-    // Programs for 0.1.1 expect `NotAcknowledged` from its operations.
-    if op.is_basic() {
-        return of_write(cx, operation, op, Err(reason));
-    }
+pub(super) fn of_unsent_write(cx: &Cx<'_>, reason: Unavailable) -> WriteResult {
     cx.mesh.check_id()?;
     Err(WriteError::NotSent { reason })
 }
@@ -139,7 +130,7 @@ fn sorted(op: &Op, answer: Answer) -> Option<SortedKeys> {
             }
             (items.into_iter().map(key_and_entry).collect(), until, next)
         }
-        // Older owners send an ordinary listing instead, which is neither cut nor sorted.
+        // The keys of legacy peers come as an ordinary listing, which is neither cut nor sorted.
         Answer::Listed { keys, next } => {
             (keys.into_iter().map(|key| (key, None)).collect(), None, next)
         }

@@ -137,7 +137,7 @@ impl Keys {
             return *self = Self::default();
         }
         self.unread.append(&mut self.failed);
-        if self.known.len() >= cx.config.max_keys {
+        if self.known.len() >= cx.config.max_keys() {
             self.known.retain(|_, known| !known.is_deleted);
             self.unread.retain(|home, _| self.known.contains_key(home));
         }
@@ -190,7 +190,7 @@ impl Keys {
                 ChordEvent::Add { key }
             });
         }
-        if self.known.len() < cx.config.max_keys {
+        if self.known.len() < cx.config.max_keys() {
             self.known.insert(home, new);
         } else {
             cx.refuse(&limits::KEYS, None);

@@ -1,11 +1,10 @@
 //! Renews or releases a lock for a holder that knows only its name and token, whichever node has requested it.
 //!
-//! The node reads the record of the lock, and takes the step with the ticket that it finds there. The owner checks the
-//! ticket again, so the step cannot affect a later holder. The node remembers the ticket, so that the next renewal
+//! For a renewal, the node reads the record of the lock, and renews with the ticket that it finds there. The owner checks
+//! the ticket again, so the step cannot affect a later holder. The node remembers the ticket, so that the next renewal
 //! needs no read: on a busy line, each message can wait behind a large value.
 //!
-//! A release needs nothing else from the record, so it first lets the owner compare the token. Owners of 0.1.3 decline
-//! that as they decline a wrong token. Only then does the node read.
+//! A release needs nothing else from the record, so it lets the owner compare the token.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -42,21 +41,20 @@ struct Operation {
     request: RequestId,
     name: Bytes,
     token: u64,
-    step: LockStep,
     stage: Stage,
 }
 
 /// The answer that an operation waits for.
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    ReleaseByToken,
+    Release,
     /// A renewal with the ticket that this node remembers. A confirmation gives the holder this deadline.
     RenewalFromMemory {
         until: Time,
     },
     Read,
-    /// The step with the holder's ticket. A confirmation gives the holder this deadline.
-    Step {
+    /// A renewal with the ticket of the record. A confirmation gives the holder this deadline.
+    Renewal {
         until: Time,
     },
 }
@@ -80,7 +78,7 @@ impl ByToken {
             self.known.remove(&slot);
             // The record notes the release as a write of this client, so it differs from the node's other writers.
             let ticket = Ticket { client: cx.incarnation ^ 4, number: request.0 };
-            (lock_op(&name, ticket, step, Some(token)), Stage::ReleaseByToken)
+            (lock_op(&name, ticket, step, Some(token)), Stage::Release)
         } else if let Some(holder) = self.known.get(&slot).filter(|holder| holder.token == token) {
             let until = deadline(cx.now, holder.lease);
             (lock_op(&name, holder.ticket, step, None), Stage::RenewalFromMemory { until })
@@ -88,7 +86,7 @@ impl ByToken {
             (read_op(&name), Stage::Read)
         };
         let call = calls.start(cx, Caller::Client, op, cx.config.timeout);
-        self.running.insert(call, Operation { request, name, token, step, stage });
+        self.running.insert(call, Operation { request, name, token, stage });
         Ok(request)
     }
 
@@ -106,39 +104,36 @@ impl ByToken {
 
     pub(super) fn on_completed(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, call: Completed) {
         let Some(operation) = self.running.remove(&call.number) else { return };
-        let Operation { request, token, step, stage, .. } = operation;
+        let Operation { request, token, stage, .. } = operation;
         let (held, left) = (LockAnswer::Held { token }, call.deadline.since(cx.now));
         let state = match stage {
-            Stage::ReleaseByToken | Stage::RenewalFromMemory { .. } => {
-                match answer_of(cx, call.result) {
-                    Ok(answer) if answer == held => match stage {
-                        Stage::RenewalFromMemory { until } => LockState::Held { token, until },
-                        _ => LockState::Ended,
-                    },
-                    Ok(_) => {
-                        let call = calls.start(cx, Caller::Client, read_op(&operation.name), left);
-                        self.running.insert(call, Operation { stage: Stage::Read, ..operation });
-                        return;
-                    }
-                    Err(error) => LockState::Failed(error),
+            Stage::Release => match answer_of(cx, call.result) {
+                Ok(answer) if answer == held => LockState::Ended,
+                Ok(_) => LockState::Lost,
+                Err(error) => LockState::Failed(error),
+            },
+            Stage::RenewalFromMemory { until } => match answer_of(cx, call.result) {
+                Ok(answer) if answer == held => LockState::Held { token, until },
+                Ok(_) => {
+                    let call = calls.start(cx, Caller::Client, read_op(&operation.name), left);
+                    self.running.insert(call, Operation { stage: Stage::Read, ..operation });
+                    return;
                 }
-            }
+                Err(error) => LockState::Failed(error),
+            },
             Stage::Read => match holder_in(cx, call, token) {
                 Ok(Some((ticket, lease))) => {
-                    if step == LockStep::Renew {
-                        self.remember(&operation.name, Holder { ticket, token, lease });
-                    }
-                    let op = lock_op(&operation.name, ticket, step, None);
+                    self.remember(&operation.name, Holder { ticket, token, lease });
+                    let op = lock_op(&operation.name, ticket, LockStep::Renew, None);
                     let call = calls.start(cx, Caller::Client, op, left);
-                    let stage = Stage::Step { until: deadline(cx.now, lease) };
+                    let stage = Stage::Renewal { until: deadline(cx.now, lease) };
                     self.running.insert(call, Operation { stage, ..operation });
                     return;
                 }
                 Ok(None) => LockState::Lost,
                 Err(error) => LockState::Failed(error),
             },
-            Stage::Step { until } => match answer_of(cx, call.result) {
-                Ok(_) if step == LockStep::Release => LockState::Ended,
+            Stage::Renewal { until } => match answer_of(cx, call.result) {
                 Ok(answer) if answer == held => LockState::Held { token, until },
                 Ok(_) => LockState::Lost,
                 Err(error) => LockState::Failed(error),

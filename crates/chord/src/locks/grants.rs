@@ -44,8 +44,8 @@ pub(crate) struct Grants {
     /// The last requests that have ended. A late attempt of theirs would block the lock for a whole lease.
     ended: VecDeque<Ticket>,
     wakes: VecDeque<(Route, Answer)>,
-    /// The node from which the last step of each holder has come. The record has no room for it: all releases have to
-    /// read it.
+    /// The node from which the last step of each holder has come. The record has no room for it: an owner takes
+    /// one with a further field for a free lock.
     nodes: BTreeMap<Ticket, NodeId>,
 }
 

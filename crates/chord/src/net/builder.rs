@@ -203,17 +203,10 @@ impl ChordBuilder {
         self.chord.creates = self.creates.or(self.chord.creates);
         self.chord.partition = self.partition.unwrap_or(self.chord.partition);
         self.chord.timeout = self.timeout.unwrap_or(self.chord.timeout);
+        self.chord.max_bytes = self.max_bytes.or(self.chord.max_bytes);
+        self.chord.max_records = self.max_records.or(self.chord.max_records);
+        self.options.cache_bytes = self.cache_bytes.or(self.options.cache_bytes);
         self.chord.fit_memory(&mut self.options);
-        if let Some(bytes) = self.max_bytes {
-            self.chord.max_bytes = bytes;
-            self.options.value_memory = None;
-        }
-        if let Some(records) = self.max_records {
-            self.chord.max_records = records;
-            self.options.record_memory = None;
-        }
-        self.options.follows_disk &= self.max_bytes.is_none();
-        self.options.cache_bytes = self.cache_bytes.unwrap_or(self.options.cache_bytes);
         self.options.mirrors = self.mirrors.unwrap_or(self.options.mirrors);
         self.options.awaits_init = self.awaits_init.unwrap_or(self.options.awaits_init);
         self.options.restored = self.restored.unwrap_or(self.options.restored);

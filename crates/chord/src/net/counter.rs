@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
-use rs2p_wire::{Value, text_bytes};
-
 use crate::error::{Unavailable, WriteError};
 use crate::event::Acknowledgement;
 use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 use crate::options::WriteOptions;
-use crate::route::Change;
 
 impl ChordSocket {
     /// Adds to the integer of a key at its owner, and returns the sum. An absent key counts as 0, and the key keeps its
@@ -33,7 +30,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// [`WriteError::NoInteger`], [`WriteError::Overflow`], or [`WriteError::Unsupported`] if the network has only
-    /// legacy peers; or as [`get`](Self::get) and [`set`](Self::set). After [`WriteError::NotAcknowledged`], the
+    /// legacy peers; or as [`set`](Self::set). After [`WriteError::NotAcknowledged`], the
     /// call may have counted, so a second one can count again. The same holds for
     /// [`Refusal::Unsaved`](crate::Refusal::Unsaved), [`WriteError::DuplicateId`] and [`ChordError::Stopped`]. After any
     /// other error, it has not counted.
@@ -57,39 +54,13 @@ impl ChordSocket {
         options: WriteOptions,
     ) -> Result<Acknowledgement<i64>, ChordError> {
         let key = key.as_ref();
-        let Acknowledgement { replicas, version, value } = self.add(key, amount, options).await?;
+        let Acknowledgement { replicas, version, value } =
+            self.write(|chord, cx| chord.increment(cx, key, amount, options)).await?;
         let invalid = WriteError::NotAcknowledged {
             after: Duration::ZERO,
             reason: Unavailable::InvalidReply,
         };
         let value = value.and_then(|value| value.as_i64()).ok_or(invalid)?;
         Ok(Acknowledgement { replicas, version, value })
-    }
-
-    /// An owner of 0.1.3 or earlier refuses decimal text. A swap then turns the text into its
-    /// number, which keeps the expiry, and is harmless if it happens without the increment.
-    async fn add(
-        &self,
-        key: &[u8],
-        amount: i64,
-        options: WriteOptions,
-    ) -> Result<Acknowledgement, ChordError> {
-        const ATTEMPTS: usize = 16;
-        for _ in 0..ATTEMPTS {
-            match self.write(|chord, cx| chord.increment(cx, key, amount, options)).await {
-                Err(ChordError::Write(WriteError::NoInteger)) => {}
-                result => return result,
-            }
-            // If the key is absent or an integer now, another write has come in between.
-            if let Some(held) = self.get(key).await?
-                && !matches!(held, Value::Integer(_))
-            {
-                let number =
-                    text_bytes(&held).and_then(Change::decimal).ok_or(WriteError::NoInteger)?;
-                number.checked_add(amount).ok_or(WriteError::Overflow)?;
-                self.compare_and_set(key, Some(held), Some(number.into())).await?;
-            }
-        }
-        Err(WriteError::Conflict.into())
     }
 }

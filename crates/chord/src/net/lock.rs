@@ -129,8 +129,7 @@ impl ChordSocket {
     }
 
     /// Releases a lock for the holder with this token, on any node of the ring, and waits until others can take it.
-    /// Returns `false` if the token does not have the lock, which can be this call's doing only if the lock's owner
-    /// fails before it answers, and a member of 0.1.3 takes over. Cancel safe: the release continues.
+    /// Returns `false` if the token does not have the lock. Cancel safe: the release continues.
     ///
     /// The holder has to stop its work first. A guard of that lock notices the loss only with its next renewal.
     ///

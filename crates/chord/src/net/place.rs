@@ -29,7 +29,7 @@ impl ChordConfig {
             return mesh;
         }
         let config = Self { joins: false, creates: Some(false), ..self.clone() };
-        let mut options = options.clone();
+        let mut options = ChordOptions { joins_later: false, ..options.clone() };
         mesh.choose_identity(Box::new(move |visitor, seeds, address| {
             // The temporary node has no address, so it names the zone that the member's will have.
             options.zone = options.zone.or_else(|| address.as_ref().and_then(machine));

@@ -120,5 +120,5 @@ impl Reads {
     }
 }
 
-/// For a value whose size the owner has not named, as one of 0.1.3 does not.
+/// For a value of legacy peers, whose keys are listed without sizes.
 const FIRST_GUESS: usize = 64 << 10;

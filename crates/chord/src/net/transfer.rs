@@ -71,9 +71,11 @@ impl ChordSocket {
             if matches!(result, Err(ChordError::Write(WriteError::NotAcknowledged { .. }))) {
                 match self.set_with(key, value.clone(), options).await {
                     // The earlier attempt can still take effect.
-                    Err(ChordError::Write(WriteError::Busy(_))) => {}
+                    Err(ChordError::Write(WriteError::Busy(_) | WriteError::NotSent { .. })) => {}
                     repeated => result = repeated,
                 }
+            } else if matches!(result, Err(ChordError::Write(WriteError::NotSent { .. }))) {
+                result = self.set_with(key, value.clone(), options).await;
             }
         }
         if let Err(ChordError::Write(WriteError::Refused(Refusal::Invalid))) = result

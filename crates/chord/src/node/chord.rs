@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng as _, SeedableRng as _};
-use rs2p_base::{Capability, Deadlines, Handshake, Identity, NodeId, ProtocolVersion, RequestId};
+use rs2p_base::{Capability, Deadlines, Identity, NodeId, RequestId};
 use rs2p_mesh::{Context, MeshEvent, MeshInit, MeshNode, PeerInfo, Protocol, Received};
 use rs2p_wire::{MainFlag, SubFlag};
 
@@ -227,7 +227,7 @@ impl Protocol for Chord {
         self.node.peers.capacity = mesh.max_peers;
         self.signer = self.signer.take().or_else(|| mesh.signer.clone().map(Box::new));
         let seeds = mesh.seeds.iter().chain(&self.options.extra_seeds).cloned().collect();
-        self.node.lifecycle.configure(&self.config, &self.options, seeds);
+        self.node.lifecycle.configure(&self.config, &self.options, seeds, init.searches_lan);
     }
 
     fn set_identity(&mut self, identity: &Identity) {
@@ -252,14 +252,6 @@ impl Protocol for Chord {
                 node.lifecycle.join();
             }
         });
-    }
-
-    fn versions(&self) -> Vec<ProtocolVersion> {
-        // Of the releases that announce no versions, only the later one announces an instance.
-        let version = |peer: &Handshake| {
-            peer.can(Self::CAPABILITY).then_some(if peer.instance.is_some() { 2 } else { 1 })
-        };
-        vec![ProtocolVersion::new(Self::NAME, Self::VERSION).if_unannounced(version)]
     }
 
     fn accepts(&self, message: &Received) -> bool {

@@ -13,7 +13,7 @@ use crate::event::ChordEvent;
 use crate::legacy::Legacy;
 use crate::replica::Replica;
 use crate::ring::{Admission, Member, Peers, Redials, RingMessage, Role};
-use crate::space::{OtherSettings, Range, RingId, RingSettings, wire_struct};
+use crate::space::{OtherSettings, Range, RingSettings, wire_struct};
 use crate::status::{Membership, NotServing};
 
 #[derive(Debug, Default)]
@@ -36,8 +36,6 @@ pub(super) struct Lifecycle {
     /// Whether its store replaces a damaged one, and has not been part of a ring since. A ring that the node created, or
     /// voted for, would report the lost keys as absent.
     pub(super) has_lost_data: bool,
-    /// Whether the store is older than the settings of rings, and the node has not been a member since.
-    is_migrating: bool,
     /// Whether something has happened on which redials depend.
     pub(super) needs_redials: bool,
     /// What the store has.
@@ -75,10 +73,13 @@ impl Lifecycle {
         config: &ChordConfig,
         options: &ChordOptions,
         seeds: Vec<Endpoint>,
+        searches_lan: bool,
     ) {
         let is_available = config.partition == Partition::Availability;
         let awaits_init = awaits_init(config, options);
-        let is_guided = options.joins_only_through_seeds || awaits_init;
+        // A client stores nothing, and a node that searches the local network has asked for any ring there.
+        let is_member = config.joins || options.joins_later;
+        let is_guided = awaits_init || is_member && !searches_lan;
         self.creates = match config.creates {
             _ if awaits_init => Creates::OnCommand,
             Some(true) => Creates::Explicitly,
@@ -110,11 +111,8 @@ impl Lifecycle {
             self.admission.resume(saved.settings);
             self.redials.set_neighbours(saved.neighbours.iter().cloned());
             self.saved = saved;
-            self.is_migrating = false;
-        } else if self.admission.settings().id.is_none() {
-            self.admission
-                .resume(RingSettings { id: Some(RingId::MIGRATED), ..self.admission.settings() });
-            self.is_migrating = true;
+        } else {
+            self.admission.resume_without_settings();
         }
     }
 
@@ -130,7 +128,7 @@ impl Lifecycle {
         let settings = self.admission.settings();
         let is_same =
             settings == self.saved.settings && self.redials.neighbours().eq(&self.saved.neighbours);
-        if is_same && !all || self.is_migrating {
+        if is_same && !all || self.admission.has_guessed_settings() {
             return None;
         }
         self.saved = Saved { settings, neighbours: self.redials.neighbours().cloned().collect() };
@@ -139,9 +137,6 @@ impl Lifecycle {
 
     /// Why the node has no member among its peers.
     pub(super) fn obstacle(&self, peers: &Peers) -> NotServing {
-        if let Some(refusal) = peers.earlier_release() {
-            return refusal;
-        }
         let settings = self.admission.settings();
         match self.admission.other_rings(peers).find(|other| other.theirs.id.is_some()) {
             Some(other) => NotServing::OtherRing(Box::new(other)),
@@ -157,7 +152,6 @@ impl Lifecycle {
     pub(super) fn no_route(&self, peers: &Peers) -> Unavailable {
         match peers.members().next().is_none().then(|| self.obstacle(peers)) {
             Some(NotServing::OtherRing(_)) => Unavailable::OtherRing,
-            Some(NotServing::EarlierRelease { .. }) => Unavailable::Unsupported,
             Some(NotServing::Listening) if !self.creation.has_seeds() => Unavailable::Listening,
             _ => Unavailable::NoRoute,
         }
@@ -315,7 +309,6 @@ impl Lifecycle {
         };
         self.admission.set_role(cx, peers, role);
         self.admission.set_has_left(cx, peers, self.has_left);
-        self.is_migrating &= member.ring().is_none();
         if self.has_lost_data && (replica.has_history() || replica.store().len() > 0) {
             self.has_lost_data = false;
         }
@@ -364,7 +357,8 @@ impl Lifecycle {
         let (has_history, is_consistent) = (replica.has_history(), self.is_consistent());
         let creates = if has_history {
             // All members may have restarted. Their rings merge, and leases come from the saved groups.
-            has_no_ring && is_alone() && !self.awaits_disk && !(self.is_migrating && is_misplaced())
+            let has_guessed_wrong = || self.admission.has_guessed_settings() && is_misplaced();
+            has_no_ring && is_alone() && !self.awaits_disk && !has_guessed_wrong()
         } else if is_consistent {
             is_elected
         } else {
@@ -374,10 +368,8 @@ impl Lifecycle {
                 || self.seeds.is_some_and(|seeds| legacy.dialled_peers() >= seeds);
             is_entitled && !self.has_lost_data && is_alone() && !is_misplaced()
         };
-        // The peer has a ring that this node cannot join, and a second one would serve outdated records.
-        if creates && peers.earlier_release().is_none() {
+        if creates {
             let ring = self.admission.create(cx, peers);
-            self.is_migrating = false;
             member.create(cx);
             if !has_history {
                 replica.create(cx, ring);

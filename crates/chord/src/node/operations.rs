@@ -246,7 +246,7 @@ impl Chord {
     }
 
     /// Adds to the integer of a key, at most once. An absent key counts as 0. Decimal text counts as
-    /// its number, unless the owner runs 0.1.3 or earlier. The key keeps its expiry, and gets that of
+    /// its number. The key keeps its expiry, and gets that of
     /// `options` if it has none. The acknowledgement has the sum. Can end with [`WriteError::NoInteger`],
     /// [`WriteError::Overflow`] or [`WriteError::Unsupported`].
     ///

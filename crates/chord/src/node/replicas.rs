@@ -12,21 +12,17 @@ impl Chord {
     /// on members that are absent or join later. Of two concurrent changes, one wins on all members.
     ///
     /// # Errors
-    /// The number is not from 1 to 8, this node serves no range, or one of its peers runs rs2p 0.1.2 or earlier.
+    /// The number is not from 1 to 8, or this node serves no range.
     pub fn set_replicas(
         &mut self,
         cx: &mut Context<'_, Self>,
         replicas: usize,
     ) -> Result<(), ReplicasError> {
-        let peers = &self.node.peers;
         if !(1..=ChordConfig::MAX_REPLICAS).contains(&replicas) {
             return Err(ReplicasError::OutOfRange);
         }
         if self.ring().is_none() || self.serves().is_err() {
             return Err(ReplicasError::NotServing);
-        }
-        if peers.earlier_release().is_some() {
-            return Err(ReplicasError::EarlierRelease);
         }
         self.enter(cx, |node, cx| {
             node.lifecycle.admission.set_replicas(cx, &mut node.peers, replicas);

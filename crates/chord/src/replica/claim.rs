@@ -409,7 +409,7 @@ impl Claim {
             return sources;
         }
         self.proposer.leave_behind(&self.terms.stand_ins);
-        if is_urgent && self.proposer.reports().know_thin_groups() {
+        if is_urgent {
             let mut lacking = self.lacking_much(store);
             lacking.retain(|id| !fills.is_filled(*id, is_urgent));
             self.proposer.allow_thin(&lacking);

@@ -165,8 +165,8 @@ pub(crate) enum ReplicaMessage {
         number: u64,
         records: Vec<(Slot, Record)>,
         count: u64,
-        /// How many requests may wait at the sender. Releases up to 0.1.3 leave it out, and would drop them.
-        window: Option<u64>,
+        /// How many requests may wait at the sender.
+        window: u64,
     },
     /// An operator has given up the unreachable members. So many members have continued without them.
     Recover {
@@ -198,11 +198,11 @@ pub(crate) struct Report {
     pub(super) quiet: u64,
     /// Whether a copy of its records in the range would take several pages. Only after a pre-vote.
     pub(super) is_large: bool,
-    /// The leases within the range of which it lacks no round but the last ones. Only after a pre-vote, and not from 0.1.3.
+    /// The leases within the range of which it lacks no round but the last ones. Only after a pre-vote.
     pub(super) current: Option<Vec<Checkpoint>>,
-    /// The replicas in its groups that have told it that they leave the ring. Only after a pre-vote, and not from 0.1.3.
+    /// The replicas in its groups that have told it that they leave the ring. Only after a pre-vote.
     pub(super) departed: Vec<NodeId>,
-    /// Its own lease, if it has one. Only after a pre-vote, and not from 0.1.3.
+    /// Its own lease, if it has one. Only after a pre-vote.
     pub(super) leased: Option<Leased>,
 }
 
@@ -253,7 +253,7 @@ wire_enum!(ReplicaMessage {
     9 => ListChanges { number, range, since, checkpoints; survey, limit },
     10 => Changes { number, changes, until, is_last; horizons },
     11 => FetchRecords { number, slots; ahead, bytes },
-    12 => Records { number, records, count; window },
+    12 => Records { number, records, count, window },
     14 => Recover { number, members, forced; emptied },
     20 => Poll { number, epoch },
     21 => Polled { number, epoch },
@@ -262,9 +262,22 @@ wire_enum!(ReplicaMessage {
     25 => Resign { epoch },
     26 => Surveyed { number, head, parts, listed; horizons },
 });
-wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet, is_large, current, departed, leased });
+wire_struct!(Report {
+    incarnation,
+    head,
+    occupant,
+    promises,
+    forgotten,
+    is_partial,
+    has_left,
+    quiet,
+    is_large,
+    current,
+    departed,
+    leased
+});
 wire_struct!(Leased { range, has_large_rest });
-wire_struct!(Batch { records, purged; after });
+wire_struct!(Batch { records, purged, after });
 wire_enum!(Ack {
     0 => Stored { end, is_saved, is_full },
     1 => Superseded {},

@@ -98,8 +98,8 @@ impl Incarnation {
         self.0 >> 32
     }
 
-    /// How a thin group names a replica that begins without its records. Releases up to 0.1.3 take that for another
-    /// disk, so they never count on such a replica, and they pass the mark on.
+    /// How a thin group names a replica that begins without its records. The mark looks like another
+    /// disk, so no quorum counts on such a replica by mistake.
     pub(super) fn as_partial(self) -> Self {
         Self(self.0.wrapping_add(Self::PARTIAL << 32))
     }

@@ -101,8 +101,8 @@ impl<'a> Reports<'a> {
         let mut owners = part.groups.iter().filter_map(|group| self.get(group.ids().next()?));
         owners.any(|report| match report.leased {
             Some(leased) => !leased.range.contains(part.range.from),
-            // A member is about to claim its range again, and 0.1.3 reports neither a lease nor checkpoints.
-            None => report.has_left && report.current.is_some(),
+            // A member is about to claim its range again.
+            None => report.has_left,
         })
     }
 
@@ -156,11 +156,6 @@ impl<'a> Reports<'a> {
         let mut checkpoints = self.get(id).into_iter().flat_map(|report| &report.current).flatten();
         self.committed(point)
             .is_some_and(|epoch| checkpoints.any(|checkpoint| checkpoint.covers(point, epoch)))
-    }
-
-    /// Whether no node runs 0.1.3, which would need a vote of all replicas of a thin group.
-    pub(super) fn know_thin_groups(&self) -> bool {
-        self.0.iter().all(|(_, report)| report.current.is_some())
     }
 
     /// The spans of epochs of which these reports have every acknowledged write, once they have granted `epoch`.

@@ -87,7 +87,7 @@ pub(super) struct Fetched {
     /// Those in the first `count` of the requested slots, as far as the sender still had them.
     pub(super) records: Vec<(Slot, Record)>,
     pub(super) count: u64,
-    pub(super) window: Option<u64>,
+    pub(super) window: u64,
 }
 
 /// An answer to [`ReplicaMessage::ListChanges`].
@@ -269,7 +269,7 @@ impl Transfers {
         }
         let mut request = transfer.on_answered(index);
         let took = now.since(request.sent);
-        transfer.window.on_answered(request.ahead + 1, took, window.unwrap_or(1));
+        transfer.window.on_answered(request.ahead + 1, took, window);
         transfer.window.on_page(sent, bytes, took);
         transfer.has_fetched = true;
         transfer.put_back(request.records.split_off(count as usize));

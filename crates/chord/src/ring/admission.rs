@@ -12,7 +12,7 @@ use rs2p_base::NodeId;
 use super::generations::Generations;
 use super::guides::Guides;
 use super::message::{Ballot, Hello, RING, RingMessage, Role};
-use super::peers::{Peers, Zone, is_outdated};
+use super::peers::{Peers, Zone};
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::space::{OtherRing, RingId, RingSettings};
@@ -24,6 +24,7 @@ pub(crate) struct Admission {
     /// Whether the configured number of replicas applies only to a new ring.
     takes_any_replicas: bool,
     own: Hello,
+    has_guessed_settings: bool,
     /// What the peers have received.
     announced: Hello,
     /// The settings of other rings that were logged last.
@@ -77,6 +78,20 @@ impl Admission {
         self.own.ring = ring;
         self.own.role = Role::Holder;
         self.announced = self.own;
+        self.has_guessed_settings = false;
+    }
+
+    /// Continues in the ring of a store of format 2, which has no settings. The node assumes those of its options.
+    pub(crate) fn resume_without_settings(&mut self) {
+        if self.own.ring.id.is_none() {
+            self.resume(RingSettings { id: Some(RingId::MIGRATED), ..self.own.ring });
+            self.has_guessed_settings = true;
+        }
+    }
+
+    /// Whether the node has assumed its settings, and has not been a member with them yet. The options can be wrong.
+    pub(crate) fn has_guessed_settings(&self) -> bool {
+        self.has_guessed_settings
     }
 
     /// Separates the node from the ring of its store, until its seeds lead there.
@@ -116,6 +131,7 @@ impl Admission {
     pub(crate) fn create(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) -> RingId {
         let id = *self.own.ring.id.get_or_insert_with(|| RingId(cx.rng.next_u64().max(1)));
         self.own.role = Role::Holder;
+        self.has_guessed_settings = false;
         self.review(cx, peers);
         id
     }
@@ -129,6 +145,9 @@ impl Admission {
 
     /// A holder stays one: its store belongs to the ring.
     pub(crate) fn set_role(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, role: Role) {
+        if role == Role::Holder {
+            self.has_guessed_settings = false;
+        }
         if self.own.role == Role::Holder || self.own.role == role {
             return;
         }
@@ -162,9 +181,6 @@ impl Admission {
 
     /// Sends this node's hello. `asks`: the peer shall answer with its own.
     pub(crate) fn introduce(&self, cx: &mut Cx<'_>, to: NodeId, asks: bool) {
-        if is_outdated(cx, to) {
-            return;
-        }
         cx.send(
             to,
             RING,

@@ -103,7 +103,7 @@ pub(crate) struct Hello {
     /// Whether it has looked for a ring long enough to state that there is none.
     pub(crate) is_ready: bool,
     pub(crate) vote: Option<Ballot>,
-    /// Whether it leaves the ring on purpose, or has done so. Not from 0.1.3.
+    /// Whether it leaves the ring on purpose, or has done so.
     pub(crate) has_left: bool,
 }
 
@@ -176,6 +176,6 @@ wire_enum!(Role {
     1 => Applicant {},
     2 => Holder {},
 });
-wire_struct!(Hello { ring, role, is_ready, vote; has_left });
+wire_struct!(Hello { ring, role, is_ready, vote, has_left });
 wire_struct!(Ballot { candidate, number });
 wire_struct!(Neighbours { predecessor, successors });

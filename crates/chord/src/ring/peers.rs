@@ -8,7 +8,6 @@ mod backlogs;
 mod departures;
 mod lines;
 mod moved;
-mod revision;
 mod rings;
 mod room;
 mod runs;
@@ -25,8 +24,6 @@ use self::departures::Departures;
 use self::lines::BandwidthProbes;
 pub(crate) use self::lines::ProbePayload;
 pub(super) use self::moved::is_host_name;
-pub(crate) use self::revision::REVISIONS;
-pub(super) use self::revision::is_outdated;
 use self::runs::Runs;
 pub(crate) use self::zones::Zone;
 use super::flow::Flow;
@@ -90,8 +87,6 @@ struct Peer {
     needed: Option<Time>,
     /// Whether this module opened the link, and so may close it.
     is_dialled: bool,
-    /// Whether it runs rs2p 0.1.2 or earlier. It counts as a node of another ring.
-    is_outdated: bool,
     /// Whether it has announced that it cannot store records.
     is_failing: bool,
     /// Whether messages may pass only from it to this node: it has complained that this node does
@@ -145,7 +140,6 @@ impl Peer {
             flow: Flow::default(),
             needed: None,
             is_dialled: false,
-            is_outdated: false,
             is_failing: false,
             has_one_way_cut: false,
         }
@@ -364,15 +358,10 @@ impl Peers {
             zone: handshake.address.as_ref().map(Zone::of_host),
             needed: is_dialled.then_some(cx.now),
             is_dialled,
-            is_outdated: is_outdated(cx, id),
             ..Peer::new(cx.now)
         };
-        let is_first_refusal = peer.is_outdated && self.earlier_release().is_none();
         self.zone = Zone::own(cx);
         self.peers.insert(id, peer);
-        if is_first_refusal {
-            tracing::warn!("{}", self.refusal(id));
-        }
         self.unreachable.remove(&id);
         if let Some(instance) = handshake.instance {
             self.runs.on_connected(cx.now, id, instance);

@@ -328,13 +328,11 @@ impl Call {
         if may_be_executed || now >= self.deadline {
             return Next::Fail(Unavailable::Contended);
         }
-        if self.is_uncertain && id.is_dated() {
-            // Another owner can have executed a dated write without a counter, and so at any.
-            id.after = Some(0);
-        } else {
+        // Another owner can have executed a dated write without a counter.
+        if !id.is_dated() {
             self.is_uncertain = false;
-            id.after = Some(counter);
         }
+        id.after = Some(counter);
         self.step = Step::Operation;
         Next::Resend
     }

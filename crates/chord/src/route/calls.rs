@@ -155,8 +155,8 @@ impl Calls {
     pub(crate) fn on_reply(&mut self, cx: &mut Cx<'_>, mut reply: Reply) {
         let number = reply.route.number;
         let Some(call) = self.calls.get_mut(&number) else { return };
-        // Every release knows this operation, so a faulty node has damaged the request.
-        if matches!(reply.answer, Answer::Unsupported) && call.op.is_basic() {
+        // Every peer knows all operations of this node, so a faulty one has damaged the request.
+        if matches!(reply.answer, Answer::Unsupported) && !reply.route.is_at_client() {
             reply.answer = Answer::NotReady;
         }
         match call.on_reply(cx, &mut self.write_numbers, &reply) {

@@ -38,7 +38,7 @@ impl Change {
 
     /// The number that text or bytes spell. As in Redis, only its shortest form counts: there is no
     /// `+`, leading zero or white space.
-    pub(crate) fn decimal(bytes: &[u8]) -> Option<i64> {
+    fn decimal(bytes: &[u8]) -> Option<i64> {
         let text = str::from_utf8(bytes).ok()?;
         text.parse().ok().filter(|number: &i64| number.to_string() == text)
     }
@@ -61,7 +61,6 @@ impl Change {
                 Some(held) if i64::try_from(held + i128::from(*amount)).is_err() => {
                     Some(WriteError::Overflow)
                 }
-                // An owner of 0.1.3 or earlier also refuses decimal text.
                 _ => Some(WriteError::NoInteger),
             },
         }
@@ -97,36 +96,6 @@ impl Change {
             | Self::Merge { .. }
             | Self::Add { .. }
             | Self::Expire { .. } => None,
-        }
-    }
-
-    /// See [`Op::is_basic`](super::Op::is_basic).
-    pub(super) fn is_basic(&self) -> bool {
-        match self {
-            Self::Set { .. }
-            | Self::SetExpiring { .. }
-            | Self::Delete
-            | Self::Merge { .. }
-            | Self::Swap { .. }
-            | Self::Replace { .. } => true,
-            Self::Add { .. } | Self::Expire { .. } => false,
-        }
-    }
-
-    /// A basic change that has the same effect on the record.
-    pub(crate) fn substitute(&self) -> Option<Self> {
-        match *self {
-            Self::Expire { ref expected, millis, is_relative } => {
-                let value = expected.clone()?;
-                Some(Self::Replace { expected: expected.clone(), value, millis, is_relative })
-            }
-            Self::Set { .. }
-            | Self::SetExpiring { .. }
-            | Self::Delete
-            | Self::Merge { .. }
-            | Self::Swap { .. }
-            | Self::Replace { .. }
-            | Self::Add { .. } => None,
         }
     }
 

@@ -7,8 +7,7 @@ use crate::space::{wire_enum, wire_struct};
 /// Identifies a request for a lock, from its first message to its release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Ticket {
-    /// The [fingerprint](Self::fingerprint) of the node that has made the request. Earlier releases have their
-    /// incarnation here.
+    /// The [fingerprint](Self::fingerprint) of the node that has made the request.
     pub(crate) client: u64,
     /// Each incarnation of a node begins to count elsewhere.
     pub(crate) number: u64,

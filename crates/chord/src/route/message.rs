@@ -104,8 +104,8 @@ pub(crate) enum Op {
     Check {
         slot: Slot,
         key: Option<Bytes>,
-        /// The check precedes the offer of this record. An owner that has it answers as if it had been offered. Others,
-        /// and those that do not know the field, answer [`Answer::Checked`].
+        /// The check precedes the offer of this record. An owner that has it answers as if it had been offered. Others
+        /// answer [`Answer::Checked`].
         offered: Option<Offered>,
     },
     /// As [`List`](Self::List), for the keys with a prefix. If it `counts`, only their number is sent.
@@ -113,9 +113,9 @@ pub(crate) enum Op {
         from: NodeId,
         prefix: Bytes,
         counts: bool,
-        /// Asks for [`Answer::Sorted`]. Owners that do not know it answer as if it were missing.
+        /// Asks for [`Answer::Sorted`].
         order: Option<Order>,
-        /// Without an order, asks for that answer in the order of the ring. Owners that do not know it list the keys.
+        /// Without an order, asks for that answer in the order of the ring.
         values: Option<bool>,
     },
     /// A step of a request for the lock `name`, whose record is in the slot.
@@ -125,7 +125,7 @@ pub(crate) enum Op {
         ticket: Ticket,
         step: LockStep,
         /// A release ends the grant with this token, and its ticket only identifies the release. The answer is
-        /// [`Held`](LockAnswer::Held) if it has. Owners that do not know the field find no such ticket.
+        /// [`Held`](LockAnswer::Held) if it has.
         token: Option<u64>,
     },
     /// Asks for the changes of keys. The owner can hold it until it has some.
@@ -294,7 +294,8 @@ pub(crate) enum Answer {
     Incomplete {
         known: Option<Box<Self>>,
     },
-    /// The node that answers, or the next one on the way, does not know the operation. This attempt has had no effect.
+    /// The node that answers, or the next one on the way, does not know the operation, which a later release can
+    /// send. A client also gives itself this answer if only legacy peers store. This attempt has had no effect.
     Unsupported,
 }
 
@@ -318,7 +319,7 @@ impl Offered {
 
 impl Answer {
     /// This attempt of a dated write has had no effect: its number is not above the `floor`, or else the node has no
-    /// lease. The answer has the form of a counter, because relays of earlier releases drop answers that they do not know.
+    /// lease. The answer has the form of a counter.
     pub(crate) fn declining(id: WriteId, floor: u64) -> Self {
         Self::Counter { rejected: Some(id.number), counter: floor }
     }
@@ -354,7 +355,7 @@ impl Route {
 
 wire_struct!(Offered { rank, stamp, is_spare });
 wire_struct!(Order { after, limit });
-wire_struct!(Item { key, value, expiry; size });
+wire_struct!(Item { key, value, expiry, size });
 wire_struct!(Request { route, to, op });
 wire_struct!(Route { number, is_retry, hops });
 wire_struct!(Reply { route, address, answer });

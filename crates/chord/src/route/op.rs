@@ -36,11 +36,6 @@ impl Op {
         }
     }
 
-    /// Whether no node ever answers that it is unsupported.
-    pub(crate) fn is_basic(&self) -> bool {
-        if let Self::Write { change, .. } = self { change.is_basic() } else { true }
-    }
-
     /// Whether it or its answer can be large.
     pub(super) fn has_payload(&self) -> bool {
         match self {

@@ -14,9 +14,9 @@
 //!
 //! # Undated writes
 //!
-//! Releases up to 0.1.2 count their writes from 1, and drop the floors of the records that they store. A record
-//! keeps its first such writers for ever. The others first obtain the counter of the record: their request is valid as
-//! long as all writers since then are remembered.
+//! The writes that a node passes on for legacy peers count from 1, because they also go to mirrors, which have no
+//! horizons. A record keeps its first such writers for ever. The others first obtain the counter of the record: their
+//! request is valid as long as all writers since then are remembered.
 
 use std::ops::Range;
 
@@ -55,7 +55,7 @@ impl WriteId {
 pub(crate) struct Writers {
     /// The first writers of a record, followed by the latest, from the least recent on.
     last: SmallVec<[Execution; 1]>,
-    /// No forgotten write has a higher number. 0 if there is none, or an earlier release has dropped the floor.
+    /// No forgotten write has a higher number. 0 if there is none.
     floor: u64,
 }
 
@@ -130,7 +130,6 @@ impl Writers {
             _ if !id.is_dated() => self.lookup_by_counter(id),
             Some(_) => Lookup::New,
             None if id.number <= self.floor => Lookup::Below(self.floor),
-            None if id.after.is_some() || self.has_lost_floor() => self.lookup_by_counter(id),
             None => Lookup::New,
         }
     }
@@ -149,7 +148,7 @@ impl Writers {
         let oldest = WriteId::number_at(now).saturating_sub(IDLE);
         let is_idle = |last: &Execution| last.date().is_some_and(|number| number < oldest);
         // To an undated write, only a full list shows that writers were displaced recently.
-        if self.has_lost_floor() || self.is_full() && !is_idle(&self.last[Self::PERMANENT]) {
+        if self.is_full() && !is_idle(&self.last[Self::PERMANENT]) {
             return;
         }
         while let Some(index) = self.last.iter().position(is_idle) {
@@ -185,28 +184,24 @@ impl Writers {
 
     pub(crate) fn insert(&mut self, mut last: Execution) {
         let index = self.index_of(last.writer);
-        if self.has_lost_floor()
-            && let Some(number) = last.date()
-        {
-            // The displaced writes are earlier than these, unless clocks are wrong.
-            self.floor = self.final_floor().max(number);
-        }
         if !last.is_applied {
             last.applied_before = self.last.get(index).map_or(0, Execution::last_applied);
         }
         if index < self.last.len().min(Self::PERMANENT) {
             self.last[index] = last;
-            return;
+        } else {
+            if index < self.last.len() {
+                self.last.remove(index);
+            } else if index == Self::MAX {
+                self.forget(Self::PERMANENT);
+            }
+            self.last.reserve_exact(1);
+            self.last.push(last);
         }
-        if index < self.last.len() {
-            self.last.remove(index);
-        } else if index == Self::MAX {
-            self.forget(Self::PERMANENT);
-        } else if index + 1 == Self::MAX {
+        // An owner of 0.1.4 takes a full list without a floor for one that has lost it.
+        if self.is_full() {
             self.floor = self.floor.max(1);
         }
-        self.last.reserve_exact(1);
-        self.last.push(last);
     }
 
     /// Whether they can belong to a record with this counter. Otherwise no `after` would be enough.
@@ -257,10 +252,7 @@ impl Writers {
     }
 
     fn forget(&mut self, index: usize) {
-        let has_lost_floor = self.has_lost_floor();
-        if let Some(number) = self.last.remove(index).date()
-            && !has_lost_floor
-        {
+        if let Some(number) = self.last.remove(index).date() {
             self.floor = self.floor.max(number);
         }
     }
@@ -269,17 +261,12 @@ impl Writers {
         self.last.len() >= Self::MAX
     }
 
-    /// A list that this release has filled has a floor of at least 1.
-    fn has_lost_floor(&self) -> bool {
-        self.is_full() && self.floor == 0
-    }
-
     fn index_of(&self, writer: u64) -> usize {
         self.last.iter().position(|last| last.writer == writer).unwrap_or(self.last.len())
     }
 }
 
-/// The floor follows the fields of the first writer, where earlier releases ignore it.
+/// The floor follows the fields of the first writer.
 impl Wire for Writers {
     fn write(&self, writer: &mut MessageWriter) {
         writer.array(self.last.len(), |writer| {
@@ -303,7 +290,7 @@ impl Wire for Writers {
 
 wire_struct!(WriteId { writer, number, after });
 
-/// The last two fields are left out as far as they are 0. The first release lacks the two before them as well.
+/// The last two fields are left out as far as they are 0. Stored records of 0.1.0 lack the two before them as well.
 impl Execution {
     fn write(&self, writer: &mut MessageWriter, floor: u64) {
         let optional: &[u64] = match (self.applied_before, floor) {

@@ -21,7 +21,7 @@ impl Store {
     pub(crate) fn fill(&self, config: &ChordConfig, options: &ChordOptions) -> f64 {
         let Dead { records: free, bytes: free_bytes } = self.uncounted(options);
         // A limit that follows the disk does not bound the keys and small values in memory.
-        let max_own_bytes = config.max_records.saturating_mul(OWN_BYTES).max(config.max_bytes);
+        let max_own_bytes = config.max_records().saturating_mul(OWN_BYTES).max(config.max_bytes());
         let share = |used: usize, max: usize| if max == 0 { 2.0 } else { used as f64 / max as f64 };
         share(self.len() - free, self.max_records(config, options).min(MAX_RECORDS))
             .max(share(self.bytes() - free_bytes, self.max_bytes(config, options)))
@@ -77,7 +77,7 @@ impl Store {
 
     /// The records from which the store is full, if further ones have the average size.
     pub(crate) fn max_records(&self, config: &ChordConfig, options: &ChordOptions) -> usize {
-        let Some(memory) = options.record_memory else { return config.max_records };
+        let Some(memory) = options.record_memory else { return config.max_records() };
         let free = self.uncounted(options);
         let records = self.len() - free.records;
         let large = match (&self.disk, options.value_memory) {
@@ -86,7 +86,7 @@ impl Store {
             (None, None) => self.values.count() * AROUND_VALUE,
         };
         let content = self.own_bytes() - free.bytes + large;
-        config.max_records.min(memory / (AROUND_RECORD + content / records.max(1)))
+        config.max_records().min(memory / (AROUND_RECORD + content / records.max(1)))
     }
 
     /// Tombstones are soon purged, so only a flood of them counts.
@@ -101,14 +101,13 @@ impl Store {
     /// The bytes of keys and values from which the store is full.
     pub(crate) fn max_bytes(&self, config: &ChordConfig, options: &ChordOptions) -> usize {
         if let (None, Some(memory)) = (&self.disk, options.value_memory) {
-            return config.max_bytes.min(memory);
+            return config.max_bytes().min(memory);
         }
-        let follows_disk =
-            options.follows_disk && config.max_bytes == ChordConfig::default().max_bytes;
+        let follows_disk = options.follows_disk && config.max_bytes.is_none();
         match self.disk.as_ref().and_then(|disk| disk.room) {
             // Twice the limit then still fits, with a quarter on top for the file's overhead.
             Some(room) if follows_disk => (room / 5 * 2).try_into().unwrap_or(usize::MAX),
-            _ => config.max_bytes,
+            _ => config.max_bytes(),
         }
     }
 
@@ -166,7 +165,7 @@ mod tests {
     #[test]
     fn the_records_that_a_replica_has_need_no_further_room() {
         with_cx(|cx| {
-            let config = &ChordConfig { max_records: 10, ..cx.config.clone() };
+            let config = &ChordConfig { max_records: Some(10), ..cx.config.clone() };
             let room = store(8).room(&Cx { config, ..cx }, Range::WHOLE).unwrap();
             assert_eq!([19, 20].map(|keys| store(keys).fits(Range::WHOLE, room)), [true, false]);
         });

@@ -1,10 +1,12 @@
 //! The digest of a large value, which shows damage to its entry.
 //!
-//! It is 16 zero bytes and the XXH3-128 of the value. A value that was written in format 3 or 4 keeps its SHA-256.
+//! It is 16 zero bytes and the XXH3-128 of the value.
 //! A writer can construct values with equal XXH3, so equal digests alone never show that two writes have one value.
 
-use rs2p_wire::{RawValue, Sha256};
+use rs2p_wire::RawValue;
 use twox_hash::XxHash3_128;
+
+use super::migration;
 
 pub(super) type Digest = [u8; 32];
 
@@ -15,13 +17,19 @@ pub(super) fn of(value: &RawValue) -> Digest {
 }
 
 pub(super) fn fits(digest: &Digest, value: &RawValue) -> bool {
-    *digest == if digest.starts_with(&MARK) { of(value) } else { Sha256::digest(value.as_bytes()) }
+    if digest.starts_with(&MARK) {
+        *digest == of(value)
+    } else {
+        migration::has_digest_of_format_3(value, digest)
+    }
 }
 
 const MARK: [u8; 16] = [0; 16];
 
 #[cfg(test)]
 mod tests {
+    use rs2p_wire::Sha256;
+
     use super::*;
     use crate::space::UNLIMITED;
 

@@ -11,9 +11,8 @@
 //! Values come before the records that refer to them.
 //!
 //! A slot keeps its row. Format 4 adds the entry `horizons`, and the slots of withheld records,
-//! whose table has the bit `0x80`. Formats 1 and 2 have one whole record for each slot, as does a
-//! `Storage` of a node that keeps all values in memory. Their migration holds each value in memory
-//! twice.
+//! whose table has the bit `0x80`. The [migration](super::migration) of whole records into rows holds each
+//! value in memory twice.
 //!
 //! Floors of writers, and the count of changes of the replicas, are optional fields at the end of
 //! their arrays in format 4, which a reader that does not know them skips.
@@ -28,7 +27,6 @@ use rs2p_wire::{Frame, IdEncoding, MainFlag, Message, MessageWriter, RawValue};
 
 use super::digest::{self, Digest};
 use super::held::Held;
-use super::migration::read_format_1;
 use crate::space::{Record, Slot, UNLIMITED, Wire};
 
 /// The name of the entry with the replica groups.
@@ -66,11 +64,9 @@ pub(super) enum Decoded<'a> {
         record: Record,
         value: Option<u64>,
     },
-    /// `is_current`: it is not of format 1.
     Whole {
         slot: Slot,
         record: Record,
-        is_current: bool,
     },
 }
 
@@ -89,10 +85,7 @@ impl<'a> Decoded<'a> {
             let is_valid = value.is_none() || !record.is_tombstone();
             return is_valid.then_some(Self::Row { row, slot, record, value });
         }
-        let current = Slot::from_bytes(name).and_then(|slot| Some((slot, decode(entry)?)));
-        let is_current = current.is_some();
-        let (slot, record) = current.or_else(|| read_format_1(name, entry))?;
-        Some(Self::Whole { slot, record, is_current })
+        Some(Self::Whole { slot: Slot::from_bytes(name)?, record: decode(entry)? })
     }
 }
 

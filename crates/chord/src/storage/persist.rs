@@ -12,6 +12,7 @@ use thiserror::Error;
 
 use super::format::{self, Decoded};
 use super::held::Held;
+use super::migration;
 use super::store::Store;
 use crate::context::Cx;
 use crate::event::ChordEvent;
@@ -92,8 +93,9 @@ impl Record {
     #[must_use]
     pub fn from_stored(name: &[u8], bytes: &[u8]) -> Option<(Slot, Self)> {
         match Decoded::new(name, bytes)? {
-            Decoded::Whole { slot, record, is_current: true }
-            | Decoded::Row { slot, record, value: None, .. } => Some((slot, record)),
+            Decoded::Whole { slot, record } | Decoded::Row { slot, record, value: None, .. } => {
+                Some((slot, record))
+            }
             _ => None,
         }
     }
@@ -103,7 +105,7 @@ impl Record {
     #[must_use]
     pub fn stored_version(name: &[u8], bytes: &[u8]) -> Option<(Slot, Bytes, Version)> {
         match Decoded::new(name, bytes)? {
-            Decoded::Whole { slot, record, .. } | Decoded::Row { slot, record, .. } => {
+            Decoded::Whole { slot, record } | Decoded::Row { slot, record, .. } => {
                 Some((slot, record.key?, record.version))
             }
             Decoded::State(_) | Decoded::Value { .. } => None,
@@ -212,7 +214,12 @@ impl Store {
         let is_paged = self.disk.is_some();
         let horizons: Option<HorizonList> = find_state(entries, format::HORIZONS)?;
         let (mut decoded, mut values) = (Vec::new(), BTreeMap::new());
+        let mut converted = Vec::new();
         for (name, entry) in entries {
+            if let Some((slot, record)) = migration::read_format_1(name, entry) {
+                converted.push((name, slot, record));
+                continue;
+            }
             let corrupt = || RestoreError { name: name.clone() };
             let content = Decoded::new(name, entry).ok_or_else(corrupt)?;
             if let Decoded::Value { id, digest, bytes } = content {
@@ -263,13 +270,17 @@ impl Store {
                     self.insert(slot, None, record);
                     unsaved.replace(name, slot);
                 }
-                Decoded::Whole { slot, record, is_current } => {
+                Decoded::Whole { slot, record } => {
                     self.insert(slot, None, record);
-                    if is_paged || !is_current {
+                    if is_paged {
                         unsaved.replace(name, slot);
                     }
                 }
             }
+        }
+        for (name, slot, record) in converted {
+            self.insert(slot, None, record);
+            unsaved.replace(name, slot);
         }
         for (slot, record) in migrated {
             self.insert(slot, None, record);
@@ -415,7 +426,7 @@ impl Store {
         let head = self.head();
         let Some(disk) = &mut self.disk else { return };
         let mut cache = self.values.cache();
-        cache.trim(cx.options.cache_bytes);
+        cache.trim(cx.options.cache_bytes());
         let (head_before, wanted_before) =
             mem::replace(&mut disk.signalled, (head, cache.wanted()));
         if is_unsaved && head > head_before {

@@ -8,6 +8,7 @@ use rs2p_store::{Omitted, Salvage};
 use rs2p_wire::{RawValue, Value};
 
 use super::format::{self, Decoded};
+use super::migration;
 use crate::space::{Expiry, Horizons, Range, Rank, Record, Slot, Stamp, Table, Wire};
 
 /// Passes on each key with the value and the expiry of its highest record in the stores of a ring, and whether that is
@@ -116,8 +117,7 @@ impl Found {
         }
         for name in store.keys().filter(|name| format::value_id(name).is_none()) {
             let entries = store.values(name);
-            let decoded: Vec<_> =
-                entries.iter().filter_map(|entry| Decoded::new(name, entry)).collect();
+            let decoded: Vec<_> = entries.iter().filter_map(|entry| decode(name, entry)).collect();
             if decoded.is_empty() {
                 self.unreadable += 1;
             }
@@ -131,7 +131,7 @@ impl Found {
     fn add(&mut self, index: usize, source: &mut Source, entry: Decoded<'_>, is_confirmed: bool) {
         let (slot, record, large) = match entry {
             Decoded::Row { slot, record, value, .. } => (slot, record, value),
-            Decoded::Whole { slot, record, .. } => (slot, record, None),
+            Decoded::Whole { slot, record } => (slot, record, None),
             Decoded::State(_) | Decoded::Value { .. } => return,
         };
         if let Some(id) = large
@@ -160,6 +160,13 @@ impl Found {
         if self.highest.get(&key).is_none_or(is_earlier) {
             self.highest.insert(key, new);
         }
+    }
+}
+
+fn decode<'a>(name: &[u8], entry: &'a [u8]) -> Option<Decoded<'a>> {
+    match migration::read_format_1(name, entry) {
+        Some((slot, record)) => Some(Decoded::Whole { slot, record }),
+        None => Decoded::new(name, entry),
     }
 }
 

@@ -138,7 +138,7 @@ impl Subscription {
                 self.needs_review = true;
             }
         }
-        let limit = cx.config.max_keys;
+        let limit = cx.config.max_keys();
         if self.reporter.keys() > limit {
             self.end(cx, format!("there are more than {limit} keys to follow"));
         } else if self.parts.len() > MAX_PARTS {

@@ -92,7 +92,7 @@ pub(crate) fn hello(chord: &Chord, stores: bool) -> Value {
     let id = ring.id.map_or(1, |id| u64::from_str_radix(&id.to_string(), 16).unwrap());
     let ring =
         list![id, ring.partition == rs2p_chord::Partition::Consistency, ring.replicas as u64];
-    list![6, list![ring, list![if stores { 2 } else { 0 }], false, NIL], false]
+    list![6, list![ring, list![if stores { 2 } else { 0 }], false, NIL, false], false]
 }
 
 /// Peers that connect from now on announce what rs2p 0.1.3 does.

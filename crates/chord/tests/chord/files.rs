@@ -8,7 +8,7 @@ use rs2p_mesh::{Changeset, Context, Durability, Durable, MeshSocket, Protocol, R
 
 fn uncached() -> ChordOptions {
     let mut options = ChordOptions::default();
-    options.cache_bytes = 0;
+    options.cache_bytes = Some(0);
     options
 }
 
@@ -42,7 +42,7 @@ async fn values_are_read_from_the_file_and_from_its_backup() {
     let (path, copy) = (directory.path().join("store"), directory.path().join("copy"));
     let node = filled(&path).await;
     expect_all(&node).await;
-    assert_ne!(node.status().unwrap().max_bytes, ChordConfig::default().max_bytes);
+    assert_ne!(node.status().unwrap().max_bytes, 512 << 20);
     let chord = node.mesh().protocol::<Chord>().unwrap();
     let held = |chord: &Chord| Some(chord.record(Table::HOME, [3])?.value.as_ref()?.to_value());
     assert!(chord.read(held).unwrap() == Some(value(3)));

@@ -63,15 +63,13 @@ fn any_writer_needs_one_request_and_a_displaced_one_is_declined_by_the_next_owne
 }
 
 #[test]
-fn a_full_record_of_an_earlier_release_needs_its_counter_once() {
+fn a_full_record_without_a_floor_takes_a_new_writer_at_once_and_gets_a_floor() {
     let (mut bench, client) = Bench::with_client(consistency());
     let now = number_now(&bench);
     let writers = Value::from_iter((1..=20).map(|writer| list![writer, 1, writer, true, 1, false]));
     bench.ask(client, offer("key", list![list![1, 20], "key", encoded(0), 0, writers]));
-    assert_eq!(bench.ask(client, set(21, now)), list![6, NIL, 20]);
-    let counted = list![2, home("key"), "key", list![21, now, 20], list![0, encoded(1)]];
-    assert_eq!(bench.ask(client, counted)[1], true.into());
-    assert_eq!(bench.ask(client, set(22, now + 1))[1], true.into());
+    assert_eq!(bench.ask(client, set(21, now))[1], true.into());
+    assert_eq!(bench.ask(client, list![5, home("key")])[1][4][0][7], 1.into());
 }
 
 #[test]
@@ -101,13 +99,18 @@ fn a_client_takes_a_higher_number_only_while_all_attempts_were_declined() {
 }
 
 #[test]
-fn a_write_that_may_have_been_executed_takes_no_later_counter_from_an_earlier_release() {
+fn a_write_that_may_have_been_executed_keeps_its_number_when_an_owner_asks_for_the_counter() {
     let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
-    bench.set("key", 1);
+    let write = bench.set("key", 1);
     for answer in [list![3], list![6, NIL, 7]] {
         let attempt = bench.requests(owner, 2).remove(0);
         bench.reply(owner, &attempt, answer);
         bench.run_for(SECOND / 10);
     }
-    assert_eq!(bench.requests(owner, 2)[0][2][3][2], 0.into());
+    let attempt = bench.requests(owner, 2).remove(0);
+    assert_eq!(attempt[2][3][2], 7.into());
+    let number = attempt[2][3][1].clone();
+    bench.reply(owner, &attempt, list![6, number.clone(), number]);
+    let error = bench.write_of(write).unwrap().unwrap_err();
+    assert!(matches!(error, WriteError::NotAcknowledged { reason: Unavailable::Forgotten, .. }));
 }

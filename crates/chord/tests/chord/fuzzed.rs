@@ -76,11 +76,11 @@ impl Run {
                 Partition::Consistency
             },
             tombstone_age: Duration::from_secs(10),
-            max_records: RECORDS,
-            max_bytes: BYTES,
+            max_records: Some(RECORDS),
+            max_bytes: Some(BYTES),
             max_key: LARGEST,
             max_value: LARGEST,
-            max_keys: 12,
+            max_keys: Some(12),
             max_operations: OPERATIONS,
             ..ChordConfig::default()
         });

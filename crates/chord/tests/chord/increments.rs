@@ -142,49 +142,24 @@ fn an_unknown_operation_is_answered_as_unsupported() {
 }
 
 #[test]
-fn a_refusal_is_definite_only_if_no_other_attempt_has_left_the_node() {
-    for is_repeated in [false, true] {
-        let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
-        let increment = begin(&mut bench, 1, WriteOptions::new());
-        let member = bench.join_as(id(101), Kind::Rs2p);
-        bench.stores(member, true);
-        bench.run_for(SECOND / 10);
-        let attempt = bench.requests(member, 2).remove(0);
-        if is_repeated {
-            bench.reply(member, &attempt, list![3]);
-            bench.run_for(SECOND / 10);
-        }
-        bench.reply(member, &attempt, list![38]);
-        let error = bench.write_of(increment).unwrap().unwrap_err();
-        if is_repeated {
-            assert!(matches!(
-                error,
-                WriteError::NotAcknowledged { reason: Unavailable::Unsupported, .. }
-            ));
-        } else {
-            assert_eq!((error.retry(), error), (Retry::Never, WriteError::Unsupported));
-        }
-    }
-}
-
-#[test]
-fn an_increment_that_has_never_left_its_node_is_safe_to_repeat() {
+fn a_write_that_has_never_left_its_node_is_safe_to_repeat() {
     let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
     let increments = [1, 2].map(|amount| begin(&mut bench, amount, WriteOptions::new()));
+    let sets = [1, 2].map(|value| bench.set("other", value));
     bench.run_for(2 * ChordConfig::default().timeout);
-    for increment in increments {
-        let error = bench.write_of(increment).unwrap().unwrap_err();
+    for write in increments.into_iter().chain(sets) {
+        let error = bench.write_of(write).unwrap().unwrap_err();
         let expected = WriteError::NotSent { reason: Unavailable::NoRoute };
         assert_eq!((error.retry(), error), (Retry::Safe, expected));
     }
 }
 
 #[test]
-fn a_write_that_every_release_knows_is_repeated_after_a_refusal() {
+fn a_write_that_a_peer_calls_unsupported_is_repeated() {
     let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
     let member = bench.join_as(id(101), Kind::Rs2p);
     bench.stores(member, true);
-    let write = bench.set("key", 1);
+    let write = begin(&mut bench, 1, WriteOptions::new());
     let attempt = bench.requests(member, 2).remove(0);
     bench.reply(member, &attempt, list![38]);
     bench.run_for(SECOND / 10);

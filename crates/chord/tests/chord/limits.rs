@@ -80,7 +80,7 @@ fn a_large_value_in_a_reply_is_not_decoded() {
 #[test]
 fn a_full_ring_reports_a_key_as_absent_after_a_series_of_swaps() {
     let [_, without_mirrors] = crate::chord::network::both_modes();
-    let mut net = Net::settled(1, 1, &ChordConfig { max_records: 20, ..without_mirrors });
+    let mut net = Net::settled(1, 1, &ChordConfig { max_records: Some(20), ..without_mirrors });
     let (node, other) = (net.ring()[0], Value::from(99));
     net.write_all(node, 20, 0);
     assert_eq!(net.set(node, "new", 1), Err(Refusal::Full.into()));
@@ -97,8 +97,8 @@ fn a_full_majority_stops_new_keys_until_deletions_make_room() {
     let [_, without_mirrors] = crate::chord::network::both_modes();
     let roomy = ChordConfig { tombstone_age: 20 * SECOND, ..without_mirrors };
     for small in [
-        ChordConfig { max_records: 10, ..roomy.clone() },
-        ChordConfig { max_bytes: 60, ..roomy.clone() },
+        ChordConfig { max_records: Some(10), ..roomy.clone() },
+        ChordConfig { max_bytes: Some(60), ..roomy.clone() },
     ] {
         let mut net = Net::settled(1, 1, &roomy);
         let writer = net.ring()[0];
@@ -125,7 +125,7 @@ fn a_full_majority_stops_new_keys_until_deletions_make_room() {
 fn an_owner_fills_a_replica_to_twice_its_limit_at_most() {
     // Tombstones have a limit of their own.
     for (value, expected) in [(encoded(1), (20, 20)), (NIL, (40, 0))] {
-        let mut bench = Bench::new(ChordConfig { max_records: 10, ..ChordConfig::default() });
+        let mut bench = Bench::new(ChordConfig { max_records: Some(10), ..ChordConfig::default() });
         let owner = bench.client(101);
         bench.stores(owner, true);
         bench.send(owner, REPLICA, list![2, 1, binary(id(100)), 9]);
@@ -249,7 +249,7 @@ fn extreme_options_neither_spin_nor_overflow() {
             tombstone_age: span,
             replicas: count,
             successors: count,
-            max_records: count,
+            max_records: Some(count),
             ..ChordConfig::default()
         });
         bench.call(|chord, cx| chord.del(cx, "key")).unwrap();

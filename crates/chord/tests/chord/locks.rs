@@ -345,7 +345,7 @@ fn a_member_that_is_cut_off_neither_confirms_a_token_nor_calls_it_lost() {
 }
 
 #[test]
-fn an_owner_of_an_earlier_release_gets_a_read_and_a_step_with_the_holders_ticket() {
+fn a_renewal_by_token_reads_the_record_and_uses_the_holders_ticket() {
     // The lock has changed hands between the two, or not.
     for (answer, is_held) in [(list![0, 77], true), (list![0, 78], false), (list![2], false)] {
         let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
@@ -366,29 +366,20 @@ fn an_owner_of_an_earlier_release_gets_a_read_and_a_step_with_the_holders_ticket
 }
 
 #[test]
-fn a_release_by_token_reads_the_ticket_only_if_the_owner_declines_the_token() {
-    for is_known in [true, false] {
+fn a_release_by_token_takes_one_request() {
+    for (answer, expected) in [(list![0, 77], LockState::Ended), (list![2], LockState::Lost)] {
         let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
         let owner = bench.join_as(id(101), Kind::Rs2p);
         bench.stores(owner, true);
         let request = bench.call(|chord, cx| chord.release_lock(cx, "job", 77)).unwrap();
         let release = bench.requests(owner, 15).remove(0);
         assert_eq!([&release[2][4], &release[2][5]], [&list![2], &77.into()]);
-        if is_known {
-            bench.reply(owner, &release, list![18, list![0, 77]]);
-        } else {
-            bench.reply(owner, &release, list![18, list![2]]);
-            let read = bench.requests(owner, 1).remove(0);
-            bench.reply(owner, &read, list![16, encoded(list![5, 6, 77, 10_000]), u64::MAX]);
-            let step = bench.requests(owner, 15).remove(0);
-            assert_eq!([&step[2][3], &step[2][4]], [&list![5, 6], &list![2]]);
-            bench.reply(owner, &step, list![18, list![2]]);
-        }
+        bench.reply(owner, &release, list![18, answer]);
         let ended = bench.take_events().into_iter().find_map(|event| match event {
             ChordEvent::LockChanged { request, state } => Some((request, state)),
             _ => None,
         });
-        assert_eq!(ended, Some((request, LockState::Ended)));
+        assert_eq!(ended, Some((request, expected)));
     }
 }
 

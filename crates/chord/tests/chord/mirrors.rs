@@ -316,7 +316,7 @@ fn a_refused_mirror_arrives_although_its_home_has_moved_meanwhile() {
     };
     let mut net = Net::new(1);
     // It owns all points but those next to the home.
-    let full = net.join_as(&ChordConfig { max_bytes: 400, ..config.clone() }, near_home(1));
+    let full = net.join_as(&ChordConfig { max_bytes: Some(400), ..config.clone() }, near_home(1));
     let former = net.join_as(&config, near_home(-2));
     net.wait_for_ring();
     net.run_for(10 * SECOND);

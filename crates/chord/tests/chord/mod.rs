@@ -32,7 +32,6 @@ mod paged;
 mod partitions;
 mod placement;
 mod rehearsals;
-mod releases;
 mod renewals;
 mod repeats;
 mod replacements;

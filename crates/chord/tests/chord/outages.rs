@@ -326,7 +326,7 @@ fn a_disk_that_has_failed_counts_again_only_when_two_writes_in_a_row_would_be_in
 #[test]
 fn an_owner_with_a_slow_disk_refuses_no_write_when_it_reaches_twice_its_limit() {
     let (mut net, ring, config) = ring(3, 3);
-    restart(&mut net, ring[0], &ChordConfig { max_records: 30, ..config });
+    restart(&mut net, ring[0], &ChordConfig { max_records: Some(30), ..config });
     net.run_for(10 * SECOND);
     let range = net.chord(ring[0]).lease().unwrap().range;
     let is_owned = |key: &String| range.contains(Table::HOME.position(key.as_bytes()).point());

@@ -108,7 +108,7 @@ fn a_purge_takes_no_range_out_of_service_while_its_writes_are_slow() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn memory_follows_the_live_keys_after_ten_times_the_limit_of_short_lived_ones() {
     for config in both_modes() {
-        let mut net = Net::settled(3, 1, &ChordConfig { max_records: 200, ..config });
+        let mut net = Net::settled(3, 1, &ChordConfig { max_records: Some(200), ..config });
         let writer = net.ring()[0];
         for number in 0..2_000 {
             set_for(&mut net, writer, &format!("session {number}"), SECOND);

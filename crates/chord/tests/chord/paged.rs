@@ -16,7 +16,7 @@ use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 /// A ring whose members have no cache, so that each use of a value reads it.
 fn ring(nodes: usize, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
     let (mut net, mut options) = (Net::new(7), ChordOptions::default());
-    options.cache_bytes = 0;
+    options.cache_bytes = Some(0);
     net.paged = Some(options);
     for _ in 0..nodes {
         net.join(config);
@@ -311,7 +311,8 @@ fn writes_wait_while_much_is_unsaved_and_are_refused_if_the_disk_fails() {
 
 #[test]
 fn the_limit_follows_the_room_on_the_disk_unless_it_is_set() {
-    for (max_bytes, expected) in [(ChordConfig::default().max_bytes, 4_000), (9_000, 9_000)] {
+    for (max_bytes, expected) in [(None, 4_000), (Some(9_000), 9_000), (Some(512 << 20), 512 << 20)]
+    {
         let (mut net, members) = ring(1, &ChordConfig { max_bytes, ..consistent() });
         let node = members[0];
         net.call(node, |chord, _| chord.set_disk_room(10_000)).unwrap();

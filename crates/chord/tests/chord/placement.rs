@@ -84,12 +84,12 @@ fn a_copy_stays_a_few_megabytes_ahead_of_a_slow_disk() {
 
 #[test]
 fn a_member_without_room_for_a_range_gets_no_copy_of_it_until_it_fits() {
-    let config = ChordConfig { max_records: 40, ..consistency() };
+    let config = ChordConfig { max_records: Some(40), ..consistency() };
     let (mut net, members) = ring(3, &config);
     // It owns almost nothing, but is the nearest candidate for the range of the first member.
     let mut id = [85; NodeId::BYTES];
     id[NodeId::BYTES - 1] = 0;
-    let small = ChordConfig { max_records: 2, ..config };
+    let small = ChordConfig { max_records: Some(2), ..config };
     let small = net.join_as(&small, Some(NodeId::from_bytes(id)));
     net.run_for(60 * SECOND);
     assert_eq!(net.chord(small).status().counts.transferred, 0);

@@ -46,7 +46,6 @@ impl Drill {
     ) -> NodeIndex {
         let mut options = ChordOptions::default();
         options.restored = is_copy;
-        options.joins_only_through_seeds = true;
         let mut chord = Chord::with_options(self.config.clone(), options);
         chord.restore(store.records().unwrap()).unwrap();
         let node = |address, seed| {

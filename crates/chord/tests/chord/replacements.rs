@@ -191,7 +191,7 @@ fn new_members_without_room_do_not_keep_the_only_replica_from_serving() {
         let only = members[0];
         net.write_all(only, 200, 0);
         for _ in 0..joiners {
-            net.join(&ChordConfig { max_records: 2, ..config.clone() });
+            net.join(&ChordConfig { max_records: Some(2), ..config.clone() });
         }
         net.run_for(10 * SECOND);
         assert!(net.unjoin(only) > 0);

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use rs2p_chord::{
-    Chord, ChordConfig, ChordNode, ChordOptions, Membership, MemoryStorage, NotServing, Partition,
-    ReadError, RingId, Storage as _, Unavailable,
+    Chord, ChordConfig, ChordNode, Membership, MemoryStorage, NotServing, Partition, ReadError,
+    RingId, Storage as _, Unavailable,
 };
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
@@ -114,11 +114,9 @@ fn a_member_without_seeds_and_disk_finds_its_ring_even_after_the_others_have_res
 
 /// An empty node that joins only through its seeds.
 fn guided(address: rs2p_base::Endpoint, seed: u64, seeds: &[u32]) -> ChordNode {
-    let mut options = ChordOptions::default();
-    options.joins_only_through_seeds = true;
     let mut init = init(address, seed, seeds);
     init.id = rs2p_base::NodeId::from_words([seed ^ 0x5555; 6]);
-    ChordNode::new(init, Chord::with_options(consistency(), options))
+    ChordNode::new(init, Chord::new(consistency()))
 }
 
 /// A ring of three with a key, whose last member is replaced by an empty node.

@@ -262,7 +262,7 @@ fn a_member_at_twice_its_limit_returns_when_the_keys_are_deleted() {
             net.run_for(SECOND);
             net.sim.crash(small, Crash::Host);
             let disk = net.disks[&small].saved.clone();
-            net.restart(small, &ChordConfig { max_records: 10, ..roomy }, &disk);
+            net.restart(small, &ChordConfig { max_records: Some(10), ..roomy }, &disk);
             net.run_for(10 * SECOND);
             net.write_all(writer, 80, 100);
             net.run_for(10 * SECOND);
@@ -284,7 +284,7 @@ fn one_full_replica_has_no_veto() {
     let [_, roomy] = both_modes();
     let mut net = Net::settled(2, 3, &roomy);
     let writer = net.ring()[0];
-    let small = net.join(&ChordConfig { max_records: 10, ..roomy });
+    let small = net.join(&ChordConfig { max_records: Some(10), ..roomy });
     net.run_for(10 * SECOND);
     net.write_all(writer, 15, 0);
     net.run_for(SECOND);

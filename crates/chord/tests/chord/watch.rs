@@ -325,7 +325,7 @@ fn a_watch_reports_an_owner_without_a_majority_and_none_of_its_writes() {
 
 #[test]
 fn a_subscription_with_too_many_keys_ends_and_reports_that() {
-    let mut net = Net::settled(2, 7, &ChordConfig { max_keys: 10, ..ChordConfig::default() });
+    let mut net = Net::settled(2, 7, &ChordConfig { max_keys: Some(10), ..ChordConfig::default() });
     let node = net.ring()[0];
     let [all, some] = ["", "key 1"].map(|prefix| Reader::new(&mut net, node, prefix));
     let _keys = net.call(node, Chord::subscribe_keys);

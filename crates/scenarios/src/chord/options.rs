@@ -76,8 +76,7 @@ impl Options {
         ChordConfig {
             partition,
             replicas: count("options.replicas", self.replicas).unwrap_or(usual.replicas),
-            max_records: count("options.room", self.room)
-                .map_or(usual.max_records, |keys| keys * positions),
+            max_records: count("options.room", self.room).map(|keys| keys * positions),
             successors: self.successors.unwrap_or(usual.successors),
             shortcuts: self.shortcuts.unwrap_or(usual.shortcuts),
             timeout: draw("timeout", self.timeout, usual.timeout),

@@ -108,7 +108,8 @@ impl ChordLayer {
     fn has_no_room(&self, now: Duration) -> bool {
         let positions =
             if self.config.partition == Partition::Availability { Table::ALL.len() } else { 1 };
-        (self.operations.truth.live_keys(now) + LOCKS) * positions >= self.config.max_records
+        let records = (self.operations.truth.live_keys(now) + LOCKS) * positions;
+        self.config.max_records.is_some_and(|limit| records >= limit)
     }
 
     /// From a forced claim on, a range can have two owners.

@@ -46,7 +46,7 @@ impl ChordLayer {
             return Node::old(MeshNode::new(mesh_init, Old::default()));
         }
         let (config, mut options) = self.options.of_node(self.seed, node);
-        options.cache_bytes = CACHE_BYTES;
+        options.cache_bytes = Some(CACHE_BYTES);
         let is_restored = self.disks.is_restored(node, lives, &saved);
         options.restored = self.declares_restores && is_restored;
         if is_restored && self.has_forced && self.operations.truth.had_wrong_clock {

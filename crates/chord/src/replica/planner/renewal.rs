@@ -15,15 +15,13 @@ use crate::space::Contact;
 pub(in crate::replica) fn plan_renewal(claim: &mut Claim, owner: &Owner) -> bool {
     let (range, all) = (claim.range(), claim.proposer.reports());
     let parts = all.parts(range);
-    // A voter overlooks a new member within the range only for the owner that it knows, and 0.1.3 never does.
+    // A voter overlooks a new member within the range only for the owner that it knows.
     let would_grant = |id: NodeId| {
         let knows_owner = parts.iter().all(|part| {
             all.promises_at(part.range.from)
                 .any(|(of, promise)| of == id && promise.is_owned_by(range.from))
         });
-        all.get(id).is_some_and(|report| {
-            report.occupant.is_none() || report.current.is_some() && knows_owner
-        })
+        all.get(id).is_some_and(|report| report.occupant.is_none() || knows_owner)
     };
     let reports = all.without(|id| !owner.group.contains(id) || !would_grant(id));
     let is_unchanged =
@@ -31,17 +29,12 @@ pub(in crate::replica) fn plan_renewal(claim: &mut Claim, owner: &Owner) -> bool
     if !is_unchanged || reports.obtainable(range, Trust::Runs) != Some(range) {
         return false;
     }
-    let (voters, may_be_thin) = (Vec::from_iter(reports.senders()), reports.know_thin_groups());
+    let voters = Vec::from_iter(reports.senders());
     let replica = |last @ (contact, _): &(Contact, Incarnation)| {
         claim.proposer.replica(contact.id).unwrap_or_else(|| last.clone())
     };
     let replicas = owner.group.replicas.iter().map(replica).collect();
     claim.proposer.plan(range, replicas, &voters, Quorum::Of(Trust::Runs));
     claim.proceed(Terms::default());
-    let behind = Vec::from_iter(owner.behind());
-    if may_be_thin {
-        claim.proposer.allow_thin(&behind)
-    } else {
-        claim.proposer.leave_behind(&behind)
-    }
+    claim.proposer.allow_thin(&Vec::from_iter(owner.behind()))
 }

@@ -66,7 +66,7 @@ pub(in crate::replica) fn fetch_records(
         }
         count += 1;
     }
-    ReplicaMessage::Records { number, records, count, window: Some(MAX_REQUESTS as u64) }
+    ReplicaMessage::Records { number, records, count, window: MAX_REQUESTS as u64 }
 }
 
 const MAX_SCANNED: usize = 8_192;

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thin_line_and_an_earlier_release_get_one_request_at_a_time() {
+    fn a_thin_line_and_a_sender_without_room_get_one_request_at_a_time() {
         assert_eq!(requests(1, 450, 32), 1);
         assert_eq!(requests(1_300, 800, 32), 1);
         assert_eq!(requests(200, 1, 0), 1);

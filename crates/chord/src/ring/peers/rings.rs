@@ -85,10 +85,7 @@ impl Peers {
         for peer in self.peers.values_mut() {
             let is_foreign = peer.hello.is_some_and(|hello| {
                 let is_shunned = shuns_rings && hello.ring.id.is_some();
-                peer.is_outdated
-                    || !ours.admits(&hello.ring)
-                    || is_shunned
-                    || own.is_apart_from(&hello)
+                !ours.admits(&hello.ring) || is_shunned || own.is_apart_from(&hello)
             });
             self.has_changed |= mem::replace(&mut peer.is_foreign, is_foreign) != is_foreign;
         }

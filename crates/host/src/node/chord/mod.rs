@@ -84,8 +84,7 @@ impl ChordNode {
             ChordConfig { creates, replicas: options.replicas.into(), ..ChordConfig::default() };
         let mut chord_options = rs2p_chord::ChordOptions::default();
         chord_options.extra_seeds.clone_from(&mesh.connect);
-        chord_options.joins_only_through_seeds =
-            !no_join && !discovery.uses_lan && !discovery.uses_bootstrap;
+        chord_options.joins_later = !no_join;
         chord_options.awaits_init = options.await_init;
         chord_options.zone.clone_from(&options.capacity.zone);
         if let Some(delay) = options.capacity.replace_after {

@@ -204,7 +204,7 @@ impl ChordNode {
 
 fn state(problem: &NotServing) -> State {
     match problem {
-        NotServing::OtherRing(_) | NotServing::EarlierRelease { .. } => State::Refused,
+        NotServing::OtherRing(_) => State::Refused,
         NotServing::NoMajority { .. } | NotServing::Stalled => State::NoMajority,
         NotServing::Syncing => State::CatchingUp,
         NotServing::Unsaved => State::DiskFailing,
