@@ -93,7 +93,7 @@ fn a_guard_keeps_its_key_until_it_is_dropped_released_abandoned_or_replaced() {
 
         member.close().await.unwrap();
         let error = one.set_ephemeral("key", 1, MINUTE).await.unwrap_err();
-        assert!(matches!(error, ChordError::Write(WriteError::NotAcknowledged { .. })), "{error}");
+        assert!(matches!(error, ChordError::Write(WriteError::NotSent { .. })), "{error}");
     });
 }
 

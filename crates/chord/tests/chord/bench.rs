@@ -73,10 +73,15 @@ pub(crate) fn offer(key: &str, record: Value) -> Value {
     list![4, home(key), record]
 }
 
+/// The report of a voter that has no lease, and has forgotten nothing.
+pub(crate) fn report(head: u64, occupant: Value, promises: Value) -> Value {
+    list![1, head, occupant, promises, 0, false, false, 0, false, list![], list![], NIL]
+}
+
 /// The reply of a replica without records that agrees to everything.
 pub(crate) fn agreement(message: &Value) -> Option<Value> {
     let field = |index: usize| message[index].clone();
-    let report = list![1, 0, NIL, list![]];
+    let report = report(0, NIL, list![]);
     Some(match message[0].as_u64()? {
         0 => list![1, field(1), report],
         2 => list![3, field(1), report],

@@ -293,7 +293,8 @@ fn keys_are_unknown_until_any_of_their_stores_returns() {
         for result in [swap, delete(&mut net, left[0], "key 0")] {
             assert!(matches!(
                 result,
-                Err(WriteError::NotAcknowledged { reason: Unavailable::StoresAway, .. })
+                Err(WriteError::NotAcknowledged { reason: Unavailable::StoresAway, .. }
+                    | WriteError::NotSent { reason: Unavailable::StoresAway })
             ));
         }
         // Neither a restart nor a new member makes the ring forget it.

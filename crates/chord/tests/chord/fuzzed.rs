@@ -395,7 +395,20 @@ impl Step {
                 list![
                     kind,
                     number,
-                    list![1, head, occupant, promises, self.key, is_partial, has_left]
+                    list![
+                        1,
+                        head,
+                        occupant,
+                        promises,
+                        self.key,
+                        is_partial,
+                        has_left,
+                        0,
+                        false,
+                        list![],
+                        list![],
+                        NIL
+                    ]
                 ]
             }
             2 => list![2, number, end, epoch],
@@ -404,7 +417,9 @@ impl Step {
             5 if self.is_set(2) => list![14, number, u64::MAX, self.extra],
             5 => list![5, number, self.is_set(0)],
             6 => list![6, end, epoch],
-            7 => list![7, number, end, epoch, list![records, list![list![self.slot(), version]]]],
+            7 => {
+                list![7, number, end, epoch, list![records, list![list![self.slot(), version]], 0]]
+            }
             8 => list![8, number, epoch, list![self.key % 3, end, self.is_set(0), self.is_set(1)]],
             9 => list![
                 9,
@@ -417,7 +432,7 @@ impl Step {
                 list![10, number, list![list![self.slot(), list![NIL, version, 0]]], self.key, true]
             }
             11 => list![11, number, list![self.slot()]],
-            12 => list![12, number, records, 1],
+            12 => list![12, number, records, 1, 1],
             _ => list![
                 if self.is_set(1) { 23 } else { 13 },
                 list![list![u32::from(self.is_set(0)) << 31, u32::MAX, self.name().len()]]

@@ -5,7 +5,7 @@ use rs2p_wire::{Limits, SubFlag, Value};
 
 use crate::chord::bench::{
     Bench, Kind, NIL, REPLICA, REPLY, REQUEST, RING, binary, contact, encoded, home, id, list,
-    offer, record, route,
+    offer, record, report, route,
 };
 
 #[test]
@@ -38,15 +38,14 @@ fn malformed_messages_are_counted_and_change_nothing() {
             list![
                 1,
                 1,
-                list![
-                    1,
+                report(
                     0,
                     NIL,
                     list![list![
                         list![binary(id(1)), binary(id(1))],
                         list![u64::MAX, NIL, list![]]
                     ]]
-                ]
+                )
             ],
         ),
     ];
@@ -86,11 +85,11 @@ fn replies_without_a_request_change_nothing() {
         let found = list![0, list![contact(120), list![contact(120)]]];
         bench.reply(peer, &list![list![number]], found);
         for message in [
-            list![3, number, list![1, 9, contact(120), list![]]],
+            list![3, number, report(9, contact(120), list![])],
             list![5, number, true],
             list![8, number, lease.epoch, list![0, binary(id(120)), true, true]],
             list![8, number, lease.epoch - 1, list![1]],
-            list![12, number, list![list![home("key"), record("key", 1, 1, encoded(1))]], 1],
+            list![12, number, list![list![home("key"), record("key", 1, 1, encoded(1))]], 1, 1],
         ] {
             bench.send(peer, REPLICA, message);
         }

@@ -9,7 +9,8 @@ use rs2p_chord::{
 use rs2p_wire::Value;
 
 use crate::chord::bench::{
-    Bench, NIL, REPLICA, RING, binary, contact, encoded, home, id, list, offer, record, write,
+    Bench, NIL, REPLICA, RING, binary, contact, encoded, home, id, list, offer, record, report,
+    write,
 };
 use crate::chord::network::both_modes;
 
@@ -89,7 +90,7 @@ fn an_owner_hands_over_to_a_higher_epoch_and_then_stores_only_that_epoch() {
     assert_eq!(exchange(&mut bench, claimant, list![2, 2, end.clone(), 5])[0], 3.into());
     assert_eq!(bench.chord().lease().unwrap().range.to, id(101));
 
-    let batch = list![list![list![home("key"), record("key", 5, 1, encoded(1))]], list![]];
+    let batch = list![list![list![home("key"), record("key", 5, 1, encoded(1))]], list![], 0];
     let stored = list![0, end.clone(), true, false];
     for (from, epoch, ack) in [
         (claimant, 4, list![1]),
@@ -272,7 +273,7 @@ fn a_lone_owner_that_has_heard_of_a_later_group_needs_force_to_go_on_without_it(
     // The peer has forced a claim of its range, and fails in the middle of this node's claim of the rest.
     let (epoch, range) = (5_000, list![binary(id(200)), binary(id(100))]);
     let promise = list![epoch, list![epoch, list![list![contact(200), 1]]], list![]];
-    let report = list![1, 0, NIL, list![list![range, promise]]];
+    let report = report(0, NIL, list![list![range, promise]]);
     for _ in 0..20 {
         if bench.chord().lease().is_none() {
             break;

@@ -131,7 +131,7 @@ fn an_owner_fills_a_replica_to_twice_its_limit_at_most() {
         bench.send(owner, REPLICA, list![2, 1, binary(id(100)), 9]);
         for key in (0..40).map(|number| format!("key {number}")) {
             let records = list![list![home(&key), record(&key, 9, 1, value.clone())]];
-            bench.send(owner, REPLICA, list![7, 0, binary(id(100)), 9, list![records, list![]]]);
+            bench.send(owner, REPLICA, list![7, 0, binary(id(100)), 9, list![records, list![], 0]]);
         }
         assert_eq!((bench.chord().status().records, bench.counts().refused), expected);
     }
@@ -159,7 +159,7 @@ fn replies_that_wait_for_the_disk_are_limited() {
     let owner = bench.client(101);
     bench.stores(owner, true);
     bench.send(owner, REPLICA, list![2, 1, binary(id(100)), 9]);
-    let batch = list![list![list![home("key"), record("key", 9, 1, NIL)]], list![]];
+    let batch = list![list![list![home("key"), record("key", 9, 1, NIL)]], list![], 0];
     // The handover waits as well.
     for number in 1..16_384 + 5 {
         bench.send(owner, REPLICA, list![7, number, binary(id(100)), 9, batch.clone()]);
@@ -308,7 +308,7 @@ fn queued_writes_of_a_key_end_within_their_timeout() {
         assert_eq!(bench.chord().status().operations, 0);
         assert_eq!(bench.write_of(writes[4]).unwrap().is_ok(), acknowledges);
         let reason = if acknowledges { Unavailable::Queued } else { Unavailable::NoReply };
-        let error = WriteError::NotAcknowledged { after: 10 * SECOND, reason };
+        let error = WriteError::NotSent { reason };
         assert_eq!(bench.write_of(writes[499]), Some(Err(error)));
     }
 }

@@ -163,7 +163,7 @@ fn operations_report_that_no_member_is_reachable() {
     net.run_for(2 * SECOND);
     let (after, reason) = (config.timeout, Unavailable::NoRoute);
     assert_eq!(net.get(one, "key"), Err(ReadError::Unavailable { after, reason }));
-    assert_eq!(net.set(one, "key", 1), Err(WriteError::NotAcknowledged { after, reason }));
+    assert_eq!(net.set(one, "key", 1), Err(WriteError::NotSent { reason }));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use rs2p_base::CloseReason;
 use rs2p_chord::{ChordConfig, NotServing, Range, Table};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 
-use crate::chord::bench::{Bench, Kind, REPLICA, agreement, binary, contact, id, list};
+use crate::chord::bench::{Bench, Kind, REPLICA, agreement, binary, contact, id, list, report};
 use crate::chord::disks;
 use crate::chord::majorities::consistency;
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
@@ -156,7 +156,7 @@ fn an_owner_serves_the_part_of_a_member_that_only_others_reach_until_that_claims
     bench.stores(voters[1], false);
     for voter in voters {
         for pre_vote in bench.take(voter, REPLICA).into_iter().filter(|it| it[0] == 0.into()) {
-            let report = list![1, 0, contact(120), list![]];
+            let report = report(0, contact(120), list![]);
             bench.send(voter, REPLICA, list![1, pre_vote[1].clone(), report]);
         }
     }

@@ -310,9 +310,15 @@ fn writes_wait_while_much_is_unsaved_and_are_refused_if_the_disk_fails() {
 }
 
 #[test]
+fn a_limit_that_is_set_to_its_default_value_does_not_follow_the_disk() {
+    let (mut net, members) = ring(1, &ChordConfig { max_bytes: Some(512 << 20), ..consistent() });
+    net.call(members[0], |chord, _| chord.set_disk_room(10_000)).unwrap();
+    assert_eq!(net.chord(members[0]).status().max_bytes, 512 << 20);
+}
+
+#[test]
 fn the_limit_follows_the_room_on_the_disk_unless_it_is_set() {
-    for (max_bytes, expected) in [(None, 4_000), (Some(9_000), 9_000), (Some(512 << 20), 512 << 20)]
-    {
+    for (max_bytes, expected) in [(None, 4_000), (Some(9_000), 9_000)] {
         let (mut net, members) = ring(1, &ChordConfig { max_bytes, ..consistent() });
         let node = members[0];
         net.call(node, |chord, _| chord.set_disk_room(10_000)).unwrap();

@@ -9,7 +9,7 @@ use rs2p_chord::{
 use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
 use rs2p_wire::Value;
 
-use crate::chord::bench::{Bench, Kind, NIL, encoded, id, list, write};
+use crate::chord::bench::{Bench, NIL, id, list, write};
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 const TTL: Duration = Duration::from_secs(10);
@@ -126,27 +126,6 @@ fn a_late_copy_of_a_renewal_changes_no_later_value() {
     assert_eq!(bench.ask(client, renewal), first);
     bench.seconds(10);
     assert!(has_key(&mut bench));
-}
-
-#[test]
-fn a_node_without_expire_renews_a_known_value_by_replacing_it() {
-    let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
-    let owner = bench.join_as(id(101), Kind::Rs2p);
-    bench.stores(owner, true);
-    // This saves the checks of whether the key has a value.
-    bench.get("key");
-    let read = bench.requests(owner, 1).remove(0);
-    bench.reply(owner, &read, list![1, encoded(1)]);
-
-    for (is_applied, result) in [(true, Ok(None)), (false, Err(WriteError::Conflict))] {
-        let request = expire(&mut bench, Some(1), briefly());
-        let refused = bench.requests(owner, 2).remove(0);
-        bench.reply(owner, &refused, list![38]);
-        let [attempt] = &bench.requests(owner, 2)[..] else { panic!("one write") };
-        assert_eq!(attempt[2][4], list![5, encoded(1), encoded(1), 10_000, true]);
-        bench.reply(owner, attempt, list![5, is_applied, list![1, 2], 1, NIL]);
-        assert_eq!(bench.write_of(request), Some(result));
-    }
 }
 
 #[test]

@@ -81,7 +81,8 @@ fn offers_and_batches_replace_it_only_with_a_later_signed_value() {
     bench.stores(owner, true);
     bench.send(owner, REPLICA, list![2, 1, binary(id(100)), 9]);
     let mut replicate = |record: Value| {
-        let batch = list![list![list![home(&key), record]], list![list![home(&key), list![1, 1]]]];
+        let batch =
+            list![list![list![home(&key), record]], list![list![home(&key), list![1, 1]]], 0];
         bench.send(owner, REPLICA, list![7, 0, binary(id(100)), 9, batch]);
         stored(&bench, &key)
     };

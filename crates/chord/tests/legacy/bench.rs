@@ -263,6 +263,6 @@ pub(crate) fn notify(key: &str, is_deleted: bool) -> Vec<Value> {
 /// The hello of a client with the default settings.
 fn rs2p_hello() -> [Value; 2] {
     let ring = vec![Value::Nil, false.into(), 3.into()];
-    let hello = vec![ring.into(), Value::from_iter([0]), false.into(), Value::Nil];
+    let hello = vec![ring.into(), Value::from_iter([0]), false.into(), Value::Nil, false.into()];
     [0x2e.into(), vec![Value::from(6), hello.into(), false.into()].into()]
 }

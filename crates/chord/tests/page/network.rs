@@ -36,7 +36,7 @@ fn legacy_peer() -> Vec<Message> {
     let bob = ada.join_as(id(0x40), PeerKind::Rs2p);
     ada.whisper(bob, &[SubFlag::Handshake.into(), "0".into()]);
     let ring = vec![1.into(), false.into(), Value::from(3)];
-    let hello = vec![ring.into(), Value::from_iter([2]), false.into(), Value::Nil];
+    let hello = vec![ring.into(), Value::from_iter([2]), false.into(), Value::Nil, false.into()];
     ada.whisper(bob, &[0x2e.into(), vec![6.into(), hello.into(), Value::from(false)].into()]);
     let legacy = ada.join_as(id(0x80), PeerKind::Py2p);
     ada.whisper(legacy, &[SubFlag::Handshake.into(), "0".into()]);

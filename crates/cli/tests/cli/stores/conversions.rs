@@ -45,8 +45,7 @@ fn a_conversion_on_a_full_disk_loses_nothing_and_names_enough_room() {
         let before_unit = error.split_once(" MiB of free space").unwrap().0;
         let mebibytes: u64 = before_unit.rsplit(' ').next().unwrap().parse().unwrap();
         ballast.set_len(ballast.metadata().unwrap().len() - (mebibytes << 20)).unwrap();
-        start_and_stop(machine);
-        sample.assert_whole(&store);
+        convert(machine, &sample, &store);
         drop(ballast);
         run(Command::new("umount").arg(disk.path()));
     }
@@ -70,9 +69,8 @@ fn a_kill_during_a_conversion_loses_nothing() {
         assert!(has_hit, "{name}: no kill has met the conversion");
         sample.assert_whole(&store);
 
-        start_and_stop(machine);
+        convert(machine, &sample, &store);
         assert_eq!(fs::read_dir(&disk).unwrap().count(), 1, "{name}: no copy is left");
-        sample.assert_whole(&store);
     }
 }
 
@@ -118,7 +116,12 @@ fn kill_during_copy(machine: &Machine, store: &Path, copy: &Path) {
     node.kill();
 }
 
-fn start_and_stop(mut machine: Machine) {
+/// Lets the node convert its store, and checks the result.
+fn convert(mut machine: Machine, sample: &Sample, store: &Path) {
     machine.start();
     machine.stop();
+    // A `kad` node drops the sample's values of other nodes, which have expired.
+    if machine.args[0] != "kad" {
+        sample.assert_whole(store);
+    }
 }
