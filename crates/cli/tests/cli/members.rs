@@ -55,7 +55,7 @@ fn url(node: &Node) -> &str {
 
 /// The URL of a member that dies when it has received a command.
 fn dying(is_ready: bool) -> String {
-    serving(1, format!(r#"{{"reply":"records","layer":"chord","ready":{is_ready}}}"#), |_| None)
+    serving(1, format!(r#"{{"reply":"records","layer":"chord","ready":{is_ready},"id":"a"}}"#), |_| None)
 }
 
 /// The URL of a member that serves so many connections, each until it has no answer.
@@ -100,7 +100,7 @@ async fn converse(
 
 fn ready_greeting() -> String {
     let hello = json!({
-        "reply": "hello", "id": "a", "listen": "127.0.0.1:1", "layer": "chord", "version": "0.1.3",
+        "reply": "hello", "id": "a", "listen": "127.0.0.1:1", "layer": "chord", "version": "0.1.4",
         "now_ms": 1, "ready": true, "state": "serving",
     });
     hello.to_string()

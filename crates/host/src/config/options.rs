@@ -292,10 +292,6 @@ pub struct ChordOptions {
     #[arg(long, env = "RS2P_RESTORED", help_heading = "Ring")]
     pub(crate) restored: bool,
 
-    /// Has no effect
-    #[arg(long, env = "RS2P_NO_ANNOUNCE", hide = true)]
-    no_announce: bool,
-
     /// Create the ring at once if no reachable node has one. With availability, use it on one node if all
     /// have --connect. With consistency, use it only for the first start. It does not wait for --lan
     #[arg(long, env = "RS2P_CREATE", help_heading = "Ring")]
@@ -375,7 +371,6 @@ impl From<SeedOptions> for ChordOptions {
             no_join: false,
             restored: false,
             await_init: false,
-            no_announce: false,
             no_mirrors: false,
             create,
             partition,

@@ -128,7 +128,7 @@ impl<'a> File<'a> {
             && here != there
         {
             let [file, path, here, there] = [self.path, &path, &here, &there].map(Path::display);
-            super::outdated::warn(&format!(
+            crate::term::stdout::warn(&format!(
                 "{file}: `{path}` means {here}, and not {there}, which exists too: write an absolute path"
             ));
         }

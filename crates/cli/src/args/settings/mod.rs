@@ -6,7 +6,6 @@
 //! clap falls back to, so every value is checked by the same parser, wherever it comes from.
 
 mod file;
-mod outdated;
 mod protection;
 #[cfg(test)]
 mod tests;
