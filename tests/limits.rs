@@ -13,10 +13,10 @@ fn the_manual_has_the_default_limits_of_data() {
     assert_row("key", &[size(sync.max_key), size(ring.max_key)]);
     assert_row("encoded value", &[sync.max_value, ring.max_value, MAX_VALUE].map(size));
     let ring = Chord::new(ring).status();
-    let records = [sync.max_keys, ring.max_records, kad.max_values];
+    let records = [sync.key_limit(), ring.max_records, kad.max_values];
     assert_row("records", &records.map(|count| count.to_string()));
     let capacity = usize::try_from(kad.capacity).unwrap();
-    assert_row("bytes", &[sync.max_bytes, ring.max_bytes, capacity].map(size));
+    assert_row("bytes", &[sync.byte_limit(), ring.max_bytes, capacity].map(size));
 }
 
 #[test]

@@ -118,9 +118,9 @@ impl SyncBuilder {
 
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
     fn bind(mut self) -> Pin<Box<dyn Future<Output = Result<SyncSocket, SyncStartError>> + Send>> {
+        self.sync.max_keys = self.max_keys.or(self.sync.max_keys);
+        self.sync.max_bytes = self.max_bytes.or(self.sync.max_bytes);
         self.sync = self.sync.fit_memory();
-        self.sync.max_keys = self.max_keys.unwrap_or(self.sync.max_keys);
-        self.sync.max_bytes = self.max_bytes.unwrap_or(self.sync.max_bytes);
         self.sync.leasing = self.leasing.unwrap_or(self.sync.leasing);
         self.sync.lease = self.lease.unwrap_or(self.sync.lease);
         Box::pin(async move {

@@ -197,8 +197,8 @@ impl Comparisons {
             progress,
             rejection: exchange.history.rejection(),
             withheld: store.withheld.announced(),
-            max_keys: store.config.max_keys as u64,
-            max_bytes: store.config.max_bytes as u64,
+            max_keys: store.config.key_limit() as u64,
+            max_bytes: store.config.byte_limit() as u64,
             horizon,
         };
         let state = State {

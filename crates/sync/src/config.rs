@@ -51,23 +51,23 @@ pub struct SyncConfig {
     /// Bytes of the deletions to remember. Values that have expired are remembered within limits of their own, which
     /// are equal. Default 16 MiB.
     pub max_tombstone_bytes: usize,
-    /// Keys at most, without deleted ones. Default 1,000,000; on Linux, a socket or a `Node` lowers that to one for
-    /// each 2 KiB of memory.
-    pub max_keys: usize,
+    /// Keys at most, without deleted ones. The default, `None`, is 1,000,000; on Linux, a socket or a `Node` lowers
+    /// that to one for each 2 KiB of memory.
+    pub max_keys: Option<usize>,
     /// The longest key in bytes. Default 1,024.
     pub max_key: usize,
     /// The largest value in bytes, as MessagePack. It also has to fit into a frame, with 512 bytes to spare:
     /// see [`Limits::frame`](rs2p_wire::Limits). Default 1 MiB.
     pub max_value: usize,
-    /// Bytes of all keys and values together, as MessagePack. Default 256 MiB; on Linux, a socket or a `Node`
-    /// lowers that to an eighth of the memory.
+    /// Bytes of all keys and values together, as MessagePack. The default, `None`, is 256 MiB; on Linux, a socket or a
+    /// `Node` lowers that to an eighth of the memory.
     ///
     /// A node with a store also counts 128 bytes per key for its own writes, or 224 with signatures, beyond a
     /// 32nd of the limit. The limit then bounds its file within a quarter.
     ///
     /// Writes that come from a peer whose limits are no higher may take the dictionary to twice this, and twice
     /// [`max_keys`](Self::max_keys): two nodes can each fill it before they learn of each other's writes.
-    pub max_bytes: usize,
+    pub max_bytes: Option<usize>,
     /// How often the node compares its replica with a random peer. It also does so when it connects. Legacy
     /// peers cannot compare. Default 60 s.
     pub compare: Duration,
@@ -77,7 +77,19 @@ impl SyncConfig {
     /// The longest lease that other nodes respect: one day.
     pub const LONGEST_LEASE: Duration = Duration::from_secs(stamp::LONGEST_LEASE as u64);
 
-    /// Lowers the limits that have their default to what fits into the machine's memory.
+    /// The limit that [`max_keys`](Self::max_keys) stands for.
+    #[must_use]
+    pub fn key_limit(&self) -> usize {
+        self.max_keys.unwrap_or(MAX_KEYS)
+    }
+
+    /// The limit that [`max_bytes`](Self::max_bytes) stands for.
+    #[must_use]
+    pub fn byte_limit(&self) -> usize {
+        self.max_bytes.unwrap_or(MAX_BYTES)
+    }
+
+    /// Sets the limits that are `None` to what fits into the machine's memory.
     #[cfg(feature = "plain")]
     #[doc(hidden)]
     #[must_use]
@@ -85,13 +97,8 @@ impl SyncConfig {
         let Some(memory) = rs2p_base::net::machine_memory() else { return self };
         // Machines of one size report slightly different amounts, and should have equal limits.
         let memory = memory.checked_next_multiple_of(32 << 20).unwrap_or(memory);
-        let default = Self::default();
-        if self.max_keys == default.max_keys {
-            self.max_keys = self.max_keys.min(memory / 2_048);
-        }
-        if self.max_bytes == default.max_bytes {
-            self.max_bytes = self.max_bytes.min(memory / 8);
-        }
+        self.max_keys.get_or_insert(MAX_KEYS.min(memory / 2_048));
+        self.max_bytes.get_or_insert(MAX_BYTES.min(memory / 8));
         self
     }
 }
@@ -104,11 +111,14 @@ impl Default for SyncConfig {
             max_ahead: Duration::from_secs(60),
             max_tombstones: 100_000,
             max_tombstone_bytes: 16 << 20,
-            max_keys: 1_000_000,
+            max_keys: None,
             max_key: 1_024,
             max_value: 1 << 20,
-            max_bytes: 256 << 20,
+            max_bytes: None,
             compare: Duration::from_secs(60),
         }
     }
 }
+
+const MAX_KEYS: usize = 1_000_000;
+const MAX_BYTES: usize = 256 << 20;

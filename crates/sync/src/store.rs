@@ -167,7 +167,7 @@ impl Store {
     /// A peer has announced its limits.
     pub(crate) fn on_limits_of(&mut self, peer: NodeId, keys: u64, bytes: u64) {
         if let Some(source) = self.sources.get(&peer) {
-            let SyncConfig { max_keys, max_bytes, .. } = self.config;
+            let (max_keys, max_bytes) = (self.config.key_limit(), self.config.byte_limit());
             self.peer_limits.insert(*source, keys <= max_keys as u64 && bytes <= max_bytes as u64);
         }
     }

@@ -18,7 +18,6 @@ pub struct ProtocolVersion {
     version: u8,
     oldest: u8,
     is_setting: bool,
-    unannounced: fn(&Handshake) -> Option<u8>,
 }
 
 impl ProtocolVersion {
@@ -29,28 +28,20 @@ impl ProtocolVersion {
     /// Creates the range that contains only this version of the named protocol.
     #[must_use]
     pub const fn new(name: &'static str, version: u8) -> Self {
-        Self { name, version, oldest: version, is_setting: false, unannounced: |_| Some(1) }
+        Self { name, version, oldest: version, is_setting: false }
     }
 
     /// A switch that has to be equal on all nodes that announce it, as version 0 or 1.
     #[doc(hidden)]
     #[must_use]
     pub const fn setting(name: &'static str, is_on: bool) -> Self {
-        Self { is_setting: true, ..Self::new(name, is_on as u8).if_unannounced(|_| None) }
+        Self { is_setting: true, ..Self::new(name, is_on as u8) }
     }
 
     /// Extends the range down to version `oldest`.
     #[must_use]
     pub const fn since(mut self, oldest: u8) -> Self {
         self.oldest = if oldest < self.version { oldest } else { self.version };
-        self
-    }
-
-    /// Finds the version of an rs2p peer that announces no versions at all; `None` if it does not run
-    /// the protocol. By default, such a peer has version 1.
-    #[must_use]
-    pub const fn if_unannounced(mut self, version: fn(&Handshake) -> Option<u8>) -> Self {
-        self.unannounced = version;
         self
     }
 

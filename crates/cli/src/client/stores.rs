@@ -157,6 +157,10 @@ impl Backups {
 
 /// The error for a file that is a store, although it does not begin like one.
 pub(super) fn without_label(path: &Path) -> Option<Error> {
+    // An empty file opens as an empty store.
+    if std::fs::metadata(path).ok()?.len() == 0 {
+        return None;
+    }
     Salvage::open(path).is_ok().then(|| damaged("its first page has changed"))
 }
 

@@ -55,7 +55,11 @@ fn url(node: &Node) -> &str {
 
 /// The URL of a member that dies when it has received a command.
 fn dying(is_ready: bool) -> String {
-    serving(1, format!(r#"{{"reply":"records","layer":"chord","ready":{is_ready},"id":"a"}}"#), |_| None)
+    serving(
+        1,
+        format!(r#"{{"reply":"records","layer":"chord","ready":{is_ready},"id":"a"}}"#),
+        |_| None,
+    )
 }
 
 /// The URL of a member that serves so many connections, each until it has no answer.

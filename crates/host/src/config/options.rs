@@ -261,17 +261,15 @@ pub struct SyncOptions {
 impl SyncOptions {
     /// How the dictionary behaves.
     pub fn config(&self) -> SyncConfig {
-        let default = SyncConfig::default().fit_memory();
-        SyncConfig {
+        let config = SyncConfig {
             leasing: !self.no_leasing,
             lease: self.lease.0,
-            max_keys: self.max_keys.unwrap_or(default.max_keys),
+            max_keys: self.max_keys,
             max_value: self.max_value.try_into().unwrap_or(usize::MAX),
-            max_bytes: self
-                .max_bytes
-                .map_or(default.max_bytes, |it| it.try_into().unwrap_or(usize::MAX)),
-            ..default
-        }
+            max_bytes: self.max_bytes.map(|bytes| bytes.try_into().unwrap_or(usize::MAX)),
+            ..SyncConfig::default()
+        };
+        config.fit_memory()
     }
 }
 

@@ -193,9 +193,9 @@ impl SyncLayer {
         let value = sync.get(Truth::name(plan.key));
         let length = value.map_or(0, |value| write_values(&[value]).len());
         match error {
-            WriteError::TooManyKeys { .. } => status.keys >= self.config.max_keys,
+            WriteError::TooManyKeys { .. } => status.keys >= self.config.key_limit(),
             WriteError::Full { .. } => {
-                status.is_full || status.bytes + bytes > self.config.max_bytes
+                status.is_full || status.bytes + bytes > self.config.byte_limit()
             }
             WriteError::ValueTooLarge { .. } => length + bytes > self.config.max_value,
             _ => false,

@@ -47,8 +47,8 @@ impl Options {
             compare: draw("compare", self.compare, usual.compare),
             max_ahead: draw("max_ahead", self.max_ahead, usual.max_ahead),
             // Replicas can differ if they hold more than twice a limit together, so these leave room for that.
-            max_keys: self.max_keys.or(small("max_keys", 60)).unwrap_or(usual.max_keys),
-            max_bytes: small("max_bytes", 64 << 10).unwrap_or(usual.max_bytes),
+            max_keys: self.max_keys.or(small("max_keys", 60)),
+            max_bytes: small("max_bytes", 64 << 10),
             max_value: small("max_value", 16 << 10).unwrap_or(usual.max_value),
             max_tombstone_bytes: small("max_tombstone_bytes", 2 << 10)
                 .unwrap_or(usual.max_tombstone_bytes),

@@ -61,8 +61,8 @@ impl Store {
         let (_, key) = exceed(table.expired(), 0, 0).then(|| table.oldest_expired())??;
         let is_confirmed = table.get(user_key(&key)).and_then(|map| map.expiry())
             <= Some(self.latest(self.dates.confirmed));
-        let free_keys = config.max_keys.saturating_sub(table.len());
-        let free_bytes = config.max_bytes.saturating_sub(table.live_bytes());
+        let free_keys = config.key_limit().saturating_sub(table.len());
+        let free_bytes = config.byte_limit().saturating_sub(table.live_bytes());
         (is_confirmed || exceed(table.expired(), free_keys, free_bytes) || !self.is_shared(cx))
             .then_some(key)
     }

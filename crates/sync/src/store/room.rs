@@ -43,11 +43,11 @@ impl Store {
         let factor = if self.peer_limits.get(&record.source) == Some(&true) { 2 } else { 1 };
         let growth = self.growth(key, joined);
         if self.table.live(key).is_none()
-            && self.table.len() >= config.max_keys.saturating_mul(factor)
+            && self.table.len() >= config.key_limit().saturating_mul(factor)
         {
             return Some(DifferenceCause::TooManyKeys);
         }
-        let is_full = self.table.live_bytes() + growth > config.max_bytes.saturating_mul(factor);
+        let is_full = self.table.live_bytes() + growth > config.byte_limit().saturating_mul(factor);
         (growth > 0 && is_full).then_some(DifferenceCause::Full)
     }
 
@@ -95,10 +95,10 @@ impl Store {
 
     /// Whether there is room for so many more keys, and so many more bytes of keys and values.
     pub(crate) fn check_room(&self, keys: usize, bytes: usize) -> Result<(), WriteError> {
-        if keys > 0 && self.table.len() + keys > self.config.max_keys {
-            return Err(WriteError::TooManyKeys { limit: self.config.max_keys });
+        if keys > 0 && self.table.len() + keys > self.config.key_limit() {
+            return Err(WriteError::TooManyKeys { limit: self.config.key_limit() });
         }
-        let (length, limit) = (self.table.live_bytes() + bytes, self.config.max_bytes);
+        let (length, limit) = (self.table.live_bytes() + bytes, self.config.byte_limit());
         if bytes > 0 && length > limit {
             return Err(WriteError::Full { length, limit });
         }
@@ -110,7 +110,7 @@ impl Store {
     /// differ if nodes with and without a store accepted different ones.
     pub(crate) fn check_own_room(&self, keys: usize, bytes: usize) -> Result<(), WriteError> {
         let each = if self.signs { AROUND_SIGNED_RECORD } else { AROUND_RECORD };
-        let allowance = (self.config.max_bytes / 32).max(MIN_ALLOWANCE);
+        let allowance = (self.config.byte_limit() / 32).max(MIN_ALLOWANCE);
         let around = ((self.table.len() + keys) * each).saturating_sub(allowance);
         let counts = self.journal.is_kept() && bytes > 0;
         self.check_room(keys, if counts { bytes + around } else { bytes })

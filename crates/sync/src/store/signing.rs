@@ -30,7 +30,7 @@ impl Store {
             return;
         }
         // `max_bytes` bounds the file without counting paths.
-        if self.check_own_room(0, self.config.max_bytes / 2).is_err() {
+        if self.check_own_room(0, self.config.byte_limit() / 2).is_err() {
             for (key, record) in records {
                 self.sign(cx, key, record);
             }

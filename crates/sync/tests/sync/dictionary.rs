@@ -241,10 +241,10 @@ fn every_value_comes_back_as_it_was_and_reaches_others_so() {
 #[test]
 fn a_write_that_is_refused_changes_and_sends_nothing() {
     let config = SyncConfig {
-        max_keys: 2,
+        max_keys: Some(2),
         max_key: 10,
         max_value: 100,
-        max_bytes: 150,
+        max_bytes: Some(150),
         ..SyncConfig::default()
     };
     let mut bench = Bench::new(config);
@@ -288,10 +288,10 @@ fn what_fits_into_no_message_is_refused_and_leaves_everything_as_it_was() {
 #[test]
 fn the_writes_of_others_are_refused_at_the_same_bounds_and_counted() {
     let config = SyncConfig {
-        max_keys: 2,
+        max_keys: Some(2),
         max_key: 10,
         max_value: 100,
-        max_bytes: 150,
+        max_bytes: Some(150),
         ..SyncConfig::default()
     };
     let mesh = MeshConfig { seeds: vec![rs2p_testkit::address(7)], ..MeshConfig::default() };

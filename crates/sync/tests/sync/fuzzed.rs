@@ -23,8 +23,8 @@ pub(crate) fn sync(input: &[u8]) {
     let mut input = Input(input);
     let config = SyncConfig {
         leasing: input.byte() % 4 > 0,
-        max_keys: KEYS,
-        max_bytes: BYTES,
+        max_keys: Some(KEYS),
+        max_bytes: Some(BYTES),
         max_value: 60,
         max_tombstones: TOMBSTONES,
         ..SyncConfig::default()

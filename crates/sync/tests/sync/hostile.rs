@@ -262,7 +262,7 @@ fn a_hostile_node_in_a_network_erases_nothing_in_memory_or_on_disks() {
 fn a_node_with_less_room_makes_the_others_drop_nothing() {
     let config = config();
     let mut sim = network(3, &config);
-    add(&mut sim, &SyncConfig { max_keys: 50, ..config });
+    add(&mut sim, &SyncConfig { max_keys: Some(50), ..config });
     let all = |key| format!("{key}");
     for key in 0..140 {
         call(&mut sim, NodeIndex(0), |sync, cx| sync.set(cx, all(key), "live")).unwrap().unwrap();

@@ -253,7 +253,7 @@ fn a_removed_value_stays_in_no_store_and_reaches_no_later_node() {
 
 #[test]
 fn a_delta_without_room_fails_and_a_removal_frees_room() {
-    let mut bench = Bench::new(SyncConfig { max_bytes: 1_000, ..SyncConfig::default() });
+    let mut bench = Bench::new(SyncConfig { max_bytes: Some(1_000), ..SyncConfig::default() });
     let mut results = (0..100).map(|it| bench.call(|s, cx| put(s, cx, &it.to_string(), 1)));
     assert!(matches!(results.find_map(Result::err), Some(WriteError::Full { .. })));
     assert!((900..=1_000).contains(&bench.status().bytes));

@@ -8,7 +8,7 @@ use crate::sync::network::{SECOND, agree, call, networks};
 use crate::sync::two::Two;
 
 fn config() -> SyncConfig {
-    SyncConfig { max_bytes: 100_000, max_keys: 100, ..SyncConfig::default() }
+    SyncConfig { max_bytes: Some(100_000), max_keys: Some(100), ..SyncConfig::default() }
 }
 
 /// Writes until the dictionary is full, and returns the number of new keys.
@@ -84,8 +84,8 @@ fn a_peer_that_announces_no_limits_gets_no_room_beyond_them() {
 #[test]
 fn both_nodes_name_the_limit_that_keeps_them_apart_and_stop_fetching() {
     for (cause, small) in [
-        (DifferenceCause::TooManyKeys, SyncConfig { max_keys: 10, ..config() }),
-        (DifferenceCause::Full, SyncConfig { max_bytes: 5_000, ..config() }),
+        (DifferenceCause::TooManyKeys, SyncConfig { max_keys: Some(10), ..config() }),
+        (DifferenceCause::Full, SyncConfig { max_bytes: Some(5_000), ..config() }),
         (DifferenceCause::ValueTooLarge, SyncConfig { max_value: 100, ..config() }),
         (DifferenceCause::KeyTooLong, SyncConfig { max_key: 5, ..config() }),
     ] {

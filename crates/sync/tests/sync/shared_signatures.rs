@@ -103,7 +103,7 @@ fn an_update_that_fits_only_without_paths_has_a_signature_for_each_record() {
 
 #[test]
 fn a_dictionary_that_is_half_full_gets_no_more_paths() {
-    let mut author = member(1, SyncConfig { max_bytes: 2_000, ..SyncConfig::default() });
+    let mut author = member(1, SyncConfig { max_bytes: Some(2_000), ..SyncConfig::default() });
     let peer = author.join(Kind::Rs2p);
     author.set("large", "x".repeat(1_000));
     assert!(proofs(&update(&mut author, peer, 4)).iter().all(|proof| proof.len() == 96));

@@ -115,8 +115,8 @@ fn a_long_answer_is_applied_and_announced() {
 fn slow_fetches_that_do_not_fit_together_do_not_displace_each_other_for_ever() {
     const KEYS: usize = 250;
     let config = SyncConfig {
-        max_keys: KEYS,
-        max_bytes: 2 << 20,
+        max_keys: Some(KEYS),
+        max_bytes: Some(2 << 20),
         max_tombstones: 0,
         max_tombstone_bytes: 0,
         ..SyncConfig::default()

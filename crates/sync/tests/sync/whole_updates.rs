@@ -119,8 +119,8 @@ fn a_fetch_that_is_interrupted_is_made_again_from_another_peer() {
 #[test]
 fn a_peer_that_never_completes_its_answer_stages_no_more_than_a_full_replica() {
     let config = SyncConfig {
-        max_keys: 10,
-        max_bytes: 10_000,
+        max_keys: Some(10),
+        max_bytes: Some(10_000),
         max_tombstones: 0,
         max_tombstone_bytes: 0,
         ..SyncConfig::default()

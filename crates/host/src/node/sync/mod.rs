@@ -51,10 +51,7 @@ impl SyncNode {
             .mesh(mesh_builder(&options.mesh, &listening).await?)
             .subnet(&*options.mesh.subnet);
         let config = options.config();
-        let mut builder = builder
-            .max_keys(config.max_keys)
-            .max_bytes(config.max_bytes)
-            .sync_config(config.clone());
+        let mut builder = builder.sync_config(config.clone());
         if let Some(path) = &store {
             builder = builder.store(path).adopt_store(options.mesh.adopt_store);
         }

@@ -44,9 +44,9 @@ impl Monitored for SyncNode {
     fn measure(&self) {
         let Ok(status) = self.socket.status() else { return };
         set("rs2p_sync_keys", status.keys as f64);
-        set("rs2p_sync_max_keys", self.config.max_keys as f64);
+        set("rs2p_sync_max_keys", self.config.key_limit() as f64);
         set("rs2p_sync_bytes", status.bytes as f64);
-        set("rs2p_sync_max_bytes", self.config.max_bytes as f64);
+        set("rs2p_sync_max_bytes", self.config.byte_limit() as f64);
         set("rs2p_sync_tombstones", status.tombstones as f64);
         set("rs2p_sync_withheld_keys", status.withheld as f64);
         set("rs2p_sync_differing_peers", status.differences.len() as f64);
