@@ -4,7 +4,7 @@ use rs2p_mesh::MeshConfig;
 use rs2p_simnet::NodeIndex;
 use rs2p_sync::{SyncConfig, WriteOptions};
 use rs2p_testkit::START;
-use rs2p_wire::{MainFlag, Message, SubFlag, Value};
+use rs2p_wire::{Message, SubFlag, Value};
 
 use crate::sync::bench::{Bench, Kind, RECORDS, id};
 use crate::sync::network::{SECOND, add, call, networks};
