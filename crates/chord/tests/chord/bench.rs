@@ -100,7 +100,7 @@ pub(crate) fn hello(chord: &Chord, stores: bool) -> Value {
     list![6, list![ring, list![if stores { 2 } else { 0 }], false, NIL, false], false]
 }
 
-/// Peers that connect from now on announce what rs2p 0.1.3 does.
+/// Peers that connect from now on announce the capabilities of the ring.
 pub(crate) fn support_revisions(bench: &mut PeerBench<ChordNode>) {
     for revision in [5, 6, 9] {
         bench.support(Capability::new(revision));
