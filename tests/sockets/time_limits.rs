@@ -50,12 +50,13 @@ fn the_timeout_of_a_lone_consistent_node_begins_with_its_ring() {
 }
 
 #[test]
-fn errors_tell_a_safe_retry_from_an_uncertain_and_a_useless_one() {
+fn errors_tell_a_safe_retry_from_a_useless_one() {
     sim::run(1, async |_| {
         let (_listener, seed) = silent().await;
         let dht = ChordSocket::builder().seeds([seed]).timeout(SHORT).start().await.unwrap();
         assert_eq!(dht.get("key").await.unwrap_err().retry(), Retry::Safe);
-        assert_eq!(dht.set("key", 1).await.unwrap_err().retry(), Retry::IfIdempotent);
+        // The write has never left the node.
+        assert_eq!(dht.set("key", 1).await.unwrap_err().retry(), Retry::Safe);
         assert_eq!(dht.get([0; 2_000]).await.unwrap_err().retry(), Retry::Never);
 
         let (one, two) = dictionaries().await;

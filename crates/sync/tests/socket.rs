@@ -354,7 +354,13 @@ async fn a_lock_has_one_holder_at_a_time_and_a_growing_token(builder: fn() -> Sy
     let second = second.unwrap().unwrap();
     assert!(second.token() > token);
     // Somebody overrides the lease.
-    until(&one, |one| one.entry("job").unwrap().is_some()).await;
+    let is_leased_by_two = |entry: &rs2p_sync::Entry| {
+        entry.meta.is_lock && entry.meta.owner.node_id() == Some(two.id())
+    };
+    timeout(DEADLINE, one.wait_for(|one| one.entry("job").filter(is_leased_by_two)))
+        .await
+        .unwrap()
+        .unwrap();
     one.force().set("job", "mine").await.unwrap();
     timeout(DEADLINE, second.lost()).await.unwrap();
     assert!(!second.is_held());

@@ -49,13 +49,13 @@ fn the_name_of_another_network_is_quoted_to_a_bounded_length() {
 }
 
 #[test]
-fn a_peer_that_compares_no_kinds_of_keys_is_refused_as_if_by_another_network() {
+fn a_peer_with_a_key_of_format_1_is_refused_and_learns_the_kind_of_this_one() {
     for (code, ours) in [(0xf0, KeyKind::Signing), (0xf1, KeyKind::Trusting)] {
         let local = (*node(OURS)).clone().with_capability(Capability::from_code(code).unwrap());
         let mut end = End::open(Origin::Accepted, &local.into(), None);
         end.receive(at(1), &frame(&rs2p_greeting()));
         let [answer] = &handshakes(&end.take_sent())[..] else { panic!("one handshake") };
-        assert!(answer.protocol.contains("upgrade this node"), "{}", answer.protocol);
+        assert!(answer.can(Capability::from_code(code).unwrap()));
         let reason = CloseReason::OtherKeyKind { ours, theirs: KeyKind::Format1 };
         assert_eq!(end.told, [Told::Closed(reason)]);
     }

@@ -24,7 +24,7 @@ fn connect_answers_with_the_peer_once_the_handshake_is_done() {
             "addr": one.address,
             "outgoing": true,
             "encryption": "plaintext",
-            "versions": { "mesh": 1 },
+            "versions": { "mesh": 2 },
         }
     ]);
     assert_eq!(peers, json!({ "reply": "peers", "peers": expected }));

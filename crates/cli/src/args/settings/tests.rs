@@ -304,7 +304,10 @@ fn a_wrong_variable_is_refused_by_its_name() {
 #[test]
 fn defaults_are_those_of_the_libraries() {
     let Ok(Command::Sync(sync)) = parsed("sync", &[], b"") else { panic!("no options") };
-    assert_eq!(format!("{:?}", sync.config()), format!("{:?}", rs2p_sync::SyncConfig::default()));
+    assert_eq!(
+        format!("{:?}", sync.config()),
+        format!("{:?}", rs2p_sync::SyncConfig::default().fit_memory())
+    );
     let Ok(Command::Chord(chord)) = parsed("chord", &[], b"") else { panic!("no options") };
     assert_eq!(chord.partition, rs2p_chord::Partition::default());
     assert_eq!(chord.timeout, rs2p_chord::ChordConfig::default().timeout);
