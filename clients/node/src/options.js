@@ -2,7 +2,6 @@
 "use strict";
 
 const { Rs2pError } = require("./error.js");
-const { emitWarning } = require("./platform.js");
 
 /**
  * @typedef {object} CallOptions
@@ -35,10 +34,9 @@ function only(options, names) {
 const keyOptions = (options, all) =>
   typeof options === "number" && Array.isArray(all[2]) ? {} : only(options, CALL);
 
-/** Refuses what is no duration. `true` passes for 1 ms, with a warning. @param {unknown} time */
+/** Refuses what is no duration. @param {unknown} time */
 function checkDuration(time) {
-  if (time === true) emitWarning("`true` as a duration means 1 ms: give milliseconds");
-  if (!(time instanceof Date) && !Number.isNaN(Number(time))) return;
+  if (time !== true && !(time instanceof Date) && !Number.isNaN(Number(time))) return;
   throw new Rs2pError("usage", `a duration is a number of milliseconds, not ${time}`);
 }
 

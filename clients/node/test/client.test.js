@@ -286,18 +286,12 @@ describe("with a scripted node", suite, () => {
     assert.deepEqual((await (await client.messages()).next()).value.packets, ["a"]);
   });
 
-  it("true as a duration works with a warning", async (t) => {
-    const client = await scripted(t, { set: [{ reply: "set" }] });
-    const warn = t.mock.method(process, "emitWarning", () => {});
-    await client.set("a", 1, { expire: true });
-    assert.ok(warn.mock.calls.some((call) => /means 1 ms/.test(call.arguments[0])));
-  });
-
   it("arguments of another shape are refused", async (t) => {
     const client = await scripted(t, {});
     await fails(client.set("a", 1, 1000), "usage");
     for (const it of [{ lease: new Date() }, { timeout: "soon" }, { expire: "1s" }])
       await fails(client.set("a", 1, it), "usage");
+    await fails(client.set("a", 1, { expire: true }), "usage");
     await fails(client.lock("a", { wait: "1s" }), "usage");
     for (const it of [["ab"], Promise.resolve({})]) await fails(client.update(it), "usage");
   });

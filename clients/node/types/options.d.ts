@@ -33,7 +33,7 @@ declare function only<T extends object>(options: T | undefined, names: readonly 
  * @param {CallOptions | undefined} options @param {IArguments} all
  */
 declare const keyOptions: (options: CallOptions | undefined, all: IArguments) => Partial<CallOptions>;
-/** Refuses what is no duration. `true` passes for 1 ms, with a warning. @param {unknown} time */
+/** Refuses what is no duration. @param {unknown} time */
 declare function checkDuration(time: unknown): void;
 /** @param {number} timeout */
 declare function checkTimeout(timeout: number): void;

@@ -53,12 +53,12 @@ def test_arguments_are_applied_or_reported(start):
     assert isinstance(rs2p.__version__, str)
 
 
-def test_true_as_a_duration_works_with_a_warning(start):
+def test_true_is_no_duration_and_false_means_zero(start):
     node = start()
-    with pytest.warns(FutureWarning, match="means one second"):
+    with pytest.raises(TypeError, match="not bool"):
         node.set("k", 1, lease=True)
     with node.lock("job", wait=False):
-        assert node.get("k") == 1
+        assert node.get("k") is None
 
 
 def test_text_is_no_duration_and_a_lone_surrogate_no_text(start):

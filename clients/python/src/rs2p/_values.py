@@ -6,7 +6,6 @@ import json
 import math
 import os
 import struct
-import warnings
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -106,10 +105,7 @@ def stored(value: Any) -> Any:
 def seconds_of(duration: Duration) -> float:
     if isinstance(duration, timedelta):
         return duration.total_seconds()
-    if duration is True:
-        text = "True as a duration means one second: give seconds, a timedelta, or None"
-        warnings.warn(text, FutureWarning, stacklevel=2)
-    if not hasattr(duration, "__float__"):
+    if duration is True or not hasattr(duration, "__float__"):
         raise TypeError(f"a duration is seconds or a timedelta, not {type(duration).__name__}")
     return duration
 
