@@ -18,13 +18,6 @@ use crate::error::{AskError, GetError, PutError, ReachError, SignedError};
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum DhtEvent {
-    /// A ping has finished.
-    Pinged {
-        /// The id of the request.
-        request: RequestId,
-        /// The node that responded, or the error.
-        result: Result<Contact, ReachError>,
-    },
     /// No other node responds, or none has responded yet. The node emits this once, and retries at
     /// least every 20 s until it has [joined](Self::Joined).
     Isolated {
@@ -104,7 +97,7 @@ pub enum DhtEvent {
         /// The error message.
         reason: String,
     },
-    /// A timed ping, or a request to one node for its contacts or values, has finished.
+    /// A ping, or a request to one node for its contacts or values, has finished.
     #[non_exhaustive]
     Answered {
         /// The id of the request.

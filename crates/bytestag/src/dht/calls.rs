@@ -111,8 +111,6 @@ impl Call {
 pub(crate) enum Purpose {
     /// The user pings an address.
     Ping(RequestId),
-    /// The same, for the round-trip time.
-    TimedPing(RequestId),
     /// The user asks one node.
     Direct(RequestId),
     /// A join tries an address.
@@ -166,15 +164,7 @@ pub(crate) enum Late {
 impl Purpose {
     /// Whether the question is a ping, which has no room for the extensions.
     pub(crate) const fn is_ping(self) -> bool {
-        matches!(
-            self,
-            Self::Ping(_)
-                | Self::TimedPing(_)
-                | Self::Join(_)
-                | Self::Probe
-                | Self::Check
-                | Self::SameId
-        )
+        matches!(self, Self::Ping(_) | Self::Join(_) | Self::Probe | Self::Check | Self::SameId)
     }
 
     /// Whether a node answers at once, whatever else it does.

@@ -74,7 +74,7 @@ impl Direct {
             _ => task.ask(),
         };
         let purpose =
-            if ask == Ask::Ping { Purpose::TimedPing(request) } else { Purpose::Direct(request) };
+            if ask == Ask::Ping { Purpose::Ping(request) } else { Purpose::Direct(request) };
         cx.call(to, &ask, cx.config.timeouts, purpose);
         self.asking.insert(request, task);
     }

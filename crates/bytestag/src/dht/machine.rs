@@ -32,7 +32,6 @@ use crate::dht::keep_alive::KeepAlive;
 use crate::dht::limits;
 use crate::dht::lookups::Lookups;
 use crate::dht::own_address::OwnAddress;
-use crate::dht::pings::Pings;
 use crate::dht::puts::Puts;
 use crate::dht::records::Records;
 use crate::dht::refresh::Refresh;
@@ -61,7 +60,6 @@ pub struct Dht {
     own_address: OwnAddress,
     same_id: SameId,
     // Its operations, and the requests of peers.
-    pings: Pings,
     direct: Direct,
     lookups: Lookups,
     gets: Gets,
@@ -88,7 +86,6 @@ impl Dht {
             keep_alive: KeepAlive::default(),
             own_address: OwnAddress::default(),
             same_id: SameId::default(),
-            pings: Pings::default(),
             direct: Direct::default(),
             lookups: Lookups::default(),
             gets: Gets::default(),
@@ -453,8 +450,7 @@ impl Machine for Dht {
 
     fn completes(event: &DhtEvent) -> Option<RequestId> {
         match event {
-            DhtEvent::Pinged { request, .. }
-            | DhtEvent::Found { request, .. }
+            DhtEvent::Found { request, .. }
             | DhtEvent::Answered { request, .. }
             | DhtEvent::Read { request, .. }
             | DhtEvent::Offered { request, .. }

@@ -8,7 +8,7 @@
 //! | `contacts` | decides which nodes enter and leave the routing table |
 //! | `join`, `refresh`, `keep_alive` | join and rejoin the network, refresh buckets, and detect outages |
 //! | `own_address`, `same_id` | detect a change of the node's address, and another node with its id |
-//! | `pings`, `lookups`, `gets`, `puts` | run operations; `puts` also sends the values of sweeps, and caches values |
+//! | `lookups`, `gets`, `puts` | run operations; `puts` also sends the values of sweeps, and caches values |
 //! | `direct` | runs operations with one chosen node, such as `read_at` |
 //! | `records` | sets, renews and reads signed records |
 //! | `upkeep` | republishes and replicates, by comparing digests with the nodes of each region |
@@ -88,7 +88,6 @@ mod outbox;
 mod overlap;
 mod own_address;
 mod peers;
-mod pings;
 mod puts;
 mod rates;
 mod records;

@@ -92,15 +92,6 @@ impl<'a> Bencode<'a> {
         }
     }
 
-    /// Returns the integer, if this is one that fits into an `i64`.
-    #[must_use]
-    pub fn as_integer(&self) -> Option<i64> {
-        match self {
-            Self::Integer(digits) => digits.parse().ok(),
-            _ => None,
-        }
-    }
-
     /// Returns the bytes, if this is a byte string.
     #[must_use]
     pub const fn as_bytes(&self) -> Option<&'a [u8]> {

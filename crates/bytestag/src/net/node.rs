@@ -105,10 +105,7 @@ impl DhtNode {
     /// # Errors
     /// Fails if no node responds.
     pub async fn ping(&self, address: SocketAddr) -> Result<Contact, DhtError> {
-        match self.request(|dht, now| dht.ping(now, address)).await? {
-            DhtEvent::Pinged { result, .. } => Ok(result?),
-            _ => Err(Stopped.into()),
-        }
+        Ok(self.ping_timed(address).await?.node)
     }
 
     /// Joins the network through `addresses`, and returns the resulting number of contacts.

@@ -92,7 +92,7 @@ fn one_node_reports_its_contacts_and_values() {
     let mut asker = Asker::among(5, &DhtConfig::default());
     let (node, data) = (asker.contact(1), value(3_000));
     let id = ValueId::of(&data);
-    let pong = asker.ask(|dht, now| dht.ping_timed(now, node.address)).unwrap();
+    let pong = asker.ask(|dht, now| dht.ping(now, node.address)).unwrap();
     assert_eq!((pong.node, pong.nodes.len(), pong.values.len()), (node, 0, 0));
     assert!(pong.round_trip > Duration::ZERO && pong.round_trip < SECOND);
 
@@ -160,7 +160,7 @@ fn each_operation_fails_with_another_node_and_with_a_silent_one() {
     let id = ValueId::of(&data);
     asker.net.sim.crash(asker.nodes[2], Crash::Host);
     let silent = AskError::Reach(ReachError::Silent(vec![dead.address]));
-    assert_eq!(asker.ask(|dht, now| dht.ping_timed(now, dead.address)), Err(silent.clone()));
+    assert_eq!(asker.ask(|dht, now| dht.ping(now, dead.address)), Err(silent.clone()));
     let v6 = Contact::new(node.id, "[2001:db8::1]:1".parse().unwrap());
     for (to, error) in [
         (dead, silent),

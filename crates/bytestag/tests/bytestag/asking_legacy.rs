@@ -82,7 +82,7 @@ fn serve(bench: &mut Bench, data: &[u8]) -> Option<u64> {
 fn the_round_trip_counts_from_the_first_datagram() {
     for (millis, datagrams) in [(37, 1), (1_200, 2)] {
         let mut bench = bench();
-        let ping = bench.call(|dht, now| dht.ping_timed(now, address(0)));
+        let ping = bench.call(|dht, now| dht.ping(now, address(0)));
         bench.pass_millis(millis);
         let sent: Vec<_> = bench.sent().into_iter().filter(|sent| sent.is("ping")).collect();
         assert_eq!(sent.len(), datagrams);

@@ -66,7 +66,7 @@ fn every_answer_to_a_ping_is_taken_as_it_should_be() {
         let mut asked = 1;
         asked += bench.sent().iter().filter(|sent| sent.raw == question.raw).count();
         bench.pass_millis(1);
-        let Some(DhtEvent::Pinged { result, .. }) = bench.ended(request) else { panic!("{id}") };
+        let Some(DhtEvent::Answered { result, .. }) = bench.ended(request) else { panic!("{id}") };
         let theirs = case["result"]["pong"] == true;
         let ours = match id {
             "ping-no-nodeid" => false,

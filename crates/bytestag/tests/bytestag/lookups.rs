@@ -220,7 +220,7 @@ fn answers_from_elsewhere_and_second_answers_are_dropped() {
     assert!(bench.ended(request).is_none());
     // It also carries a request_id of its own, which is not what it answers by (D19).
     bench.say(address(0), &joined(right.clone(), json!({ "seq_id": "own" })));
-    assert!(matches!(bench.ended(request), Some(DhtEvent::Pinged { result: Ok(_), .. })));
+    assert!(matches!(bench.ended(request), Some(DhtEvent::Answered { result: Ok(_), .. })));
     let before = bench.events().len();
     bench.say(address(0), &right);
     assert_eq!(bench.events().len(), before);
@@ -229,7 +229,7 @@ fn answers_from_elsewhere_and_second_answers_are_dropped() {
     let request = bench.call(|dht, now| dht.ping(now, address(0)));
     let question = bench.sent_one();
     bench.pass_millis(4_000);
-    assert!(matches!(bench.ended(request), Some(DhtEvent::Pinged { result: Err(_), .. })));
+    assert!(matches!(bench.ended(request), Some(DhtEvent::Answered { result: Err(_), .. })));
     bench.answer(&question, 0, json!({}));
     assert_eq!(bench.dht().status().counts.unexpected, 4);
     assert_eq!(bench.dht().status().questions, 0);

@@ -314,7 +314,7 @@ fn we_ping_and_join_as_the_reference() {
     let mut us = bench(&ping, "A", vec![]);
     let request = us.call(|dht, now| dht.ping(now, node(&ping, "B")));
     others.play(&mut us);
-    assert!(matches!(us.ended(request), Some(DhtEvent::Pinged { result: Ok(_), .. })));
+    assert!(matches!(us.ended(request), Some(DhtEvent::Answered { result: Ok(_), .. })));
     for id in ["join", "join-pair"] {
         let case = case(id);
         let mut others = Others::new(&case, "A");
@@ -343,7 +343,7 @@ fn we_ask_twice_with_the_same_datagram_and_then_give_up() {
     assert_eq!(sent[0].raw, sent[1].raw);
     assert_eq!(sent[1].at.since(sent[0].at).as_millis(), 1_000);
     us.pass_millis(1);
-    assert!(matches!(us.ended(request), Some(DhtEvent::Pinged { result: Err(_), .. })));
+    assert!(matches!(us.ended(request), Some(DhtEvent::Answered { result: Err(_), .. })));
     // The second one is as good as the first.
     let case = self::case("ping-second-try");
     let mut us = bench(&case, "A", vec![]);
@@ -352,7 +352,7 @@ fn we_ask_twice_with_the_same_datagram_and_then_give_up() {
     let sent = us.sent();
     assert_eq!(sent.len(), list(&case, "events").len());
     us.answer(&sent[1], 0, json!({}));
-    assert!(matches!(us.ended(request), Some(DhtEvent::Pinged { result: Ok(_), .. })));
+    assert!(matches!(us.ended(request), Some(DhtEvent::Answered { result: Ok(_), .. })));
 }
 
 #[test]

@@ -18,8 +18,8 @@ use crate::event::DhtEvent;
 use crate::status::Download;
 
 impl Dht {
-    /// As [`ping`](Self::ping), with the round-trip time. The result is a [`DhtEvent::Answered`].
-    pub fn ping_timed(&mut self, now: Time, address: SocketAddr) -> RequestId {
+    /// Pings `address` to learn the id of its node, and the round-trip time. The result is a [`DhtEvent::Answered`].
+    pub fn ping(&mut self, now: Time, address: SocketAddr) -> RequestId {
         self.ask(now, (address, None), Task::Ping)
     }
 

@@ -26,17 +26,6 @@ use crate::event::{DhtEvent, Found};
 use crate::status::{Availability, DhtStatus};
 
 impl Dht {
-    /// Pings `address` to learn the id of its node. The result is a [`DhtEvent::Pinged`].
-    pub fn ping(&mut self, now: Time, address: SocketAddr) -> RequestId {
-        let request = self.cx.next_request();
-        let address = address::canonical(address);
-        match self.check_reach(&[address]) {
-            Ok(()) => self.pings.start(self.cx.at(now), request, address),
-            Err(error) => self.cx.out.emit(DhtEvent::Pinged { request, result: Err(error) }),
-        }
-        request
-    }
-
     /// Joins the network through `addresses`, at least one of which must respond.
     ///
     /// The node then looks up its own id and refreshes its buckets. The result is a
@@ -297,9 +286,8 @@ impl Dht {
     }
 
     fn operation_count(&self) -> usize {
-        let Self { pings, direct, joiner, refresh, lookups, gets, puts, .. } = self;
-        pings.len()
-            + direct.len()
+        let Self { direct, joiner, refresh, lookups, gets, puts, .. } = self;
+        direct.len()
             + joiner.len()
             + refresh.len()
             + lookups.len()

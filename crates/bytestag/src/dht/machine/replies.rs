@@ -153,8 +153,7 @@ impl Dht {
         let cx = &mut self.cx;
         let (node, answer) = response.unzip();
         match (call.purpose, call.node) {
-            (Purpose::Ping(request), _) => self.pings.on_ended(cx, request, call.to, node),
-            (Purpose::TimedPing(request) | Purpose::Direct(request), _) => {
+            (Purpose::Ping(request) | Purpose::Direct(request), _) => {
                 self.direct.on_ended(cx, &mut self.puts, (request, call), response);
             }
             (Purpose::Join(request), _) => {

@@ -19,7 +19,7 @@ impl DhtNode {
     /// # Errors
     /// Fails if no node responds.
     pub async fn ping_timed(&self, address: SocketAddr) -> Result<Response, DhtError> {
-        response(self.request(|dht, now| dht.ping_timed(now, address)).await?)
+        response(self.request(|dht, now| dht.ping(now, address)).await?)
     }
 
     /// Asks `node`, and no other, for its contacts closest to `key`. Cancel safe.
