@@ -38,7 +38,7 @@ async fn the_halves_of_a_framed_echo_messages() {
     let streams: [_; 2] = tokio::io::duplex(1_024).into();
     let [mut near, far] = streams.map(|it| Framed::new(it, FrameCodec::new(limits)));
     tokio::spawn(async move {
-        let (mut sink, mut stream) = far.map_codec(FrameCodec::owned).split();
+        let (mut sink, mut stream) = far.split();
         while let Some(Ok(Ok(message))) = stream.next().await {
             sink.send(message).await.unwrap();
         }
@@ -47,8 +47,7 @@ async fn the_halves_of_a_framed_echo_messages() {
         Message::encode(MainFlag::Whisper, IdEncoding::Str, "2sei", 1, &[], &limits).unwrap();
     near.send(&message).await.unwrap();
     assert_eq!(soon(near.next()).await.unwrap().unwrap(), Ok(message));
-    // A call without a message infers its type.
-    near.close().await.unwrap();
+    futures_util::SinkExt::<Message>::close(&mut near).await.unwrap();
 }
 
 #[tokio::test]

@@ -13,7 +13,8 @@ use crate::limits::Limits;
 use crate::message::Message;
 
 /// Messages on a byte stream: a [`Decoder`] and [`Encoder`] for `tokio_util::codec::Framed`. It encodes
-/// references; for `Framed::split`, use [`owned`](Self::owned).
+/// references, and owned messages for the sink of `Framed::split`. So `flush` and `close` of a whole `Framed` have to
+/// name one of them: `SinkExt::<Message>::close(&mut framed)`.
 ///
 /// ```
 /// use rs2p_wire::{FrameCodec, IdEncoding, Limits, MainFlag, Message};
@@ -45,12 +46,6 @@ impl FrameCodec {
     pub fn send_with(&mut self, method: Option<Compression>) {
         self.send_with = method;
     }
-
-    /// This codec for owned messages, as the sink of `Framed::split` needs them.
-    #[must_use]
-    pub fn owned(self) -> OwnedFrameCodec {
-        OwnedFrameCodec(self)
-    }
 }
 
 impl Decoder for FrameCodec {
@@ -77,33 +72,11 @@ impl Encoder<&Message> for FrameCodec {
     }
 }
 
-/// A [`FrameCodec`] that encodes `Message` instead of `&Message`, for a sink that outlives its messages.
-///
-/// If one type encoded both, `flush` and `close` of a `Framed` could not infer which is meant.
-#[derive(Clone, Debug)]
-pub struct OwnedFrameCodec(FrameCodec);
-
-impl OwnedFrameCodec {
-    /// As [`FrameCodec::send_with`].
-    pub fn send_with(&mut self, method: Option<Compression>) {
-        self.0.send_with(method);
-    }
-}
-
-impl Decoder for OwnedFrameCodec {
-    type Item = Result<Message, MessageError>;
-    type Error = CodecError;
-
-    fn decode(&mut self, src: &mut BytesMut) -> Result<Option<Self::Item>, CodecError> {
-        self.0.decode(src)
-    }
-}
-
-impl Encoder<Message> for OwnedFrameCodec {
+impl Encoder<Message> for FrameCodec {
     type Error = CodecError;
 
     fn encode(&mut self, message: Message, dst: &mut BytesMut) -> Result<(), CodecError> {
-        self.0.encode(&message, dst)
+        self.encode(&message, dst)
     }
 }
 

@@ -3,7 +3,6 @@
 use rmpv::Value;
 
 use crate::id::IdEncoding;
-use crate::raw_value::RawValue;
 use crate::reader::{Reader, Token};
 
 /// An iterator over the elements of a payload or of an array in it. It borrows the message's bytes.
@@ -55,16 +54,6 @@ impl<'a> Elements<'a> {
         self.reader.skip(self.left)?;
         *reader = self.reader;
         Some(())
-    }
-
-    /// Returns the next element in its encoded form.
-    pub fn next_raw(&mut self) -> Option<RawValue> {
-        self.left = self.left.checked_sub(1)?;
-        let mut rest = *self;
-        rest.reader.skip(1)?;
-        let encoded = RawValue::known(self.reader.up_to(&rest.reader).into());
-        self.reader = rest.reader;
-        Some(encoded)
     }
 
     /// What stands in the element whose head has just been read.

@@ -68,7 +68,7 @@ mod walk;
 mod writer;
 
 #[cfg(feature = "codec")]
-pub use codec::{CodecError, FrameCodec, OwnedFrameCodec};
+pub use codec::{CodecError, FrameCodec};
 pub use compression::Compression;
 #[doc(hidden)]
 pub use digest::Sha256;
