@@ -88,18 +88,6 @@ pub enum MeshEvent {
     },
 }
 
-impl MeshEvent {
-    /// Returns the packets of a custom message with this sub-flag, without the sub-flag. For any
-    /// other event, the result is empty.
-    #[must_use]
-    pub fn unclaimed(&self, sub_flag: SubFlag) -> Vec<Value> {
-        match self {
-            Self::Custom(received) if received.sub_flag() == Some(sub_flag) => received.packets(),
-            _ => Vec::new(),
-        }
-    }
-}
-
 /// A snapshot of a peer's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

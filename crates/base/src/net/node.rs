@@ -350,24 +350,11 @@ where
         map: impl Fn(&M::Event) -> Option<T> + Send + 'static,
         weigh: impl Fn(&T) -> usize + Send + 'static,
     ) -> Result<EventStream<T>, Stopped> {
-        self.subscribe_owned(config, move |event| map(&event), weigh)
+        self.subscribe_sized(config, move |event| map(&event).map(|value| (weigh(&value), value)))
     }
 
-    /// Like [`subscribe`](Self::subscribe), for a `map` that keeps the event's data. It receives
-    /// the event by value if no other stream needs it, which saves a copy.
-    ///
-    /// # Errors
-    /// The node has stopped.
-    pub fn subscribe_owned<T: Send + 'static>(
-        &self,
-        config: StreamConfig,
-        map: impl Fn(Cow<'_, M::Event>) -> Option<T> + Send + 'static,
-        weigh: impl Fn(&T) -> usize + Send + 'static,
-    ) -> Result<EventStream<T>, Stopped> {
-        self.subscribe_sized(config, move |event| map(event).map(|value| (weigh(&value), value)))
-    }
-
-    /// Like [`subscribe_owned`](Self::subscribe_owned), for a `map` that also returns the size.
+    /// Like [`subscribe`](Self::subscribe), for a `map` that also returns the size. It receives the event by value
+    /// if no other stream needs it, which saves a copy.
     ///
     /// # Errors
     /// The node has stopped.

@@ -1,7 +1,5 @@
 //! The interface of transports, which open byte streams to peers.
 
-#[cfg(feature = "websocket")]
-use std::error::Error;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -9,14 +7,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-#[cfg(feature = "websocket")]
-use bytes::Bytes;
-#[cfg(feature = "websocket")]
-use futures_util::{Sink, SinkExt as _, Stream, TryStreamExt as _};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
-#[cfg(feature = "websocket")]
-use tokio_util::io::{CopyToBytes, SinkWriter, StreamReader};
 
 use crate::crypto::identity::Identity;
 use crate::endpoint::Endpoint;
@@ -165,31 +157,6 @@ impl Connection {
         let (reader, writer) = (Box::new(reader), Box::new(writer));
         Self { reader, writer, remote: remote.into(), peer: None }
     }
-
-    /// Creates a byte stream from a stream and a sink of messages, such as a WebSocket that a web
-    /// server has accepted. Message boundaries have no meaning.
-    ///
-    /// A message is in memory before the node sees it, and no limit of the node covers that memory. Limit the
-    /// size of messages, or use [`from_websocket`](Self::from_websocket), which assembles none.
-    #[cfg(feature = "websocket")]
-    pub fn from_messages<E, F>(
-        stream: impl Stream<Item = Result<Bytes, E>> + Send + 'static,
-        sink: impl Sink<Bytes, Error = F> + Send + 'static,
-        remote: impl Into<Endpoint>,
-    ) -> Self
-    where
-        E: Into<Box<dyn Error + Send + Sync>> + 'static,
-        F: Into<Box<dyn Error + Send + Sync>> + 'static,
-    {
-        let reader = StreamReader::new(Box::pin(stream.map_err(to_io)));
-        let sink = Box::pin(sink.sink_map_err(to_io));
-        Self::new(reader, SinkWriter::new(CopyToBytes::new(sink)), remote)
-    }
-}
-
-#[cfg(feature = "websocket")]
-fn to_io(error: impl Into<Box<dyn Error + Send + Sync>>) -> io::Error {
-    error.into().downcast().map_or_else(io::Error::other, |error| *error)
 }
 
 /// What a node without encryption speaks.

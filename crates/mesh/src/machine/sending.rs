@@ -227,21 +227,6 @@ impl Mesh {
 /// Low-level sending for protocols that talk to legacy peers: incremental encoding, and filters for
 /// the receivers.
 impl Mesh {
-    /// Broadcasts a message with a custom sub-flag. Receivers report it as
-    /// [`Custom`](crate::MeshEvent::Custom). Applications use sub-flags outside
-    /// [`RESERVED`](rs2p_wire::RESERVED).
-    ///
-    /// # Errors
-    /// As [`broadcast`](Self::broadcast).
-    pub fn broadcast_as(
-        &mut self,
-        now: Time,
-        sub_flag: SubFlag,
-        packets: impl IntoIterator<Item = Value>,
-    ) -> Result<Receipt, SendError> {
-        self.broadcast_payload(now, MainFlag::Broadcast, &payload(sub_flag, packets))
-    }
-
     /// Begins a broadcast whose payload has `elements` elements and about `bytes` bytes. The first
     /// element is the sub-flag. `time` is in seconds since the Unix epoch, usually from
     /// [`network_time`](Self::network_time).

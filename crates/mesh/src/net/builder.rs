@@ -176,13 +176,6 @@ impl MeshBuilder {
         Ok(identity)
     }
 
-    /// The [key](Self::key) of the network, if one was given.
-    #[cfg(feature = "net")]
-    #[must_use]
-    pub fn network_key(&self) -> Option<&NetworkKey> {
-        self.key.as_ref()
-    }
-
     /// Whether the node will sign its broadcasts: see [`signed`](Self::signed).
     #[must_use]
     pub fn signs(&self) -> bool {

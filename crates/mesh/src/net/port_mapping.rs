@@ -6,7 +6,6 @@
 
 use std::future::pending;
 use std::net::SocketAddr;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::time::Duration;
 
 use rs2p_base::Endpoint;
@@ -44,10 +43,6 @@ pub struct PortMapping {
     running: oneshot::Sender<()>,
     task: JoinHandle<()>,
 }
-
-// A panic cannot leave its channels in an invalid state, and released programs may rely on these traits.
-impl UnwindSafe for PortMapping {}
-impl RefUnwindSafe for PortMapping {}
 
 impl PortMapping {
     /// Begins to ask for the port at which the node listens, in the background. The node runs whether there is
