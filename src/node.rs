@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::Deref;
 
 #[cfg(feature = "chord")]
-use rs2p_chord::{Chord, ChordConfig, ChordOptions, ChordSocket};
+use rs2p_chord::{Chord, ChordConfig, ChordSocket};
 #[cfg(all(feature = "files", feature = "net"))]
 use rs2p_files::{Files, FilesConfig, FilesSocket};
 use rs2p_mesh::{
@@ -68,7 +68,7 @@ impl Node {
         NodeBuilder {
             mesh: MeshSocket::builder().subnet("rs2p").append_settings(),
             #[cfg(feature = "chord")]
-            chord: (None, None),
+            chord: None,
         }
     }
 
@@ -148,7 +148,7 @@ impl Deref for Node {
 pub struct NodeBuilder {
     mesh: MeshBuilder,
     #[cfg(feature = "chord")]
-    chord: (Option<ChordConfig>, Option<ChordOptions>),
+    chord: Option<ChordConfig>,
 }
 
 impl NodeBuilder {
@@ -196,26 +196,10 @@ impl NodeBuilder {
     /// Hosts a ring. A new member [asks its seeds for a place](rs2p_chord::ChordBuilder::ask_for_place).
     #[cfg(feature = "chord")]
     #[must_use]
-    pub fn chord(mut self, config: ChordConfig) -> Self {
-        self.chord.0 = Some(config);
-        self.host_chord()
-    }
-
-    /// Hosts a ring with further options, such as [`restored`](ChordOptions::restored).
-    #[cfg(feature = "chord")]
-    #[must_use]
-    pub fn chord_options(mut self, options: ChordOptions) -> Self {
-        self.chord.1 = Some(options);
-        self.host_chord()
-    }
-
-    /// It replaces the ring of an earlier call.
-    #[cfg(feature = "chord")]
-    fn host_chord(self) -> Self {
-        let (config, options) = self.chord.clone();
-        let (mut config, mut options) = (config.unwrap_or_default(), options.unwrap_or_default());
-        config.fit_memory(&mut options);
-        self.protocol(Chord::with_options(config, options))
+    pub fn chord(mut self, mut config: ChordConfig) -> Self {
+        config.fit_memory();
+        self.chord = Some(config.clone());
+        self.protocol(Chord::new(config))
     }
 
     /// Hosts private file sharing, which needs a [`key`](Self::key).
@@ -246,10 +230,8 @@ impl NodeBuilder {
         let mesh = self.mesh;
         #[cfg(feature = "chord")]
         let mesh = match self.chord {
-            (None, None) => mesh,
-            (config, options) => {
-                config.unwrap_or_default().ask_for_place(&options.unwrap_or_default(), None, mesh)
-            }
+            Some(config) => config.ask_for_place(None, mesh),
+            None => mesh,
         };
         Ok(Node { mesh: mesh.start().await? })
     }

@@ -4,7 +4,7 @@ use std::error::Error;
 
 use rs2p::Node;
 use rs2p::bytestag::DhtNode;
-use rs2p::chord::ChordOptions;
+use rs2p::chord::ChordConfig;
 use rs2p::mesh::{Retry, Retryable as _, StopCause};
 use rs2p::sync::{Replica, SyncConfig};
 
@@ -17,8 +17,7 @@ const MESSAGE: &str = "the protocol is broken";
 async fn every_call_of_a_node_that_has_panicked_names_the_panic() {
     let folder = tempfile::tempdir().unwrap();
     for store in [None, Some(folder.path().join("store"))] {
-        let builder =
-            Node::builder().sync(SyncConfig::default()).chord_options(ChordOptions::default());
+        let builder = Node::builder().sync(SyncConfig::default()).chord(ChordConfig::default());
         let node =
             store.into_iter().fold(builder, |it, path| it.store(path)).start().await.unwrap();
         let (sync, chord) = (node.sync().unwrap(), node.chord().unwrap());

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-/// Options of a [`Chord`](crate::Chord). The mesh has its own.
+/// Options of a [`Chord`](crate::Chord). The mesh has its own. Releases add fields, so end a literal with
+/// `..ChordConfig::default()`.
 ///
 /// # Limits
 ///
@@ -64,7 +65,7 @@ pub struct ChordConfig {
     /// needs the answer of most of its seeds that they have no ring either.
     ///
     /// Consistent rings never merge, so set `Some(true)` only for the first start of a new ring: the node
-    /// would create another one after the loss of its store. [`ChordOptions::awaits_init`] rules that out.
+    /// would create another one after the loss of its store. [`ChordConfig::awaits_init`] rules that out.
     pub creates: Option<bool>,
     /// What a range does without a majority of its replicas. A member needs the mode of its ring and its
     /// store. A client with availability also uses a consistent ring, with the guarantees of that.
@@ -88,12 +89,12 @@ pub struct ChordConfig {
     pub tombstone_age: Duration,
     /// Records from which the node is full; deletions do not count. A range rejects new keys if no majority of its
     /// replicas has room, so a node holds up to twice as many. Each replica and each
-    /// [mirror](ChordOptions::mirrors) of a key is a record.
+    /// [mirror](ChordConfig::mirrors) of a key is a record.
     /// By default (`None`), a socket or a `Node` on Linux takes as many as fit into the memory, and at most one for each
     /// 600 bytes of it. Other nodes take 2,000,000.
     pub max_records: Option<usize>,
     /// The same for the bytes of all keys and values. By default (`None`) 512 MiB, or less on a small machine; with a store, it
-    /// [follows the free disk](ChordOptions::follows_disk).
+    /// [follows the free disk](ChordConfig::follows_disk).
     pub max_bytes: Option<usize>,
     /// The longest key, in bytes. Default 1,024.
     pub max_key: usize,
@@ -105,12 +106,6 @@ pub struct ChordConfig {
     pub max_keys: Option<usize>,
     /// The most concurrent operations of this node's user. Default 16,384.
     pub max_operations: usize,
-}
-
-/// Further options of a [`Chord`](crate::Chord). Begin with the [default](Default), and set fields.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct ChordOptions {
     /// With [availability](Partition::Availability), whether four further positions have one copy of
     /// each key. They restore it if all its replicas fail at once. Signed records, and networks with
     /// legacy peers, always use these positions. Use the same on all nodes. Default `true`.
@@ -150,33 +145,11 @@ pub struct ChordOptions {
     /// is a minority if there are enough. Default: the host of the node's advertised address.
     pub zone: Option<String>,
     /// The memory from which records count as too many, unless the user has chosen `max_records`.
-    pub(crate) record_memory: Option<usize>,
+    #[doc(hidden)]
+    pub record_memory: Option<usize>,
     /// Bounds `max_bytes` of a node without a store, unless the user has chosen that.
-    pub(crate) value_memory: Option<usize>,
-}
-
-impl Default for ChordOptions {
-    fn default() -> Self {
-        Self {
-            mirrors: true,
-            follows_disk: true,
-            cache_bytes: None,
-            extra_seeds: Vec::new(),
-            joins_later: false,
-            awaits_init: false,
-            restored: false,
-            zone: None,
-            replace_after: Duration::from_secs(300),
-            record_memory: None,
-            value_memory: None,
-        }
-    }
-}
-
-impl ChordOptions {
-    pub(crate) fn cache_bytes(&self) -> usize {
-        self.cache_bytes.unwrap_or(32 << 20)
-    }
+    #[doc(hidden)]
+    pub value_memory: Option<usize>,
 }
 
 /// What a range does when a majority of its replicas cannot be reached. A node cannot know whether
@@ -219,6 +192,17 @@ impl Default for ChordConfig {
             max_value: 1 << 20,
             max_keys: None,
             max_operations: 16_384,
+            mirrors: true,
+            follows_disk: true,
+            cache_bytes: None,
+            extra_seeds: Vec::new(),
+            joins_later: false,
+            awaits_init: false,
+            restored: false,
+            replace_after: Duration::from_secs(300),
+            zone: None,
+            record_memory: None,
+            value_memory: None,
         }
     }
 }
@@ -236,6 +220,10 @@ impl ChordConfig {
 
     pub(crate) fn max_keys(&self) -> usize {
         self.max_keys.unwrap_or(1_000_000)
+    }
+
+    pub(crate) fn cache_bytes(&self) -> usize {
+        self.cache_bytes.unwrap_or(32 << 20)
     }
 
     pub(crate) fn replicas(&self) -> usize {

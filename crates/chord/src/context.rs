@@ -8,7 +8,7 @@ use rs2p_base::{Deadlines, NodeId, PeerLimit, Time};
 use rs2p_mesh::Mesh;
 use rs2p_wire::{Limits, MessageWriter};
 
-use crate::config::{ChordConfig, ChordOptions};
+use crate::config::ChordConfig;
 use crate::event::ChordEvent;
 use crate::space::{Contact, Wire, hybrid_time};
 use crate::status::ChordCounts;
@@ -20,7 +20,6 @@ pub(crate) struct Cx<'a> {
     /// A random number that distinguishes this run of the node from earlier ones.
     pub(crate) incarnation: u64,
     pub(crate) config: &'a ChordConfig,
-    pub(crate) options: &'a ChordOptions,
     pub(crate) mesh: &'a mut Mesh,
     pub(crate) rng: &'a mut Xoshiro256PlusPlus,
     pub(crate) counts: &'a mut ChordCounts,
@@ -190,7 +189,6 @@ pub(crate) fn with_cx(test: impl FnOnce(Cx<'_>)) {
             partition: crate::config::Partition::Consistency,
             ..ChordConfig::default()
         },
-        options: &Default::default(),
         mesh: &mut init.mesh(),
         rng: &mut <rand::rngs::Xoshiro256PlusPlus as rand::SeedableRng>::seed_from_u64(1),
         counts: &mut Default::default(),

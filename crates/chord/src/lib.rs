@@ -80,7 +80,7 @@
 //!
 //! - **Each key is linearizable**: a read returns the last acknowledged write or a later one, and
 //!   each write takes effect at most once. This holds across pauses, restarts, old disks that are
-//!   [declared](ChordOptions::restored), and cuts between nodes. [`Partition`] decides what happens when a range loses its majority.
+//!   [declared](ChordConfig::restored), and cuts between nodes. [`Partition`] decides what happens when a range loses its majority.
 //! - **A write is acknowledged** when a majority of the replicas has it. An available ring briefly
 //!   waits for the others as well.
 //! - **One ring** remains, by the corrected rules of P. Zave, as long as fewer neighbours fail at
@@ -138,7 +138,7 @@ mod tombstones;
 mod watch;
 mod withheld;
 
-pub use config::{ChordConfig, ChordOptions, Partition};
+pub use config::{ChordConfig, Partition};
 #[doc(hidden)]
 pub use discovery::Discovery;
 pub use error::{
@@ -151,8 +151,8 @@ pub use lock_state::{LockError, LockHolder, LockState};
 pub use marks::Marks;
 #[cfg(feature = "plain")]
 pub use net::{
-    Bootstrap, BootstrapError, ChordBuilder, ChordError, ChordSocket, ChordStartError, Enlisted,
-    Items, KeyGuard, Keys, Page, Values, Watch,
+    Bootstrap, BootstrapError, ChordBuilder, ChordError, ChordSocket, Enlisted, Items, KeyGuard,
+    Keys, Page, Values, Watch,
 };
 pub use node::{Chord, ChordNode};
 pub use options::WriteOptions;

@@ -264,12 +264,12 @@ impl Mirrors {
             }
             Notice::Leased { mut inherited, lost } => {
                 if let Some(range) = owned(replica)
-                    && self.were_off == cx.options.mirrors
+                    && self.were_off == cx.config.mirrors
                 {
-                    self.were_off = !cx.options.mirrors;
+                    self.were_off = !cx.config.mirrors;
                     replica.store_mut().set_state(MIRRORS, &self.were_off);
                     // The member that has served this range meanwhile may not have had mirrors either.
-                    if cx.options.mirrors {
+                    if cx.config.mirrors {
                         inherited = vec![range];
                     }
                 }
@@ -323,7 +323,7 @@ impl Mirrors {
     fn mode(&self, cx: &Cx<'_>) -> Mode {
         if self.has_legacy_peers {
             Mode::Replicated
-        } else if cx.options.mirrors && cx.config.partition == Partition::Availability {
+        } else if cx.config.mirrors && cx.config.partition == Partition::Availability {
             Mode::Single
         } else {
             Mode::Off

@@ -29,7 +29,7 @@ mod watch;
 mod withheld;
 
 pub use bootstrap::{Bootstrap, BootstrapError, Enlisted};
-pub use builder::{ChordBuilder, ChordStartError};
+pub use builder::ChordBuilder;
 pub use error::ChordError;
 pub use expiry::KeyGuard;
 pub use pages::Page;

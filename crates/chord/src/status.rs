@@ -56,7 +56,7 @@ pub struct ChordStatus {
     /// Bytes of keys and values held, including withheld ones. A value of 256 bytes or more counts once for all
     /// positions of its key.
     pub bytes: usize,
-    /// The `bytes` from which the node is full: see [`follows_disk`](crate::ChordOptions::follows_disk).
+    /// The `bytes` from which the node is full: see [`follows_disk`](crate::ChordConfig::follows_disk).
     pub max_bytes: usize,
     /// The `records` from which it is full, deletions not included.
     pub max_records: usize,
@@ -64,7 +64,7 @@ pub struct ChordStatus {
     pub fill: f64,
     /// Whether it refuses new keys in its range, because no majority of the replicas has room.
     pub is_full: bool,
-    /// The memory that the [cache](crate::ChordOptions::cache_bytes) uses.
+    /// The memory that the [cache](crate::ChordConfig::cache_bytes) uses.
     pub cached_bytes: usize,
     /// Operations of this node's user in progress.
     pub operations: usize,
@@ -138,12 +138,12 @@ pub enum NotServing {
         "this node has withdrawn from the ring, because its line is far slower than those of the others"
     )]
     SlowLine,
-    /// It [joins only through its seeds](crate::ChordOptions::extra_seeds), and some of them do not answer.
+    /// It [joins only through its seeds](crate::ChordConfig::extra_seeds), and some of them do not answer.
     #[error(
         "a ring has reached this node, but none of the nodes to connect to confirms that it is the right one"
     )]
     UnconfirmedRing,
-    /// It [creates no ring by itself](crate::ChordOptions::awaits_init), and no seed that answers has one.
+    /// It [creates no ring by itself](crate::ChordConfig::awaits_init), and no seed that answers has one.
     #[error("this node waits for {}", awaited(.silent))]
     AwaitsInit {
         /// The seeds that do not answer, and so may have the ring.

@@ -101,7 +101,7 @@ async fn only_get_or_within_returns_its_fallback_after_a_timeout() {
 async fn pages_and_imports_keep_the_expiry() {
     let [member, client] = pair().await;
     let time = Time::from_secs(1 << 33);
-    client.import_with("brief", &1.into(), WriteOptions::new().expire_at(time)).await.unwrap();
+    client.import("brief", &1.into(), WriteOptions::new().expire_at(time)).await.unwrap();
     client.set("lasting", 2).await.unwrap();
     assert_eq!(member.entry("brief").await.unwrap().unwrap().expiry, Some(time));
     let page = client.page(None).await.unwrap();

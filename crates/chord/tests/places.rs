@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rs2p_base::net::sim;
 use rs2p_base::{Identity, NetworkKey};
-use rs2p_chord::{ChordBuilder, ChordOptions, ChordSocket};
+use rs2p_chord::{ChordBuilder, ChordConfig, ChordSocket};
 use tokio::time::{sleep, timeout};
 
 /// The share of the fullest member, with three replicas, divided by the mean.
@@ -47,9 +47,8 @@ fn members_that_start_in_turn_or_together_share_the_ring_evenly() {
 fn members_of_three_zones_are_ready_at_once_and_hold_similar_shares() {
     const KEYS: usize = 600;
     let in_zone = |builder: ChordBuilder, index: usize| {
-        let mut options = ChordOptions::default();
-        options.zone = Some((index % 3).to_string());
-        builder.chord_options(options).mirrors(false).start()
+        let config = ChordConfig { zone: Some((index % 3).to_string()), ..ChordConfig::default() };
+        builder.chord_config(config).mirrors(false).start()
     };
     sim::run(1, async |_| {
         let key = NetworkKey::generate().unwrap();

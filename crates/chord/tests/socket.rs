@@ -9,9 +9,10 @@ use std::time::Duration;
 use rs2p_base::NetworkKey;
 use rs2p_base::net::{StreamConfig, sim};
 use rs2p_chord::{
-    Acknowledgement, ChordBuilder, ChordConfig, ChordError, ChordEvent, ChordSocket,
-    ChordStartError, ReadError, Refusal, Signed, Slot, Table, Unavailable, WriteError,
+    Acknowledgement, ChordBuilder, ChordConfig, ChordError, ChordEvent, ChordSocket, ReadError,
+    Refusal, Signed, Slot, Table, Unavailable, WriteError,
 };
+use rs2p_mesh::StartError;
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
 use tokio::time::timeout;
@@ -29,7 +30,7 @@ async fn restart(node: ChordSocket, path: &Path) -> ChordSocket {
         loop {
             match in_file(path).start().await {
                 Ok(node) => return node,
-                Err(ChordStartError::Store(StoreError::InUse { .. })) => {
+                Err(StartError::Store(StoreError::InUse { .. })) => {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
                 Err(error) => unreachable!("{error}"),
@@ -92,7 +93,7 @@ async fn a_killed_node_restarts_with_its_saved_records() {
     node.del("7").await.unwrap();
     node.save().await.unwrap();
     let second = in_file(&path).start().await.unwrap_err();
-    assert!(matches!(second, ChordStartError::Store(StoreError::InUse { .. })), "{second}");
+    assert!(matches!(second, StartError::Store(StoreError::InUse { .. })), "{second}");
     let node = restart(node, &path).await;
     assert_eq!(node.id(), id);
     timeout(DEADLINE, node.joined()).await.unwrap().unwrap();
@@ -102,7 +103,7 @@ async fn a_killed_node_restarts_with_its_saved_records() {
     }
     node.close().await.unwrap();
     let other = in_file(&path).subnet("another").start().await.unwrap_err();
-    assert!(matches!(other, ChordStartError::Store(StoreError::OtherKind { .. })), "{other}");
+    assert!(matches!(other, StartError::Store(StoreError::OtherKind { .. })), "{other}");
 }
 
 /// The keys of the items of one node, each once, while another reads them, too.

@@ -3,18 +3,12 @@
 #[cfg(feature = "net")]
 use std::path::PathBuf;
 use std::pin::Pin;
-#[cfg(feature = "net")]
-use std::sync::Arc;
 use std::time::Duration;
 
 use rs2p_mesh::{MeshBuilder, MeshSocket, StartError};
-#[cfg(feature = "net")]
-use rs2p_store::{FollowError, StoreError};
-use thiserror::Error;
 
 use crate::config::SyncConfig;
 use crate::replica::Replica;
-use crate::replica::persist::RestoreError;
 use crate::socket::SyncSocket;
 
 /// Starts a node with a dictionary: a shortcut for a [`MeshBuilder`] with that protocol. The order of the options
@@ -98,7 +92,7 @@ impl SyncBuilder {
     }
 
     /// Whether the [file](Self::store) is accepted although it was last used with another [key](Self::key). Its
-    /// data then moves to this network. Default `false`: the start fails with [`StoreError::OtherKey`].
+    /// data then moves to this network. Default `false`: the start fails with [`OtherKey`](rs2p_store::StoreError::OtherKey).
     #[cfg(feature = "net")]
     #[must_use]
     pub fn adopt_store(mut self, adopts: bool) -> Self {
@@ -112,12 +106,12 @@ impl SyncBuilder {
     /// The address is in use or not this machine's; the system gives no random numbers; the file
     /// cannot be used. A damaged file is set aside, and the error says where: starting again begins
     /// with an empty one, which peers fill.
-    pub async fn start(self) -> Result<SyncSocket, SyncStartError> {
+    pub async fn start(self) -> Result<SyncSocket, StartError> {
         self.bind().await
     }
 
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
-    fn bind(mut self) -> Pin<Box<dyn Future<Output = Result<SyncSocket, SyncStartError>> + Send>> {
+    fn bind(mut self) -> Pin<Box<dyn Future<Output = Result<SyncSocket, StartError>> + Send>> {
         self.sync.max_keys = self.max_keys.or(self.sync.max_keys);
         self.sync.max_bytes = self.max_bytes.or(self.sync.max_bytes);
         self.sync = self.sync.fit_memory();
@@ -125,51 +119,7 @@ impl SyncBuilder {
         self.sync.lease = self.lease.unwrap_or(self.sync.lease);
         Box::pin(async move {
             let mesh = self.mesh.subnet(self.subnet).shortcut().append_settings();
-            Ok(SyncSocket::new(mesh.host(Replica::new(self.sync)).await.map_err(classify)?))
+            Ok(SyncSocket::new(mesh.host(Replica::new(self.sync)).await?))
         })
-    }
-}
-
-fn classify(error: StartError) -> SyncStartError {
-    match error {
-        #[cfg(feature = "net")]
-        StartError::Store(error) => SyncStartError::Store(error),
-        #[cfg(feature = "net")]
-        StartError::Migration(error) => SyncStartError::Id(error),
-        StartError::Restore { protocol, source } => match source.downcast() {
-            Ok(error) => SyncStartError::Restore(*error),
-            Err(source) => StartError::Restore { protocol, source }.into(),
-        },
-        error => error.into(),
-    }
-}
-
-/// Why a node does not start.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum SyncStartError {
-    /// It cannot listen, or has no random numbers.
-    #[error(transparent)]
-    Start(#[from] StartError),
-    /// Its file cannot be used, or was damaged and has been set aside.
-    #[cfg(feature = "net")]
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// Its file cannot be migrated, or its id cannot be written.
-    #[cfg(feature = "net")]
-    #[error(transparent)]
-    Id(Arc<StoreError>),
-    /// The file is whole, but holds what this version does not understand.
-    #[error(transparent)]
-    Restore(#[from] RestoreError),
-}
-
-#[cfg(feature = "net")]
-impl From<FollowError> for SyncStartError {
-    fn from(error: FollowError) -> Self {
-        match error {
-            FollowError::Stopped(stopped) => Self::Start(stopped.into()),
-            FollowError::Store(error) => Self::Id(error),
-        }
     }
 }

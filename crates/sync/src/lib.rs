@@ -121,7 +121,7 @@ mod withheld;
 mod write;
 
 #[cfg(feature = "plain")]
-pub use builder::{SyncBuilder, SyncStartError};
+pub use builder::SyncBuilder;
 pub use config::SyncConfig;
 pub use difference::{Difference, DifferenceCause};
 pub use error::WriteError;

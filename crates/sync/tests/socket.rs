@@ -6,10 +6,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use rs2p_base::net::{Memory, Tcp, Transport as _, sim};
+use rs2p_mesh::StartError;
 use rs2p_store::StoreError;
 use rs2p_sync::{
-    LockError, SyncBuilder, SyncError, SyncEvent, SyncSocket, SyncStartError, Watch, WriteError,
-    WriteOptions,
+    LockError, SyncBuilder, SyncError, SyncEvent, SyncSocket, Watch, WriteError, WriteOptions,
 };
 use tokio::time::timeout;
 
@@ -159,12 +159,12 @@ async fn a_node_comes_back_with_its_records_and_its_id(builder: fn() -> SyncBuil
     node.set("kept", "still").await.unwrap();
 
     let second = builder().store(&path).start().await.unwrap_err();
-    assert!(matches!(second, SyncStartError::Store(StoreError::InUse { .. })), "{second}");
+    assert!(matches!(second, StartError::Store(StoreError::InUse { .. })), "{second}");
     node.close().await.unwrap();
     drop(node);
     for other in [builder().store(&path).leasing(false), builder().store(&path).subnet("another")] {
         let other = other.start().await.unwrap_err();
-        assert!(matches!(other, SyncStartError::Store(StoreError::OtherKind { .. })), "{other}");
+        assert!(matches!(other, StartError::Store(StoreError::OtherKind { .. })), "{other}");
     }
     let node = builder().store(&path).start().await.unwrap();
     node.update([("a", 1), ("b", 2)]).await.unwrap();
@@ -263,7 +263,7 @@ async fn a_damaged_file_is_set_aside_and_told() {
     std::fs::write(&path, &bytes).unwrap();
 
     let error = in_file(&path).start().await.unwrap_err();
-    let SyncStartError::Store(StoreError::Damaged { set_aside, .. }) = &error else {
+    let StartError::Store(StoreError::Damaged { set_aside, .. }) = &error else {
         panic!("{error}")
     };
     assert_eq!(std::fs::metadata(set_aside).unwrap().len(), half as u64);
@@ -286,7 +286,7 @@ async fn a_killed_node_finds_its_network_again_without_seeds() {
         loop {
             match in_file(&path).start().await {
                 Ok(node) => return node,
-                Err(SyncStartError::Store(StoreError::InUse { .. })) => {
+                Err(StartError::Store(StoreError::InUse { .. })) => {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
                 Err(error) => unreachable!("{error}"),
@@ -508,7 +508,7 @@ async fn catching_up_with_a_seed_of_a_later_version_fails_with_both_versions() {
     let later = rs2p_mesh::MeshSocket::builder().subnet("sync1").host(Later).await.unwrap();
     let seed = later.mesh().address().map(Into::into);
     let node = SyncSocket::builder().seeds(seed).start().await.unwrap();
-    let error = timeout(DEADLINE, node.try_caught_up()).await.unwrap().unwrap_err();
+    let error = timeout(DEADLINE, node.ready()).await.unwrap().unwrap_err();
     let expected = "sync version 3, and this node sync version 2: upgrade this node";
     assert!(error.to_string().ends_with(expected), "{error}");
 }

@@ -75,7 +75,7 @@ impl Gateway {
             return cx.refuse(&limits::SIZE, None);
         }
         let max_bytes =
-            cx.options.record_memory.map_or(MAX_BYTES, |memory| MAX_BYTES.min(memory / 2));
+            cx.config.record_memory.map_or(MAX_BYTES, |memory| MAX_BYTES.min(memory / 2));
         if self.jobs >= MAX_JOBS || self.bytes >= max_bytes {
             return cx.refuse(&limits::LEGACY_WRITES, None);
         }

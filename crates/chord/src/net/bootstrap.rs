@@ -21,7 +21,6 @@ use thiserror::Error;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::net::builder::ChordStartError;
 use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 use enlisting::Enlisting;
@@ -151,11 +150,7 @@ impl Bootstrap {
             Some(key) => builder.key(key.clone()),
             None => builder,
         };
-        let entrance = builder.start().await.map_err(|error| match error {
-            ChordStartError::Start(error) => BootstrapError::Start(error),
-            // It has no file.
-            _ => BootstrapError::Stopped(Stopped),
-        })?;
+        let entrance = builder.start().await.map_err(BootstrapError::Start)?;
         let mut attempts = JoinSet::new();
         for seed in self.seeds.clone() {
             let (entrance, node) = (entrance.clone(), node.clone());

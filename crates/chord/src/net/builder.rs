@@ -3,21 +3,14 @@
 #[cfg(feature = "net")]
 use std::path::PathBuf;
 use std::pin::Pin;
-#[cfg(feature = "net")]
-use std::sync::Arc;
 use std::time::Duration;
 
 use rs2p_base::Endpoint;
 use rs2p_mesh::{MeshBuilder, MeshSocket, StartError};
-#[cfg(feature = "net")]
-use rs2p_store::StoreError;
-use thiserror::Error;
 
-use crate::config::{ChordConfig, ChordOptions, Partition};
+use crate::config::{ChordConfig, Partition};
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
-use crate::space::OtherSettings;
-use crate::storage::RestoreError;
 
 /// Starts a node with a ring: a shortcut for a [`MeshBuilder`] with that protocol. The order of the options
 /// does not matter.
@@ -25,7 +18,6 @@ pub struct ChordBuilder {
     mesh: MeshBuilder,
     subnet: String,
     chord: ChordConfig,
-    options: ChordOptions,
     joins: Option<bool>,
     creates: Option<bool>,
     awaits_init: Option<bool>,
@@ -45,7 +37,6 @@ impl ChordBuilder {
             mesh: MeshSocket::builder(),
             subnet: "chord".to_owned(),
             chord: ChordConfig::default(),
-            options: ChordOptions::default(),
             joins: None,
             creates: None,
             awaits_init: None,
@@ -84,7 +75,7 @@ impl ChordBuilder {
         self
     }
 
-    /// Whether only [`ChordSocket::init`] creates the consistent ring: see [`ChordOptions::awaits_init`].
+    /// Whether only [`ChordSocket::init`] creates the consistent ring: see [`ChordConfig::awaits_init`].
     /// Default `false`.
     #[must_use]
     pub fn awaits_init(mut self, awaits: bool) -> Self {
@@ -99,14 +90,14 @@ impl ChordBuilder {
         self
     }
 
-    /// Whether keys have backup copies besides their replicas: see [`ChordOptions::mirrors`]. Default `true`.
+    /// Whether keys have backup copies besides their replicas: see [`ChordConfig::mirrors`]. Default `true`.
     #[must_use]
     pub fn mirrors(mut self, mirrors: bool) -> Self {
         self.mirrors = Some(mirrors);
         self
     }
 
-    /// Declares that the node's store is an old copy: see [`ChordOptions::restored`]. Default `false`.
+    /// Declares that the node's store is an old copy: see [`ChordConfig::restored`]. Default `false`.
     #[must_use]
     pub fn restored(mut self, restored: bool) -> Self {
         self.restored = Some(restored);
@@ -136,7 +127,7 @@ impl ChordBuilder {
         self
     }
 
-    /// The memory for values that are in the store: see [`ChordOptions::cache_bytes`]. Default: up to 32 MiB.
+    /// The memory for values that are in the store: see [`ChordConfig::cache_bytes`]. Default: up to 32 MiB.
     #[must_use]
     pub fn cache_bytes(mut self, bytes: usize) -> Self {
         self.cache_bytes = Some(bytes);
@@ -160,13 +151,6 @@ impl ChordBuilder {
         self
     }
 
-    /// Further options of the ring.
-    #[must_use]
-    pub fn chord_options(mut self, options: ChordOptions) -> Self {
-        self.options = options;
-        self
-    }
-
     /// Keeps the node's id and records in a file, which is created if necessary. The node
     /// acknowledges writes only when they are on its disk. A file of an earlier format is migrated.
     #[cfg(feature = "net")]
@@ -177,7 +161,7 @@ impl ChordBuilder {
     }
 
     /// Whether the [file](Self::store) is accepted although it was last used with another [key](Self::key). Its
-    /// data then moves to this network. Default `false`: the start fails with [`StoreError::OtherKey`].
+    /// data then moves to this network. Default `false`: the start fails with [`OtherKey`](rs2p_store::StoreError::OtherKey).
     #[cfg(feature = "net")]
     #[must_use]
     pub fn adopt_store(mut self, adopts: bool) -> Self {
@@ -191,70 +175,27 @@ impl ChordBuilder {
     /// The node cannot listen, the system provides no random numbers, or the file cannot be used. A
     /// damaged file is renamed, and the error contains its new path. The next start creates an
     /// empty one, and then [joins a ring, but creates none](crate::NotServing::LostData).
-    pub async fn start(self) -> Result<ChordSocket, ChordStartError> {
+    pub async fn start(self) -> Result<ChordSocket, StartError> {
         self.bind().await
     }
 
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
-    fn bind(
-        mut self,
-    ) -> Pin<Box<dyn Future<Output = Result<ChordSocket, ChordStartError>> + Send>> {
+    fn bind(mut self) -> Pin<Box<dyn Future<Output = Result<ChordSocket, StartError>> + Send>> {
         self.chord.joins = self.joins.unwrap_or(self.chord.joins);
         self.chord.creates = self.creates.or(self.chord.creates);
         self.chord.partition = self.partition.unwrap_or(self.chord.partition);
         self.chord.timeout = self.timeout.unwrap_or(self.chord.timeout);
         self.chord.max_bytes = self.max_bytes.or(self.chord.max_bytes);
         self.chord.max_records = self.max_records.or(self.chord.max_records);
-        self.options.cache_bytes = self.cache_bytes.or(self.options.cache_bytes);
-        self.chord.fit_memory(&mut self.options);
-        self.options.mirrors = self.mirrors.unwrap_or(self.options.mirrors);
-        self.options.awaits_init = self.awaits_init.unwrap_or(self.options.awaits_init);
-        self.options.restored = self.restored.unwrap_or(self.options.restored);
+        self.chord.cache_bytes = self.cache_bytes.or(self.chord.cache_bytes);
+        self.chord.fit_memory();
+        self.chord.mirrors = self.mirrors.unwrap_or(self.chord.mirrors);
+        self.chord.awaits_init = self.awaits_init.unwrap_or(self.chord.awaits_init);
+        self.chord.restored = self.restored.unwrap_or(self.chord.restored);
         Box::pin(async move {
             let mesh = self.mesh.subnet(self.subnet).shortcut();
-            let mesh = self.chord.ask_for_place(&self.options, self.advisers, mesh);
-            let chord = Chord::with_options(self.chord, self.options);
-            Ok(ChordSocket::new(mesh.host(chord).await.map_err(classify)?))
+            let mesh = self.chord.ask_for_place(self.advisers, mesh);
+            Ok(ChordSocket::new(mesh.host(Chord::new(self.chord)).await?))
         })
     }
-}
-
-fn classify(error: StartError) -> ChordStartError {
-    match error {
-        #[cfg(feature = "net")]
-        StartError::Store(error) => ChordStartError::Store(error),
-        #[cfg(feature = "net")]
-        StartError::Migration(error) => ChordStartError::Id(error),
-        StartError::Restore { protocol, source } => match source.downcast() {
-            Ok(error) => ChordStartError::Restore(*error),
-            Err(source) => match source.downcast() {
-                Ok(error) => ChordStartError::OtherSettings(*error),
-                Err(source) => StartError::Restore { protocol, source }.into(),
-            },
-        },
-        error => error.into(),
-    }
-}
-
-/// Why a node does not start.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum ChordStartError {
-    /// It cannot listen, or has no random numbers.
-    #[error(transparent)]
-    Start(#[from] StartError),
-    /// Its file cannot be used, or was damaged and has been set aside.
-    #[cfg(feature = "net")]
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// Its file cannot be migrated, or its id cannot be written.
-    #[cfg(feature = "net")]
-    #[error(transparent)]
-    Id(Arc<StoreError>),
-    /// The file contains an entry that this version cannot decode.
-    #[error(transparent)]
-    Restore(#[from] RestoreError),
-    /// The file belongs to a ring with another mode or number of replicas.
-    #[error(transparent)]
-    OtherSettings(#[from] OtherSettings),
 }

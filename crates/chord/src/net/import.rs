@@ -18,7 +18,7 @@ use crate::options::WriteOptions;
 type Imported = Result<Option<Acknowledgement>, ChordError>;
 
 impl ChordSocket {
-    /// As [`import_with`](Self::import_with) for each item. Those with the same key are written in their order.
+    /// As [`import`](Self::import) for each item. Those with the same key are written in their order.
     ///
     /// No write begins after one has failed. Returns the results of all that have begun, in the order of the items.
     #[doc(hidden)]
@@ -92,7 +92,7 @@ impl<'a> Writes<'a> {
         self.bytes += weight;
         let (socket, in_flight) = (self.socket.clone(), self.bytes);
         let write = async move {
-            let write = socket.import_with(&key, &value, options);
+            let write = socket.import(&key, &value, options);
             let result = socket.paces.writes.measure(in_flight, write).await;
             Finished { index, key, weight, result }
         };

@@ -2,27 +2,27 @@
 
 use rs2p_base::net::{fit_memory, machine_memory};
 
-use crate::config::{ChordConfig, ChordOptions};
+use crate::config::ChordConfig;
 
 impl ChordConfig {
     /// Fills in the limits that the user has not set. A state machine cannot do that: it does no I/O.
     #[doc(hidden)]
-    pub fn fit_memory(&mut self, options: &mut ChordOptions) {
+    pub fn fit_memory(&mut self) {
         let Some(memory) = machine_memory() else { return };
         // Twice as much still fits, which a member needs to replace failed replicas.
         let room = (memory - RESERVE.min(memory / 2)) / 5 * 2;
         if self.max_records.is_none() {
             self.max_records = Some(memory / BYTES_PER_RECORD);
-            options.record_memory = Some(room);
+            self.record_memory = Some(room);
         }
         if self.max_bytes.is_none() {
-            options.value_memory = Some(room);
+            self.value_memory = Some(room);
         }
         if self.max_keys.is_none() {
             self.max_keys = Some(fit_memory(self.max_keys(), BYTES_PER_RECORD));
         }
-        if options.cache_bytes.is_none() {
-            options.cache_bytes = Some(fit_memory(options.cache_bytes(), 32));
+        if self.cache_bytes.is_none() {
+            self.cache_bytes = Some(fit_memory(self.cache_bytes(), 32));
         }
     }
 }
@@ -39,12 +39,12 @@ mod tests {
 
     #[test]
     fn a_limit_that_is_set_to_its_default_value_stays() {
-        let (usual, mut options) = (ChordConfig::default(), ChordOptions::default());
+        let usual = ChordConfig::default();
         let limits = [usual.max_records(), usual.max_bytes(), usual.max_keys()].map(Some);
         let [max_records, max_bytes, max_keys] = limits;
         let mut config = ChordConfig { max_records, max_bytes, max_keys, ..usual };
-        config.fit_memory(&mut options);
+        config.fit_memory();
         assert_eq!([config.max_records, config.max_bytes, config.max_keys], limits);
-        assert_eq!((options.record_memory, options.value_memory), (None, None));
+        assert_eq!((config.record_memory, config.value_memory), (None, None));
     }
 }

@@ -9,7 +9,7 @@ use rs2p_mesh::{Handle, MeshBuilder};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::config::{ChordConfig, ChordOptions};
+use crate::config::ChordConfig;
 use crate::event::ChordEvent;
 use crate::node::Chord;
 use crate::ring::even_place;
@@ -19,21 +19,16 @@ impl ChordConfig {
     /// Lets a new member ask for its place: the `advisers`, or by default its seeds.
     #[doc(hidden)]
     #[must_use]
-    pub fn ask_for_place(
-        &self,
-        options: &ChordOptions,
-        advisers: Option<Vec<Endpoint>>,
-        mesh: MeshBuilder,
-    ) -> MeshBuilder {
+    pub fn ask_for_place(&self, advisers: Option<Vec<Endpoint>>, mesh: MeshBuilder) -> MeshBuilder {
         if !self.joins && advisers.is_none() {
             return mesh;
         }
-        let config = Self { joins: false, creates: Some(false), ..self.clone() };
-        let mut options = ChordOptions { joins_later: false, ..options.clone() };
+        let mut config =
+            Self { joins: false, joins_later: false, creates: Some(false), ..self.clone() };
         mesh.choose_identity(Box::new(move |visitor, seeds, address| {
             // The temporary node has no address, so it names the zone that the member's will have.
-            options.zone = options.zone.or_else(|| address.as_ref().and_then(machine));
-            let client = Chord::with_options(config, options);
+            config.zone = config.zone.or_else(|| address.as_ref().and_then(machine));
+            let client = Chord::new(config);
             Box::pin(identity(visitor, client, advisers.unwrap_or(seeds), address))
         }))
     }

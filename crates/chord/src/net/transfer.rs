@@ -39,26 +39,14 @@ impl ChordSocket {
         pages::page(self, after, 4_096, max_bytes.max(PAGE_BYTES)).await
     }
 
-    /// Writes an exported item, as [`set`](Self::set) does. A [signed](Signed) record stays valid,
+    /// Writes an exported item, as [`set_with`](Self::set_with) does. A [signed](Signed) record stays valid,
     /// whichever node imports it. Returns `None` if the ring has that record, or a later one. A
-    /// write that times out is repeated twice.
-    ///
-    /// # Errors
-    /// As [`set`](Self::set).
-    pub async fn import(
-        &self,
-        key: impl AsRef<[u8]>,
-        value: &Value,
-    ) -> Result<Option<Acknowledgement>, ChordError> {
-        self.import_with(key, value, WriteOptions::new()).await
-    }
-
-    /// As [`import`](Self::import), with options: an item that [expires](Page::expiries) needs
+    /// write that times out is repeated twice. An item that [expires](Page::expiries) needs
     /// [`expire_at`](WriteOptions::expire_at).
     ///
     /// # Errors
     /// As [`set_with`](Self::set_with).
-    pub async fn import_with(
+    pub async fn import(
         &self,
         key: impl AsRef<[u8]>,
         value: &Value,
@@ -91,7 +79,7 @@ impl ChordSocket {
     /// Copies the node's store to a new file, as it is at one moment, and returns the size of the
     /// copy. It has all that the node had stored before the call, and the node's secret identity.
     /// To restore it, start a node with the copy as its store, and with a seed: a copy
-    /// [forgets](crate::ChordOptions::restored) the peers of its original. Cancel safe: a copy that has begun
+    /// [forgets](crate::ChordConfig::restored) the peers of its original. Cancel safe: a copy that has begun
     /// is completed.
     ///
     /// # Errors

@@ -147,7 +147,7 @@ impl Walk {
                 }
                 let request = socket.request(|chord, cx| match query {
                     Query::Count => chord.count(cx, prefix, Some(from)),
-                    Query::Keys => chord.list_prefix(cx, prefix, Some(from)),
+                    Query::Keys => chord.list(cx, prefix, Some(from)),
                     Query::Items => chord.list_items(cx, &prefix, from),
                     Query::Sorted { after, limit } => {
                         chord.list_sorted(cx, prefix, Some(from), after.as_deref(), limit)

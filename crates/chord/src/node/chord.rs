@@ -10,7 +10,7 @@ use rs2p_wire::{MainFlag, SubFlag};
 
 use super::Node;
 use super::lifecycle::Lifecycle;
-use crate::config::{ChordConfig, ChordOptions};
+use crate::config::ChordConfig;
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
 use crate::replica::REPLICA;
@@ -29,7 +29,6 @@ pub struct Chord {
     pub(super) node: Node,
     pub(super) signer: Option<Box<Identity>>,
     pub(super) config: ChordConfig,
-    options: ChordOptions,
     incarnation: u64,
     rng: Xoshiro256PlusPlus,
     counts: ChordCounts,
@@ -50,17 +49,10 @@ impl Chord {
     /// A node without records.
     #[must_use]
     pub fn new(config: ChordConfig) -> Self {
-        Self::with_options(config, ChordOptions::default())
-    }
-
-    /// As [`new`](Self::new), with further options.
-    #[must_use]
-    pub fn with_options(config: ChordConfig, options: ChordOptions) -> Self {
         Self {
-            node: Node { lifecycle: Lifecycle::new(&config, &options), ..Node::default() },
+            node: Node { lifecycle: Lifecycle::new(&config), ..Node::default() },
             signer: None,
             config,
-            options,
             incarnation: 0,
             rng: Xoshiro256PlusPlus::seed_from_u64(0),
             counts: ChordCounts::default(),
@@ -127,10 +119,10 @@ impl Chord {
             tombstones: replica.store().tombstones(),
             withheld: replica.store().withheld().len(),
             bytes: replica.store().bytes(),
-            max_bytes: replica.store().max_bytes(&self.config, &self.options),
-            max_records: replica.store().max_records(&self.config, &self.options),
-            fill: replica.store().fill(&self.config, &self.options),
-            is_full: replica.is_full(&self.config, &self.options),
+            max_bytes: replica.store().max_bytes(&self.config),
+            max_records: replica.store().max_records(&self.config),
+            fill: replica.store().fill(&self.config),
+            is_full: replica.is_full(&self.config),
             cached_bytes: replica.store().cached_bytes(),
             operations: client.len(),
             counts: self.counts,
@@ -156,7 +148,7 @@ impl Chord {
 
     /// Whether the loaded store is a copy, by its own mark or by the options.
     pub(crate) fn is_copy(&self) -> bool {
-        self.options.restored || self.node.replica.has_new_backup()
+        self.config.restored || self.node.replica.has_new_backup()
     }
 
     /// Calls the modules. Their events and timers take effect in [`Protocol::flush`].
@@ -169,22 +161,11 @@ impl Chord {
         let ring = self.ring_settings();
         self.config.partition = ring.partition;
         self.config.replicas = ring.replicas;
-        let Self { node, config, options, rng, counts, timers, events, .. } = self;
+        let Self { node, config, rng, counts, timers, events, .. } = self;
         let (now, id, incarnation) = (cx.now(), cx.id(), self.incarnation);
         act(
             node,
-            &mut Cx {
-                now,
-                id,
-                incarnation,
-                config,
-                options,
-                mesh: cx.mesh(),
-                rng,
-                counts,
-                timers,
-                events,
-            },
+            &mut Cx { now, id, incarnation, config, mesh: cx.mesh(), rng, counts, timers, events },
         )
     }
 }
@@ -226,8 +207,8 @@ impl Protocol for Chord {
         mesh.max_listed = mesh.max_listed.min(MAX_LISTED);
         self.node.peers.capacity = mesh.max_peers;
         self.signer = self.signer.take().or_else(|| mesh.signer.clone().map(Box::new));
-        let seeds = mesh.seeds.iter().chain(&self.options.extra_seeds).cloned().collect();
-        self.node.lifecycle.configure(&self.config, &self.options, seeds, init.searches_lan);
+        let seeds = mesh.seeds.iter().chain(&self.config.extra_seeds).cloned().collect();
+        self.node.lifecycle.configure(&self.config, seeds, init.searches_lan);
     }
 
     fn set_identity(&mut self, identity: &Identity) {

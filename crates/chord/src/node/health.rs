@@ -47,7 +47,7 @@ impl Chord {
     }
 
     /// If a running replica of this node's range lacks records, and no copy runs: the rest of
-    /// [`replace_after`](crate::ChordOptions::replace_after). It is zero if the copy waits for
+    /// [`replace_after`](crate::ChordConfig::replace_after). It is zero if the copy waits for
     /// another attempt.
     #[must_use]
     pub fn copy_delay(&self) -> Option<Duration> {

@@ -6,7 +6,7 @@ use rs2p_base::{Endpoint, NodeId, RequestId, Time};
 use rs2p_mesh::ConnectError;
 
 use super::creation::{Creates, Creation};
-use crate::config::{ChordConfig, ChordOptions, Partition};
+use crate::config::{ChordConfig, Partition};
 use crate::context::{Cx, Timer};
 use crate::error::{InitError, Unavailable};
 use crate::event::ChordEvent;
@@ -62,8 +62,8 @@ struct Leaving {
 }
 
 impl Lifecycle {
-    pub(super) fn new(config: &ChordConfig, options: &ChordOptions) -> Self {
-        let admission = Admission::new(RingSettings::of(config), awaits_init(config, options));
+    pub(super) fn new(config: &ChordConfig) -> Self {
+        let admission = Admission::new(RingSettings::of(config), awaits_init(config));
         Self { admission, ..Self::default() }
     }
 
@@ -71,14 +71,13 @@ impl Lifecycle {
     pub(super) fn configure(
         &mut self,
         config: &ChordConfig,
-        options: &ChordOptions,
         seeds: Vec<Endpoint>,
         searches_lan: bool,
     ) {
         let is_available = config.partition == Partition::Availability;
-        let awaits_init = awaits_init(config, options);
+        let awaits_init = awaits_init(config);
         // A client stores nothing, and a node that searches the local network has asked for any ring there.
-        let is_member = config.joins || options.joins_later;
+        let is_member = config.joins || config.joins_later;
         let is_guided = awaits_init || is_member && !searches_lan;
         self.creates = match config.creates {
             _ if awaits_init => Creates::OnCommand,
@@ -448,8 +447,8 @@ impl Lifecycle {
     }
 }
 
-fn awaits_init(config: &ChordConfig, options: &ChordOptions) -> bool {
-    options.awaits_init && config.partition == Partition::Consistency
+fn awaits_init(config: &ChordConfig) -> bool {
+    config.awaits_init && config.partition == Partition::Consistency
 }
 
 fn is_alone(peers: &Peers) -> bool {

@@ -61,24 +61,12 @@ impl Chord {
         self.enter(cx, |node, cx| node.client.entry(cx, &mut node.calls, key.as_ref()))
     }
 
-    /// Lists some keys in the order of their homes, from a point or from the beginning of the ring.
-    /// Ends with [`Listed`](crate::ChordEvent::Listed).
+    /// Lists some keys with a prefix in the order of their homes, from a point or from the beginning of the ring.
+    /// The owner sends no others. Ends with [`Listed`](crate::ChordEvent::Listed).
     ///
     /// # Errors
     /// As [`get`](Self::get).
     pub fn list(
-        &mut self,
-        cx: &mut Context<'_, Self>,
-        from: Option<NodeId>,
-    ) -> Result<RequestId, ReadError> {
-        self.list_prefix(cx, "", from)
-    }
-
-    /// As [`list`](Self::list), for the keys that begin with a prefix. The owner sends no others.
-    ///
-    /// # Errors
-    /// As [`get`](Self::get).
-    pub fn list_prefix(
         &mut self,
         cx: &mut Context<'_, Self>,
         prefix: impl AsRef<[u8]>,
@@ -88,7 +76,7 @@ impl Chord {
         self.enter(cx, |node, cx| node.client.scan(cx, &mut node.calls, from, prefix, false))
     }
 
-    /// As [`list_prefix`](Self::list_prefix), but the owner lists its first keys `after` a key in their own order, with
+    /// As [`list`](Self::list), but the owner lists its first keys `after` a key in their own order, with
     /// small values. It sends its share of `limit` keys of the whole ring. Ends with [`Sorted`](crate::ChordEvent::Sorted).
     ///
     /// # Errors
@@ -107,7 +95,7 @@ impl Chord {
         })
     }
 
-    /// As [`list_prefix`](Self::list_prefix), but the owner only counts the keys. Ends with
+    /// As [`list`](Self::list), but the owner only counts the keys. Ends with
     /// [`Counted`](crate::ChordEvent::Counted).
     ///
     /// # Errors

@@ -160,7 +160,7 @@ impl Chord {
     }
 
     /// Drops values of 256 bytes or more from memory once they are [saved](Self::on_saved), except for a
-    /// [cache](crate::ChordOptions::cache_bytes). [`Unread`](crate::ChordEvent::Unread) reports that the node needs
+    /// [cache](crate::ChordConfig::cache_bytes). [`Unread`](crate::ChordEvent::Unread) reports that the node needs
     /// some of them again.
     ///
     /// Call it before [`restore`](Self::restore). It has no effect on a node that has records.
@@ -180,7 +180,7 @@ impl Chord {
     }
 
     /// The storage of a node with values on disk could grow to so many bytes: see
-    /// [`follows_disk`](crate::ChordOptions::follows_disk).
+    /// [`follows_disk`](crate::ChordConfig::follows_disk).
     pub fn set_disk_room(&mut self, bytes: u64) {
         self.store_mut().set_room(bytes);
     }

@@ -9,7 +9,7 @@ use super::chord::Chord;
 use crate::error::ReadError;
 
 impl Chord {
-    /// As [`list_prefix`](Self::list_prefix), with small values. Ends with [`Sorted`](crate::ChordEvent::Sorted), whose
+    /// As [`list`](Self::list), with small values. Ends with [`Sorted`](crate::ChordEvent::Sorted), whose
     /// keys are in the order of the ring.
     pub(crate) fn list_items(
         &mut self,

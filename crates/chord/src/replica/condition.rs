@@ -25,7 +25,7 @@ use rs2p_base::NodeId;
 use super::availability::history::Branch;
 use super::owner::Owner;
 use super::{DiskState, Epoch, History, Replica};
-use crate::config::{ChordConfig, ChordOptions};
+use crate::config::ChordConfig;
 use crate::context::Cx;
 use crate::ring::Peers;
 use crate::space::Range;
@@ -88,8 +88,8 @@ impl Replica {
     }
 
     /// Whether this node refuses writes that need more room.
-    pub(crate) fn is_full(&self, config: &ChordConfig, options: &ChordOptions) -> bool {
-        let is_full = self.store.fill(config, options) >= 1.0;
+    pub(crate) fn is_full(&self, config: &ChordConfig) -> bool {
+        let is_full = self.store.fill(config) >= 1.0;
         self.owner.as_ref().is_some_and(|owner| owner.lacks_room(is_full))
     }
 

@@ -95,7 +95,7 @@ impl Disk {
     /// A node whose store may be outdated takes a new disk, and so counts in none of its groups.
     pub(super) fn incarnation(&self, cx: &Cx<'_>) -> Incarnation {
         let is_current = |label: &Label| {
-            self.saved.is_some() && !cx.options.restored && label.backup == self.backup
+            self.saved.is_some() && !cx.config.restored && label.backup == self.backup
         };
         let kept = self.loaded.filter(is_current).and_then(|label| label.disk);
         Incarnation::new(kept.unwrap_or(cx.incarnation >> 32), cx.incarnation)

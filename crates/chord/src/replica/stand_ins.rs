@@ -47,7 +47,7 @@ impl StandIns {
     pub(super) fn on_settled(&mut self, cx: &Cx<'_>, peers: &Peers, group: &Group) {
         let may_delay = self.has_store
             && !cx.config.partition.forces_claims()
-            && !cx.options.replace_after.is_zero();
+            && !cx.config.replace_after.is_zero();
         if may_delay
             && self.wait.is_none()
             && group.ids().skip(1).all(|id| peers.is_live_member(id))
@@ -75,7 +75,7 @@ impl StandIns {
             return self.end();
         }
         if self.wait.is_none() && !dropped.is_empty() && !self.known.is_empty() {
-            self.wait = Some(Wait { left: cx.options.replace_after, ..Wait::default() });
+            self.wait = Some(Wait { left: cx.config.replace_after, ..Wait::default() });
         }
         let Some(wait) = &mut self.wait else { return };
         for id in groups_of(parts).flat_map(Group::ids) {

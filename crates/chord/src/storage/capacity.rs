@@ -2,7 +2,7 @@
 
 use super::held::Held;
 use super::store::{Dead, Store};
-use crate::config::{ChordConfig, ChordOptions};
+use crate::config::ChordConfig;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::space::{Range, Record, Signed, Slot, ceiling, wire_struct};
@@ -18,24 +18,24 @@ wire_struct!(Room { records, bytes });
 
 impl Store {
     /// The used share of the limit that is nearest. From 1 on, the store is full.
-    pub(crate) fn fill(&self, config: &ChordConfig, options: &ChordOptions) -> f64 {
-        let Dead { records: free, bytes: free_bytes } = self.uncounted(options);
+    pub(crate) fn fill(&self, config: &ChordConfig) -> f64 {
+        let Dead { records: free, bytes: free_bytes } = self.uncounted(config);
         // A limit that follows the disk does not bound the keys and small values in memory.
         let max_own_bytes = config.max_records().saturating_mul(OWN_BYTES).max(config.max_bytes());
         let share = |used: usize, max: usize| if max == 0 { 2.0 } else { used as f64 / max as f64 };
-        share(self.len() - free, self.max_records(config, options).min(MAX_RECORDS))
-            .max(share(self.bytes() - free_bytes, self.max_bytes(config, options)))
+        share(self.len() - free, self.max_records(config).min(MAX_RECORDS))
+            .max(share(self.bytes() - free_bytes, self.max_bytes(config)))
             .max(share(self.own_bytes() - free_bytes, max_own_bytes))
     }
 
     /// Whether owners should count this store as one without room.
     pub(crate) fn is_full(&self, cx: &Cx<'_>) -> bool {
-        self.fill(cx.config, cx.options) >= 1.0
+        self.fill(cx.config) >= 1.0
     }
 
     /// A full node still has to replace failed replicas, and to store what a majority has room for. But not from here on.
     pub(crate) fn is_overfull(&self, cx: &Cx<'_>) -> bool {
-        self.fill(cx.config, cx.options) >= 2.0
+        self.fill(cx.config) >= 2.0
     }
 
     /// The room for a range. `None` if the store has so many records of the range that counting them would delay a claim.
@@ -44,12 +44,12 @@ impl Store {
             return None;
         }
         let (records, bytes) = self.copied(range);
-        let free = self.uncounted(cx.options);
+        let free = self.uncounted(cx.config);
         let left = |limit: usize, used| limit.saturating_mul(2).saturating_sub(used) as u64;
         Some(Room {
-            records: left(self.max_records(cx.config, cx.options), self.len() - free.records)
+            records: left(self.max_records(cx.config), self.len() - free.records)
                 .saturating_add(records as u64),
-            bytes: left(self.max_bytes(cx.config, cx.options), self.bytes() - free.bytes)
+            bytes: left(self.max_bytes(cx.config), self.bytes() - free.bytes)
                 .saturating_add(bytes as u64),
         })
     }
@@ -76,11 +76,11 @@ impl Store {
     }
 
     /// The records from which the store is full, if further ones have the average size.
-    pub(crate) fn max_records(&self, config: &ChordConfig, options: &ChordOptions) -> usize {
-        let Some(memory) = options.record_memory else { return config.max_records() };
-        let free = self.uncounted(options);
+    pub(crate) fn max_records(&self, config: &ChordConfig) -> usize {
+        let Some(memory) = config.record_memory else { return config.max_records() };
+        let free = self.uncounted(config);
         let records = self.len() - free.records;
-        let large = match (&self.disk, options.value_memory) {
+        let large = match (&self.disk, config.value_memory) {
             (Some(_), _) => self.values.count() * AROUND_STORED_VALUE,
             (None, Some(_)) => self.values.count() * AROUND_VALUE + self.values.bytes(),
             (None, None) => self.values.count() * AROUND_VALUE,
@@ -90,8 +90,8 @@ impl Store {
     }
 
     /// Tombstones are soon purged, so only a flood of them counts.
-    fn uncounted(&self, options: &ChordOptions) -> Dead {
-        let (dead, memory) = (self.dead(), options.record_memory.unwrap_or(usize::MAX));
+    fn uncounted(&self, config: &ChordConfig) -> Dead {
+        let (dead, memory) = (self.dead(), config.record_memory.unwrap_or(usize::MAX));
         Dead {
             records: dead.records.min(MAX_DEAD).min(memory / 2 / AROUND_RECORD),
             bytes: dead.bytes.min(MAX_DEAD_BYTES).min(memory / 2),
@@ -99,11 +99,11 @@ impl Store {
     }
 
     /// The bytes of keys and values from which the store is full.
-    pub(crate) fn max_bytes(&self, config: &ChordConfig, options: &ChordOptions) -> usize {
-        if let (None, Some(memory)) = (&self.disk, options.value_memory) {
+    pub(crate) fn max_bytes(&self, config: &ChordConfig) -> usize {
+        if let (None, Some(memory)) = (&self.disk, config.value_memory) {
             return config.max_bytes().min(memory);
         }
-        let follows_disk = options.follows_disk && config.max_bytes.is_none();
+        let follows_disk = config.follows_disk && config.max_bytes.is_none();
         match self.disk.as_ref().and_then(|disk| disk.room) {
             // Twice the limit then still fits, with a quarter on top for the file's overhead.
             Some(room) if follows_disk => (room / 5 * 2).try_into().unwrap_or(usize::MAX),

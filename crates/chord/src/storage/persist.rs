@@ -89,17 +89,6 @@ pub struct RestoreError {
 }
 
 impl Record {
-    /// Decodes an entry of a [`Storage`]. `None` if it is corrupt, or contains something else than a whole record.
-    #[must_use]
-    pub fn from_stored(name: &[u8], bytes: &[u8]) -> Option<(Slot, Self)> {
-        match Decoded::new(name, bytes)? {
-            Decoded::Whole { slot, record } | Decoded::Row { slot, record, value: None, .. } => {
-                Some((slot, record))
-            }
-            _ => None,
-        }
-    }
-
     /// For the scenarios: the slot, key and version of an entry, even if its value is in another one.
     #[doc(hidden)]
     #[must_use]
@@ -426,7 +415,7 @@ impl Store {
         let head = self.head();
         let Some(disk) = &mut self.disk else { return };
         let mut cache = self.values.cache();
-        cache.trim(cx.options.cache_bytes());
+        cache.trim(cx.config.cache_bytes());
         let (head_before, wanted_before) =
             mem::replace(&mut disk.signalled, (head, cache.wanted()));
         if is_unsaved && head > head_before {

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use rs2p_base::NodeId;
 use rs2p_chord::{
-    Chord, ChordConfig, ChordEvent, ChordOptions, LockState, MemoryStorage, ReadError,
-    RecoverError, Table, Unavailable, WriteError,
+    Chord, ChordConfig, ChordEvent, LockState, MemoryStorage, ReadError, RecoverError, Table,
+    Unavailable, WriteError,
 };
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
 use crate::chord::bench::id;
 use crate::chord::disks::ring;
-use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, Paged, SECOND, both_modes};
 
 fn forgetful() -> ChordConfig {
     ChordConfig { tombstone_age: 10 * SECOND, ..ChordConfig::default() }
@@ -200,9 +200,7 @@ fn a_lone_member_keeps_the_tombstone_of_a_value_that_it_never_had() {
 /// Five members with stores and no mirrors: the three replicas of "key 0", and the others.
 fn with_stores(seed: u64) -> (Net, Vec<NodeIndex>, Vec<NodeIndex>) {
     let mut net = Net::new(seed);
-    let mut options = ChordOptions::default();
-    options.mirrors = false;
-    net.paged = Some(options);
+    net.paged = Some(Paged { mirrors: false, ..Paged::default() });
     for _ in 0..5 {
         net.join(&forgetful());
         net.run_for(5 * SECOND);
@@ -261,7 +259,7 @@ fn can_list(net: &mut Net, node: NodeIndex) -> bool {
 
 /// Returns where the next page begins.
 fn list(net: &mut Net, node: NodeIndex, from: Option<NodeId>) -> Result<Option<NodeId>, ReadError> {
-    net.call(node, |chord, cx| chord.list(cx, from)).unwrap().unwrap();
+    net.call(node, |chord, cx| chord.list(cx, "", from)).unwrap().unwrap();
     let until = net.sim.elapsed() + 10 * SECOND;
     let page = std::iter::from_fn(|| net.next_event(until)).find_map(|(_, event)| match event {
         ChordEvent::Listed { result, .. } => Some(result),
@@ -313,7 +311,7 @@ fn keys_are_unknown_until_any_of_their_stores_returns() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_store_that_returns_as_a_client_first_still_makes_its_keys_known() {
     let mut net = Net::new(1);
-    net.paged = Some(ChordOptions::default());
+    net.paged = Some(Paged::default());
     let config = ChordConfig { replicas: 2, ..ChordConfig::default() };
     let members = [10, 70, 130, 190].map(|place| net.join_as(&config, Some(id(place))));
     net.run_for(30 * SECOND);

@@ -1,13 +1,11 @@
 //! The cost of writes, listings, changes of members, and an idle ring. `--nocapture` shows the measurements.
 
-use rs2p_chord::{
-    Chord, ChordConfig, ChordEvent, ChordOptions, ChordStatus, Slot, Table, WriteError,
-};
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordStatus, Slot, Table, WriteError};
 use rs2p_simnet::{Crash, Effect, NodeSet, Rule};
 use rs2p_wire::Value;
 
 use crate::chord::majorities::consistency;
-use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, Paged, SECOND, both_modes};
 
 /// The messages and bytes that arrive during an action.
 fn traffic(net: &mut Net, act: impl FnOnce(&mut Net)) -> [f64; 2] {
@@ -60,9 +58,8 @@ fn the_traffic_of_a_restart_follows_the_changed_keys() {
     for config in both_modes() {
         let [few, many] = [2_000, 12_000].map(|keys| {
             // Mirrors are single copies, which the others write again while their owner is away.
-            let (mut net, mut options) = (Net::new(1), ChordOptions::default());
-            options.mirrors = false;
-            net.paged = Some(options);
+            let mut net = Net::new(1);
+            net.paged = Some(Paged { mirrors: false, ..Paged::default() });
             for _ in 0..3 {
                 net.join(&config);
                 net.run_for(10 * SECOND);
@@ -139,7 +136,7 @@ fn a_listing_of_few_keys_takes_one_request_per_owner() {
     let (mut from, mut found) = (None, Vec::new());
     // The ring begins within a range, so its owner is asked twice.
     for _ in 0..3 {
-        net.call(node, |chord, cx| chord.list_prefix(cx, "key 1599", from)).unwrap().unwrap();
+        net.call(node, |chord, cx| chord.list(cx, "key 1599", from)).unwrap().unwrap();
         let until = net.sim.elapsed() + SECOND;
         let listed = std::iter::from_fn(|| net.next_event(until)).find_map(|(_, it)| match it {
             ChordEvent::Listed { result, .. } => result.ok(),

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use rs2p_base::{Endpoint, NodeId};
 use rs2p_chord::{
-    Chord, ChordConfig, ChordEvent, ChordNode, ChordOptions, InitError, NotServing, Partition,
-    RingId, Storage as _,
+    Chord, ChordConfig, ChordEvent, ChordNode, InitError, NotServing, Partition, RingId,
+    Storage as _,
 };
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
@@ -19,11 +19,13 @@ fn addresses(nodes: &[u32]) -> Vec<Endpoint> {
 }
 
 fn awaiting(replicas: usize) -> Chord {
-    let mut options = ChordOptions::default();
-    options.awaits_init = true;
-    let config =
-        ChordConfig { partition: Partition::Consistency, replicas, ..ChordConfig::default() };
-    Chord::with_options(config, options)
+    let config = ChordConfig {
+        partition: Partition::Consistency,
+        replicas,
+        awaits_init: true,
+        ..ChordConfig::default()
+    };
+    Chord::new(config)
 }
 
 fn start(net: &mut Net, list: &[u32], chord: Chord) -> NodeIndex {

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use rs2p_base::NodeId;
-use rs2p_chord::{Chord, ChordConfig, ChordOptions, LockState, Membership, Range, Table};
+use rs2p_chord::{Chord, ChordConfig, LockState, Membership, Range, Table};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use rs2p_wire::Value;
 
 use crate::chord::majorities::consistency;
-use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, Paged, SECOND, both_modes};
 
 /// A consistent ring on a fast network, with members at these places.
 fn ring(places: &[u8], config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
@@ -17,16 +17,12 @@ fn ring(places: &[u8], config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
 
 /// Members with disks at the places 10, 20 and so on. Each letter is the zone of one.
 fn ring_in_zones(zones: &str, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
-    let in_zone = |zone: char| {
-        let mut options = ChordOptions::default();
-        options.zone = Some(zone.to_string());
-        Some(options)
-    };
+    let in_zone = |zone: char| Some(Paged { zone: Some(zone.to_string()), ..Paged::default() });
     ring_with((1..).map(|index| 10 * index).zip(zones.chars().map(in_zone)), config)
 }
 
 fn ring_with(
-    members: impl Iterator<Item = (u8, Option<ChordOptions>)>,
+    members: impl Iterator<Item = (u8, Option<Paged>)>,
     config: &ChordConfig,
 ) -> (Net, Vec<NodeIndex>) {
     let latency = Latency::uniform(SECOND / 2_000, SECOND / 1_000);

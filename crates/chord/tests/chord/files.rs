@@ -3,17 +3,15 @@
 
 use std::path::Path;
 
-use rs2p_chord::{Chord, ChordConfig, ChordOptions, ChordSocket, Table, Value};
+use rs2p_chord::{Chord, ChordConfig, ChordSocket, Table, Value};
 use rs2p_mesh::{Changeset, Context, Durability, Durable, MeshSocket, Protocol, Received, Stored};
 
-fn uncached() -> ChordOptions {
-    let mut options = ChordOptions::default();
-    options.cache_bytes = Some(0);
-    options
+fn uncached() -> ChordConfig {
+    ChordConfig { cache_bytes: Some(0), ..ChordConfig::default() }
 }
 
 async fn start(path: &Path) -> ChordSocket {
-    let builder = ChordSocket::builder().chord_options(uncached()).store(path);
+    let builder = ChordSocket::builder().chord_config(uncached()).store(path);
     builder.timeout(std::time::Duration::from_secs(60)).start().await.unwrap()
 }
 

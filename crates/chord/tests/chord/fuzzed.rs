@@ -156,8 +156,8 @@ impl Run {
             4 => chord.apply_delta(cx, &key, vec![(2.into(), 3.into())]).ok(),
             5 => chord.compare_and_set(cx, &key, None, Some(&value)).ok(),
             6 => chord.explain(cx, &key).ok(),
-            7 => chord.list(cx, Some(id(step.key))).ok(),
-            8 => chord.list_prefix(cx, step.prefix(), None).ok(),
+            7 => chord.list(cx, "", Some(id(step.key))).ok(),
+            8 => chord.list(cx, step.prefix(), None).ok(),
             9 => chord.count(cx, step.prefix(), Some(id(step.key))).ok(),
             10 => chord.entry(cx, &key).ok(),
             _ => {

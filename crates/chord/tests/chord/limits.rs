@@ -32,7 +32,7 @@ fn operations_of_the_user_are_limited() {
     assert!(matches!(busy, Err(WriteError::Busy(it)) if it.limit == 2), "{busy:?}");
     let calls: [fn(&mut Chord, &mut Context<'_, Chord>) -> bool; 4] = [
         |chord, cx| chord.get(cx, "k").is_err(),
-        |chord, cx| chord.list(cx, None).is_err(),
+        |chord, cx| chord.list(cx, "", None).is_err(),
         |chord, cx| chord.explain(cx, "k").is_err(),
         |chord, cx| chord.apply_delta(cx, "k", vec![]).is_err(),
     ];

@@ -3,8 +3,7 @@
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use rs2p_chord::{
-    Chord, ChordConfig, ChordNode, ChordOptions, MemoryStorage, Partition, RecoverError,
-    Storage as _, Table,
+    Chord, ChordConfig, ChordNode, MemoryStorage, Partition, RecoverError, Storage as _, Table,
 };
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, Network, NodeIndex, stream};
@@ -63,9 +62,7 @@ pub(crate) fn start_with(
     assert!(net.sim.restart(node, |init| {
         let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(seeds);
         mesh_init.id = init.former.unwrap().id();
-        let mut options = ChordOptions::default();
-        options.restored = restored;
-        let mut chord = Chord::with_options(config.clone(), options);
+        let mut chord = Chord::new(ChordConfig { restored, ..config.clone() });
         chord.restore(disk.records().unwrap()).unwrap();
         chord.acknowledge_saved();
         ChordNode::new(mesh_init, chord)

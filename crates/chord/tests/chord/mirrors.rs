@@ -1,7 +1,7 @@
 //! How many copies a value has, and how records reach their mirrors.
 
 use rs2p_base::{LinkId, NodeId};
-use rs2p_chord::{Chord, ChordConfig, ChordNode, ChordOptions, MemoryStorage, Table, distance};
+use rs2p_chord::{Chord, ChordConfig, ChordNode, MemoryStorage, Table, distance};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::{SubFlag, Value};
@@ -76,13 +76,12 @@ fn with_consistency_a_value_has_its_replicas_and_no_mirrors() {
 }
 
 fn filled_without_mirrors(seed: u64) -> Net {
-    let mut options = ChordOptions::default();
-    options.mirrors = false;
+    let config = ChordConfig { mirrors: false, ..ChordConfig::default() };
     let mut net = Net::new(seed);
     for _ in 0..4 {
         net.sim.add(|init| {
             let mesh = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
-            ChordNode::new(mesh, Chord::with_options(ChordConfig::default(), options.clone()))
+            ChordNode::new(mesh, Chord::new(config.clone()))
         });
     }
     net.wait_for_ring();

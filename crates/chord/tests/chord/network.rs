@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use rs2p_base::{Endpoint, NodeId, RequestId};
 use rs2p_chord::{
-    Acknowledgement, Chord, ChordConfig, ChordEvent, ChordNode, ChordOptions, Membership,
-    MemoryStorage, Partition, ReadError, Record, Storage as _, Table, WriteError,
+    Acknowledgement, Chord, ChordConfig, ChordEvent, ChordNode, Membership, MemoryStorage,
+    Partition, ReadError, Record, Storage as _, Table, WriteError,
 };
 use rs2p_mesh::{Context, MeshInit, NodeEvent};
 use rs2p_simnet::{Network, NodeIndex, Sim};
@@ -25,7 +25,23 @@ pub(crate) struct Surroundings {
     /// Disks of the nodes that have one.
     pub(crate) disks: BTreeMap<NodeIndex, Disk>,
     /// The options of new nodes, if they keep their values on disk.
-    pub(crate) paged: Option<ChordOptions>,
+    pub(crate) paged: Option<Paged>,
+}
+
+/// The options in which nodes with values on disk differ from the configuration of their ring.
+#[derive(Clone)]
+pub(crate) struct Paged {
+    pub(crate) mirrors: bool,
+    pub(crate) cache_bytes: Option<usize>,
+    pub(crate) zone: Option<String>,
+    pub(crate) replace_after: Duration,
+}
+
+impl Default for Paged {
+    fn default() -> Self {
+        let ChordConfig { mirrors, cache_bytes, zone, replace_after, .. } = ChordConfig::default();
+        Self { mirrors, cache_bytes, zone, replace_after }
+    }
 }
 
 impl rs2p_testkit::Fixture for Surroundings {
@@ -179,7 +195,12 @@ pub(crate) impl Net {
     }
 
     fn new_chord(&self, config: &ChordConfig, disk: &MemoryStorage) -> Chord {
-        let mut chord = Chord::with_options(config.clone(), self.paged.clone().unwrap_or_default());
+        let mut chord = Chord::new(match self.paged.clone() {
+            Some(Paged { mirrors, cache_bytes, zone, replace_after }) => {
+                ChordConfig { mirrors, cache_bytes, zone, replace_after, ..config.clone() }
+            }
+            None => config.clone(),
+        });
         if self.paged.is_some() {
             chord.keep_values_on_disk();
         }
@@ -360,7 +381,7 @@ pub(crate) impl Net {
     fn keys(&mut self, node: NodeIndex) -> Vec<String> {
         let (mut all, mut from) = (Vec::new(), None);
         loop {
-            let request = self.call(node, |chord, cx| chord.list(cx, from)).unwrap().unwrap();
+            let request = self.call(node, |chord, cx| chord.list(cx, "", from)).unwrap().unwrap();
             let until = self.sim.elapsed() + 12 * SECOND;
             let listed =
                 std::iter::from_fn(|| self.next_event(until)).find_map(|(_, event)| match event {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, ChordOptions, Partition, Table};
+use rs2p_chord::{ChordConfig, Partition, Table};
 use rs2p_simnet::{Crash, NodeIndex};
 
 use crate::chord::disks::ring;
@@ -18,7 +18,7 @@ fn after_absence(nodes: usize, config: &ChordConfig) -> (Net, NodeIndex) {
     net.run_for(SECOND);
     net.sim.crash(absent, Crash::Host);
     if config.partition == Partition::Consistency && nodes > config.replicas {
-        net.run_for(ChordOptions::default().replace_after);
+        net.run_for(ChordConfig::default().replace_after);
     }
     net.run_for(15 * SECOND);
     for number in 0..30 {

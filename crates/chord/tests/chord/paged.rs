@@ -6,18 +6,16 @@ use bytes::Bytes;
 use rand::RngExt as _;
 use rs2p_base::NodeId;
 use rs2p_chord::{
-    Chord, ChordConfig, ChordEvent, ChordOptions, MemoryStorage, Partition, Refusal, Storage as _,
-    Table, Value,
+    Chord, ChordConfig, ChordEvent, MemoryStorage, Partition, Refusal, Storage as _, Table, Value,
 };
 use rs2p_simnet::{Crash, NodeIndex, stream};
 
-use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, Paged, SECOND, both_modes};
 
 /// A ring whose members have no cache, so that each use of a value reads it.
 fn ring(nodes: usize, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
-    let (mut net, mut options) = (Net::new(7), ChordOptions::default());
-    options.cache_bytes = Some(0);
-    net.paged = Some(options);
+    let mut net = Net::new(7);
+    net.paged = Some(Paged { cache_bytes: Some(0), ..Paged::default() });
     for _ in 0..nodes {
         net.join(config);
         net.run_for(10 * SECOND);
@@ -259,7 +257,7 @@ fn join_at_offered_place(net: &mut Net, config: &ChordConfig, first: NodeIndex) 
 fn the_fullest_of_8_or_16_members_stores_at_most_half_more_than_the_mean() {
     for (seed, config) in (0..).zip(both_modes()) {
         let mut net = Net::new(seed);
-        net.paged = Some(ChordOptions::default());
+        net.paged = Some(Paged::default());
         let first = net.join(&config);
         net.wait_for_ring();
         for size in [8, 16] {
@@ -373,7 +371,7 @@ fn a_storage_moves_between_nodes_with_values_on_disk_and_in_memory() {
 #[test]
 fn whole_records_and_rows_in_one_storage_keep_their_values_if_it_loads_entry_by_entry() {
     let mut storage = MemoryStorage::default();
-    for (number, paged) in [Some(ChordOptions::default()), None].into_iter().enumerate() {
+    for (number, paged) in [Some(Paged::default()), None].into_iter().enumerate() {
         let mut net = Net::new(7);
         net.paged = paged;
         let node = net.join(&ChordConfig::default());

@@ -1,15 +1,15 @@
 //! Which members replicate a range, and when they receive its records.
 
 use rs2p_base::NodeId;
-use rs2p_chord::{ChordConfig, ChordOptions, ReplicasError, Table};
+use rs2p_chord::{ChordConfig, ReplicasError, Table};
 use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
 
 use crate::chord::bench::Bench;
 use crate::chord::majorities::consistency;
-use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
+use crate::chord::network::{ChordNet as _, Net, Paged, SECOND, both_modes};
 
 /// Evenly spaced members with disks, which hold [`KEYS`] keys.
-fn ring_with(config: &ChordConfig, options: Vec<ChordOptions>) -> (Net, Vec<NodeIndex>) {
+fn ring_with(config: &ChordConfig, options: Vec<Paged>) -> (Net, Vec<NodeIndex>) {
     let (mut net, step) = (Net::new(1), 255 / options.len() as u8);
     for (index, options) in (1..).zip(options) {
         net.paged = Some(options);
@@ -25,13 +25,11 @@ fn ring_with(config: &ChordConfig, options: Vec<ChordOptions>) -> (Net, Vec<Node
 }
 
 fn ring(members: usize, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
-    ring_with(config, vec![ChordOptions::default(); members])
+    ring_with(config, vec![Paged::default(); members])
 }
 
-fn in_zone(zone: &str) -> ChordOptions {
-    let mut options = ChordOptions::default();
-    options.zone = Some(zone.to_owned());
-    options
+fn in_zone(zone: &str) -> Paged {
+    Paged { zone: Some(zone.to_owned()), ..Paged::default() }
 }
 
 /// The fewest and the most running members that have a key.
@@ -104,8 +102,7 @@ fn a_member_without_room_for_a_range_gets_no_copy_of_it_until_it_fits() {
 
 #[test]
 fn a_member_that_stays_away_is_replaced_after_the_delay() {
-    let mut options = ChordOptions::default();
-    options.replace_after = 40 * SECOND;
+    let options = Paged { replace_after: 40 * SECOND, ..Paged::default() };
     let (mut net, members) = ring_with(&consistency(), vec![options; 4]);
     net.sim.crash(members[1], Crash::Process);
     net.run_for(25 * SECOND);

@@ -1,7 +1,7 @@
 //! Nodes that start from copies of stores, while the ring of the originals runs.
 
 use rs2p_base::NodeId;
-use rs2p_chord::{Chord, ChordConfig, ChordNode, ChordOptions, MemoryStorage, Storage as _};
+use rs2p_chord::{Chord, ChordConfig, ChordNode, MemoryStorage, Storage as _};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
@@ -44,9 +44,7 @@ impl Drill {
         is_copy: bool,
         seeds: &[u32],
     ) -> NodeIndex {
-        let mut options = ChordOptions::default();
-        options.restored = is_copy;
-        let mut chord = Chord::with_options(self.config.clone(), options);
+        let mut chord = Chord::new(ChordConfig { restored: is_copy, ..self.config.clone() });
         chord.restore(store.records().unwrap()).unwrap();
         let node = |address, seed| {
             let seeds = seeds.iter().map(|seed| NodeIndex(*seed).address());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, ChordOptions, Lease, Table};
+use rs2p_chord::{ChordConfig, Lease, Table};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use rs2p_wire::Value;
 
@@ -51,7 +51,7 @@ fn a_takeover_neither_lists_nor_copies_the_range_before_it_serves() {
         assert!(time < 2 * SECOND, "seed {seed}: {time:?}");
         let copies = |net: &Net| net.chord(ring[1]).status().replicas.len();
         assert!(nodes == 3 || copies(&net) == 2, "the new replica lacks the records");
-        net.run_for(ChordOptions::default().replace_after + 60 * SECOND);
+        net.run_for(ChordConfig::default().replace_after + 60 * SECOND);
         assert!(nodes == 3 || copies(&net) == 3, "seed {seed}");
         assert_eq!(net.holders(Table::HOME, "key 0").len(), 3.min(nodes - 1));
     }

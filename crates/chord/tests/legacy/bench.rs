@@ -205,14 +205,14 @@ impl Bench {
 
     pub(crate) fn keys(&mut self) -> Vec<String> {
         self.serve();
-        let request = self.call(|chord, cx| chord.list(cx, None)).unwrap();
+        let request = self.call(|chord, cx| chord.list(cx, "", None)).unwrap();
         let (mut all, mut request) = (Vec::new(), Some(request));
         while let Some(page) = request {
             let ChordEvent::Listed { result: Ok((keys, next)), .. } = self.finish(page) else {
                 panic!("no list")
             };
             all.extend(keys.iter().map(|key| String::from_utf8_lossy(key).into_owned()));
-            request = next.map(|_| self.call(|chord, cx| chord.list(cx, next)).unwrap());
+            request = next.map(|_| self.call(|chord, cx| chord.list(cx, "", next)).unwrap());
         }
         all
     }

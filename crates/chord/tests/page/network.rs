@@ -55,7 +55,7 @@ fn join(net: &mut Net) {
     net.call(bob, |bob, cx| bob.set(cx, "colour", &"red".into())).unwrap();
     net.add(id(0x80), true);
     for _ in 0..300 {
-        net.begin(bob, |bob, cx| bob.list(cx, Some(id(0x80)))).unwrap();
+        net.begin(bob, |bob, cx| bob.list(cx, "", Some(id(0x80)))).unwrap();
         net.sim.run_for(SECOND / 100);
     }
 }
@@ -72,7 +72,7 @@ fn operations(net: &mut Net) {
     net.call(ada, |ada, cx| ada.watch(cx, "col")).unwrap();
     net.call(ada, |ada, cx| ada.set(cx, "colour", &"green".into())).unwrap();
     for from in ["bob".parse().unwrap(), id(0x80)] {
-        net.call(ada, |ada, cx| ada.list(cx, Some(from))).unwrap();
+        net.call(ada, |ada, cx| ada.list(cx, "", Some(from))).unwrap();
     }
     net.call(ada, |ada, cx| ada.pop(cx, "colour")).unwrap();
     net.call(ada, |ada, cx| ada.apply_delta(cx, "ada", vec![("born".into(), 1815.into())]))

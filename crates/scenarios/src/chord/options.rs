@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rand::RngExt as _;
-use rs2p_chord::{ChordConfig, ChordOptions, Partition, Table};
+use rs2p_chord::{ChordConfig, Partition, Table};
 use rs2p_simnet::{NodeIndex, Span, Spread, stream};
 use serde::Deserialize;
 
@@ -17,7 +17,7 @@ pub struct Options {
     /// Whether faults make running members look dead. The invariant of the ring assumes that they do
     /// not, so it is not checked then. Reads and writes are.
     pub(super) false_suspicions: bool,
-    /// Whether nodes start from old disks without `ChordOptions::restored`.
+    /// Whether nodes start from old disks without `ChordConfig::restored`.
     pub(super) undeclared_restores: bool,
     /// Whether the ring is a cache: no reply waits for a disk, and keys without any replica count as absent.
     pub(super) cache: bool,
@@ -87,19 +87,19 @@ impl Options {
     }
 
     /// The settings of one node.
-    pub(super) fn of_node(&self, seed: u64, node: NodeIndex) -> (ChordConfig, ChordOptions) {
-        let (mut config, mut options) = (self.config(seed), ChordOptions::default());
+    pub(super) fn of_node(&self, seed: u64, node: NodeIndex) -> ChordConfig {
+        let mut config = self.config(seed);
         if let (Some(timeout), NodeIndex(1)) = (self.long_timeout, node) {
             config.timeout = timeout.draw(seed, "options.long_timeout").into();
         }
         if let Some(zones) = self.zones {
             let zones = zones.draw(seed, "options.zones").max(1);
-            options.zone = Some((u64::from(node.0) % zones).to_string());
+            config.zone = Some((u64::from(node.0) % zones).to_string());
         }
         if let Some(delay) = self.replace_after {
-            options.replace_after = delay.draw(seed, "options.replace_after").into();
+            config.replace_after = delay.draw(seed, "options.replace_after").into();
         }
-        (config, options)
+        config
     }
 
     pub(super) fn patience(&self, seed: u64) -> Duration {

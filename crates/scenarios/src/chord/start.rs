@@ -45,10 +45,10 @@ impl ChordLayer {
         if self.is_old(node) {
             return Node::old(MeshNode::new(mesh_init, Old::default()));
         }
-        let (config, mut options) = self.options.of_node(self.seed, node);
-        options.cache_bytes = Some(CACHE_BYTES);
+        let mut config = self.options.of_node(self.seed, node);
+        config.cache_bytes = Some(CACHE_BYTES);
         let is_restored = self.disks.is_restored(node, lives, &saved);
-        options.restored = self.declares_restores && is_restored;
+        config.restored = self.declares_restores && is_restored;
         if is_restored && self.has_forced && self.operations.truth.had_wrong_clock {
             self.locks.forget_tokens();
         }
@@ -59,7 +59,7 @@ impl ChordLayer {
         let is_chaos = !self.checks_order && self.config.partition == Partition::Availability;
         let is_erased = is_chaos && self.circle.len() == 0 && saved.records.is_empty();
         let creates = Some(node.0 == 0 && lives == 0 || is_erased);
-        let mut chord = Chord::with_options(ChordConfig { creates, ..config }, options);
+        let mut chord = Chord::new(ChordConfig { creates, ..config });
         let rng = stream(seed, "reads", 0);
         let reads = self.read_delay.map(|it| Reads::new(&mut chord, &saved.records, it, rng));
         if let Err(error) = chord.restore(saved.records) {

@@ -293,7 +293,7 @@ impl Plan {
                 let options = WriteOptions::new().expire_after(ttl);
                 chord.set_with(cx, key, &self.value(number), options).ok()
             }
-            Operation::List => chord.list(cx, Some(self.key.home())).ok(),
+            Operation::List => chord.list(cx, "", Some(self.key.home())).ok(),
         }
     }
 

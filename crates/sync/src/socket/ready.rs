@@ -44,12 +44,4 @@ impl SyncSocket {
     pub fn serves(&self) -> Result<bool, Stopped> {
         self.sync.read(Replica::serves)
     }
-
-    /// Another name for [`ready`](Self::ready).
-    ///
-    /// # Errors
-    /// As [`ready`](Self::ready).
-    pub async fn try_caught_up(&self) -> Result<(), MeshError> {
-        self.ready().await
-    }
 }

@@ -16,7 +16,7 @@ pub(crate) struct Zone {
 impl Zone {
     /// The zone that this node's options name.
     pub(crate) fn configured(cx: &Cx<'_>) -> Option<Self> {
-        cx.options.zone.as_deref().map(Self::named)
+        cx.config.zone.as_deref().map(Self::named)
     }
 
     pub(super) fn of_host(address: &Endpoint) -> Self {

@@ -19,15 +19,14 @@ use async_trait::async_trait;
 use rs2p_base::Endpoint;
 use rs2p_base::net::NetProblem;
 use rs2p_chord::{
-    Bootstrap, Chord, ChordConfig, ChordError, ChordSocket, ChordStartError, Discovery, Partition,
-    Watch,
+    Bootstrap, Chord, ChordConfig, ChordError, ChordSocket, Discovery, Partition, Watch,
 };
 use rs2p_control::error::Error;
 use rs2p_control::operation::{Operation, RingOperation};
 use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::parameter::Completes;
 use rs2p_control::replies::Warning;
-use rs2p_mesh::Handle;
+use rs2p_mesh::{Handle, StartError};
 use rs2p_store::StoreError;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -37,7 +36,7 @@ use crate::config::options::ChordOptions;
 use crate::node::dictionary::Dictionary;
 use crate::node::layer::{Changes, Interest, Layer};
 use crate::node::listen::Listening;
-use crate::node::mesh::{MeshPart, mesh_builder, start_failure, store_failure};
+use crate::node::mesh::{MeshPart, mesh_builder, start_failure};
 use crate::node::operands;
 use crate::node::render::offered;
 use crate::streams::progress::Progress;
@@ -80,27 +79,24 @@ impl ChordNode {
         discovery.uses_bootstrap = !mesh.bootstrap.is_empty();
         discovery.uses_lan = mesh.lan;
         let creates = create.then_some(true).or(discovery.creates());
-        let config =
-            ChordConfig { creates, replicas: options.replicas.into(), ..ChordConfig::default() };
-        let mut chord_options = rs2p_chord::ChordOptions::default();
-        chord_options.extra_seeds.clone_from(&mesh.connect);
-        chord_options.joins_later = !no_join;
-        chord_options.awaits_init = options.await_init;
-        chord_options.zone.clone_from(&options.capacity.zone);
-        if let Some(delay) = options.capacity.replace_after {
-            chord_options.replace_after = delay;
-        }
+        let usual = ChordConfig::default();
+        let config = ChordConfig {
+            creates,
+            replicas: options.replicas.into(),
+            extra_seeds: mesh.connect.clone(),
+            joins_later: !no_join,
+            awaits_init: options.await_init,
+            zone: options.capacity.zone.clone(),
+            replace_after: options.capacity.replace_after.unwrap_or(usual.replace_after),
+            ..usual
+        };
         let listening = Listening::choose(mesh, store.as_deref(), *no_join).await;
         // It joins after its first attempts to connect, so that --create prefers an existing ring.
         let builder = ChordSocket::builder()
             .mesh(mesh_builder(mesh, &listening).await?)
             .subnet(&*mesh.subnet);
-        let mut builder = builder
-            .chord_config(config)
-            .chord_options(chord_options)
-            .joins(false)
-            .partition(*partition)
-            .timeout(*timeout);
+        let mut builder =
+            builder.chord_config(config).joins(false).partition(*partition).timeout(*timeout);
         builder = builder.mirrors(!options.no_mirrors).restored(options.restored);
         if !no_join {
             builder = builder.ask_for_place(mesh.connect.iter().cloned());
@@ -363,11 +359,11 @@ async fn join_with_first_address(socket: &ChordSocket, is_member: &AtomicBool) {
     }
 }
 
-fn failure(error: ChordStartError) -> Error {
+fn failure(error: StartError) -> Error {
     match error {
-        ChordStartError::Start(error) => start_failure(&error),
-        ChordStartError::Store(error) => store_failure(&error),
-        error => Error::failed(crate::flags::translate(error)),
+        StartError::Restore { source, .. } => Error::failed(crate::flags::translate(source)),
+        StartError::Migration(error) => Error::failed(crate::flags::translate(error)),
+        error => start_failure(&error),
     }
 }
 

@@ -30,7 +30,6 @@ use crate::streams::progress::Progress;
 pub(crate) use part::MeshPart;
 pub use start::start_failure;
 pub(crate) use start::{listen_failure, mesh_builder};
-pub(crate) use store_errors::store_failure;
 
 /// A node that is nothing but a mesh.
 pub(crate) struct PlainMesh(MeshPart, MeshSocket);

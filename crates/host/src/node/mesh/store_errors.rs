@@ -4,7 +4,7 @@ use rs2p_control::error::Error;
 use rs2p_store::StoreError;
 
 /// Names the cause and a remedy.
-pub(crate) fn store_failure(error: &StoreError) -> Error {
+pub(super) fn store_failure(error: &StoreError) -> Error {
     Error::failed(match error {
         StoreError::OtherKey { path, has_key: true } => format!(
             "{} belongs to a network with another key, and its data must not reach this one. Start the node \

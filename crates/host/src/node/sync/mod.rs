@@ -18,8 +18,9 @@ use rs2p_control::operation::Operation;
 use rs2p_control::output::{Answer, Output};
 use rs2p_control::parameter::Completes;
 use rs2p_control::values::Lease;
+use rs2p_mesh::StartError;
 use rs2p_store::StoreError;
-use rs2p_sync::{LockError, LockGuard, Replica, SyncSocket, SyncStartError, Watch};
+use rs2p_sync::{LockError, LockGuard, Replica, SyncSocket, Watch};
 use tokio::sync::watch;
 
 use crate::classify::classify;
@@ -27,7 +28,7 @@ use crate::config::options::SyncOptions;
 use crate::node::dictionary::Dictionary;
 use crate::node::layer::{Changes, Layer};
 use crate::node::listen::Listening;
-use crate::node::mesh::{MeshPart, mesh_builder, start_failure, store_failure};
+use crate::node::mesh::{MeshPart, mesh_builder, start_failure};
 use crate::node::render::offered;
 use crate::streams::progress::Progress;
 
@@ -187,10 +188,9 @@ impl Layer for SyncNode {
     }
 }
 
-fn failure(error: SyncStartError) -> Error {
+fn failure(error: StartError) -> Error {
     match error {
-        SyncStartError::Start(error) => start_failure(&error),
-        SyncStartError::Store(error) => store_failure(&error),
-        error => Error::failed(error),
+        StartError::Restore { source, .. } => Error::failed(source),
+        error => start_failure(&error),
     }
 }
