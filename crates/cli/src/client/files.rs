@@ -103,14 +103,9 @@ pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(),
         rate: *limit_rate,
     };
     let request = Request { paths, sharing, keep_going: *keep_going };
-    if notices::is_attended() {
-        refuse_nested(&Vec::from_iter(paths.iter().filter(|it| !is_dash(it)).cloned()))?;
-    }
+    refuse_nested(&Vec::from_iter(paths.iter().filter(|it| !is_dash(it)).cloned()))?;
     if let Some(slip) = expansion::find(&Vec::from_iter(env::args_os()), paths) {
-        if notices::is_attended() {
-            return Err(Error::usage(format!("nothing was shared: {slip}")));
-        }
-        notices::warn(&slip);
+        return Err(Error::usage(format!("nothing was shared: {slip}")));
     }
     if temporary_node.is_asked_for() && target.node.is_some() {
         let text = "--temporary and the options of a temporary node cannot be used with --node: leave it out, \
@@ -118,23 +113,11 @@ pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(),
         return Err(Error::usage(text));
     }
     if !temporary_node.is_asked_for() && !has_no_node(target) {
-        // Scripts rely on these for a temporary share. No further option may join them.
-        let passes_node =
-            paths.len() > 1 || is_dash(&paths[0]) || !exclude.is_empty() || *once || *keep_going;
-        if target.node.is_some() || !passes_node {
-            return running::share(target, &request).await;
+        let node = running::connect(target).await?;
+        // A `kad` node publishes to everybody, so it has to be named.
+        if node.layer != "kad" || target.node.is_some() {
+            return running::share(node, target, &request).await;
         }
-        notices::warn(
-            "a node runs here, but these arguments start a temporary one: anyone with the link can fetch, \
-             not only members. Add --node NAME to share through the node, or --temporary to confirm",
-        );
-    } else if !temporary_node.is_asked_for()
-        && env::var_os("RS2P_NODE").is_some_and(|it| !it.is_empty())
-    {
-        notices::warn(
-            "RS2P_NODE names a node, but these arguments start a temporary one: anyone with the link can fetch, \
-             not only members. Add --node NAME to share through the node, or --temporary to confirm",
-        );
     }
     temporary::share(target, temporary_node, &request).await
 }
@@ -164,7 +147,7 @@ async fn deliver(target: &Target, word: &str, options: &FetchOptions) -> Result<
     if !is_dash(&options.path) {
         let mode = match (options.update, options.force) {
             (false, _) => FetchMode::New,
-            (true, false) => FetchMode::Update.careful_if(notices::is_attended()),
+            (true, false) => FetchMode::Update,
             (true, true) => FetchMode::Overwrite,
         };
         let reply = receive(target, word, &options.path, relay, (mode, options.limit_rate)).await?;

@@ -132,9 +132,8 @@ contains the key and the addresses, so `rs2p fetch LINK` needs nothing else. The
 so keep it secret.
 
 A running node shares within its network, and the command returns at once. `sync`, `chord` and `mesh`
-nodes need a network key, and serve only members with the link. A `kad` node publishes to everybody.
-With several paths, -, --exclude, --once or --keep-going, name the node with --node: otherwise a
-temporary one starts, after a warning.
+nodes need a network key, and serve only members with the link. A `kad` node publishes to everybody,
+and is used only if --node names it.
 
 Examples:
   rs2p share photos
@@ -145,7 +144,7 @@ Examples:
   rs2p share --advertise home.example.org:4448 photos   # behind one that forwards this port
 
 Exit status: 0 shared, or ended by Ctrl-C or SIGTERM; 1 failed, or entries are unreadable or have
-changed; 2 the node has no key, or at a terminal one path is inside another.")]
+changed; 2 the node has no key, or one path is inside another.")]
     Share {
         #[command(flatten)]
         options: files::ShareOptions,

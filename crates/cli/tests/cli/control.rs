@@ -223,7 +223,7 @@ fn a_file_is_shared_and_fetched_by_commands() {
     let two = Node::start_as("kad", &["--join", &one.address]);
     let directory = TempDir::new().unwrap();
     fs::write(directory.path().join("song"), "la la").unwrap();
-    let shared = rs2p_in(&one, &directory, &["share", "song"]);
+    let shared = rs2p_in(&one, &directory, &["share", "-n", "kad", "song"]);
     let link = String::from_utf8(shared.stdout).unwrap();
     assert!(link.starts_with("magnet:"), "{link}");
     let fetched = rs2p_in(&two, &directory, &["fetch", link.trim(), "copy"]);

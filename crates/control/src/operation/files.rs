@@ -64,9 +64,9 @@ impl Sharing {
             true if self.rate.is_some() => Err(Error::usage(
                 "a `kad` node has one limit for all shares: start it with --limit-rate",
             )),
-            false if self.stable => {
-                Err(Error::usage("only a node of `rs2p kad` has stable links: leave out --stable"))
-            }
+            false if self.stable => Err(Error::usage(
+                "only a node of `rs2p kad` has stable links: name it with --node, or leave out --stable",
+            )),
             _ => Ok(()),
         }
     }
@@ -84,8 +84,6 @@ pub enum FetchMode {
     /// As `New`, but it refuses a folder before its transfer.
     File,
     Update,
-    /// As `Update`, but it refuses what that warns of.
-    Careful,
     /// Also updates a folder that does not resemble the share.
     Overwrite,
 }
@@ -97,8 +95,9 @@ impl FetchMode {
             .iter()
             .map(String::as_str)
             .partition(|it| [CAREFUL, FILE, FORCE, UPDATE].contains(it));
+        flags.retain(|flag| *flag != CAREFUL);
         flags.sort_unstable();
-        let all = [Self::New, Self::File, Self::Update, Self::Careful, Self::Overwrite];
+        let all = [Self::New, Self::File, Self::Update, Self::Overwrite];
         match (all.into_iter().find(|it| it.words() == flags), &rest[..]) {
             (Some(mode @ (Self::New | Self::File)), &[link]) => Ok((link.into(), ".".into(), mode)),
             (Some(mode), &[link, to]) => Ok((link.into(), to.into(), mode)),
@@ -107,11 +106,7 @@ impl FetchMode {
     }
 
     pub const fn is_update(self) -> bool {
-        matches!(self, Self::Update | Self::Careful | Self::Overwrite)
-    }
-
-    pub fn careful_if(self, is_attended: bool) -> Self {
-        if self == Self::Update && is_attended { Self::Careful } else { self }
+        matches!(self, Self::Update | Self::Overwrite)
     }
 
     /// In alphabetical order.
@@ -120,7 +115,6 @@ impl FetchMode {
             Self::New => &[],
             Self::File => &[FILE],
             Self::Update => &[UPDATE],
-            Self::Careful => &[CAREFUL, UPDATE],
             Self::Overwrite => &[FORCE, UPDATE],
         }
     }
@@ -159,6 +153,7 @@ pub(super) fn take_rate(words: &[String]) -> Result<(Vec<String>, Option<u64>), 
 
 const LIMIT_RATE: &str = "--limit-rate";
 const STABLE: &str = "--stable";
+/// The program of 0.1.4 sends it with `--update`. It changes nothing.
 const CAREFUL: &str = "--careful";
 const EXCLUDE: &str = "--exclude";
 const FILE: &str = "--file";

@@ -14,10 +14,7 @@ use crate::record::Record;
 pub(crate) enum WriteKind<'a> {
     Value(&'a RawValue),
     Deletion,
-    /// A delta of a legacy peer.
     Delta,
-    /// A delta whose entries are records.
-    Entries,
     /// A delta that legacy peers cannot apply: it only changes the lease or the expiry, or replaces the placeholder of a lock.
     Touch,
 }
@@ -29,7 +26,7 @@ impl WriteKind<'_> {
         let has_new_term = known.or(delta.touch.follows) < Some(stamp.term) && !stamp.is_borrowed();
         let is_touch =
             (delta.changes.is_empty() && !has_new_term) || held.is_some_and(Record::is_placeholder);
-        if is_touch { Self::Touch } else { Self::Entries }
+        if is_touch { Self::Touch } else { Self::Delta }
     }
 }
 
@@ -67,14 +64,14 @@ impl Hazards {
             is_deletion: matches!(write_kind, WriteKind::Deletion),
             js_survives: match write_kind {
                 WriteKind::Value(value) => js_survives(key, value),
-                WriteKind::Delta | WriteKind::Entries => js_knows(key),
+                WriteKind::Delta => js_knows(key),
                 WriteKind::Deletion | WriteKind::Touch => false,
             },
             is_missing: match write_kind {
                 WriteKind::Value(_) => false,
                 WriteKind::Deletion => live.is_none(),
                 WriteKind::Touch => true,
-                WriteKind::Delta | WriteKind::Entries => {
+                WriteKind::Delta => {
                     live.is_some_and(|(_, value)| !matches!(value.element(), Element::Map(_)))
                 }
             },

@@ -41,14 +41,7 @@ pub(crate) fn parse(
     else {
         return Cli::from_arg_matches(&matches);
     };
-    let mut variables = variables(declared, plain, environment)?;
-    let is_on = |id: &'static str| {
-        flags.value_source(id) == Some(ValueSource::CommandLine) && !is_off(flags, &id.into())
-    };
-    // Scripts rely on these for a temporary share, so only the flag gives them to a running node.
-    if name == "share" && ["exclude", "once", "keep_going"].into_iter().any(is_on) {
-        variables.retain(|it| it.id != "node");
-    }
+    let variables = variables(declared, plain, environment)?;
     let config = match flags.try_get_raw(CONFIG) {
         Ok(Some(mut path)) => path.next(),
         _ => variables

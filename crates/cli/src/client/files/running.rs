@@ -13,7 +13,7 @@ use rs2p_control::replies::files::{FetchedCopy, Identity, PrivateShare, SharedPa
 use rs2p_host::node::files::{MEMBERS, PIPE_IT, identity};
 use rs2p_host::streams::signals::Signals;
 
-use super::notices::{before_publishing, secrets_in, warnings_of};
+use super::notices::{secrets_in, warnings_of};
 use crate::client::ask::{answer_of, finish};
 use crate::client::pipes::{self, is_dash};
 use crate::client::target::Target;
@@ -21,15 +21,23 @@ use crate::client::temporary::{Request, remark, unfinished};
 use crate::client::value::path_word;
 use crate::term::stdout;
 
-pub(super) async fn share(target: &Target, request: &Request<'_>) -> Result<(), Error> {
-    let Request { paths, sharing, .. } = request;
+/// Connects to the node that is to share.
+pub(super) async fn connect(target: &Target) -> Result<Connection, Error> {
     target.require_local()?;
-    let mut node = target.connect().await.map_err(|failure| match failure.kind {
+    target.connect().await.map_err(|failure| match failure.kind {
         ErrorKind::Usage => {
             failure.map_text(|text| format!("{text}; --temporary shares without them"))
         }
         _ => failure,
-    })?;
+    })
+}
+
+pub(super) async fn share(
+    mut node: Connection,
+    target: &Target,
+    request: &Request<'_>,
+) -> Result<(), Error> {
+    let Request { paths, sharing, .. } = request;
     let input = paths.iter().position(|it| is_dash(it));
     sharing.check(node.layer == "kad")?;
     if node.layer == "kad" {
@@ -39,7 +47,8 @@ pub(super) async fn share(target: &Target, request: &Request<'_>) -> Result<(), 
             return Err(Error::usage(text));
         }
         secrets_in(&paths[0], sharing.hidden);
-        before_publishing(target, &node.node)?;
+        let public = "this node is in the public network, where everybody can read the share";
+        remark(target, &Output::note(public));
     }
     let Some(input) = input else { return share_paths(&mut node, target, paths, sharing).await };
 

@@ -126,26 +126,20 @@ fn standard_input_arrives_on_standard_output() {
 }
 
 #[test]
-fn a_script_is_warned_that_a_kad_node_publishes() {
-    let node = Node::start_as("kad", &[]);
-    super::photos(node.directory());
-    let done = node.command(&["share", "photos"]).output().unwrap();
-    assert!(String::from_utf8_lossy(&done.stderr).contains("everybody can read this"), "{done:?}");
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn a_terminal_is_asked_before_a_kad_node_publishes_also_with_quiet() {
+fn a_kad_node_publishes_only_if_it_is_named() {
+    // A temporary node listens on all addresses.
+    #[cfg(target_os = "linux")]
+    if !rs2p_testkit::Namespace::is_inside(rs2p_testkit::Namespace::ONE_ADDRESS) {
+        return;
+    }
     let mut node = Node::start_as("kad", &[]);
     super::photos(node.directory());
-    for (answer, files) in [("\n", 0), ("y\n", 1)] {
-        let terminal = nix::pty::openpty(None, None).unwrap();
-        nix::unistd::write(&terminal.master, answer.as_bytes()).unwrap();
-        let mut session = std::process::Command::new("setsid");
-        session.args(["--ctty", "--wait"]);
-        let mut share =
-            rs2p_testkit::through(session, &node.command(&["share", "--quiet", "photos"]));
-        assert_eq!(Process::spawn(share.stdin(terminal.slave)).wait().success(), files > 0);
-        assert_eq!(node.ask("status")["shared_files"], files);
-    }
+    let sharer = Process::start(&mut node.command(&["share", "photos"]));
+    assert!(sharer.line().starts_with("rs2p:"));
+    assert_eq!(node.ask("status")["shared_files"], 0);
+    assert_fails(&mut node.command(&["share", "--stable", "photos"]), 2, "--node");
+
+    let done = node.command(&["share", "--node", "kad", "photos"]).output().unwrap();
+    assert!(String::from_utf8_lossy(&done.stderr).contains("everybody can read"), "{done:?}");
+    assert_eq!(node.ask("status")["shared_files"], 1);
 }

@@ -11,40 +11,22 @@ use super::{assert_fails, assert_photos, stdout};
 use crate::node::{Node, rs2p};
 
 #[test]
-fn a_script_is_warned_of_paths_that_escape_a_pattern() {
-    let top = machine();
-    fs::write(top.path().join("a.key"), "secret").unwrap();
-    let sharer =
-        share(&top, &["--quiet", "photos", "--exclude", "*.key", "photos/.index", "a.key"]);
-    sharer.line();
-    let (status, _, remarks) = sharer.stop("SIGTERM");
-    assert_eq!(status, Some(0));
-    assert!(remarks.contains(r#""photos/.index" is shared by itself"#), "{remarks}");
-    assert!(remarks.contains(r#""a.key" is shared, because"#), "{remarks}");
-}
-
-#[test]
-fn a_terminal_refuses_a_path_inside_another_one() {
+fn a_path_inside_another_one_is_refused() {
     let top = machine();
     symlink("../outside", top.path().join("photos/link")).unwrap();
     for inner in ["./photos/.index", "photos/link"] {
-        let terminal = nix::pty::openpty(None, None).unwrap();
         let mut command = rs2p(&top, &["share", "--listen", "0", inner, "photos", "absent"]);
-        assert_fails(command.stdin(terminal.slave), 2, &format!("{inner:?} is inside"));
+        assert_fails(&mut command, 2, &format!("{inner:?} is inside"));
     }
 }
 
 #[test]
-fn even_a_quiet_script_is_warned_if_an_unnamed_node_publishes() {
+fn even_a_quiet_script_is_warned_of_the_secrets_that_it_publishes() {
     let node = Node::start_as("kad", &[]);
     super::photos(node.directory());
     stdout(&mut node.command(&["network", "new", "photos/k"]));
-    let done = node.command(&["share", "--quiet", "photos"]).output().unwrap();
-    assert!(
-        done.status.success() && String::from_utf8_lossy(&done.stderr).contains("everybody"),
-        "{done:?}"
-    );
-    assert!(String::from_utf8_lossy(&done.stderr).contains("a network key"), "{done:?}");
+    let remarks = remarks(node.command(&["share", "-n", "kad", "--quiet", "photos"]));
+    assert!(remarks.contains("a network key"), "{remarks}");
     assert_fails(
         &mut node.command(&["share", "-n", "kad", "--exclude", "a", "photos"]),
         2,
@@ -52,27 +34,18 @@ fn even_a_quiet_script_is_warned_if_an_unnamed_node_publishes() {
     );
 }
 
-#[cfg(target_os = "linux")]
 #[test]
-#[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn a_sharer_is_warned_if_an_option_passes_over_its_node() {
-    use rs2p_testkit::{Namespace, Process};
-    if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
-        return;
-    }
+fn no_option_of_a_share_passes_over_the_running_node() {
     let (node, _other) = super::nodes::pair("mesh");
     for variable in ["", "mesh"] {
-        let mut command = node.command(&["share", "--quiet", "--exclude", ".index", "photos"]);
-        let sharer = Process::start(command.env("RS2P_NODE", variable));
-        assert_eq!(fetch(&machine(), &[&sharer.line()]).1["files"], 1);
-        assert!(sharer.stop("SIGTERM").2.contains("anyone with the link"));
+        let mut command = node.command(&["share", "--exclude", ".index", "photos"]);
+        let link: rs2p_files::Link =
+            stdout(command.env("RS2P_NODE", variable)).trim().parse().unwrap();
+        assert!(link.invitation().is_none(), "only members can fetch");
     }
     let top = machine();
-    let sharer = Process::start(
-        rs2p(&top, &["share", "-q", "--once", "photos"]).env("RS2P_NODE", "stopped"),
-    );
-    sharer.line();
-    assert!(sharer.stop("SIGTERM").2.contains("anyone with the link"));
+    let mut command = rs2p(&top, &["share", "--once", "photos"]);
+    assert_fails(command.env("RS2P_NODE", "stopped"), 3, "no node named");
 }
 
 #[test]
@@ -132,12 +105,6 @@ fn pipes_and_files_of_the_kernel_are_refused_with_their_remedy() {
     }
 }
 
-#[track_caller]
-fn assert_fails_at_terminal(top: &tempfile::TempDir, args: &[&str], status: i32, part: &str) {
-    let terminal = nix::pty::openpty(None, None).unwrap();
-    assert_fails(rs2p(top, args).stdin(terminal.slave), status, part);
-}
-
 /// Standard error of a command that succeeds.
 #[track_caller]
 fn remarks(mut command: std::process::Command) -> String {
@@ -147,21 +114,13 @@ fn remarks(mut command: std::process::Command) -> String {
 }
 
 #[test]
-fn a_pattern_that_the_shell_has_expanded_beside_the_folder_is_noticed() {
+fn a_pattern_that_the_shell_has_expanded_beside_the_folder_is_refused() {
     let top = machine();
     for name in ["a.key", "b.key"] {
         fs::write(top.path().join(name), "secret").unwrap();
     }
     let (args, text) = (["--exclude", "a.key", "b.key", "photos"], r#""b.key" counts as a path"#);
-    assert_fails_at_terminal(
-        &top,
-        &[&["share", "--listen", "0", "absent"], &args[..]].concat(),
-        2,
-        text,
-    );
-    let sharer = share(&top, &args);
-    sharer.line();
-    assert!(sharer.stop("SIGTERM").2.contains(text));
+    assert_fails(&mut rs2p(&top, &[&["share", "--listen", "0"], &args[..]].concat()), 2, text);
 }
 
 #[test]
@@ -197,8 +156,10 @@ fn an_update_guards_secrets_and_files_with_other_names() {
     let sharer = share(&top, &["photos/beach.jpg"]);
     let link = sharer.line();
     for (path, doubt) in [("thesis", "beach.jpg"), ("k", "a network key")] {
-        assert_fails_at_terminal(&top, &["fetch", "--update", &link, path], 1, doubt);
-        assert!(remarks(rs2p(&top, &["fetch", "-q", "--update", &link, path])).contains(doubt));
+        let before = fs::read(top.path().join(path)).unwrap();
+        assert_fails(&mut rs2p(&top, &["fetch", "--update", &link, path]), 1, doubt);
+        assert_eq!(fs::read(top.path().join(path)).unwrap(), before);
+        stdout(&mut rs2p(&top, &["fetch", "--update", "--force", &link, path]));
         assert_eq!(fs::read(top.path().join(path)).unwrap(), b"sand");
     }
     assert_fails(&mut rs2p(&top, &["fetch", "--update", &link, "folder"]), 1, "as a directory");

@@ -72,7 +72,7 @@ fn unshare_names_what_stays_public_in_the_directory() {
 fn a_share_from_another_process_names_its_files() {
     let node = Node::start_as("kad", &[]);
     write(node.directory(), "photos/cat");
-    let done = node.command(&["share", "photos"]).output().unwrap();
+    let done = node.command(&["share", "-n", "kad", "photos"]).output().unwrap();
     assert!(String::from_utf8(done.stdout).unwrap().starts_with("magnet:"));
     let remarks = String::from_utf8(done.stderr).unwrap();
     assert!(remarks.contains("+ cat"), "{remarks}");

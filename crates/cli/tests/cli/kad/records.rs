@@ -106,7 +106,8 @@ fn a_share_in_a_script_warns_of_missing_copies_and_of_a_symbolic_link() {
     let node = network(1).remove(0);
     fs::write(node.directory().join("first"), "text").unwrap();
     std::os::unix::fs::symlink("first", node.directory().join("current")).unwrap();
-    let done = rs2p_testkit::feed(&mut node.command(&["share", "--stable", "current"]), "");
+    let done =
+        rs2p_testkit::feed(&mut node.command(&["share", "-n", "kad", "--stable", "current"]), "");
     let [link, remarks] = [done.stdout, done.stderr].map(|it| String::from_utf8(it).unwrap());
     assert!(link.starts_with("magnet:") && link.lines().count() == 1, "{link}");
     assert!(

@@ -22,7 +22,7 @@ use crate::streams::progress::Progress;
 use arguments::place;
 use progress_bar::{Hashing, StageProgress, Step};
 use transfer::{answer, destination};
-pub(crate) use update::{Update, Warnings};
+pub(crate) use update::Update;
 
 pub use transfer::{IS_FOLDER, PIPE_IT, STAGED, identity, refuse_nested, selection, share_failure};
 
@@ -77,10 +77,7 @@ impl FilesPart {
             self.socket()?.with_rate(sharing.rate),
             Vec::from_iter(words.iter().map(|it| place(it))),
         );
-        // Only the prompt at a terminal has columns.
-        if progress.columns().is_some() {
-            refuse_nested(&paths)?;
-        }
+        refuse_nested(&paths)?;
         let selection = selection(&paths, &sharing.exclude).once(sharing.once);
         let hashing = Hashing::new(progress);
         let shared = socket
@@ -133,19 +130,15 @@ impl FilesPart {
         if link.invitation().is_some() {
             return fetch_directly(&link, &to, self.relay.as_deref(), (mode, rate), progress).await;
         }
-        let (socket, warnings) = (self.socket()?.with_rate(rate), Warnings::default());
-        let mode = mode.careful_if(progress.columns().is_some());
-        match socket
-            .fetch_into(&link, destination(&to, mode, &warnings), fetching(progress, &to))
-            .await
-        {
+        let socket = self.socket()?.with_rate(rate);
+        match socket.fetch_into(&link, destination(&to, mode), fetching(progress, &to)).await {
             Err(FetchError::NotFound { .. })
                 if socket.mesh().peers().map_err(classify)?.is_empty() =>
             {
                 let text = "this node has no peers: connect it to the network in which the link was shared";
                 Err(Error::new(ErrorKind::NoPeers, text))
             }
-            result => answer(result, mode, &warnings),
+            result => answer(result, mode),
         }
     }
 }
@@ -165,9 +158,8 @@ pub async fn fetch_directly(
         let iroh = crate::config::network::iroh(relay, false)?;
         (builder, close) = (builder.transport(iroh.transport), Some(iroh.close));
     }
-    let (mode, warnings) = (mode.careful_if(progress.columns().is_some()), Warnings::default());
     let (fetched, is_relayed) = (
-        builder.fetch_into(link, destination(to, mode, &warnings), fetching(progress, to)).await,
+        builder.fetch_into(link, destination(to, mode), fetching(progress, to)).await,
         close.is_some(),
     );
     if let Some(close) = close {
@@ -180,7 +172,7 @@ pub async fn fetch_directly(
             );
             Err(Error::new(error.kind(), text))
         }
-        result => answer(result, mode, &warnings),
+        result => answer(result, mode),
     }
 }
 

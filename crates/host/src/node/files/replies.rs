@@ -86,14 +86,6 @@ pub(crate) fn fetched(path: &Path, size: u64, count: u64) -> Output {
     output.line([(Style::Bold, path.display().to_string()), (Style::Plain, text)])
 }
 
-pub(crate) fn with_warnings(reply: Output, warnings: &[String]) -> Output {
-    if warnings.is_empty() {
-        return reply;
-    }
-    let lines = warnings.iter().map(|warning| [(Style::Faint, format!("warning: {warning}"))]);
-    lines.fold(reply.with(Mistakes { warnings: warnings.to_vec() }), Output::line)
-}
-
 /// The reply to a private `fetch`.
 pub(super) fn received(copy: &Fetched) -> Output {
     let Fetched { path, size, files, received, renamed, missing, extra, .. } = copy;

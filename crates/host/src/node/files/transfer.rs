@@ -12,7 +12,7 @@ use rs2p_files::fs::Status;
 use rs2p_files::{Destination, EntryKind, FetchError, Fetched, Manifest, Opened, ShareError};
 
 use super::replies;
-use super::update::{Update, Warnings};
+use super::update::Update;
 use crate::classify::classify;
 use crate::config::secret::Secret;
 
@@ -25,7 +25,7 @@ pub fn selection(paths: &[PathBuf], exclude: &[String]) -> Selection {
     }
 }
 
-/// For a person at a terminal. A script gets a warning of the scan instead.
+/// A path inside another one usually comes from a pattern that the shell has expanded.
 pub fn refuse_nested(paths: &[PathBuf]) -> Result<(), Error> {
     match Selection::new(paths).nested().first() {
         Some((inner, outer)) => Err(Error::usage(format!(
@@ -50,32 +50,22 @@ pub fn identity(path: &Path) -> Option<String> {
     Status::at(path).ok().map(|it| format!("{}:{}", it.identity.0, it.identity.1))
 }
 
-pub(super) fn destination(to: &Path, mode: FetchMode, warnings: &Warnings) -> Box<dyn Destination> {
+pub(super) fn destination(to: &Path, mode: FetchMode) -> Box<dyn Destination> {
     match mode {
         FetchMode::New => disk::destination(to),
         FetchMode::File => Box::new(OnlyFile(to.to_owned())),
-        FetchMode::Careful | FetchMode::Update | FetchMode::Overwrite => {
-            Box::new(Update { to: to.to_owned(), mode, warnings: warnings.clone() })
-        }
+        FetchMode::Update | FetchMode::Overwrite => Box::new(Update { to: to.to_owned(), mode }),
     }
 }
 
-pub(super) fn answer(
-    result: Result<Fetched, FetchError>,
-    mode: FetchMode,
-    warnings: &Warnings,
-) -> Answer {
+pub(super) fn answer(result: Result<Fetched, FetchError>, mode: FetchMode) -> Answer {
     let is_file = mode == FetchMode::File;
     let with =
         |error: FetchError, remedy| Err(classify(error).map_text(|it| format!("{it}. {remedy}")));
-    let warned = |reply: Output| match warnings.get() {
-        Some(all) if reply.get("replaced").is_some() => replies::with_warnings(reply, all),
-        _ => reply,
-    };
     match result {
-        Ok(fetched) => Ok(warned(replies::received(&fetched))),
+        Ok(fetched) => Ok(replies::received(&fetched)),
         Err(FetchError::Incomplete { path, missing, replaced, skipped, outdated, .. }) => {
-            Ok(warned(replies::lacking(&path, &missing, [&replaced, &skipped, &outdated])))
+            Ok(replies::lacking(&path, &missing, [&replaced, &skipped, &outdated]))
         }
         Err(FetchError::Io { source, .. })
             if is_file && source.kind() == io::ErrorKind::IsADirectory =>

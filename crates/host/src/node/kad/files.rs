@@ -17,10 +17,10 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use super::nodes::explained;
 use super::{KadNode, copies, notice};
 use crate::classify::classify;
+use crate::node::files::Update;
 use crate::node::files::arguments::{self, place};
 use crate::node::files::progress_bar::{Hashing, StageProgress, Step};
 use crate::node::files::replies::{self, Skipped, files};
-use crate::node::files::{Update, Warnings};
 use crate::node::render::bytes;
 use crate::streams::progress::Progress;
 
@@ -237,9 +237,8 @@ impl KadNode {
                 bytes: (at.bytes_done, at.bytes),
             });
         };
-        let warnings = Warnings::default();
         let fetched = if mode.is_update() {
-            let update = Update { to: to.clone(), mode, warnings: warnings.clone() };
+            let update = Update { to: to.clone(), mode };
             node.update(&magnet, to, move |plan| update.approve(plan), progress).await
         } else {
             node.fetch(&magnet, to, progress).await
@@ -249,7 +248,7 @@ impl KadNode {
             error => classify(error),
         })?;
         let reply = replies::fetched(&fetched.path, fetched.size, fetched.files.len() as u64);
-        Ok(replies::with_warnings(reply, warnings.get().map_or(&[], Vec::as_slice)))
+        Ok(reply)
     }
 
     pub(super) fn shared_paths(&self) -> Vec<String> {
