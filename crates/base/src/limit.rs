@@ -13,7 +13,7 @@ use crate::endpoint::Endpoint;
 /// protocol of your own reports its limits with `Mesh::report_limit`.
 ///
 /// Limits that only pace a peer or bound a cache have no report, such as the one answer per second
-/// with a peers list. Neither has `WebSocket::max_message`, nor a Kademlia node whose capacity is 0.
+/// with a peers list. Nor has a Kademlia node whose capacity is 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerLimit {

@@ -22,7 +22,6 @@ pub const TOKEN_PROTOCOL: &str = "rs2p-token.";
 pub fn open<T: Duplex>(upgraded: T, side: Side) -> (impl Duplex, Writer<WriteHalf<T>>) {
     let config = Config {
         side,
-        max_message: u64::MAX,
         messages: Messages::Short,
         status: Some(NORMAL_CLOSURE),
         random: |bytes| Ok(getrandom::fill(bytes)?),

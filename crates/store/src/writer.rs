@@ -325,25 +325,6 @@ impl Writer {
         }
     }
 
-    /// As [`close`](Self::close), for threads that may block.
-    ///
-    /// # Errors
-    ///
-    /// As [`close`](Self::close).
-    pub fn close_blocking(&self) -> Result<(), Arc<StoreError>> {
-        self.shared.close();
-        let is_open = |state: &mut State| !state.is_closed;
-        let within = self.shared.config.close_within + GRACE;
-        let waited = self.shared.closed.wait_timeout_while(self.shared.state(), within, is_open);
-        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        let is_closed = state.is_closed;
-        drop(state);
-        if !is_closed {
-            return Err(self.still_writing());
-        }
-        self.shared.progress.borrow().problem.clone().map_or(Ok(()), Err)
-    }
-
     fn stopped(&self) -> Arc<StoreError> {
         Arc::new(StoreError::Stopped { path: self.shared.path.clone() })
     }

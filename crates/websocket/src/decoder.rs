@@ -4,13 +4,12 @@ use crate::frame::{Header, MAX_HEADER, Opcode, Side, Violation, apply_mask};
 
 pub(crate) struct Decoder {
     side: Side,
-    max_message: u64,
     /// The beginning of a header.
     header: Vec<u8>,
     /// The frame whose payload is arriving. Its length and its mask begin at the next byte.
     frame: Option<Header>,
-    /// The length so far of a message that has more fragments.
-    message: Option<u64>,
+    /// Whether the last message has more fragments.
+    is_within_message: bool,
     /// Within a text message: the beginning of its last character, if that is incomplete.
     text: Option<Vec<u8>>,
     /// The beginning of the payload of a control frame.
@@ -21,13 +20,12 @@ pub(crate) struct Decoder {
 }
 
 impl Decoder {
-    pub(crate) fn new(side: Side, max_message: u64) -> Self {
+    pub(crate) fn new(side: Side) -> Self {
         Self {
             side,
-            max_message,
             header: Vec::new(),
             frame: None,
-            message: None,
+            is_within_message: false,
             text: None,
             control: Vec::new(),
             ping: None,
@@ -87,20 +85,12 @@ impl Decoder {
             }
             return Ok(());
         }
-        let before = match (header.opcode, self.message) {
-            (Opcode::Continue, Some(before)) => before,
-            (Opcode::Binary, None) => 0,
-            (Opcode::Text, None) => {
-                self.text = Some(Vec::new());
-                0
-            }
+        match (header.opcode, self.is_within_message) {
+            (Opcode::Continue, true) | (Opcode::Binary, false) => {}
+            (Opcode::Text, false) => self.text = Some(Vec::new()),
             _ => return Err(Violation::new("a fragment out of order")),
-        };
-        let total = before.saturating_add(header.length);
-        if total > self.max_message {
-            return Err(Violation::too_long(self.max_message));
         }
-        self.message = (!header.is_final).then_some(total);
+        self.is_within_message = !header.is_final;
         Ok(())
     }
 

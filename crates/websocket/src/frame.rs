@@ -98,10 +98,6 @@ impl Violation {
     pub(crate) fn not_utf8() -> Self {
         Self { what: "a text that is not UTF-8".to_owned(), status: 1_007 }
     }
-
-    pub(crate) fn too_long(limit: u64) -> Self {
-        Self { what: format!("a message of more than {limit} bytes"), status: 1_009 }
-    }
 }
 
 pub(crate) fn apply_mask(bytes: &mut [u8], mask: [u8; 4]) {

@@ -24,8 +24,6 @@ pub use writer::{Messages, Writer};
 pub struct Config {
     /// A client masks its frames.
     pub side: Side,
-    /// Bytes of a received message. A longer one ends the connection.
-    pub max_message: u64,
     /// How written bytes become messages.
     pub messages: Messages,
     /// The status that `shutdown` sends, if any.
@@ -36,9 +34,9 @@ pub struct Config {
 
 /// The stream within the frames of a connection. Written bytes can wait until the writer is flushed.
 pub fn split<R, W>(reader: R, writer: W, config: Config) -> (Reader<R, W>, Writer<W>) {
-    let Config { side, max_message, messages, status, random } = config;
+    let Config { side, messages, status, random } = config;
     let writer = Writer::new(writer, side, messages, status, random);
-    (Reader::new(reader, decoder::Decoder::new(side, max_message), writer.clone()), writer)
+    (Reader::new(reader, decoder::Decoder::new(side), writer.clone()), writer)
 }
 
 /// The status of a connection that has served its purpose.

@@ -14,7 +14,7 @@ fn open(stream: DuplexStream, side: Side, messages: Messages) -> Halves {
     };
     let (reader, writer) = tokio::io::split(stream);
     let status = Some(NORMAL_CLOSURE);
-    split(reader, writer, Config { side, max_message: 100_000, messages, status, random })
+    split(reader, writer, Config { side, messages, status, random })
 }
 
 /// A frame of a client, whose mask changes nothing.
@@ -70,7 +70,6 @@ async fn each_violation_closes_the_connection_with_its_status() {
         (frame(0x81, b"\xff"), 1_007),
         (frame(0x81, b"\xe6\x88"), 1_007),
         (frame(0x88, b"\x03\xe8\xff"), 1_007),
-        (long(100_001), 1_009),
     ] {
         let (data, answers) = serve(&[frame(0x82, b"valid"), invalid.clone()]).await;
         assert!(data.starts_with(b"valid"), "{invalid:x?}");

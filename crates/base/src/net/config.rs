@@ -62,7 +62,6 @@ use super::machine_memory::fit_memory;
 /// | time for the handshakes of TLS, WebSocket and encryption (`dial_timeout`) | 10 s together; the socket counts as a link without a handshake | several round trips on any line | the connection is closed | `limit="handshake_timeout"` |
 /// | HTTP request or response of a WebSocket | 16 KiB | browsers add their cookies | the connection is closed | `rs2p_links_rejected_total` |
 /// | origin of a web page (`WebSocket::allow_origins`) | loopback hosts | any page can open a WebSocket | status 403 | `rs2p_links_rejected_total` |
-/// | message of a WebSocket (`WebSocket::max_message`) | none; the limits of frames apply to its content | messages are not assembled | the link is closed | `reason="io"` |
 /// | unanswered pings of a WebSocket | 1 | RFC 6455 requires an answer to the latest only | earlier ones get no answer | |
 /// | received bytes that a link holds | one record: 64 KiB with a key, and 18 KiB of TLS (64 KiB of a TLS handshake) | a record is only authentic as a whole | the link reads no further | |
 /// | unsent bytes that a link holds | one record: 64 KiB with a key, and 16 KiB each for TLS and WebSocket | | the rest waits in the send queue | |

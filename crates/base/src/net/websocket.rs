@@ -32,7 +32,6 @@ pub(super) use upgrade::RefusedPage;
 #[derive(Clone)]
 pub struct WebSocket {
     transport: Arc<dyn Transport>,
-    max_message: u64,
     origins: Arc<[WebOrigin]>,
 }
 
@@ -40,7 +39,7 @@ impl WebSocket {
     /// WebSocket over the streams of `transport`.
     #[must_use]
     pub fn new(transport: impl Transport) -> Self {
-        Self { transport: Arc::new(transport), max_message: u64::MAX, origins: Arc::default() }
+        Self { transport: Arc::new(transport), origins: Arc::default() }
     }
 
     /// Also accepts web pages of these origins. [`WebOrigin::check`] has the rules.
@@ -57,15 +56,6 @@ impl WebSocket {
     #[must_use]
     pub fn allow_origins(mut self, origins: impl IntoIterator<Item = WebOrigin>) -> Self {
         self.origins = self.origins.iter().cloned().chain(origins).collect();
-        self
-    }
-
-    /// Sets the maximum size of a received message, in bytes. The node disconnects a peer that
-    /// announces a larger one. js2p sends each frame as one message. Default: only the frame limit
-    /// applies, because messages are not buffered.
-    #[must_use]
-    pub fn max_message(mut self, bytes: usize) -> Self {
-        self.max_message = bytes as u64;
         self
     }
 }
@@ -87,7 +77,7 @@ impl Transport for WebSocket {
 
     async fn dial(&self, to: &Endpoint, deadline: Instant) -> io::Result<Connection> {
         let upgraded = upgrade::request(self.transport.dial(to, deadline).await?, to).await?;
-        Ok(payloads(upgraded, Side::Client, self.max_message))
+        Ok(payloads(upgraded, Side::Client))
     }
 }
 
@@ -101,7 +91,7 @@ impl Connection {
         remote: impl Into<Endpoint>,
     ) -> Self {
         let (reader, writer) = split(upgraded);
-        payloads(Self::new(reader, writer, remote), Side::Server, u64::MAX)
+        payloads(Self::new(reader, writer, remote), Side::Server)
     }
 }
 
@@ -118,21 +108,21 @@ impl Listener for WebSocketListener {
 
     async fn accept(&mut self) -> io::Result<Incoming> {
         let Incoming { remote, opening } = self.listener.accept().await?;
-        let WebSocket { max_message, origins, .. } = self.settings.clone();
+        let origins = self.settings.origins.clone();
         let opening = async move {
             let upgraded = upgrade::answer(opening.await?, &origins).await?;
-            Ok(payloads(upgraded, Side::Server, max_message))
+            Ok(payloads(upgraded, Side::Server))
         };
         Ok(Incoming { remote, opening: Box::pin(opening) })
     }
 }
 
 /// The stream within the frames of `upgraded`. `side` is that of this end.
-fn payloads(upgraded: Connection, side: Side, max_message: u64) -> Connection {
+fn payloads(upgraded: Connection, side: Side) -> Connection {
     let Connection { reader, writer, remote, .. } = upgraded;
     let random =
         |bytes: &mut [u8]| super::System::current().fill_random(bytes).map_err(io::Error::other);
-    let config = Config { side, max_message, messages: Messages::Whole, status: None, random };
+    let config = Config { side, messages: Messages::Whole, status: None, random };
     let (reader, writer) = rs2p_websocket::split(reader, writer, config);
     Connection::new(reader, writer, remote)
 }

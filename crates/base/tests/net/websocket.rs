@@ -146,13 +146,6 @@ async fn a_message_can_be_as_large_as_a_frame_unless_it_has_a_limit() {
     let (mut peer, _) = upgrade(&network, node.address, "").await;
     peer.send(&[fragment(Data::Binary, &greeting(), true), large].concat()).await.unwrap();
     assert!(node.text().await == text);
-
-    let (mut node, network) = start(|websocket| websocket.max_message(1_000)).await;
-    let (mut peer, _) = upgrade(&network, node.address, "").await;
-    let first = fragment(Data::Binary, &greeting(), false);
-    peer.send(&[first, fragment(Data::Continue, &[0; 999], true)].concat()).await.unwrap();
-    let reason = node.gone().await.to_string();
-    assert!(reason.contains("more than 1000 bytes"), "{reason}");
 }
 
 #[tokio::test]

@@ -282,8 +282,8 @@ mod tests {
         }
     }
 
-    #[test]
-    fn values_are_read_at_once_and_after_a_restart_until_they_are_removed() {
+    #[tokio::test]
+    async fn values_are_read_at_once_and_after_a_restart_until_they_are_removed() {
         let directory = tempfile::tempdir().unwrap();
         let value = Bytes::from_static(b"some bytes");
         let (kept, gone) = (ValueId::of(&value), ValueId::of(b"x"));
@@ -299,7 +299,7 @@ mod tests {
             contents.write(&kept, &later, None).unwrap();
             contents.remove(&gone);
             assert_eq!(contents.read(&gone).unwrap(), None);
-            contents.writer().close_blocking().unwrap();
+            contents.writer().close().await.unwrap();
         }
         let contents = open(&directory);
         assert_eq!(contents.records().unwrap(), [(kept, later)]);

@@ -109,16 +109,7 @@ async fn take(target: &Target, options: &Options, requests: &mut Requests) -> Re
                 Some(status) => return Err(Error::exit(status)),
                 None => continue,
             },
-            lease = Lease::connect(target, options.lease.0), if !is_suspended => match lease {
-                Err(error) if late_grants > 0 => {
-                    let text = format!(
-                        "the lease of `{}` was nearly over when it was granted, and a new request has failed: {}",
-                        options.key, error.text
-                    );
-                    return Err(Error::new(ErrorKind::Conflict, text));
-                }
-                lease => lease?,
-            },
+            lease = Lease::connect(target, options.lease.0), if !is_suspended => lease?,
         };
         let status = tokio::select! {
             biased;

@@ -198,14 +198,14 @@ async fn closing_gives_the_disk_time_to_recover() {
     assert_eq!(bench.store.get(b"first").unwrap().unwrap(), b"1");
 }
 
-#[test]
-fn closing_does_not_wait_for_ever_for_a_disk_that_stands_still() {
+#[tokio::test]
+async fn closing_does_not_wait_for_ever_for_a_disk_that_stands_still() {
     let bench = bench();
     let (writer, _) = bench.busy_writer(briefly());
-    let late = writer.close_blocking().unwrap_err();
+    let late = writer.close().await.unwrap_err();
     assert!(matches!(*late, StoreError::Unsaved { changes: 1, .. }), "{late}");
     bench.disk.go_on();
-    writer.close_blocking().unwrap();
+    writer.close().await.unwrap();
 }
 
 #[tokio::test]
