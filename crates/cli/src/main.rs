@@ -5,8 +5,6 @@
 //! has the terminal. The node itself is in `rs2p-host`, its HTTP interface in `rs2p-http`, and its
 //! commands and replies are in `rs2p-control`.
 
-#![expect(clippy::print_stderr, reason = "a command talks to its user")]
-
 mod allocator;
 mod args;
 mod client;

@@ -57,8 +57,9 @@ impl Inbox {
     pub(crate) fn new(node: &Node<Hosting>, config: StreamConfig) -> Result<Self, Stopped> {
         let config = StreamConfig { backpressure: true, ..config };
         let unread = StreamConfig { backpressure: false, ..config };
-        let messages =
-            node.subscribe_sized(unread, |event| message(event).map(|it| (weight(&it), it)))?;
+        let messages = node.subscribe_sized(unread, |event| {
+            message(event).map(|received| (weight(&received), received))
+        })?;
         let reader = Mutex::new(Reader { messages, config: Some(config) });
         let arrived = Arc::new(Notify::new());
         let waker = Arc::new(WakeAll(arrived.clone())).into();

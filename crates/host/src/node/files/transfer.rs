@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rs2p_control::error::Error;
 use rs2p_control::operation::FetchMode;
-use rs2p_control::output::{Answer, Output};
+use rs2p_control::output::Answer;
 use rs2p_files::disk::{self, Selection};
 use rs2p_files::fs::Status;
 use rs2p_files::{Destination, EntryKind, FetchError, Fetched, Manifest, Opened, ShareError};

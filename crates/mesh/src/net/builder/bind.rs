@@ -108,10 +108,7 @@ impl MeshBuilder {
             let (advertised, outside) = choose_advertised(advertise, &builder.addresses());
             #[cfg(feature = "lan")]
             let labels = (self.lan == Some(true)).then(|| lan::labels(&network, self.key.as_ref()));
-            let searches_lan = cfg_select! {
-                feature = "lan" => labels.is_some(),
-                _ => false,
-            };
+            let searches_lan = cfg_select! { feature = "lan" => labels.is_some(), _ => false };
             let init = MeshInit { id, network, advertised, config, seed, searches_lan };
             let node = builder.start(MeshNode::new(init, protocols));
             if let Some(outside) = outside {
