@@ -294,7 +294,7 @@ function readToken({ token, tokenFile = env("TOKEN_FILE") }) {
 function readLines(file, what) {
   const bytes = read(file, what);
   const encoding = { fffe: "utf-16le", feff: "utf-16be" }[bytes.toString("hex", 0, 2)] ?? "utf-8";
-  const lines = new TextDecoder(encoding).decode(bytes).split("\n");
+  const lines = new TextDecoder(encoding).decode(bytes).split(/\n\0$|\r\n?|\n/);
   for (const [index, line] of lines.entries()) {
     const fault = faultOf(line);
     if (fault) throw usage(`cannot use ${what} ${file}: line ${index + 1}: ${fault}`);
@@ -306,8 +306,6 @@ function readLines(file, what) {
 function faultOf(line) {
   if (line.includes("\0"))
     return "the text has zero bytes, like UTF-16 without a byte order mark: save the file as UTF-8";
-  if (/\r[^\r]/.test(line))
-    return "a line ends with CR alone: save the file with LF or CRLF line endings";
   if (/^[^#]*\ufffd/.test(line))
     return "the text is not UTF-8, or is damaged: save the file as UTF-8";
   return undefined;

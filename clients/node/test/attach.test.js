@@ -40,11 +40,12 @@ it("tokens and URLs count in the forms that the program takes", { timeout: LONG 
     fs.writeFileSync(wide, bytes);
     assert.equal((await attach(t, `${http}/, `, { tokenFile: wide })).id, node.id);
   }
-  fs.writeFileSync(wide, `# B\xfcro\n${line}`, "latin1");
-  assert.equal((await attach(t, http, { tokenFile: wide })).id, node.id);
+  for (const text of [`# B\xfcro\n${line}`, `# a\r${TOKEN}\r`, `${TOKEN}\n\0`]) {
+    fs.writeFileSync(wide, text, "latin1");
+    assert.equal((await attach(t, http, { tokenFile: wide })).id, node.id);
+  }
   for (const [bytes, message] of [
     [little.subarray(2), /line 1: .* without a byte order mark/],
-    [`# a\r${TOKEN}\r`, /line 1: .* CR alone/],
     [Buffer.from(`\n${TOKEN}\xa0`, "latin1"), /line 2: .* not UTF-8/],
     [little.subarray(0, 9), /line 1: .* damaged/],
   ]) {

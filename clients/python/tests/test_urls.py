@@ -70,11 +70,11 @@ def test_tokens_and_urls_count_in_the_forms_that_the_program_takes(serve, attach
 
 def test_a_file_in_another_form_is_refused_with_the_cause(tmp_path):
     file, token = tmp_path / "token", "a-token-of-enough-characters"
-    file.write_bytes(f"# B\xfcro\n{token}\n".encode("latin-1"))
-    assert rs2p._url.Access(token_file=file).read_token() == token
+    for text in [f"# B\xfcro\n{token}\n", f"# a\r{token}\r", f"{token}\n\0"]:
+        file.write_bytes(text.encode("latin-1"))
+        assert rs2p._url.Access(token_file=file).read_token() == token
     for data, cause in [
         (token.encode("utf-16-le"), "line 1: .* without a byte order mark"),
-        (f"# a\r{token}\r".encode(), "line 1: .* CR alone"),
         (f"\n{token}\xa0".encode("latin-1"), "line 2: .* not UTF-8"),
         (token.encode("utf-16")[:-1], "line 1: .* damaged"),
     ]:

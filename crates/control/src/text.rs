@@ -54,7 +54,11 @@ impl Text {
 
     /// As [`checked`](Self::checked), for keys, tokens and certificates. Their data is ASCII, so the
     /// encoding of a comment, which begins with `#`, changes nothing.
-    pub fn checked_except_comments(self) -> Result<String, FaultyLine> {
+    pub fn checked_except_comments(mut self) -> Result<String, FaultyLine> {
+        // Programs in C write the end of their string, too.
+        if self.text.ends_with("\n\0") {
+            self.text.pop();
+        }
         self.check(|line| line.split_once('#').map_or(line, |(data, _comment)| data))?;
         Ok(self.text)
     }
@@ -87,7 +91,7 @@ pub enum Fault {
     #[error("the text is not UTF-8, or is damaged: save the file as UTF-8")]
     Encoding,
     #[error(
-        "the text has zero bytes, like UTF-16 without a byte order mark: save the file as UTF-8"
+        "the text has zero bytes, like a binary file or UTF-16 without a byte order mark: save the file as UTF-8, and a certificate as PEM"
     )]
     Zero,
     #[error("a line ends with CR alone: save the file with LF or CRLF line endings")]

@@ -135,7 +135,11 @@ pub(crate) fn free_partial_name(path: &Path) -> Result<PathBuf, StoreError> {
         let io = |error| StoreError::io(&partial, error);
         let file = StoreFile::open(&partial)?;
         let (length, first) = file.beginning(HEADER_BYTES).map_err(io)?;
-        if matches!(header::judge(&first, length), Judgement::Empty | Judgement::Ready { .. }) {
+        // After a power cut, a file can have its length without its content.
+        let is_blank = first.iter().all(|byte| *byte == 0);
+        if is_blank
+            || matches!(header::judge(&first, length), Judgement::Empty | Judgement::Ready { .. })
+        {
             fs::remove_file(&partial).map_err(io)?;
             return Ok(partial);
         }

@@ -70,12 +70,11 @@ def _read_lines(file: str | os.PathLike[str], what: str) -> list[str]:
     except (OSError, ValueError) as error:
         raise Usage(f"cannot use {what} {file}: {error}") from None
     is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    lines = data.decode("utf-16" if is_wide else "utf-8", "replace").split("\n")
+    text = data.decode("utf-16" if is_wide else "utf-8", "replace")
+    lines = text.removesuffix("\n\0").splitlines()
     for number, line in enumerate(lines, 1):
         if "\0" in line:
             fault = "the text has zero bytes, like UTF-16 without a byte order mark: save as UTF-8"
-        elif "\r" in line.rstrip("\r"):
-            fault = "a line ends with CR alone: save the file with LF or CRLF line endings"
         elif "\ufffd" in line.partition("#")[0]:
             fault = "the text is not UTF-8, or is damaged: save the file as UTF-8"
         else:

@@ -41,7 +41,8 @@ pub(crate) fn read_input_then(last: fn() -> Input) -> Inputs {
                     (Input::Wrong(format!("standard input cannot be read: {error}")), false)
                 }
                 Err(LineError::Fault(fault @ (Fault::Encoding | Fault::Zero))) => {
-                    let reason = format!("{fault}, and write binary as json:{{\"bin\":\"<hex>\"}}");
+                    let reason =
+                        format!("{fault}, and write binary as 'json:{{\"bin\":\"<hex>\"}}'");
                     (Input::Wrong(reason), true)
                 }
                 Err(error) => (Input::Wrong(error.to_string()), true),

@@ -206,7 +206,10 @@ fn a_refusal_is_read_in_chunks_and_other_protocols_are_named() {
     let chunked = "HTTP/1.1 503 Busy\r\nTransfer-Encoding: chunked\r\n\r\n\
                    c\r\n{\"error\":\"no\r\n7\r\n room\"}\r\n0\r\n\r\n";
     let long_head = format!("HTTP/1.1 200 OK\r\nX: {}\r\n\r\n", "x".repeat(200_000));
+    let odd_headers = format!("{}Folded: a\r\n b\r\nSpaced : a\r\n", "X: a\r\n".repeat(200));
+    let odd_head = chunked.replacen("Transfer", &format!("{odd_headers}Transfer"), 1);
     for (response, error) in [
+        (&*odd_head, "503 Service Unavailable: no room"),
         (chunked, "503 Service Unavailable: no room"),
         ("HTTP/1.1 503 Busy\r\nContent-Length: 9\r\n\r\n{", "has reached no member"),
         ("SSH-2.0-OpenSSH\r\n", "no HTTP response"),

@@ -128,6 +128,10 @@ impl Dial {
         let stream = TokioIo::new(self.connect(machine).await?);
         let (mut sender, connection) = http1::Builder::new()
             .max_buf_size(MAX_RESPONSE)
+            // Proxies add headers, and some in obsolete forms.
+            .max_headers(1_000)
+            .allow_obsolete_multiline_headers_in_responses(true)
+            .allow_spaces_after_header_name_in_responses(true)
             .handshake(stream)
             .await
             .map_err(|error| self.no_response(&error))?;

@@ -81,6 +81,13 @@ fn only_a_comment_of_a_secret_can_have_another_encoding() {
 }
 
 #[test]
+fn only_the_zero_byte_that_follows_the_last_line_of_a_secret_is_ignored() {
+    let checked = |bytes: &[u8]| super::read(bytes, 100).unwrap().checked_except_comments();
+    assert_eq!(checked(b"secret\n\0").unwrap(), "secret\n");
+    assert_eq!(checked(b"secr\0\0\0").unwrap_err().fault, super::Fault::Zero);
+}
+
+#[test]
 fn a_script_continues_after_a_bad_line_and_keeps_a_quoted_return() {
     let mut lines = Lines::of_script(&b"a '\r'\r\ntoo long a line\n\xff \xff\nb\n"[..], 8);
     assert_eq!(lines.next().unwrap().unwrap(), "a '\r'");

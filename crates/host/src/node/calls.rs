@@ -1,6 +1,7 @@
 //! What the calls of all connections share: their places, and the state of the node.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rs2p_base::net::fit_memory;
@@ -13,6 +14,7 @@ pub struct Calls {
     commands: Places,
     /// Apart, so that locks and their waiters keep no command out.
     holders: Places,
+    is_stopping: AtomicBool,
     pub(super) readiness: watch::Sender<(Readiness, Affiliation)>,
 }
 
@@ -27,6 +29,7 @@ impl Calls {
         Self {
             commands: Places::new(128 << 10, "calls"),
             holders: Places::new(64 << 10, "locks, waiters and kept keys"),
+            is_stopping: AtomicBool::new(false),
             readiness: watch::Sender::default(),
         }
     }
@@ -35,6 +38,9 @@ impl Calls {
     pub fn admit(&self, is_holder: bool, count: u32) -> Result<OwnedSemaphorePermit, Error> {
         let Places { free, limit, what } = if is_holder { &self.holders } else { &self.commands };
         free.clone().try_acquire_many_owned(count.min(*limit)).map_err(|_| {
+            if self.is_stopping.load(Ordering::Relaxed) {
+                return Error::new(ErrorKind::Full, "this node is stopping: use another node");
+            }
             let text = format!(
                 "this node is at its limit of {limit} {what}: retry later, or use another node"
             );
@@ -44,6 +50,7 @@ impl Calls {
 
     /// Gives running calls a moment to finish, and holders to release their locks.
     pub async fn drain(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
         let drained = async {
             for Places { free, limit, .. } in [&self.commands, &self.holders] {
                 drop(free.acquire_many(*limit).await);
@@ -78,5 +85,18 @@ mod tests {
         assert!(calls.admit(false, 1).is_ok());
         drop(all);
         assert!(calls.admit(true, 1).is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_stopping_node_names_that_cause_and_no_limit() {
+        let calls = Calls::new();
+        let running = calls.admit(false, 1).unwrap();
+        let refused = async {
+            let error = calls.admit(false, 1).unwrap_err();
+            drop(running);
+            error
+        };
+        let ((), error) = tokio::join!(biased; calls.drain(), refused);
+        assert!(error.text.contains("is stopping"), "{}", error.text);
     }
 }

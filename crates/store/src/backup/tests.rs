@@ -62,6 +62,14 @@ fn a_backup_replaces_no_file() {
 }
 
 #[test]
+fn a_copy_that_a_power_cut_has_left_blank_is_not_in_the_way() {
+    let (directory, store) = filled();
+    fs::write(directory.path().join("b.partial"), vec![0; 1 << 20]).unwrap();
+    store.backup(directory.path().join("b")).unwrap();
+    assert!(!directory.path().join("b.partial").exists());
+}
+
+#[test]
 fn a_backup_that_fails_leaves_nothing() {
     let (directory, store) = filled();
     let disk = Disk::of_this_thread();

@@ -46,7 +46,7 @@ fn text(path: &Path) -> Result<String, Error> {
     let text = text
         .checked()
         .map_err(|FaultyLine { number, fault }| wrong(format!("{shown}:{number}: {fault}")))?;
-    Ok(text.replace("\r\n", "\n"))
+    Ok(text.trim_end_matches('\r').replace("\r\n", "\n"))
 }
 
 struct File<'a> {

@@ -266,6 +266,7 @@ fn a_wrong_file_is_refused_with_line_reason_and_suggestion() {
 #[test]
 fn a_byte_order_mark_and_lines_of_windows_do_no_harm() {
     assert!(options("mesh", &[], "\u{feff}subnet = 'a'\r\njson = true\r\n").contains("json: true"));
+    assert!(options("mesh", &[], "json = true\r").contains("json: true"));
 }
 
 #[test]
