@@ -148,7 +148,7 @@ class Call {
 
   /** No member has accepted a connection. @param {Rs2pError} error */
   refuse(error) {
-    if (!isPassing(error) || !this.#mayRepeat()) this.#fail(error);
+    if (!isPassing(error) || this.#members.isClosing || !this.#mayRepeat()) this.#fail(error);
   }
 
   /** A line of the node. @param {Answer} answer */
@@ -235,7 +235,8 @@ class Call {
 
   #mayRepeat() {
     if (this.request.link || this.#isCancelled) return false;
-    return this.#members.isRemote && !this.#members.isClosing && this.#patience() > 0;
+    if (this.#members.isClosing && !(this.request.releases && this.attempts <= 1)) return false;
+    return this.#members.isRemote && this.#patience() > 0;
   }
 
   /** Milliseconds for which it can still look for a member. */

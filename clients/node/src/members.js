@@ -56,7 +56,7 @@ class Members {
   latest;
   /** Why calls have to wait. @type {Rs2pError | undefined} */
   problem;
-  /** From then on, no call is repeated. */
+  /** From then on, only a release is repeated, once, and no call waits for a member to return. */
   isClosing = false;
   /** @type {(node: Answer) => void} */
   onNode = () => {};

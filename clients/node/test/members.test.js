@@ -126,6 +126,21 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     assert.match(warnings.at(-1), /may stay until/);
   });
 
+  it("`close` repeats a release on another member", async (t) => {
+    const warnings = [];
+    const [client, a, b] = await scriptedMembers(t, [{}, {}], {
+      onWarning: (it) => warnings.push(it),
+    });
+    a.answers.keep = () => ({ reply: "keep" });
+    b.answers.set_if = () => ({ reply: "set_if" });
+    await client.register("me", 1);
+    const closing = client.close();
+    await a.call(1);
+    a.kill();
+    await closing;
+    assert.deepEqual([b.log, warnings], [["set_if me"], []]);
+  });
+
   it("a member of another network is never used", async (t) => {
     const warnings = [];
     const [client, a, b] = await scriptedMembers(t, [{}, {}], {

@@ -33,7 +33,7 @@ declare class Members {
     latest: Link | undefined;
     /** Why calls have to wait. @type {Rs2pError | undefined} */
     problem: Rs2pError | undefined;
-    /** From then on, no call is repeated. */
+    /** From then on, only a release is repeated, once, and no call waits for a member to return. */
     isClosing: boolean;
     /** @type {(node: Answer) => void} */
     onNode: (node: Answer) => void;

@@ -283,6 +283,17 @@ def test_close_warns_of_exactly_the_unconfirmed_releases(ways, attach, caplog, i
     assert sorted(keys) == (["job", "me"] if is_down else [])
 
 
+def test_close_repeats_its_releases_on_another_member(ways, attach, caplog):
+    node, first, second = ways
+    client = attach(first, second)
+    client.lock("job", lease=3600).acquire()
+    client.register("me", 1, expire=3600)
+    first.silent, second.is_down = list(first.sockets), False
+    client.close()
+    assert "may stay" not in caplog.text and "me" not in node
+    node.lock("job", wait=0).acquire().release()
+
+
 def test_close_ends_a_blocked_watch_without_an_event(serve, attach):
     node = serve()
     client = attach(node)

@@ -130,18 +130,20 @@ class Holder:
 
     def _give_back(self, attempt: Callable[[float], Steps[object]]) -> Steps[bool]:
         """Repeats a release. Returns False if its first attempt finds nothing to release."""
-        deadline, is_first = monotonic() + self._pool.limits.silence, True
+        deadline, failures = monotonic() + self._pool.limits.silence, 0
         while True:
             try:
                 yield from attempt(deadline)
                 return True
             except Conflict:
-                return not is_first
+                return failures > 0
             except Error as error:
-                if self._is_final(error) or self._pool.is_closed or monotonic() >= deadline:
+                failures += 1
+                # A client that closes moves to other members, but does not wait for one to return.
+                is_last = self._pool.is_closed and failures > len(self._pool.addresses)
+                if self._is_final(error) or is_last or monotonic() >= deadline:
                     log.warning("%s may stay until it expires: %s", shown(self._key), error)
                     return True
-            is_first = False
             yield from sleep(PAUSE)
 
     def _is_final(self, error: Error) -> bool:
