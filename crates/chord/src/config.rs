@@ -111,7 +111,7 @@ pub struct ChordConfig {
     /// legacy peers, always use these positions. Use the same on all nodes. Default `true`.
     pub mirrors: bool,
     /// Whether a node with a store may fill 40 % of the room on its disk, its own file included. It applies only while
-    /// [`ChordConfig::max_bytes`] is `None`. Default `true`.
+    /// [`field@ChordConfig::max_bytes`] is `None`. Default `true`.
     pub follows_disk: bool,
     /// The memory in which a node with a store keeps the values that it has used last, in bytes. It reads other values
     /// of 256 bytes or more from its file. Any size works, also 0. By default (`None`) 32 MiB, and at most a 32nd of

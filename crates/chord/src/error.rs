@@ -221,8 +221,8 @@ pub enum Unavailable {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// No majority of the replicas has room: they have reached [`max_records`](crate::ChordConfig::max_records) or
-    /// [`max_bytes`](crate::ChordConfig::max_bytes), or their disks are full.
+    /// No majority of the replicas has room: they have reached [`max_records`](field@crate::ChordConfig::max_records) or
+    /// [`max_bytes`](field@crate::ChordConfig::max_bytes), or their disks are full.
     #[error(
         "a replica of the key is full: add members, make room on its disk, or raise \
          `ChordBuilder::max_bytes` and `ChordBuilder::max_records`"

@@ -130,7 +130,7 @@ pub enum ChordEvent {
     /// The [start](crate::Chord::watch_started) of the subscription to keys is decided. It is also
     /// emitted with each heartbeat, so that a driver notices streams that have been dropped.
     Subscribed,
-    /// The subscription to keys has ended at a limit, such as [`max_keys`](crate::ChordConfig::max_keys).
+    /// The subscription to keys has ended at a limit, such as [`max_keys`](field@crate::ChordConfig::max_keys).
     Unsubscribed {
         /// The cause, for people.
         reason: String,

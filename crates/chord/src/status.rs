@@ -64,7 +64,7 @@ pub struct ChordStatus {
     pub fill: f64,
     /// Whether it refuses new keys in its range, because no majority of the replicas has room.
     pub is_full: bool,
-    /// The memory that the [cache](crate::ChordConfig::cache_bytes) uses.
+    /// The memory that the [cache](field@crate::ChordConfig::cache_bytes) uses.
     pub cached_bytes: usize,
     /// Operations of this node's user in progress.
     pub operations: usize,

@@ -111,7 +111,7 @@ impl ChordBuilder {
         self
     }
 
-    /// The bytes of keys and values from which this member is full: see [`ChordConfig::max_bytes`]. Default: 40 % of
+    /// The bytes of keys and values from which this member is full: see [`field@ChordConfig::max_bytes`]. Default: 40 % of
     /// the room on its disk, or without a store what fits into the memory, up to 512 MiB.
     #[must_use]
     pub fn max_bytes(mut self, bytes: usize) -> Self {
@@ -119,7 +119,7 @@ impl ChordBuilder {
         self
     }
 
-    /// The records from which this member is full: see [`ChordConfig::max_records`]. By default, as many as fit
+    /// The records from which this member is full: see [`field@ChordConfig::max_records`]. By default, as many as fit
     /// into the memory of the machine or its container; 2,000,000 on other systems than Linux.
     #[must_use]
     pub fn max_records(mut self, records: usize) -> Self {
@@ -127,7 +127,7 @@ impl ChordBuilder {
         self
     }
 
-    /// The memory for values that are in the store: see [`ChordConfig::cache_bytes`]. Default: up to 32 MiB.
+    /// The memory for values that are in the store: see [`field@ChordConfig::cache_bytes`]. Default: up to 32 MiB.
     #[must_use]
     pub fn cache_bytes(mut self, bytes: usize) -> Self {
         self.cache_bytes = Some(bytes);

@@ -38,7 +38,7 @@ impl ChordSocket {
     /// The stream reports completed writes, in their order for each key. It can skip values if its
     /// reader is slow or an owner changes, but never the last one. While a range is unavailable, its
     /// changes wait. The stream ends when the node stops, or when more than
-    /// [`max_keys`](crate::ChordConfig::max_keys) keys have the prefix: [`Watch::recv_event`] reports why.
+    /// [`max_keys`](field@crate::ChordConfig::max_keys) keys have the prefix: [`Watch::recv_event`] reports why.
     ///
     /// ```
     /// # #[tokio::main]

@@ -160,7 +160,7 @@ impl Chord {
     }
 
     /// Drops values of 256 bytes or more from memory once they are [saved](Self::on_saved), except for a
-    /// [cache](crate::ChordConfig::cache_bytes). [`Unread`](crate::ChordEvent::Unread) reports that the node needs
+    /// [cache](field@crate::ChordConfig::cache_bytes). [`Unread`](crate::ChordEvent::Unread) reports that the node needs
     /// some of them again.
     ///
     /// Call it before [`restore`](Self::restore). It has no effect on a node that has records.
