@@ -57,6 +57,7 @@ impl Membership {
     }
 
     /// `None` until the welcome of the peer has arrived.
+    #[cfg(all(feature = "plain", feature = "serde"))]
     pub(crate) fn clock_of(&self, id: NodeId) -> Option<PeerClock> {
         self.clocks.get(&id).copied()
     }

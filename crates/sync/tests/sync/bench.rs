@@ -22,6 +22,16 @@ pub(crate) const RECORDS: u64 = 0x2b;
 /// The first term of the second in which every test begins.
 pub(crate) const TERM: u64 = term(BEGIN);
 
+/// What a peer says about its replica.
+pub(crate) fn state(answers: u64, root: u8, is_caught_up: bool) -> Vec<Value> {
+    let root = Value::Binary(vec![root; 16]);
+    let mut packets = vec![STATE.into(), answers.into(), root, is_caught_up.into(), true.into()];
+    // The peer does not fetch, withholds nothing, and has higher limits than any node.
+    packets.extend([0.into(), false.into(), 0.into(), Value::Nil]);
+    packets.extend([u64::MAX.into(), u64::MAX.into(), Value::Nil]);
+    packets
+}
+
 /// The first term of a second, with leases.
 pub(crate) const fn term(time: u64) -> u64 {
     ((time / 3_600) << 20) + time % 3_600 * 256

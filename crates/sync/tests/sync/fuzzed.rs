@@ -11,7 +11,7 @@ use bytes::Bytes;
 use rs2p_sync::{SyncConfig, SyncEvent};
 use rs2p_wire::{IdEncoding, RawValue, SubFlag, Value};
 
-use super::bench::{ASK, Bench, HASHES, Kind, RECORDS, TERM, id};
+use super::bench::{ASK, Bench, HASHES, Kind, RECORDS, TERM, id, state};
 
 /// Small bounds, so that they are reached.
 const KEYS: usize = 12;
@@ -68,7 +68,7 @@ pub(crate) fn sync(input: &[u8]) {
             }
             10 => {
                 let (number, root) = (input.byte() % 3, Value::Binary(input.take(16).to_vec()));
-                let mut payload = super::nonsense::state(number.into(), 0, author > 1);
+                let mut payload = state(number.into(), 0, author > 1);
                 payload[2] = root;
                 payload[4] = (author > 2).into();
                 bench.whisper(peer, &payload);

@@ -13,9 +13,9 @@ use rs2p_simnet::{Fate, Network, NodeIndex, Sim, Tamper, Tampered};
 use rs2p_sync::{Replica, SyncConfig, SyncEvent, SyncNode};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
-use crate::sync::bench::{ASK, Bench, HASHES, Kind, RECORDS, STATE, id, records};
+use crate::sync::bench::{ASK, Bench, HASHES, Kind, RECORDS, STATE, id, records, state};
 use crate::sync::network::{SECOND, add, call, mesh_init, network};
-use crate::sync::nonsense::{ask, state};
+use crate::sync::nonsense::ask;
 
 fn config() -> SyncConfig {
     let compare = Duration::from_secs(5);

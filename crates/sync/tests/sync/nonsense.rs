@@ -7,7 +7,7 @@ use rs2p_sync::SyncConfig;
 use rs2p_wire::{SubFlag, Value};
 
 use crate::sync::bench::{
-    ASK, BEGIN, Bench, HASHES, Kind, LEASES, RECORDS, STATE, TERM, id, records,
+    ASK, BEGIN, Bench, HASHES, Kind, LEASES, RECORDS, STATE, TERM, id, records, state,
 };
 
 /// A node with so many keys, and a peer to which everything has been said.
@@ -28,16 +28,6 @@ pub(crate) fn ask(number: u64, parts: &[(u64, u8, Option<&[u8]>)]) -> Vec<Value>
         payload.extend([(*start).into(), (*depth).into(), known]);
     }
     payload
-}
-
-/// What a peer says about its replica.
-pub(crate) fn state(answers: u64, root: u8, is_caught_up: bool) -> Vec<Value> {
-    let root = Value::Binary(vec![root; 16]);
-    let mut packets = vec![STATE.into(), answers.into(), root, is_caught_up.into(), true.into()];
-    // The peer does not fetch, withholds nothing, and has higher limits than any node.
-    packets.extend([0.into(), false.into(), 0.into(), Value::Nil]);
-    packets.extend([u64::MAX.into(), u64::MAX.into(), Value::Nil]);
-    packets
 }
 
 #[test]

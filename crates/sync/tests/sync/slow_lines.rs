@@ -6,9 +6,9 @@ use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule, Sim
 use rs2p_sync::{Replica, SendError, SyncConfig, SyncNode, WriteError};
 use rs2p_wire::{SubFlag, Value};
 
-use crate::sync::bench::{BEGIN, Bench, Kind, RECORDS, STATE};
+use crate::sync::bench::{BEGIN, Bench, Kind, RECORDS, STATE, state};
 use crate::sync::network::{SECOND, add, call, mesh_init};
-use crate::sync::nonsense::{ask, state};
+use crate::sync::nonsense::ask;
 
 /// Bytes per second.
 const MBIT: u64 = 125_000;

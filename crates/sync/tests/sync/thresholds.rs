@@ -41,8 +41,10 @@ use rs2p_wire::{IdEncoding, Value};
 #[cfg(feature = "net")]
 use tokio::time::timeout;
 
-use crate::sync::bench::{ASK, BEGIN, Bench, HASHES, Kind, RECORDS, STATE, TERM, id, records};
-use crate::sync::nonsense::{ask, state};
+use crate::sync::bench::{
+    ASK, BEGIN, Bench, HASHES, Kind, RECORDS, STATE, TERM, id, records, state,
+};
+use crate::sync::nonsense::ask;
 use crate::sync::two::Two;
 
 fn fill(bench: &mut Bench, keys: std::ops::Range<usize>, value: impl Into<Value>) {

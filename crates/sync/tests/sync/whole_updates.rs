@@ -5,7 +5,7 @@ use std::time::Duration;
 use rs2p_simnet::{Crash, Network, NodeIndex, Sim};
 use rs2p_sync::{Replica, SyncConfig, SyncEvent, SyncNode};
 
-use crate::sync::bench::{Bench, Kind, RECORDS, STATE};
+use crate::sync::bench::{Bench, Kind, RECORDS, STATE, state};
 use crate::sync::network::{SECOND, add, call, mesh_init, signing};
 use crate::sync::two::Two;
 
@@ -127,7 +127,7 @@ fn a_peer_that_never_completes_its_answer_stages_no_more_than_a_full_replica() {
     };
     let mut bench = Bench::new(config);
     let peer = bench.join(Kind::Rs2p);
-    bench.whisper(peer, &crate::sync::nonsense::state(0, 1, true));
+    bench.whisper(peer, &state(0, 1, true));
     let time = bench.time(0);
     let numbers = [crate::sync::bench::TERM, time, time, 0, 3_600];
     let record = crate::sync::bench::records("k", "x".repeat(1_000), numbers);

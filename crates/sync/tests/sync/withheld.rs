@@ -8,9 +8,9 @@ use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_sync::{DifferenceCause, Replica, SyncConfig, SyncNode, WriteError, WriteOptions};
 use rs2p_wire::Value;
 
-use crate::sync::bench::{Bench, Kind, RECORDS, TERM, records};
+use crate::sync::bench::{Bench, Kind, RECORDS, TERM, records, state};
 use crate::sync::network::{SECOND, add, agree, call, mesh_init, network_that, signing};
-use crate::sync::nonsense::{ask, state};
+use crate::sync::nonsense::ask;
 use crate::sync::two::Two;
 
 const KEYS: usize = 40;
