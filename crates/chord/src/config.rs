@@ -93,8 +93,8 @@ pub struct ChordConfig {
     /// By default (`None`), a socket or a `Node` on Linux takes as many as fit into the memory, and at most one for each
     /// 600 bytes of it. Other nodes take 2,000,000.
     pub max_records: Option<usize>,
-    /// The same for the bytes of all keys and values. By default (`None`) 512 MiB, or less on a small machine; with a store, it
-    /// [follows the free disk](ChordConfig::follows_disk).
+    /// The bytes of all keys and values from which this member is full. By default (`None`) 512 MiB, or less on a small
+    /// machine; with a store, it [follows the free disk](ChordConfig::follows_disk).
     pub max_bytes: Option<usize>,
     /// The longest key, in bytes. Default 1,024.
     pub max_key: usize,
