@@ -46,6 +46,16 @@ const { toBytes } = require("./platform.js");
 
 /** A `sync` or `chord` node. If it may lack a key, a read rejects with `incomplete`. */
 class Dictionary extends Mesh {
+  /**
+   * `chord`: creates a consistent ring, as `rs2p init` does, and returns `false` if the ring exists
+   * already. Rejects with `timeout` unless all nodes of the member's `connect` answer. It is safe to
+   * repeat, and does not wait for earlier calls, which may be waiting for the ring.
+   * @param {CallOptions} [options] @returns {Promise<boolean>}
+   */
+  async init(options) {
+    return (await this.control.ask({ words: ["init"], writes: true }, only(options, CALL))).created;
+  }
+
   /** The value, or `undefined` if the key is absent. @param {Key} key @param {CallOptions} [options] */
   async get(key, options) {
     const word = keyWord(key);

@@ -38,7 +38,12 @@ const { Watch } = require("./watch.js");
 /** Starts a node of a dictionary, in which each node stores all keys. @param {Options} [options] */
 const sync = (options) => start(Dictionary, "sync", options);
 
-/** Starts a node of a ring, in which a few nodes store each key. @param {Options} [options] */
+/**
+ * Starts a node of a ring, in which a few nodes store each key. A new ring is consistent, unless
+ * `partition` is `"availability"`. A node that is alone on loopback creates it. Any other member
+ * joins an existing ring, or waits for `init()`.
+ * @param {Options} [options]
+ */
 const chord = (options) => start(Dictionary, "chord", options);
 
 /** Starts a node for messages only. @param {Options} [options] */

@@ -74,7 +74,7 @@ describe("a ring by URL", { timeout: 10 * LONG }, () => {
 
   before(async () => {
     ca = certificate("ring", "-addext", "subjectAltName=IP:127.0.0.1");
-    const ring = { subnet: unique(), partition: "consistency", args: ["--timeout=2m"] };
+    const ring = { subnet: unique(), args: ["--timeout=2m"] };
     for (let n = 0; n < 3; n++) {
       const connect = members[0]?.node.address;
       members.push(await member(rs2p.chord, ca, { ...ring, name: unique(), connect }));

@@ -61,6 +61,21 @@ describe("the sockets of js2p", { concurrency: 4, timeout: 4 * LONG }, () => {
     assert.equal(await b.get("old", "fallback"), "fallback");
   });
 
+  it("two rings that join before they connect share their keys", async (t) => {
+    const [a, b] = [0, 1].map(() => open(t, ChordSocket, { args: ["--timeout=2m"] }));
+    await Promise.all([a.join(), b.join()]);
+    await Promise.all([a.set("a", 1), b.set("b", 2)]);
+    assert.ok(await b.connect(...a.addr));
+    await until(async () => (await a.get("b")) === 2 && (await b.get("a")) === 1);
+    assert.equal((await (await a.ready).status()).chord.partition, "availability");
+  });
+
+  it("a ring takes the mode that its user names", async (t) => {
+    const socket = open(t, ChordSocket, { partition: "consistency", args: ["--timeout=2m"] });
+    await socket.set("key", 1);
+    assert.equal((await (await socket.ready).status()).chord.partition, "consistency");
+  });
+
   it("a dictionary takes its protocol and `leasing` in both orders", async (t) => {
     const protocol = new Protocol(unique(), "Plaintext", { timeout: LONG });
     const [a, b] = [

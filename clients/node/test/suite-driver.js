@@ -15,6 +15,7 @@ const steps = {
       lazy: lazy || undefined,
     });
   },
+  init: () => ring.init(),
   get: (key) => ring.get(key),
   has: (key) => ring.has(key),
   set: (key, value) => ring.set(key, value),

@@ -86,6 +86,13 @@ export type Change = {
 /** A `sync` or `chord` node. If it may lack a key, a read rejects with `incomplete`. */
 declare class Dictionary extends Mesh {
     #private;
+    /**
+     * `chord`: creates a consistent ring, as `rs2p init` does, and returns `false` if the ring exists
+     * already. Rejects with `timeout` unless all nodes of the member's `connect` answer. It is safe to
+     * repeat, and does not wait for earlier calls, which may be waiting for the ring.
+     * @param {CallOptions} [options] @returns {Promise<boolean>}
+     */
+    init(options?: CallOptions): Promise<boolean>;
     /** The value, or `undefined` if the key is absent. @param {Key} key @param {CallOptions} [options] */
     get(key: Key, options?: CallOptions): Promise<any>;
     /** @param {Key} key @param {CallOptions} [options] */

@@ -49,7 +49,12 @@ export type Options = ClientOptions & {
  */
 /** Starts a node of a dictionary, in which each node stores all keys. @param {Options} [options] */
 declare const sync: (options?: Options) => Promise<Dictionary>;
-/** Starts a node of a ring, in which a few nodes store each key. @param {Options} [options] */
+/**
+ * Starts a node of a ring, in which a few nodes store each key. A new ring is consistent, unless
+ * `partition` is `"availability"`. A node that is alone on loopback creates it. Any other member
+ * joins an existing ring, or waits for `init()`.
+ * @param {Options} [options]
+ */
 declare const chord: (options?: Options) => Promise<Dictionary>;
 /** Starts a node for messages only. @param {Options} [options] */
 declare const mesh: (options?: Options) => Promise<Mesh>;

@@ -58,12 +58,21 @@ class Ring:
         self.token.write_text(f"{os.urandom(16).hex()} no-backup\n")
         self.members = {}
         for number in range(3):
-            self.start(number, *([] if number else ["--create"]))
+            self.start(number)
+        until(self.init)
         until(self.is_whole)
 
-    def start(self, number, *options):
-        others = [f"--connect={HOSTS[it]}:4440" for it in self.members if it != number]
-        command = [os.environ["RS2P_BIN"], "chord", "-q", "--partition=consistency", *options]
+    def init(self):
+        try:
+            with rs2p.attach("m0") as member:
+                member.init()
+        except rs2p.Unreachable:
+            return False
+        return True
+
+    def start(self, number):
+        others = [f"--connect={host}:4440" for host in HOSTS if host != HOSTS[number]]
+        command = [os.environ["RS2P_BIN"], "chord", "-q"]
         command += [f"--name=m{number}", f"--listen={HOSTS[number]}:4440", "--insecure", *others]
         command += [f"--http={HOSTS[number]}:4480", f"--http-token={self.token}"]
         command += [f"--http-cert={self.cert}", f"--http-key={self.key}"]

@@ -123,9 +123,7 @@ def test_holders_never_overlap_while_members_are_killed(start, spawn, python, ho
 
     def start_member(name):
         others = [member.address for member in members.values()]
-        members[name] = start(
-            "chord", name=name, partition="consistency", connect=others, create=not others
-        )
+        members[name] = start("chord", name=name, connect=others)
 
     def is_replicated():
         return all(len(it.status()["chord"]["replicas"]) == 3 for it in members.values())

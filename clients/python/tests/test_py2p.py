@@ -79,6 +79,29 @@ def test_a_ring_returns_values_and_a_promise_for_a_delta(create):
     second.unjoin()
 
 
+def test_two_sockets_that_join_before_they_connect_share_their_keys(create):
+    first, second = create(py2p.ChordSocket), create(py2p.ChordSocket)
+    for name, sock in (("first", first), ("second", second)):
+        sock.join()
+        sock[name] = 1
+    second.connect(*first.out_addr)
+    until(lambda: first.get("second") == second.get("first") == 1)
+    assert first.node.status()["chord"]["partition"] == "availability"
+
+
+def test_a_socket_takes_the_mode_that_its_user_names(stack, home, monkeypatch):
+    def mode(**options):
+        network = py2p.Protocol(os.path.basename(home), "Plaintext")
+        sock = py2p.ChordSocket("127.0.0.1", 0, network, **options)
+        stack.callback(sock.close)
+        sock["k"] = 1
+        return sock.node.status()["chord"]["partition"]
+
+    assert mode(partition="consistency") == "consistency"
+    monkeypatch.setenv("RS2P_PARTITION", "consistency")
+    assert mode() == "consistency"
+
+
 def test_bootstrap_finds_nodes_through_a_seed(spawn, stack):
     seed = spawn(os.environ["RS2P_BIN"], "seed", "--memory", "--json", "--listen=127.0.0.1:0")
     seeds = [json.loads(seed.stdout.readline())["listen"]]

@@ -133,14 +133,13 @@ def test_an_attached_client_follows_a_node_without_a_store_within_its_network(st
 
 
 def test_a_lock_of_a_ring_outlasts_a_restart_of_the_local_member(start):
-    first = start("chord", partition="consistency", create=True)
-    options = {"partition": "consistency", "connect": first.address}
-    others = [start("chord", name=name, **options) for name in ("app", "other")]
+    first = start("chord")
+    others = [start("chord", name=name, connect=first.address) for name in ("app", "other")]
     until(lambda: all(len(it.status()["chord"]["replicas"]) == 3 for it in [first, *others]))
     with rs2p.attach("app", client_timeout=LIMIT).lock("job", lease=3600) as guard:
         deadlines = guard._deadlines
         others[0].close()
-        others[0] = start("chord", name="app", **options)
+        others[0] = start("chord", name="app", connect=first.address)
         until(lambda: guard._deadlines > deadlines)
         assert guard.held
     with first.lock("job", wait=LIMIT) as successor:

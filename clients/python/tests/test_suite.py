@@ -123,6 +123,30 @@ def test_keys_counters_and_values(client, member):
 
 
 @pytest.mark.parametrize("way", ["name", "url"])
+def test_init_creates_the_ring_of_waiting_members_once(client, start, token, way):
+    first = start("chord", await_init=True)
+    options = {"name": "n", "memory": True, "http": "127.0.0.1:0", "http_token": token}
+    second = start("chord", connect=first.address, **options)
+    client.attach(second.status()["http"] if way == "url" else "n")
+    assert not second.command("health")["ready"]
+    assert client.init() is True
+    client.set("a", 1)
+    assert client.init() is False
+    assert until(lambda: first.get("a")) == 1
+    assert first.status()["chord"]["partition"] == "consistency"
+
+
+def test_init_creates_nothing_while_a_member_is_silent(client, start):
+    first = start("chord", await_init=True)
+    second = start("chord", name="n", memory=True, connect=first.address)
+    client.attach("n")
+    first.close()
+    with fails("timeout"):
+        client.init()
+    assert second.status()["chord"]["ring_id"] is None
+
+
+@pytest.mark.parametrize("way", ["name", "url"])
 def test_locks_and_registrations_end_with_their_holder(client, member, way):
     node = member(name="n", memory=True)
     client.attach(node.url if way == "url" else "n")
@@ -385,8 +409,8 @@ def test_one_url_is_dialled_again_when_its_connections_fall_silent(client, membe
 
 @pytest.mark.long
 def test_one_url_is_dialled_again_when_its_member_is_unready(client, member, relay, spawn, token):
-    first = member(partition="consistency", create=True)
-    second, third = (member(partition="consistency", connect=first.address) for _ in range(2))
+    first = member()
+    second, third = (member(connect=first.address) for _ in range(2))
     until(lambda: first.command("health").get("tolerance", {}).get("failures") == 1)
     line = relay(third.url)
     client.attach(line.url)

@@ -250,7 +250,7 @@ def test_a_member_of_another_network_is_refused(serve, relay, attach):
 
 
 def test_a_member_of_another_ring_with_the_same_key_is_refused(serve, relay, attach):
-    node, other = (serve(partition="consistency", create=True) for _ in range(2))
+    node, other = (serve() for _ in range(2))
     first = relay(node.url)
     client = attach(first)
     first.target = ("127.0.0.1", int(other.url.rpartition(":")[2]))
@@ -338,8 +338,8 @@ def test_a_watch_omits_a_known_value_that_a_restarted_node_fetches_but_no_later_
 
 
 def test_a_lock_and_a_registration_outlive_their_member(serve, attach):
-    members = [serve(partition="consistency", create=True)]
-    members += [serve(partition="consistency", connect=members[0].address) for _ in range(2)]
+    members = [serve()]
+    members += [serve(connect=members[0].address) for _ in range(2)]
     until(lambda: all(len(it.status()["chord"]["replicas"]) == 3 for it in members))
     client = attach(*members)
     with client.lock("job", lease=3600) as guard, client.register("me", 1, expire=3600) as kept:

@@ -57,6 +57,7 @@ impl Driver {
         }
         let ring = self.client.as_ref().unwrap();
         Ok(match name {
+            "init" => json!(ring.init().await?),
             "get" => json!(ring.get_as::<Json>(key).await?),
             "has" => json!(ring.contains(key).await?),
             "set" => json!(ring.set_as(key, &step[2]).await?),

@@ -43,6 +43,7 @@ pub(crate) struct Answer {
     #[serde(alias = "deleted")]
     pub(crate) len: Json,
     pub(crate) ttl_ms: Option<u64>,
+    pub(crate) created: Option<bool>,
 
     pub(crate) token: Option<String>,
     pub(crate) left_ms: u32,

@@ -223,6 +223,14 @@ impl Client {
         Ok(self.len().await? == 0)
     }
 
+    /// Creates a consistent ring, as `rs2p init` does, and returns `false` if the ring exists already.
+    ///
+    /// It fails with [`ErrorKind::Timeout`] unless all nodes of the member's `--connect` answer, and is safe to repeat.
+    pub async fn init(&self) -> Result<bool, Error> {
+        let created = self.ask(Request::write("init")).await?.created;
+        created.ok_or_else(|| Error::unreadable("it does not say whether a ring was created"))
+    }
+
     /// Releases the locks and kept keys of all clones, and disconnects. Running and later calls fail.
     pub async fn close(&self) {
         self.0.closing.send_replace(true);

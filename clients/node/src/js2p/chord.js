@@ -28,7 +28,8 @@ class ChordConnection {
 
 /**
  * Stores nothing until `join`. A socket that uses a key before it has any connection joins by itself,
- * as a ring of one. Also emits `add`, `delete`, `caught_up`, `stale` and `resumed`.
+ * as a ring of one. Also emits `add`, `delete`, `caught_up`, `stale` and `resumed`. The ring is
+ * available, unless the protocol's option `partition` or `RS2P_PARTITION` names another mode.
  * @extends {BaseSocket<Dictionary>}
  */
 class ChordSocket extends BaseSocket {
@@ -46,7 +47,9 @@ class ChordSocket extends BaseSocket {
   /** @param {string} addr @param {number} port @param {Protocol | null} [protocol] @param {Address} [out] */
   constructor(addr, port, protocol, out) {
     const network = protocol ?? new Protocol("chord");
-    super((options) => rs2p.chord({ noJoin: true, ...options }), [addr, port], network, out);
+    // The rings of js2p merge when they meet, and consistent rings do not.
+    const defaults = { noJoin: true, partition: process.env.RS2P_PARTITION || "availability" };
+    super((options) => rs2p.chord({ ...defaults, ...options }), [addr, port], network, out);
   }
 
   /** The id as a number, once `ready` has resolved. */

@@ -19,7 +19,8 @@ declare class ChordConnection {
 }
 /**
  * Stores nothing until `join`. A socket that uses a key before it has any connection joins by itself,
- * as a ring of one. Also emits `add`, `delete`, `caught_up`, `stale` and `resumed`.
+ * as a ring of one. Also emits `add`, `delete`, `caught_up`, `stale` and `resumed`. The ring is
+ * available, unless the protocol's option `partition` or `RS2P_PARTITION` names another mode.
  * @extends {BaseSocket<Dictionary>}
  */
 declare class ChordSocket extends BaseSocket<Dictionary> {

@@ -44,7 +44,11 @@ def sync(*, program: Program = None, client_timeout: float = TIMEOUT, **options:
 def chord(
     *, program: Program = None, client_timeout: float = TIMEOUT, **options: Any
 ) -> Dictionary:
-    """Starts a node of a ring, in which a few nodes store each key. See `sync` for the options."""
+    """Starts a node of a ring, in which a few nodes store each key. See `sync` for the options.
+
+    A new ring is consistent, unless you give `partition="availability"`. A node that is alone on
+    loopback creates it. Any other member joins an existing ring, or waits for `init()`.
+    """
     return Dictionary(run(start("chord", program, client_timeout, options)))
 
 
@@ -124,6 +128,7 @@ class Node(Client):
 
 
 class _Keys(Node):
+    init = _method(_commands.init)
     get = _method(_commands.get)
     set = _method(_commands.set)
     set_if = _method(_commands.set_if)

@@ -82,6 +82,14 @@ def reply(self: Client, message: Message, *packets: Any) -> Steps[str]:
     return send_to(self, message.sender, *packets)
 
 
+def init(self: Client) -> Steps[bool]:
+    """Creates a consistent ring, as `rs2p init` does. Returns False if the ring exists already.
+
+    Raises `Timeout` unless all nodes of the member's `connect` answer. It is safe to repeat.
+    """
+    return bool((yield from self._ask("init"))["created"])
+
+
 def get(self: Client, key: Key, default: Any = None) -> Steps[Any]:
     """Returns the value, or `default` if the key is absent. Raises `Incomplete` if unknown."""
     value = value_of((yield from self._ask("get", key_word(key))))

@@ -58,7 +58,7 @@ def sync(
 def chord(
     *, program: Program = None, client_timeout: float = TIMEOUT, **options: Any
 ) -> Opening[Dictionary]:
-    """Starts a node of a ring, in which a few nodes store each key."""
+    """Starts a node of a ring, in which a few nodes store each key. See `rs2p.chord`."""
     return Opening(lambda: _open(Dictionary, start("chord", program, client_timeout, options)))
 
 
@@ -214,6 +214,7 @@ class Node(Client):
 class Dictionary(Node):
     """The keys of a `sync` network or a ring. `contains` and `count` replace `in` and `len`."""
 
+    init = _method(_commands.init)
     get = _method(_commands.get)
     set = _method(_commands.set)
     set_if = _method(_commands.set_if)

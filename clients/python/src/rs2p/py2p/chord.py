@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import os
 from collections.abc import Mapping
 from typing import Any
 
@@ -35,6 +36,7 @@ class ChordSocket(KeySocket):
     """A ring node that stores data after `join`. Emits `add(self, key)` and `delete(self, key)`.
 
     A socket that uses a key before it has any connection joins by itself, as a ring of one.
+    The ring is available, unless the keyword `partition` or RS2P_PARTITION names another mode.
     """
 
     _peer = ChordConnection
@@ -76,7 +78,10 @@ class ChordSocket(KeySocket):
 
     def _start(self, **options: Any) -> _blocking.Node:
         program, timeout = options.pop("program", None), options.pop("client_timeout", TIMEOUT)
-        ring = _Ring(run(start("chord", program, timeout, {"no_join": True, **options})))
+        # The rings of py2p merge when they meet, and consistent rings do not.
+        partition = os.environ.get("RS2P_PARTITION") or "availability"
+        options = {"no_join": True, "partition": partition, **options}
+        ring = _Ring(run(start("chord", program, timeout, options)))
         ring.may_be_alone = not options.keys() & {"connect", "bootstrap", "lan", "config"}
         return ring
 
