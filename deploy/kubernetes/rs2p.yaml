@@ -127,14 +127,12 @@ spec:
             - --name=ring
             # With this option, a member fails if it cannot write to its volume.
             - --store=/var/lib/rs2p/ring.store
-            - --partition=consistency
             - --key=/run/secrets/rs2p/key
             # IPv4 and IPv6, whichever the pod has.
             - --listen=[::]:4446
             - --advertise=$(POD).$(DOMAIN):4446
-            # Pods on empty volumes wait for their ring, or for `rs2p init`, and never begin a second one.
-            - --await-init
-            # The same three for any number of members.
+            # The same three for any number of members. Pods on empty volumes wait for the ring of
+            # these, or for `rs2p init`, and never begin a second one.
             - --connect=rs2p-0.$(DOMAIN):4446,rs2p-1.$(DOMAIN):4446,rs2p-2.$(DOMAIN):4446
             - --http=[::]:4480
             - --http-token=/run/secrets/rs2p/token

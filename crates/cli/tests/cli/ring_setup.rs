@@ -153,14 +153,15 @@ fn a_folder_of_the_first_form_gets_an_authority_and_keeps_its_newer_key() {
     params.distinguished_name.push(rcgen::DnType::CommonName, "rs2p 1790000000000");
     let pair = rcgen::KeyPair::generate().unwrap();
     let certificate = pem("CERTIFICATE", params.self_signed(&pair).unwrap().der());
-    let settings = folder.read("member/ring.conf");
+    let settings =
+        folder.read("member/ring.conf").replace("--await-init", "--partition consistency");
     for (file, text) in [
         ("network.key", &*key),
         ("tls.crt", &certificate),
         ("member/network.key", &stale),
         ("member/tls.crt", &certificate),
         ("member/tls.key", &pem("PRIVATE KEY", &pair.serialize_der())),
-        ("member/ring.conf", &settings.replace(" --await-init", "")),
+        ("member/ring.conf", &settings),
         ("member/install.sh", ""),
     ] {
         fs::write(folder.path(file), text).unwrap();
@@ -188,8 +189,7 @@ fn the_doctor_of_a_member_with_an_outdated_key_names_the_key() {
     let [current, outdated] = [(); 2].map(|()| Folder::new("a,b,c").0);
     let (member, _) = current.member();
     let key = outdated.path("network.key").display().to_string();
-    let options =
-        ["--partition", "consistency", "--await-init", "--key", &key, "--connect", &member.address];
+    let options = ["--await-init", "--key", &key, "--connect", &member.address];
     let replacement = Node::start_chord(&options);
     rs2p_testkit::until("advice about the key", || {
         let report =
@@ -229,7 +229,7 @@ fn hosts_are_names_or_addresses_and_a_wrong_list_writes_nothing() {
 
 #[test]
 fn a_ready_ring_is_safe_only_while_it_can_spare_a_member() {
-    let mut ring = Node::chord_ring_with(3, &["--partition", "consistency"]);
+    let mut ring = Node::chord_ring_with(3, &[]);
     run(&mut ring[0].command(&["health", "--safe", "--wait", "1m"]));
     ring.pop().unwrap().kill();
     rs2p_testkit::until("a ready member that is not safe", || {

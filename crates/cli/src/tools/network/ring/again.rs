@@ -92,11 +92,8 @@ fn prepare(files: &mut Files, args: &RingArgs) -> Result<Outcome, Error> {
         }
         settings = List::SETTINGS.write(&settings, hosts).ok_or_else(unreadable)?;
     }
-    // The members of 0.1.3 create a ring by themselves, and its script cannot update them.
+    // The script of 0.1.3 cannot update a member.
     let is_of_release = !can_update(&args.folder);
-    if is_of_release && !settings.contains("--await-init") && !settings.contains("--create") {
-        settings = settings.replace(PARTITION, &format!("{PARTITION} --await-init"));
-    }
     let had = if is_of_release { 3 } else { replicas(former.len()) };
     let new_replicas = Some(replicas(hosts.len())).filter(|wanted| *wanted != had);
     if let Some(wanted) = new_replicas {
@@ -256,4 +253,3 @@ fn without(hosts: &[String], others: &[String]) -> Vec<String> {
 
 /// The certificate of a new authority, without the former ones.
 const NEXT_TRUSTED: &str = "tls.new.crt";
-const PARTITION: &str = "--partition consistency";

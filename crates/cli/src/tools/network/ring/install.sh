@@ -29,7 +29,9 @@ for file in rs2p.service ring.conf http.token tls.crt tls.key; do
     [ -f $file ] || fail "$file is missing: copy the whole folder to this machine"
 done
 ./rs2p --version || fail "this folder needs a build of the program rs2p that runs on this machine"
-./rs2p chord --await-init --help >/dev/null 2>&1 || fail "the program rs2p in this folder is older than its settings: replace it"
+case "$(./rs2p --version)" in
+"rs2p 0.1."*) fail "the program rs2p in this folder is older than its settings: replace it" ;;
+esac
 if [ ! -e "$key" ]; then
     put_all
 elif [ "$(grep '^admin ' network.key)" != "$(grep '^admin ' "$key")" ]; then
