@@ -132,7 +132,7 @@ async fn client([ada, ..]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
 async fn leave([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     let lost = eve.unjoin().await?; // eve hands over its data, and stays connected as a client
     println!("eve left, {lost} records were lost");
-    bob.close().await?; // bob stops: other nodes have copies of its data
+    bob.close().await?; // bob has no store, so it also hands over its data before it stops
     println!("bob stopped, ada reads the number of carol: {}", ada.get_or("carol", "none").await?);
     Ok(())
 }
@@ -187,7 +187,7 @@ mod tests {
 
     use std::collections::BTreeMap;
 
-    use rs2p::chord::{Chord, ChordConfig, ChordNode, Table};
+    use rs2p::chord::{Chord, ChordConfig, ChordNode, Partition, Table};
     use rs2p::mesh::{MeshInit, NodeEvent};
     use rs2p_simnet::{Crash, Network, NodeIndex, Sim};
 
@@ -198,7 +198,10 @@ mod tests {
         for _ in 0..60 {
             sim.add(|init| {
                 let mesh = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
-                ChordNode::new(mesh, Chord::new(ChordConfig::default()))
+                // A third of the nodes can be the majority of a key's replicas.
+                let partition = Partition::Availability;
+                let config = ChordConfig { partition, ..ChordConfig::default() };
+                ChordNode::new(mesh, Chord::new(config))
             });
         }
         sim.run_for(Duration::from_secs(60));

@@ -50,17 +50,20 @@ mod drawn {
     use std::rc::Rc;
     use std::time::Duration;
 
-    use rs2p::chord::{ChordError, ChordSocket, Partition, Retry, Retryable};
+    use rs2p::chord::{ChordError, ChordSocket, Retry, Retryable};
     use rs2p::sim::{self, Host, Sim};
     use tokio::time::sleep;
 
     async fn charge_orders(sim: Sim, repeats: fn(ChordError) -> bool) {
         let paid = Rc::new(Cell::new(0));
         let (orders, receipts) = (Cell::new(0), paid.clone());
+        let has_ring = Cell::new(false);
         let shop = async move |host: Host| {
-            let ring = ChordSocket::builder().partition(Partition::Consistency);
-            let ring = ring.listen("0.0.0.0:4444").seeds(["a:4444"]).store(host.path("store"));
-            let node = ring.start().await.unwrap();
+            let ring = ChordSocket::builder().listen("0.0.0.0:4444").seeds(["a:4444"]);
+            let node = ring.store(host.path("store")).start().await.unwrap();
+            if !has_ring.replace(true) {
+                node.init().await.unwrap(); // once, as the operator of a real ring does
+            }
             loop {
                 sleep(Duration::from_secs(2)).await;
                 let order = format!("order {}", orders.replace(orders.get() + 1));

@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use rs2p::Node;
-use rs2p::chord::{ChordConfig, LockGuard, Partition, Retry, Retryable};
+use rs2p::chord::{ChordConfig, LockGuard, Retry, Retryable};
 use tokio::time::sleep;
 // ANCHOR_END: use
 
@@ -70,10 +70,6 @@ async fn follow(node: &Node) {
 // ANCHOR_END: serve
 
 // ANCHOR: main
-fn consistent() -> ChordConfig {
-    ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() }
-}
-
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments = Vec::from_iter(std::env::args().skip(1));
@@ -86,7 +82,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         sleep(Duration::from_secs(5)).await;
     };
     let interrupted = async { drop(tokio::signal::ctrl_c().await) };
-    serve(node.chord(consistent()).start().await?, lead, interrupted).await
+    serve(node.chord(ChordConfig::default()).start().await?, lead, interrupted).await
 }
 // ANCHOR_END: main
 
@@ -115,8 +111,13 @@ mod faults {
                     let _term = office.try_lock().expect("two leaders");
                     pending().await
                 };
-                host.spawn(async {
-                    serve(node.start().await.unwrap(), lead, pending()).await.unwrap()
+                let is_first = host.name() == "a";
+                host.spawn(async move {
+                    let node = node.start().await.unwrap();
+                    if is_first && let Ok(ring) = node.chord() {
+                        ring.init().await.unwrap();
+                    }
+                    serve(node, lead, pending()).await.unwrap()
                 });
             };
             hosts.iter().for_each(start);
@@ -139,7 +140,7 @@ mod faults {
 
     #[test]
     fn a_consistent_ring_has_one_leader() {
-        elect(1, || Node::builder().chord(consistent()));
+        elect(1, || Node::builder().chord(ChordConfig::default()));
     }
 
     mod long {
@@ -148,7 +149,7 @@ mod faults {
         #[test]
         #[ignore = "slow: cargo xtask ci long runs it"]
         fn no_seed_gives_a_consistent_ring_two_leaders() {
-            (2..=20).for_each(|seed| elect(seed, || Node::builder().chord(consistent())));
+            (2..=20).for_each(|seed| elect(seed, || Node::builder().chord(ChordConfig::default())));
         }
     }
 }
@@ -161,12 +162,11 @@ mod tests {
 
     #[tokio::test]
     async fn another_instance_leads_when_the_leader_shuts_down() {
-        let first = ChordConfig { creates: Some(true), ..consistent() };
-        let member = Node::builder().chord(first).start().await.unwrap();
+        let member = Node::builder().chord(ChordConfig::default()).start().await.unwrap();
         let (terms, mut leaders) = mpsc::unbounded_channel();
         let stops = [Notify::new(), Notify::new()];
         let instance = async |number: usize| {
-            let client = ChordConfig { joins: false, ..consistent() };
+            let client = ChordConfig { joins: false, ..ChordConfig::default() };
             let node = Node::builder().seeds(member.address()).chord(client).start().await.unwrap();
             let id = node.id();
             let lead = async |token| {

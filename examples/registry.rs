@@ -5,7 +5,7 @@
 
 // ANCHOR: registry
 use rs2p::Node;
-use rs2p::chord::{ChordConfig, Partition};
+use rs2p::chord::ChordConfig;
 use rs2p::sync::SyncConfig;
 
 #[tokio::main]
@@ -20,7 +20,7 @@ async fn run(arguments: &[String]) -> Result<(), Box<dyn std::error::Error>> {
         .listen(address)
         .seeds(seeds)
         .sync(SyncConfig { leasing: false, ..SyncConfig::default() })
-        .chord(ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() })
+        .chord(ChordConfig::default())
         .start()
         .await?;
     let (addresses, owners) = (node.sync()?, node.chord()?);

@@ -106,7 +106,7 @@ impl Section {
                 assert_eq!(fs::read_dir(&other_machine).unwrap().count(), 1);
             }
             (_, ["rs2p", "init", ..]) if self.nodes.is_empty() => {
-                self.start(&["chord", "--partition", "consistency", "--await-init"]);
+                self.start(&["chord", "--await-init"]);
                 shell(&self.home, &command, step.fails);
             }
             (_, ["rs2p", "watch", prefix, ..]) => self.watch(&command, prefix),
