@@ -26,7 +26,22 @@ function folders() {
     path.join(XDG_RUNTIME_DIR || `/run/user/${process.getuid?.()}`, "rs2p"),
     ...data.map((folder) => path.join(folder, "rs2p/run")),
     ...(data.length > 0 ? [] : [path.join(os.tmpdir(), "rs2p")]),
-  ];
+  ].filter((folder) => !isForeign(folder));
+}
+
+/**
+ * Whether another user has taken this name in a place that all users share, such as /tmp.
+ * @param {string} folder
+ */
+function isForeign(folder) {
+  const stickyAndWritable = 0o1002;
+  try {
+    const isShared =
+      (fs.statSync(path.dirname(folder)).mode & stickyAndWritable) === stickyAndWritable;
+    return isShared && fs.lstatSync(folder).uid !== process.geteuid?.();
+  } catch {
+    return false;
+  }
 }
 
 /** The user of a container often has no home. */

@@ -63,7 +63,7 @@ impl Presence {
                     // `lock` fails as well.
                     let _ = make_private(directory);
                 }
-                *held = lock(&path).ok().flatten();
+                *held = if is_foreign(directory) { None } else { lock(&path).ok().flatten() };
             }
             if held.is_some() {
                 sockets.push(socket_in(directory, &self.name));
@@ -89,8 +89,9 @@ pub fn names_in(directory: &Path) -> io::Result<Vec<String>> {
 
 /// Whether a node holds its lock in a directory. Creates nothing.
 pub(crate) fn runs_in(directory: &Path, name: &str) -> bool {
-    File::open(lock_in(directory, name))
-        .is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
+    !is_foreign(directory)
+        && File::open(lock_in(directory, name))
+            .is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
 /// Where a node takes commands.
@@ -161,9 +162,30 @@ pub fn make_private(directory: &Path) -> io::Result<()> {
     builder.recursive(true);
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder
-        .create(directory)
-        .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", directory.display())))
+    let failed = |kind, reason| io::Error::new(kind, format!("{}: {reason}", directory.display()));
+    builder.create(directory).map_err(|error| failed(error.kind(), error.to_string()))?;
+    if is_foreign(directory) {
+        let reason = "another user has created it; remove it, or set XDG_RUNTIME_DIR";
+        return Err(failed(io::ErrorKind::PermissionDenied, reason.to_owned()));
+    }
+    Ok(())
+}
+
+/// Whether another user has taken the name of a directory in a place that all users share, such as
+/// `/tmp`. That user could replace the sockets in it.
+#[cfg(unix)]
+pub(crate) fn is_foreign(directory: &Path) -> bool {
+    use std::os::unix::fs::MetadataExt as _;
+    const STICKY_AND_WRITABLE: u32 = 0o1002;
+    let parent = directory.parent().and_then(|parent| fs::metadata(parent).ok());
+    parent.is_some_and(|parent| parent.mode() & STICKY_AND_WRITABLE == STICKY_AND_WRITABLE)
+        && fs::symlink_metadata(directory)
+            .is_ok_and(|it| it.uid() != nix::unistd::geteuid().as_raw())
+}
+
+#[cfg(not(unix))]
+pub(crate) const fn is_foreign(_: &Path) -> bool {
+    false
 }
 
 /// Distinguishes a file from another one that has replaced it, where the system allows that.

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::{Error, ErrorKind};
 use crate::places::Places;
-use crate::presence::{ShortPath, names_in, socket_in};
+use crate::presence::{ShortPath, is_foreign, names_in, socket_in};
 
 /// The name of the only node of this login, or else of this user.
 pub fn only_node(places: &Places) -> Result<String, Error> {
@@ -59,6 +59,11 @@ pub async fn connect(places: &Places, name: &str, limit: Duration) -> Result<Str
         for directory in places.socket_directories() {
             let path = socket_in(&directory, name);
             match timeout(limit, open(&path)).await.unwrap_or(Err(Cause::TimedOut.into())) {
+                // Before the connection, the other user could still have taken the name.
+                Ok(_) if is_foreign(&directory) => {
+                    let text = format!("{}: another user has created it", directory.display());
+                    errors.push((Cause::PermissionDenied, text));
+                }
                 Ok(stream) => return Ok(stream),
                 Err(error) => errors.push((error.kind(), format!("{}: {error}", path.display()))),
             }

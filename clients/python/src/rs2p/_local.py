@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import socket
+import stat
 import sys
 import tempfile
 import time
@@ -123,7 +124,20 @@ def _directories() -> list[Path]:
     found = [Path(runtime, "rs2p").absolute()] if runtime else []
     if data.is_absolute():
         found.append(data / "run")
-    return found or [Path(tempfile.gettempdir(), "rs2p")]
+    candidates = found or [Path(tempfile.gettempdir(), "rs2p")]
+    return [directory for directory in candidates if not _is_foreign(directory)]
+
+
+def _is_foreign(directory: Path) -> bool:
+    """Whether another user has taken this name in a place that all users share, such as /tmp."""
+    sticky_and_writable = stat.S_ISVTX | stat.S_IWOTH
+    with suppress(OSError):
+        if directory.parent.stat().st_mode & sticky_and_writable == sticky_and_writable:
+            # Nobody else can take the name after this check.
+            with suppress(FileExistsError):
+                directory.mkdir(0o700)
+            return directory.lstat().st_uid != os.geteuid()
+    return False
 
 
 def _is_locked(path: Path) -> bool:
