@@ -25,7 +25,8 @@ use rs2p_sync::{Replica, SyncConfig, SyncSocket};
 #[cfg_attr(not(all(feature = "sync", feature = "chord", feature = "net")), doc = "```ignore")]
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 /// let node = rs2p::Node::builder().sync(Default::default()).chord(Default::default());
-/// let node = node.listen("0.0.0.0:4444").store("node.store").start().await?;
+/// let key = std::fs::read_to_string("friends.key")?.parse()?;
+/// let node = node.key(key).listen("0.0.0.0:4444").store("node.store").start().await?;
 /// node.sync()?.set("colour", "green").await?;
 /// node.chord()?.set("report", "all is well").await?;
 /// node.close().await?;

@@ -131,6 +131,7 @@ right_column! {
         Compression::choose(Compression::AVAILABLE, &[0x13]); Table::Sha256.position(bytes);
         Table::Sha384.position(bytes); chord.get(key);
         MeshSocket::builder().listen(address).advertise(address).subnet(text).start();
+        MeshSocket::builder().insecure();
         mesh.id(); mesh.status(); mesh_status.recent_errors; mesh.peers(); peer_info.outgoing;
         mesh_status.opening; mesh.on_message(accepts, handler); mesh.close();
         mesh.connect(address); mesh.disconnect(node_id); mesh.send(values);

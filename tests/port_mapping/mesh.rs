@@ -11,7 +11,7 @@ const EXTERNAL: SocketAddr = SocketAddr::V4(SocketAddrV4::new(IP, 40_000));
 const LOCAL: &str = "10.9.0.1:4444";
 
 async fn start(listen: &str) -> MeshSocket {
-    MeshSocket::builder().listen(listen).start().await.unwrap()
+    MeshSocket::builder().insecure().listen(listen).start().await.unwrap()
 }
 
 fn willing(protocol: u8) -> State {

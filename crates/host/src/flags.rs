@@ -20,6 +20,7 @@ const PHRASES: &[(&str, &str)] = &[
     ("`NetConfig::max_links`", "--max-peers"),
     ("`NetConfig::max_links_per_address`", "--max-links-per-address"),
     ("raise `MeshConfig::max_peers`", "raise --max-peers (in Rust: `MeshConfig::max_peers`)"),
+    ("`MeshBuilder::insecure`", "--insecure"),
     ("`WebSocket::allow_origins`", "--allow-origin"),
     ("node, check the connection to it", "node, check it with `rs2p doctor ADDRESS`"),
     ("`DhtNodeBuilder::capacity`", "--capacity"),

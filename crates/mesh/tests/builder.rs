@@ -1,7 +1,7 @@
 //! How a node starts.
 #![cfg(feature = "net")]
 
-use rs2p_base::net::ListenError;
+use rs2p_base::net::{ListenError, Memory, Tcp};
 use rs2p_base::{Endpoint, NodeId};
 use rs2p_mesh::{Context, MeshInit, MeshSocket, Protocol, Received, StartError};
 
@@ -51,4 +51,42 @@ async fn a_node_that_cannot_listen_reports_the_address() {
     let error = MeshSocket::builder().listen(taken.clone()).start().await.unwrap_err();
     let StartError::Listen(ListenError { address, .. }) = error else { panic!("{error}") };
     assert_eq!(address, taken);
+}
+
+#[tokio::test]
+async fn without_a_key_no_listener_is_open_to_other_machines() {
+    for address in ["0.0.0.0:0", "[::]:0", "192.0.2.7:0", "[::ffff:192.0.2.7]:0"] {
+        let main = MeshSocket::builder().listen(address);
+        let other = MeshSocket::builder().listen_over(Tcp, address);
+        let inherited = MeshSocket::builder().based_on(MeshSocket::builder().listen(address));
+        for builder in [main, other, inherited] {
+            let error = builder.start().await.unwrap_err();
+            assert!(error.to_string().contains("`insecure`"), "{error}");
+            let StartError::Exposed { address: named } = error else { panic!("{error}") };
+            assert_eq!(named, address.parse().unwrap());
+        }
+    }
+}
+
+#[tokio::test]
+async fn loopback_and_memory_need_no_key() {
+    for address in ["127.0.0.1:0", "localhost:0"] {
+        let one = MeshSocket::builder().listen(address).start().await.unwrap();
+        for address in one.addresses() {
+            let two = MeshSocket::builder().start().await.unwrap();
+            assert_eq!(two.connect(*address).await.unwrap(), one.id());
+        }
+    }
+    MeshSocket::builder().transport(Memory::new()).listen("192.0.2.7:1").start().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_key_or_insecure_permits_any_address() {
+    let keyed = MeshSocket::builder().key("5a".repeat(32).parse().unwrap());
+    let inherited = MeshSocket::builder().based_on(MeshSocket::builder().insecure());
+    for builder in [keyed, MeshSocket::builder().insecure(), inherited] {
+        // This machine lacks the address, so the start gets as far as the bind.
+        let error = builder.listen("192.0.2.7:0").start().await.unwrap_err();
+        assert!(matches!(error, StartError::Listen(_)), "{error}");
+    }
 }

@@ -182,6 +182,10 @@ impl Transport for Iroh {
         }
     }
 
+    fn is_exposed(&self, _: SocketAddr) -> bool {
+        true
+    }
+
     async fn listen(&self, _: SocketAddr) -> io::Result<Box<dyn Listener>> {
         Ok(Box::new(IrohListener(self.endpoint()?.clone())))
     }

@@ -54,6 +54,10 @@ impl Transport for Memory {
         "Plaintext"
     }
 
+    fn is_exposed(&self, _: SocketAddr) -> bool {
+        false
+    }
+
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
         if System::current().is_simulated() {
             return Tcp.listen(address).await;

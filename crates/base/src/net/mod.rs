@@ -2,7 +2,8 @@
 //!
 //! [`NodeBuilder`] binds the sockets, [`NodeBuilder::start`] starts a machine, and [`Node`] is the
 //! handle to it. A [`Transport`] carries the bytes: [`Tcp`], or [`Memory`] within one process.
-//! [`Noise`], `Tls` and `WebSocket` (features `tls` and `websocket`) wrap another transport.
+//! [`Noise`], [`SameUser`], `Tls` and `WebSocket` (features `tls` and `websocket`) wrap another
+//! transport.
 //!
 //! A node follows tokio's clock, also a paused one. The module `sim` (feature `sim`) adds faults and a seed.
 //!
@@ -56,6 +57,7 @@ mod receive;
 mod receive_memory;
 mod resolve;
 mod runtime;
+mod same_user;
 mod send_queue;
 #[cfg(feature = "sim")]
 pub mod sim;
@@ -85,6 +87,7 @@ pub use problems::{NetFault, NetProblem};
 pub use resolve::resolve;
 #[doc(hidden)]
 pub use runtime::on_runtime;
+pub use same_user::SameUser;
 pub use stop::{StopCause, Stopped};
 #[doc(hidden)]
 pub use system::System;

@@ -58,6 +58,10 @@ impl Transport for Noise {
         self.transport.watch_relay(report).await;
     }
 
+    fn is_exposed(&self, address: SocketAddr) -> bool {
+        self.transport.is_exposed(address)
+    }
+
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
         let listener = self.transport.listen(address).await?;
         Ok(Box::new(NoiseListener { listener, secrets: self.secrets.clone() }))

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::race;
 use super::resolve::resolve;
+use super::same_user::{self, Admission, End};
 #[cfg(feature = "sim")]
 use super::sim::{process::Process, stream};
 use super::transport::{Connection, Incoming, Listener, Transport};
@@ -60,7 +61,7 @@ impl Transport for Tcp {
             return race::connect(addresses, deadline, |to| stream::connect(process.clone(), to))
                 .await;
         }
-        connection(race::connect(addresses, deadline, TcpStream::connect).await?)
+        connection(race::connect(addresses, deadline, TcpStream::connect).await?, End::Dialling)
     }
 }
 
@@ -72,7 +73,10 @@ impl Listener for TcpListener {
 
     async fn accept(&mut self) -> io::Result<Incoming> {
         let (stream, remote) = Self::accept(self).await?;
-        Ok(Incoming { remote, opening: Box::pin(async move { connection(stream) }) })
+        Ok(Incoming {
+            remote,
+            opening: Box::pin(async move { connection(stream, End::Accepting) }),
+        })
     }
 }
 
@@ -95,10 +99,14 @@ fn detect_dead_peers(stream: &TcpStream) {
     let _ = socket.set_tcp_user_timeout(Some(DEAD_AFTER));
 }
 
-fn connection(stream: TcpStream) -> io::Result<Connection> {
+fn connection(stream: TcpStream, end: End) -> io::Result<Connection> {
     stream.set_nodelay(true)?;
     detect_dead_peers(&stream);
     let remote = stream.peer_addr()?;
+    if same_user::admit(&stream, end)? == Admission::Discard {
+        // The link ends at once, as with any peer that closes before its handshake.
+        return Ok(Connection::new(tokio::io::empty(), tokio::io::sink(), remote));
+    }
     let (reader, writer) = stream.into_split();
     Ok(Connection::new(reader, writer, remote))
 }

@@ -73,6 +73,10 @@ impl Transport for Tls {
         self.transport.is_shareable()
     }
 
+    fn is_exposed(&self, address: SocketAddr) -> bool {
+        self.transport.is_exposed(address)
+    }
+
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
         let listener = self.transport.listen(address).await?;
         Ok(Box::new(TlsListener { listener, acceptor: self.acceptor.clone() }))

@@ -37,6 +37,12 @@ pub trait Transport: Send + Sync + 'static {
         false
     }
 
+    /// Whether other machines can reach a listener at this address. A node without a network key
+    /// refuses to listen there. Default: every address but those of loopback.
+    fn is_exposed(&self, address: SocketAddr) -> bool {
+        !address.ip().to_canonical().is_loopback()
+    }
+
     /// The address at which peers reach the node, if it differs from the listening address.
     fn advertised(&self) -> Option<Endpoint> {
         None
@@ -85,6 +91,10 @@ impl Transport for Arc<dyn Transport> {
 
     fn is_shareable(&self) -> bool {
         (**self).is_shareable()
+    }
+
+    fn is_exposed(&self, address: SocketAddr) -> bool {
+        (**self).is_exposed(address)
     }
 
     fn advertised(&self) -> Option<Endpoint> {

@@ -70,6 +70,10 @@ impl Transport for WebSocket {
         self.transport.is_shareable()
     }
 
+    fn is_exposed(&self, address: SocketAddr) -> bool {
+        self.transport.is_exposed(address)
+    }
+
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
         let listener = self.transport.listen(address).await?;
         Ok(Box::new(WebSocketListener { listener, settings: self.clone() }))

@@ -145,6 +145,7 @@ impl Bootstrap {
     /// reports the seeds that speak another version.
     async fn enter(&self, node: &MeshSocket) -> Result<ChordSocket, BootstrapError> {
         let builder = ChordSocket::builder().subnet(Self::SUBNET).listen(None).joins(false);
+        let builder = if node.is_insecure() { builder.insecure() } else { builder };
         #[cfg(feature = "net")]
         let builder = match &self.key {
             Some(key) => builder.key(key.clone()),

@@ -36,6 +36,8 @@ mod network;
 mod node;
 mod options;
 mod other_builds;
+#[cfg(target_os = "linux")]
+mod other_users;
 mod pages;
 #[cfg(target_os = "linux")]
 mod port_forwarding;

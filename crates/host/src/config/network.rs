@@ -1,10 +1,10 @@
-//! How links are protected: the transport of a node, and whether it may listen without a key.
+//! How links are protected: the transport and the key of a node.
 
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use rs2p_base::net::{Tcp, Tls, Transport, WebSocket, resolve};
-use rs2p_base::{Endpoint, NetworkKey};
+use rs2p_base::NetworkKey;
+use rs2p_base::net::{Tcp, Tls, Transport, WebSocket};
 use rs2p_control::error::{Error, ErrorKind};
 use sha2::{Digest as _, Sha256};
 
@@ -115,32 +115,6 @@ pub fn encryption(options: &MeshOptions) -> &'static str {
         (None, TransportName::Iroh) => "iroh",
         (None, _) => "plaintext",
     }
-}
-
-/// Without a key, a node accepts other machines only if its user insists.
-pub(crate) async fn check_listening(options: &MeshOptions, listen: &Endpoint) -> Result<(), Error> {
-    if options.key.is_some() || options.insecure {
-        return Ok(());
-    }
-    if options.transport == TransportName::Iroh {
-        return Err(exposed("its address"));
-    }
-    for endpoint in [Some(listen), options.websocket.as_ref()].into_iter().flatten() {
-        // Whoever listens there reports what is wrong with the name.
-        let addresses = resolve(endpoint).await.unwrap_or_default();
-        if addresses.iter().any(|address| !address.ip().to_canonical().is_loopback()) {
-            return Err(exposed(&endpoint.to_string()));
-        }
-    }
-    Ok(())
-}
-
-fn exposed(address: &str) -> Error {
-    Error::usage(format!(
-        "without a network key, everyone who reaches {address} could read and change the data of the \
-         network. Create a key with `rs2p network new FILE` and start all nodes with --key FILE, or accept \
-         the risk with --insecure"
-    ))
 }
 
 #[cfg(test)]

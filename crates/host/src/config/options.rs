@@ -142,8 +142,8 @@ pub struct MeshOptions {
     #[arg(long, env = "RS2P_ADVERTISE", value_name = "HOST:PORT", value_parser = dial_address)]
     pub advertise: Option<Endpoint>,
 
-    /// Let other machines connect without a network key: everyone who reaches the node can then read and
-    /// change the data of the network
+    /// Let other machines and users connect without a network key: everyone who reaches the node can then
+    /// read and change the data of the network
     #[arg(long, env = "RS2P_INSECURE", conflicts_with = "key")]
     pub insecure: bool,
 

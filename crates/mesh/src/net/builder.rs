@@ -1,6 +1,7 @@
 //! The builder that configures and starts a mesh node.
 
 mod bind;
+mod exposure;
 mod newcomer;
 #[cfg(feature = "store")]
 mod resume;
@@ -52,6 +53,7 @@ pub struct MeshBuilder {
     id: Option<NodeId>,
     chooser: Option<newcomer::Chooser>,
     signed: Option<bool>,
+    is_insecure: bool,
     #[cfg(feature = "lan")]
     lan: Option<bool>,
     /// See [`local_nodes`](Self::local_nodes).
@@ -79,6 +81,8 @@ impl MeshSocket {
 impl MeshBuilder {
     /// Sets the listening address, such as `"0.0.0.0:4444"`. The node listens on all addresses that it
     /// resolves to. With `None`, the node only dials. Default: a free port on 127.0.0.1.
+    ///
+    /// An address that other machines can reach needs a `key`, or [`insecure`](Self::insecure).
     #[must_use]
     pub fn listen<Kind>(mut self, endpoint: impl IntoListenAddress<Kind>) -> Self {
         self.listen = self.valid(endpoint.into_listen_address());
@@ -123,6 +127,18 @@ impl MeshBuilder {
     #[must_use]
     pub fn key(mut self, key: NetworkKey) -> Self {
         self.key = Some(key);
+        self
+    }
+
+    /// Opens a node without a key to everyone who reaches it, as legacy peers on other machines need.
+    /// They can all read and change the data of the network. With a key, it has no effect.
+    ///
+    /// By default, a node without a key listens only on loopback. On Linux, it also refuses
+    /// loopback connections with other users than its own and root: see
+    /// [`SameUser`](rs2p_base::net::SameUser). Hosts of a simulation have neither restriction.
+    #[must_use]
+    pub fn insecure(mut self) -> Self {
+        self.is_insecure = true;
         self
     }
 
@@ -282,7 +298,8 @@ impl MeshBuilder {
     /// Binds the listeners, and starts the node on the current tokio runtime.
     ///
     /// # Errors
-    /// An address is invalid, in use or not of this machine; the transport, the local discovery or the
+    /// An address is invalid, in use or not of this machine; other machines could reach a node that has
+    /// no key and is not [insecure](Self::insecure); the transport, the local discovery or the
     /// system's random number generator fails; the node cannot prove or sign for the given id; or
     /// the file cannot be used. A damaged file is renamed, and the next start creates an empty one.
     pub async fn start(self) -> Result<MeshSocket, StartError> {
@@ -347,6 +364,7 @@ impl MeshBuilder {
             id: self.id.or(base.id),
             chooser: self.chooser.or(base.chooser),
             signed: self.signed.or(base.signed),
+            is_insecure: self.is_insecure || base.is_insecure,
             #[cfg(feature = "lan")]
             lan: self.lan.or(base.lan),
             #[cfg(feature = "lan")]

@@ -16,6 +16,8 @@ macro_rules! mesh_options {
 
         /// Sets the listening address, such as `"0.0.0.0:4444"`. The node listens on all addresses that it
         /// resolves to. With `None`, the node only dials. Default: a free port on 127.0.0.1.
+        ///
+        /// An address that other machines can reach needs a `key`, or [`insecure`](Self::insecure).
         #[must_use]
         pub fn listen<Kind>(
             mut $this,
@@ -57,6 +59,14 @@ macro_rules! mesh_options {
         }
 
         $crate::key_option!($this.$mesh);
+
+        /// Opens a node without a key to other machines, and to the other users of this one. They can
+        /// all read and change the data: see [`MeshBuilder::insecure`](rs2p_mesh::MeshBuilder::insecure).
+        #[must_use]
+        pub fn insecure(mut $this) -> Self {
+            $this.$mesh = $this.$mesh.insecure();
+            $this
+        }
 
         /// Sets the node's secret key, from which its id is derived. Default: the one in the node's
         /// file, or else a new one.

@@ -31,7 +31,8 @@ use crate::net::socket::MeshSocket;
 ///
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = MeshSocket::builder().listen("0.0.0.0:4444").start().await?;
+/// let key = std::fs::read_to_string("friends.key")?.parse()?;
+/// let node = MeshSocket::builder().key(key).listen("0.0.0.0:4444").start().await?;
 /// let mapping = PortMapping::open(&node);
 /// # Ok(())
 /// # }

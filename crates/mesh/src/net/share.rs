@@ -12,6 +12,7 @@ pub(super) struct Common {
     pub(super) shares: Shares,
     /// Whether the builder of one protocol has started the node.
     pub(super) is_shortcut: bool,
+    pub(super) is_insecure: bool,
     #[cfg(feature = "store")]
     pub(super) file: std::sync::OnceLock<Arc<File>>,
 }

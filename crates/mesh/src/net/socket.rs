@@ -179,6 +179,13 @@ impl MeshSocket {
         self.id
     }
 
+    /// Whether the node was started with [`insecure`](crate::MeshBuilder::insecure).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_insecure(&self) -> bool {
+        self.common.is_insecure
+    }
+
     /// The first listening address, with its assigned port; `None` if the node does not listen.
     #[must_use]
     pub fn address(&self) -> Option<SocketAddr> {

@@ -2,8 +2,8 @@
 
 use std::io;
 
-use rs2p_base::EndpointError;
 use rs2p_base::net::{ListenError, Stopped};
+use rs2p_base::{Endpoint, EndpointError};
 #[cfg(feature = "store")]
 use rs2p_store::StoreError;
 use thiserror::Error;
@@ -15,6 +15,15 @@ pub enum StartError {
     /// The node cannot bind a listener.
     #[error(transparent)]
     Listen(#[from] ListenError),
+    /// Other machines could reach a node that has no network key. Nothing was bound or stored.
+    #[error(
+        "without a network key, everyone who reaches this node could read and change the data of \
+         the network: give all nodes a `key`, or accept the risk with `insecure`"
+    )]
+    Exposed {
+        /// The listening address. With a transport such as iroh, it can be one of loopback.
+        address: Endpoint,
+    },
     /// The given id does not match the identity, and the network has a key or requires signatures.
     #[error(
         "in a network with a key or with signatures, the id of a node follows from its identity: give an \

@@ -29,7 +29,7 @@ async fn start(relay: &str, key: Option<&str>) -> SyncSocket {
     let builder = SyncSocket::builder().transport(Iroh::with_relay(relay).unwrap());
     let builder = match key {
         Some(digit) => builder.key(digit.repeat(64).parse::<NetworkKey>().unwrap()),
-        None => builder,
+        None => builder.insecure(),
     };
     builder.start().await.unwrap()
 }
@@ -74,8 +74,8 @@ fn messages_and_a_dht_work_through_a_relay() {
     isolated(async {
         let (_relay, url) = relay().await;
         let transport = || Iroh::with_relay(&url).unwrap();
-        let one = MeshSocket::builder().transport(transport()).start().await.unwrap();
-        let two = MeshSocket::builder().transport(transport()).start().await.unwrap();
+        let one = MeshSocket::builder().insecure().transport(transport()).start().await.unwrap();
+        let two = MeshSocket::builder().insecure().transport(transport()).start().await.unwrap();
         let address = one.advertised().unwrap().unwrap();
         timeout(SOON, two.connect(address)).await.unwrap().unwrap();
         two.send(["hello".into()]).await.unwrap();
@@ -83,15 +83,27 @@ fn messages_and_a_dht_work_through_a_relay() {
         one.reply(&received, ["hello yourself".into()]).await.unwrap();
         timeout(SOON, two.recv()).await.unwrap().unwrap();
 
-        let one = ChordSocket::builder().transport(transport()).start().await.unwrap();
-        let two =
-            ChordSocket::builder().creates(false).transport(transport()).start().await.unwrap();
+        let one = ChordSocket::builder().insecure().transport(transport()).start().await.unwrap();
+        let two = ChordSocket::builder()
+            .creates(false)
+            .insecure()
+            .transport(transport())
+            .start()
+            .await
+            .unwrap();
         let address = one.mesh().advertised().unwrap().unwrap();
         timeout(SOON, two.connect(address)).await.unwrap().unwrap();
         timeout(SOON, two.joined()).await.unwrap().unwrap();
         one.set("key", "value").await.unwrap();
         assert_eq!(two.get("key").await.unwrap().unwrap().as_str(), Some("value"));
     });
+}
+
+#[tokio::test]
+async fn a_node_without_a_key_does_not_listen_through_a_relay() {
+    let transport = Iroh::with_relay("http://127.0.0.1:1").unwrap();
+    let error = MeshSocket::builder().transport(transport).start().await.unwrap_err();
+    assert!(matches!(error, rs2p_mesh::StartError::Exposed { .. }), "{error}");
 }
 
 #[test]
@@ -102,7 +114,7 @@ fn an_address_belongs_to_an_identity_and_a_network_key_keeps_others_out() {
         let mut addresses = Vec::new();
         for _ in 0..2 {
             let builder = SyncSocket::builder().transport(Iroh::with_relay(&url).unwrap());
-            let node = builder.identity(identity.clone()).start().await.unwrap();
+            let node = builder.insecure().identity(identity.clone()).start().await.unwrap();
             addresses.push(node.mesh().advertised().unwrap().unwrap());
             node.close().await.unwrap();
         }
@@ -159,7 +171,7 @@ fn the_router_is_only_asked_for_a_port_on_request() {
         assert_eq!(*searches.borrow(), 0);
 
         let transport = Iroh::with_relay(&url).unwrap().port_mapping(true);
-        let _three = MeshSocket::builder().transport(transport).start().await.unwrap();
+        let _three = MeshSocket::builder().insecure().transport(transport).start().await.unwrap();
         timeout(SOON, searches.wait_for(|searches| *searches > 0)).await.unwrap().unwrap();
     });
 }

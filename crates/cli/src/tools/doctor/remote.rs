@@ -1,5 +1,6 @@
 //! The way to another node.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use rs2p_bytestag::DhtNode;
 use rs2p_chord::{Chord, ChordConfig};
 use rs2p_control::error::Error;
 use rs2p_host::config::options::TransportName;
+use rs2p_host::flags;
 use rs2p_mesh::{ConnectError, Mesh, MeshError, MeshSocket, Protocol as _};
 use rs2p_sync::{Replica, SyncConfig};
 use tokio::net::TcpStream;
@@ -144,6 +146,13 @@ async fn check_protocol(
         ))) = &connected
         {
             report.wrong("key", reason.to_string(), "copy the key file again");
+            return node.close().await;
+        }
+        if let Err(MeshError::Connect(ConnectError::Dial(error))) = &connected
+            && error.kind == ErrorKind::PermissionDenied
+        {
+            let advice = "run this command as the user of that node, or with its --key";
+            report.wrong("user", flags::translate(error), advice);
             return node.close().await;
         }
         let MeshError::Connect(ConnectError::Closed(CloseReason::OtherNetwork { theirs, .. })) =

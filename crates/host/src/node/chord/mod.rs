@@ -92,9 +92,8 @@ impl ChordNode {
         };
         let listening = Listening::choose(mesh, store.as_deref(), *no_join).await;
         // It joins after its first attempts to connect, so that --create prefers an existing ring.
-        let builder = ChordSocket::builder()
-            .mesh(mesh_builder(mesh, &listening).await?)
-            .subnet(&*mesh.subnet);
+        let builder =
+            ChordSocket::builder().mesh(mesh_builder(mesh, &listening)?).subnet(&*mesh.subnet);
         let mut builder =
             builder.chord_config(config).joins(false).partition(*partition).timeout(*timeout);
         builder = builder.mirrors(!options.no_mirrors).restored(options.restored);

@@ -7,6 +7,8 @@ use rs2p_chord::BootstrapError;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_mesh::{ConnectError, MeshError};
 
+use crate::flags;
+
 /// Why there is no connection, and what can be done. `network` names the flags that have to be the
 /// same on both nodes.
 pub(super) fn connect_error(to: &Endpoint, error: &MeshError, network: &str) -> Error {
@@ -41,7 +43,7 @@ pub(super) fn connect_error(to: &Endpoint, error: &MeshError, network: &str) -> 
             }
             CloseReason::PeerClosed => format!(
                 "{to} was reached, but closed the connection without an answer. If its network has a key, add \
-                 --key FILE; else --transport may differ"
+                 --key FILE; else --transport may differ, or the node belongs to another user"
             ),
             CloseReason::OtherTransport { transport } => {
                 format!("{to} uses another transport: it speaks {transport}")
@@ -76,7 +78,7 @@ fn dial_error(error: &DialError) -> String {
             "there is no way to that machine from here"
         }
         io::ErrorKind::NotFound => "is the name right?",
-        _ => return error.to_string(),
+        _ => return flags::translate(error),
     };
     format!("{error}: {advice}")
 }

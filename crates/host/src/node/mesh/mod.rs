@@ -40,7 +40,7 @@ impl PlainMesh {
         store: Option<PathBuf>,
     ) -> Result<Self, Error> {
         let listening = Listening::choose(options, store.as_deref(), false).await;
-        let mut builder = mesh_builder(options, &listening).await?.adopt_store(options.adopt_store);
+        let mut builder = mesh_builder(options, &listening)?.adopt_store(options.adopt_store);
         if let Some(path) = store {
             builder = builder.store(path);
         }

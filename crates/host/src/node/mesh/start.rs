@@ -16,17 +16,18 @@ use crate::node::listen::{Listening, undialable};
 
 /// The options that all nodes over a mesh have. Nodes to begin with are not among them: those are dialled once
 /// somebody listens to what comes of it.
-pub(crate) async fn mesh_builder(
+pub(crate) fn mesh_builder(
     options: &MeshOptions,
     listening: &Listening,
 ) -> Result<MeshBuilder, Error> {
-    let listen = listening.address.clone();
-    network::check_listening(options, &listen).await?;
-    let builder = limited(options).listen(listen).subnet(&*options.subnet);
+    let builder = limited(options).listen(listening.address.clone()).subnet(&*options.subnet);
     // The program takes messages from the stream of events, and never reads the inbox.
     let inbox = rs2p_mesh::StreamConfig { events: 1, ..Default::default() };
     let builder = builder.inbox(inbox).protocol(Survey::default());
     let mut builder = builder.transport(network::transport(options)?).lan(options.lan);
+    if options.insecure {
+        builder = builder.insecure();
+    }
     if let Some(address) = &options.websocket {
         builder = builder.listen_over(network::websocket(options), address.clone());
     }
@@ -64,6 +65,11 @@ fn limited(options: &MeshOptions) -> MeshBuilder {
 pub fn start_failure(error: &StartError) -> Error {
     match error {
         StartError::Listen(listen) => listen_failure(listen, "--advertise"),
+        StartError::Exposed { .. } => Error::usage(
+            "without a network key, everyone who reaches this node could read and change the data \
+             of the network. Create a key with `rs2p network new FILE` and start all nodes with \
+             --key FILE, or accept the risk with --insecure",
+        ),
         StartError::Store(error) => store_failure(error),
         error => Error::failed(error),
     }

@@ -49,7 +49,7 @@ impl SyncNode {
     ) -> Result<Self, Error> {
         let listening = Listening::choose(&options.mesh, store.as_deref(), false).await;
         let builder = SyncSocket::builder()
-            .mesh(mesh_builder(&options.mesh, &listening).await?)
+            .mesh(mesh_builder(&options.mesh, &listening)?)
             .subnet(&*options.mesh.subnet);
         let config = options.config();
         let mut builder = builder.sync_config(config.clone());

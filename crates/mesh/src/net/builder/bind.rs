@@ -1,13 +1,13 @@
 //! Starts the node that a builder describes.
 
 use std::iter;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
 #[cfg(feature = "net")]
 use rs2p_base::net::Noise;
-use rs2p_base::net::{NetConfig, NodeBuilder, System, Tcp, Transport};
+use rs2p_base::net::{NetConfig, NodeBuilder, SameUser, System, Tcp, Transport};
 use rs2p_base::{Endpoint, NetworkId};
 
 use super::MeshBuilder;
@@ -34,6 +34,8 @@ impl MeshBuilder {
             if let Some(error) = self.invalid.take() {
                 return Err(error.into());
             }
+            self.check_exposure().await?;
+            let (listen, is_private) = (self.listen_address(), self.is_private());
             #[cfg_attr(
                 not(feature = "store"),
                 expect(unused_mut, reason = "only a store changes it")
@@ -72,18 +74,18 @@ impl MeshBuilder {
                 config.capabilities.extend(key.capability(is_signed));
                 protocols.set_identity(&identity);
             }
-            let encrypt = |transport: Arc<dyn Transport>| -> Arc<dyn Transport> {
+            let protect = |transport: Arc<dyn Transport>| -> Arc<dyn Transport> {
                 #[cfg(feature = "net")]
                 if let Some(key) = &self.key {
                     return Arc::new(Noise::new(transport, key.clone(), identity.clone()));
                 }
-                transport
+                if is_private { Arc::new(SameUser::new(transport)) } else { transport }
             };
-            let transport = encrypt(self.transport.unwrap_or_else(|| Arc::new(Tcp)));
+            let transport = protect(self.transport.unwrap_or_else(|| Arc::new(Tcp)));
             let others: Vec<(Arc<dyn Transport>, Endpoint)> = self
                 .others
                 .into_iter()
-                .map(|(other, endpoint)| (encrypt(other), endpoint))
+                .map(|(other, endpoint)| (protect(other), endpoint))
                 .collect();
             for transport in iter::once(&transport).chain(others.iter().map(|(other, _)| other)) {
                 transport.start(&identity).await.map_err(StartError::Transport)?;
@@ -96,8 +98,7 @@ impl MeshBuilder {
             let advertise = self.advertise.or_else(|| transport.advertised());
             let mut builder =
                 NodeBuilder::new(transport).config(net).verifier(protocols.verifier());
-            let loopback = || Some(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0).into());
-            let address = match self.listen.unwrap_or_else(loopback) {
+            let address = match listen {
                 Some(listen) => Some(builder.listen(listen).await?),
                 None => None,
             };
@@ -114,7 +115,11 @@ impl MeshBuilder {
             if let Some(outside) = outside {
                 System::current().spawn(follow_address(node.downgrade(), outside));
             }
-            let common = Common { is_shortcut: self.is_shortcut, ..Common::default() };
+            let common = Common {
+                is_shortcut: self.is_shortcut,
+                is_insecure: self.is_insecure,
+                ..Common::default()
+            };
             let inbox = self.inbox.unwrap_or_default();
             let socket = MeshSocket::new(node, id, address, addresses, inbox, common)?;
             #[cfg(feature = "store")]

@@ -73,6 +73,7 @@ impl MeshBuilder {
             #[cfg(feature = "net")]
             revoked: self.revoked.clone(),
             signed: self.signed,
+            is_insecure: self.is_insecure,
             #[cfg(feature = "lan")]
             visitor_labels: self.lan_labels(subnet),
             limits: self.limits,
