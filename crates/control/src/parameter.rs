@@ -30,14 +30,18 @@ pub enum Role {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     AsTyped,
-    /// `@FILE` and `-` stand for their contents.
+    /// Text, JSON, or the contents of a file.
     Value,
-    /// As `Value`, but the contents are what `get` has printed, and not a value of a certain type.
+    /// As `Value`, but a text is what `get` has printed, and not a value of a certain type.
     Printed,
     /// A prefix of keys, which the node must not take for an option.
     Prefix,
     Path,
-    /// Text, or `@FILE`, which the node reads itself.
+    /// A JSON object.
+    Object,
+    /// Text that the node takes as it is.
+    Text,
+    /// Text, or a file, which the node reads itself from `@FILE`.
     TextOrFile,
     /// The option `--lease`, although the node takes it as an argument.
     Lease,
@@ -208,10 +212,11 @@ pub const PREFIX: Parameter = KEY.named("PREFIX").read_as(Source::Prefix);
 
 pub const VALUE: Parameter = word("VALUE")
     .read_as(Source::Value)
-    .explained("VALUE is text, json:VALUE, @FILE, or - for standard input.")
-    .meaning("Text; json:VALUE; @FILE for the contents of a file; - for those of standard input");
+    .explained("VALUE is text.")
+    .meaning("Text, or one of --text, --file and --json-value");
 
-pub const OBJECT: Parameter = word("JSON").explained("JSON is an object such as '{\"cpu\":2}'.");
+pub const OBJECT: Parameter =
+    word("JSON").read_as(Source::Object).explained("JSON is an object such as '{\"cpu\":2}'.");
 
 pub const AMOUNT: Parameter = word("AMOUNT").explained("AMOUNT is an integer, 1 by default.");
 
@@ -236,11 +241,9 @@ pub const NODE: Parameter = word("ID")
 
 pub const ADDRESS: Parameter = word("HOST:PORT").completing(Completes::Addresses);
 
-pub const TEXT: Parameter = word("TEXT").list().meaning("The message");
+pub const TEXT: Parameter = word("TEXT").list().read_as(Source::Value).meaning("The message");
 
-pub const TEXT_OR_FILE: Parameter = word("TEXT")
-    .read_as(Source::TextOrFile)
-    .explained("@FILE stands for the contents of a file, and @@TEXT for the text @TEXT.");
+pub const TEXT_OR_FILE: Parameter = word("TEXT").read_as(Source::TextOrFile);
 
 pub const PATH: Parameter = word("PATH").completing(Completes::Paths).read_as(Source::Path);
 

@@ -157,7 +157,8 @@ fn read(reader: &mut Reader, word: &str) -> Result<Value, Error> {
 
 fn unparsed(reader: &Reader, word: &str, error: serde_json::Error) -> Error {
     if !error.is_data() {
-        return Error::failed(WordError::Json { word: beginning(word), error });
+        let word = beginning(word.strip_prefix(JSON).unwrap_or(word));
+        return Error::failed(WordError::Json { word, error });
     }
     let kind = if reader.is_over_limit() { ErrorKind::TooLarge } else { ErrorKind::Failed };
     Error::new(kind, json::reason(&error))
@@ -184,8 +185,8 @@ pub enum WordError {
     #[error("the \\ in column {column} has nothing behind it: write \\\\ for the sign itself")]
     Dangling { column: usize },
     #[error(
-        "`{word}` holds no JSON: {error} (quotes are taken away as in a shell, so write \
-         'json:{{\"key\":1}}' within single ones)"
+        "`{word}` holds no JSON: {error} (quotes are taken away as in a shell, so put the whole \
+         word within single ones)"
     )]
     Json { word: String, error: serde_json::Error },
     #[error("`{word}` is no JSON object: write '{{\"key\":1}}' within single quotes")]

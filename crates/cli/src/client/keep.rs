@@ -2,40 +2,69 @@
 
 use std::time::Duration;
 
+use clap::{ArgMatches, Command, FromArgMatches};
 use rs2p_client::program;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::key::{self, parse_key};
 use rs2p_control::names::KEEP;
+use rs2p_control::parameter::{KEY, Parameter, VALUE};
 use rs2p_control::values::expiry;
 use rs2p_control::words;
 use rs2p_host::node::render::{on, remark};
 use rs2p_host::streams::signals::Signals;
 use tokio::time::timeout;
 
+use super::argument::{Argument, in_order, positional, value_options};
 use super::ask::finish;
+use super::invocation::{TOO_MANY, resolve_all};
 use super::target::Target;
-use super::value::value_word;
 use crate::term::stdout::warn;
 
 /// The arguments of `rs2p keep`.
 #[derive(clap::Args, Debug)]
 #[group(skip)]
 pub(crate) struct Options {
-    /// The key: text, or bytes as hex:00ff
-    key: String,
-    /// Text; json:VALUE; @FILE for the contents of a file; - for those of standard input
-    #[arg(allow_hyphen_values = true)]
-    value: String,
+    #[command(flatten)]
+    record: Record,
     /// How long the key stays after a crash
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = expiry)]
     expire: Duration,
 }
 
+/// The key and the value, which are typed as those of `rs2p set`.
+#[derive(Debug)]
+struct Record(Vec<Argument>);
+
+impl clap::Args for Record {
+    fn augment_args(command: Command) -> Command {
+        command.args(PARAMETERS.map(positional)).args(value_options(&PARAMETERS))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for Record {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self(in_order(matches, PARAMETERS.map(|parameter| parameter.name))))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|new| *self = new)
+    }
+}
+
 pub(super) async fn run(
     mut target: Target,
-    Options { key, value, expire }: Options,
+    Options { record, expire }: Options,
 ) -> Result<(), Error> {
-    let (key, value) = (parse_key(&key)?, words::value(&value_word(value)?)?);
+    if record.0.len() > PARAMETERS.len() {
+        return Err(Error::usage(TOO_MANY));
+    }
+    let typed = resolve_all(&PARAMETERS, record.0)?;
+    // clap has required both.
+    let (key, value) = (parse_key(&typed[0])?, words::value(&typed[1])?);
     // A member that hangs has to be replaced before the key expires.
     target.deadline.timeout = target.deadline.timeout.min((expire / 3).max(SHORTEST_SILENCE));
     let client = target.client().await?;
@@ -66,6 +95,8 @@ fn loss(key: &[u8], error: rs2p_client::Error) -> Error {
         error => error,
     }
 }
+
+const PARAMETERS: [&Parameter; 2] = [&KEY, &VALUE];
 
 const SHORTEST_SILENCE: Duration = Duration::from_secs(2);
 

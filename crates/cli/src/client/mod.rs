@@ -6,6 +6,7 @@
 //! [`attach`] is the prompt. The [`target`] can also be a member at one of some URLs. [`files`] chooses between a
 //! running node and a [`temporary`] one.
 
+pub(crate) mod argument;
 mod ask;
 mod attach;
 mod backup;

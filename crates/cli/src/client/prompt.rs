@@ -12,6 +12,7 @@ use rs2p_control::spec::Page;
 use rs2p_control::tables::{LAYERS, commands_of, forms_of, page_of};
 use rs2p_control::values::{Lease, expiry};
 
+use super::argument::{Form, forms_among, in_order, positional, value_options};
 use super::invocation::Invocation;
 use super::target::Target;
 
@@ -56,7 +57,7 @@ impl FromArgMatches for Prompted {
         };
         let invocation = Invocation {
             name,
-            arguments: ids.flat_map(words).cloned().collect(),
+            arguments: in_order(matches, ids),
             options: options(name).into_iter().filter_map(given).collect(),
         };
         let raw = matches!(matches.try_get_one(RAW), Ok(Some(true)));
@@ -75,24 +76,24 @@ fn names() -> impl Iterator<Item = &'static str> {
 
 /// A subcommand that names each argument, and has examples.
 fn with_page(name: &'static str, page: Page) -> Command {
-    let to_positional = |parameter: &Parameter| {
-        let arg = Arg::new(parameter.name).help(parameter.meaning).required(!parameter.is_optional);
-        match parameter.is_list() {
-            true => arg.num_args(1..).trailing_var_arg(true).allow_hyphen_values(true),
-            false => {
-                arg.allow_hyphen_values(matches!(parameter.source, Source::Value | Source::Printed))
-            }
-        }
-    };
+    let parameters = arguments(name);
     let raw = Arg::new(RAW)
         .long(RAW)
         .help("Print text exactly as it is stored, without adding a newline")
         .action(ArgAction::SetTrue)
         .conflicts_with("json");
-    let command = Command::new(name)
-        .args(arguments(name).into_iter().map(to_positional))
+    let mut command = Command::new(name)
+        .args(parameters.iter().copied().map(positional))
+        .args(value_options(&parameters))
         .args(options(name).into_iter().map(|it| to_arg(it).help(it.meaning)))
         .args(page.has_raw.then_some(raw));
+    if !forms_among(&parameters).is_empty() {
+        // clap would show a value as optional, because an option can stand for it.
+        let placeholder =
+            |it: &&Parameter| format!(" <{}>{}", it.name, if it.is_list() { "..." } else { "" });
+        let placeholders = String::from_iter(parameters.iter().map(placeholder));
+        command = command.override_usage(format!("rs2p {name} [OPTIONS]{placeholders}"));
+    }
     Target::augment_args(command).about(page.about).long_about(None).after_help(page.examples)
 }
 
@@ -103,7 +104,8 @@ fn subcommand(name: &'static str) -> Command {
     for (spec, layers) in &forms {
         about.push(format!("{} (`rs2p {}`)", spec.help, layers.join("`, `rs2p ")));
         let layers = layers.join(", ");
-        for form in spec.usages() {
+        // The others have prefixes of the prompt.
+        if let Some(form) = spec.usages().first() {
             usage.push(format!("rs2p {form} [OPTIONS]"));
             nodes += &format!("\n  rs2p {form:30} {layers}");
         }
@@ -121,8 +123,15 @@ fn subcommand(name: &'static str) -> Command {
             .value_name("ARGUMENT")
             .action(ArgAction::Append)
             .allow_negative_numbers(true)
-            .required(forms.iter().all(|(spec, _)| !spec.takes(0)));
-        command = command.arg(arguments.help(help.join(" ")));
+            .help(help.join(" "));
+        let parameters = Vec::from_iter(spec.arguments());
+        let in_place = Vec::from_iter(forms_among(&parameters).into_iter().map(Form::option));
+        let arguments = match forms.iter().any(|(spec, _)| spec.takes(0)) {
+            true => arguments,
+            false if in_place.is_empty() => arguments.required(true),
+            false => arguments.required_unless_present_any(in_place),
+        };
+        command = command.arg(arguments).args(value_options(&parameters));
     }
     command
         .args(options(name).into_iter().map(to_arg))
@@ -194,9 +203,9 @@ mod tests {
     }
 
     #[test]
-    fn an_option_within_a_message_is_noticed() {
+    fn an_option_within_a_message_is_refused() {
         let noticed = |line: &str| match Cli::parse_from(line.split(' ')).command {
-            args::Command::Prompted(it) => it.invocation.option_in_text().is_some(),
+            args::Command::Prompted(it) => it.invocation.into_words().is_err(),
             other => panic!("{other:?}"),
         };
         assert!(noticed("rs2p send hello -n office"));
@@ -212,8 +221,8 @@ mod tests {
         };
         let file = std::path::absolute("a").unwrap().display().to_string();
         assert_eq!(words("rs2p unshare a").0, ["unshare", &file]);
-        assert_eq!(words("rs2p put @a").0[1], format!("@{file}"));
-        assert_eq!(words("rs2p put @@a").0[1], "@@a");
+        assert_eq!(words("rs2p put --file a").0[1], format!("@{file}"));
+        assert_eq!(words("rs2p put --text @a").0[1], "@@a");
         assert_eq!(words("rs2p clear -- --all").0, ["clear", "hex:2d2d616c6c"]);
         let (update, is_json) = words("rs2p update @a -1 @b 2 --json");
         assert_eq!(update, ["update", "@a", "-1", "@b", "2"]);
@@ -224,7 +233,7 @@ mod tests {
             ["set", "a", "-b", "120s", "--expire=60s", "--force"]
         );
         assert_eq!(words("rs2p get a 00ff").0, ["get", "a", "00ff"]);
-        assert_eq!(words("rs2p send a --json").0, ["send", "a", "--json"]);
+        assert_eq!(words("rs2p send a --b").0, ["send", "a", "--b"]);
         let args::Command::Prompted(odd) =
             Cli::parse_from(["rs2p", "update", "a", "--expire=1h"]).command
         else {

@@ -1,7 +1,6 @@
 //! Subcommands that do more than to send one command to a running node. The others are [derived](super::prompt) from
 //! the tables of the layers.
 
-use std::io::{self, Write as _};
 use std::path::PathBuf;
 
 use clap::Subcommand;
@@ -192,7 +191,9 @@ majority; 3 no node runs.")]
         target: Target,
     },
     /// Set a key that exists as long as this process runs (`rs2p sync`, `rs2p chord`).
-    #[command(after_help = "\
+    #[command(
+        override_usage = "rs2p keep [OPTIONS] <KEY> <VALUE>",
+        after_help = "\
 Renews the key until SIGTERM or Ctrl-C, and then deletes it. After a crash, the key expires. If its node
 ends, the command waits for it, or continues on another one of the URLs, and sets the key again if it
 is absent. Holders with the same key and value count as one, so give each its own key.
@@ -200,7 +201,8 @@ is absent. Holders with the same key and value count as one, so give each its ow
 Example:
   rs2p keep services/web/a 10.0.0.7:80 --expire 10s &
 
-Exit status: 0 ended by SIGTERM, 130 by Ctrl-C; 3 no node runs; 7 the key was replaced or deleted.")]
+Exit status: 0 ended by SIGTERM, 130 by Ctrl-C; 3 no node runs; 7 the key was replaced or deleted."
+    )]
     Keep {
         #[command(flatten)]
         options: keep::Options,
@@ -285,13 +287,9 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
     }
     match verb {
         Verb::Prompted(Prompted { invocation, target }) => {
-            if let Some(option) = invocation.option_in_text().filter(|_| !target.quiet) {
-                let text = "is sent as a part of the message: put options before the text";
-                // Nobody may read remarks.
-                let _ = writeln!(io::stderr(), "warning: `{option}` {text}");
-            }
             if !target.quiet
-                && let Some(advice) = slips::unsent_file(invocation.name, &invocation.arguments)
+                && let Some(words) = invocation.plain_words()
+                && let Some(advice) = slips::unsent_file(invocation.name, &words)
             {
                 crate::term::stdout::warn(&advice);
             }

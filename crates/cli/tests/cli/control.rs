@@ -4,6 +4,7 @@ mod failures;
 #[cfg(unix)]
 mod reach;
 mod transfer;
+mod values;
 
 use std::fs;
 use std::process::{Output, Stdio};
@@ -29,7 +30,7 @@ fn a_script_reads_and_writes_the_keys_of_a_running_node() {
     let ok = |data: &str| (Some(0), data.to_owned(), String::new());
     assert_eq!(run(&node, &["set", "colour", "green"]), ok(""));
     assert_eq!(run(&node, &["get", "colour"]), ok("green\n"));
-    assert_eq!(run(&node, &["set", "list", "json:[1]", "--lease", "10m"]), ok(""));
+    assert_eq!(run(&node, &["set", "list", "--json-value", "[1]", "--lease", "10m"]), ok(""));
     assert_eq!(run(&node, &["ls"]), ok("colour\nlist\n"));
     assert_eq!(run(&node, &["ls", "co"]), ok("colour\n"));
     assert_eq!(run(&node, &["get", "--json", "list"]).1, {
@@ -55,7 +56,7 @@ fn the_commands_of_the_prompt_are_subcommands() {
         data
     };
     fs::write(node.directory().join("file"), "two").unwrap();
-    data(&["update", "a", "json:{}", "b", "@file"]);
+    data(&["update", "a", "--json-value", "{}", "b", "--file", "file"]);
     data(&["delta", "a", "{\"x\":1}"]);
     data(&["renew", "a", "10m"]);
     data(&["release", "a"]);
@@ -78,12 +79,16 @@ fn any_file_comes_back_byte_by_byte() {
         let path = directory.path().join(number.to_string());
         fs::write(&path, bytes).unwrap();
         let key = format!("file {number}");
-        assert_eq!(run(&node, &["set", &key, &format!("@{}", path.display())]).0, Some(0));
+        assert_eq!(run(&node, &["set", &key, "--file", path.to_str().unwrap()]).0, Some(0));
         let got = node.command(&["get", &key]).output().unwrap();
         assert_eq!(got.stdout, bytes);
         let input = fs::File::open(&path).unwrap();
         assert!(
-            node.command(&["set", "-q", "input", "-"]).stdin(input).status().unwrap().success()
+            node.command(&["set", "-q", "input", "--file", "-"])
+                .stdin(input)
+                .status()
+                .unwrap()
+                .success()
         );
         assert_eq!(node.command(&["get", "input"]).output().unwrap().stdout, bytes);
     }

@@ -58,9 +58,9 @@ fn a_script_gets_the_same_by_url_as_by_the_control_socket() {
     const SCRIPT: &[(&str, i32)] = &[
         ("health --wait", 0),
         ("set a/1 green", 0),
-        ("set a/2 json:[1.5,{\"bin\":\"00\"}] --expire 1h", 0),
-        ("set hex:ff00 @file", 0),
-        ("set a/3 json:{", 1),
+        ("set a/2 --json-value [1.5,{\"bin\":\"00\"}] --expire 1h", 0),
+        ("set hex:ff00 --file file", 0),
+        ("set a/3 --json-value {", 1),
         ("get a/1", 0),
         ("get a/1 --raw", 0),
         ("get a/2 --json", 0),

@@ -133,9 +133,10 @@ fn check(layer: &str, column: usize) {
             assert_eq!(answer["kind"].as_str().unwrap_or("ok"), expected, "{row}: {answer}");
         }
 
-        // Only the subcommand has a flag for the lease.
+        // Only the subcommand has flags for the lease and for JSON.
         let is_lease = |word: &str| line.starts_with("set ") && word.ends_with("0m");
-        let words = line
+        let typed = line.replace("json:", "--json-value ");
+        let words = typed
             .split(' ')
             .flat_map(|it| is_lease(it).then_some("--lease").into_iter().chain([it]));
         let done = commanded.command(&Vec::from_iter(words)).output().unwrap();

@@ -14,9 +14,10 @@ pub const SET: CommandSpec =
         "\
 Examples:
   rs2p set colour green
-  rs2p set limits 'json:{\"cpu\":2}'
-  rs2p set photo @photo.jpg
-  date | rs2p set today -
+  rs2p set limits --json-value '{\"cpu\":2}'
+  rs2p set photo --file photo.jpg
+  date | rs2p set today --file -
+  rs2p set comment --text \"$comment\"
 
 Exit status: 0 set, 3 no node runs, 7 another node has the key's lease.",
     );
@@ -28,10 +29,10 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         &[
             KEY,
             VALUE.named("OLD").read_as(Source::Printed).meaning(
-                "The expected value as `get` prints it, also from @FILE or -; json:VALUE for exactly \
-                 that type, and json:null for an absent key",
+                "The expected value as `get` prints it. --json-value expects exactly that type, and \
+                 `--json-value null` an absent key",
             ),
-            VALUE.named("NEW").meaning("The new value; json:null deletes the key"),
+            VALUE.named("NEW").meaning("The new value; `--json-value null` deletes the key"),
         ],
         "set a key only if its value is OLD",
     )
@@ -41,9 +42,10 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         "Set a key only if it has an expected value: compare-and-set (`rs2p chord`)",
         "\
 Examples:
-  rs2p cas leader json:null ada       # only if the key is absent
-  rs2p cas leader ada json:null       # delete it only if it is still ada
-  rs2p cas visits \"$(rs2p get visits)\" 0
+  rs2p cas leader --json-value null ada    # only if the key is absent
+  rs2p cas leader ada --json-value null    # delete it only if it is still ada
+  rs2p cas visits --text \"$(rs2p get visits)\" 0
+  rs2p cas notes --file old.txt --file new.txt
 
 Exit status: 0 set, 3 no node runs, 7 the key has another value.",
     ),

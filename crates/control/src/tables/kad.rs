@@ -3,7 +3,7 @@
 use crate::error::Error;
 use crate::names::{CANCEL, HIDDEN, WAIT};
 use crate::operation::{FileOperation, KadOperation, Operation};
-use crate::parameter::{ADDRESS, FILE, KEY, PATH, TEXT_OR_FILE, switch, word};
+use crate::parameter::{ADDRESS, FILE, KEY, PATH, Source, TEXT_OR_FILE, switch, word};
 use crate::spec::CommandSpec;
 use crate::tables::dictionary::on_key;
 use crate::values::expiry;
@@ -38,7 +38,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         "set_record",
         &[
             word("NAME"),
-            word("TEXT"),
+            word("TEXT").read_as(Source::Text),
             word("LIFETIME")
                 .optional()
                 .meaning("How long it can outlast this node: from 1m to 1day, the default"),

@@ -23,8 +23,9 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
             "\
 Options go before the text: all words from its first one on are sent.
 
-Example:
-  rs2p send -n office the backup is done",
+Examples:
+  rs2p send -n office the backup is done
+  rs2p send --text load --json-value 0.7",
         ),
     text("whisper", "send a message to the connected peers only")
         .parses(|it| Ok(MeshOperation::Whisper(it.values(0)?).into())),

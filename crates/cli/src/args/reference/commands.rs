@@ -81,7 +81,7 @@ const INTRODUCTION: &str = "\
 ## Commands of a node
 
 A node takes these at its prompt, on standard input, and on its [control socket](../protocol/control.md). `rs2p COMMAND` sends one to a
-running node. A seed has the commands of `chord`. The column *by URL* has the right that a [token](../operations/http.md#commands-by-url) needs;
+running node, and takes [options](../operations/cli.md#values) in place of the prefixes `json:` and `@`. A seed has the commands of `chord`. The column *by URL* has the right that a [token](../operations/http.md#commands-by-url) needs;
 without an entry, the command works only on the node's machine. The subcommands `lock`, `watch`, `keep` and `backup` work by URL, too.
 ";
 

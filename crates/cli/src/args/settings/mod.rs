@@ -20,6 +20,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command, Error, FromArgMatches as _, Id};
 use rs2p_host::config::options;
 
 use crate::args::{self, Cli};
+use crate::client::argument;
 
 /// Parses the command line. `environment` looks up a variable; an empty one counts as not set.
 ///
@@ -36,6 +37,7 @@ pub(crate) fn parse(
     let matches = command.clone().try_get_matches_from(&words);
     let matches = matches.map_err(|error| args::explain(error, &words))?;
     let Some((name, flags)) = matches.subcommand() else { return Cli::from_arg_matches(&matches) };
+    argument::check_two_words(flags, &words)?;
     let (Some(declared), Some(plain)) =
         (declared.find_subcommand(name), command.find_subcommand(name))
     else {
@@ -112,7 +114,8 @@ impl Setting {
         });
         let is_count = matches!(arg.get_action(), ArgAction::Count);
         // Arguments that a command needs stand on the command line.
-        let command = command.clone().no_binary_name(true).mut_args(|arg| arg.required(false));
+        let optional = |arg: Arg| arg.required(false).required_unless_present(Resettable::Reset);
+        let command = command.clone().no_binary_name(true).mut_args(optional);
         let command = command.mut_arg(&id, |arg| {
             let arg = arg.value_delimiter(Resettable::Reset);
             if is_count { arg.action(ArgAction::Set).default_value(Resettable::Reset) } else { arg }

@@ -170,12 +170,13 @@ fn cas_writes_only_if_the_key_has_the_expected_value() {
     let reply = nodes[0].ask("cas leader json:null ada");
     assert_eq!(reply, json!({ "reply": "cas", "key": "leader", "replicas": 2 }));
     for (old, new, status, value) in [
-        ("json:null", "bob", 7, json!("ada")),
+        ("--json-value null", "bob", 7, json!("ada")),
         ("ada", "bob", 0, json!("bob")),
-        ("ada", "json:null", 7, json!("bob")),
-        ("bob", "json:null", 0, Value::Null),
+        ("ada", "--json-value null", 7, json!("bob")),
+        ("bob", "--json-value null", 0, Value::Null),
     ] {
-        let done = nodes[1].command(&["cas", "leader", old, new]).output().unwrap();
+        let line = format!("cas leader {old} {new}");
+        let done = nodes[1].command(&Vec::from_iter(line.split(' '))).output().unwrap();
         assert_eq!(done.status.code(), Some(status), "{done:?}");
         assert_eq!(nodes[0].ask("get leader")["value"], value);
     }

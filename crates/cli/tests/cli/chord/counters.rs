@@ -31,7 +31,7 @@ fn cas_accepts_what_get_prints_and_compares_json_with_its_type() {
         assert_eq!(node.ask(&swap)["kind"], "conflict", "{value}");
         node.ask(&set);
         std::fs::write(&file, printed).unwrap();
-        let done = run(&node, &["cas", "k", &format!("@{}", file.display()), "new"]);
+        let done = run(&node, &["cas", "k", "--file", file.to_str().unwrap(), "new"]);
         assert!(done.status.success(), "{value}: {done:?}");
     }
     node.ask("set k json:1");

@@ -342,7 +342,7 @@ fn a_script_ends_with_the_status_of_its_first_failed_command() {
 fn get_raw_adds_no_newline() {
     let node = Node::start_sync(&[]);
     for text in ["token", "token\n"] {
-        succeeds(&node, &["set", "file", "-"], text);
+        succeeds(&node, &["set", "file", "--file", "-"], text);
         assert_eq!(succeeds(&node, &["get", "--raw", "file"], ""), text);
     }
 }

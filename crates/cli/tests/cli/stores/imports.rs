@@ -139,7 +139,7 @@ fn an_export_without_keys_keeps_the_last_file_that_has_some() {
 #[test]
 fn a_map_that_a_delta_has_begun_after_an_expiry_is_imported_from_a_backup() {
     let mut node = Node::start_sync(&[]);
-    run(&node, &["set", "map", r#"json:{"old":1}"#, "--expire=1s"], b"");
+    run(&node, &["set", "map", "--json-value", r#"{"old":1}"#, "--expire=1s"], b"");
     node.ask_until("get map", |reply| reply["value"].is_null());
     run(&node, &["patch", "map", r#"{"new":1}"#], b"");
     let backup = node.directory().join("backup").to_str().unwrap().to_owned();

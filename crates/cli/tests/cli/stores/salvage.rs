@@ -36,7 +36,7 @@ fn write_damage_salvage_import(layer: &str) {
     fs::write(old.path("records"), r#"{"key":"k3","value":3,"expires":9000000000}"#).unwrap();
     old.run(&["import", "records"]);
     // A dictionary saves each delta in a row of its own.
-    old.run(&["set", "map", r#"json:{"a":1}"#]);
+    old.run(&["set", "map", "--json-value", r#"{"a":1}"#]);
     old.run(&["delta", "map", r#"{"b":2}"#]);
     old.run(&["lock_acquire", "job", "1m"]);
     // A grant does not wait for the disk, but a deletion does.
