@@ -9,11 +9,8 @@ use wasm_bindgen::{JsCast as _, JsError, JsValue};
 
 use crate::timestamp;
 
-/// `undefined` and `null` are no value.
+/// `null` is no value. `undefined` is refused, or a misspelt property would delete a key on all nodes.
 pub(crate) fn from_js(value: &JsValue) -> Result<Value, JsError> {
-    if value.is_undefined() {
-        return Ok(Value::Nil);
-    }
     let Limits { depth, mut items, .. } = Limits::default();
     read(value, depth, &mut items).map_err(|reason| JsError::new(&reason))
 }

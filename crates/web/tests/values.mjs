@@ -30,7 +30,7 @@ const refused = [
   [new Map([["a", 1]]), /Map.*fromEntries/], [new Set([1]), /Set/], [new ArrayBuffer(1), /Uint8Array/],
   [new Float32Array(1), /Float32Array/], [new DataView(new ArrayBuffer(1)), /DataView/], [/x/, /RegExp/],
   [new (class Point {})(), /Point/], [() => 1, /function/], [Symbol(), /symbol/], [new Date(NaN), /Date/],
-  [new Date(8.64e15), /9999/],
+  [new Date(8.64e15), /9999/], [undefined, /undefined/],
   [1n, /Number/], [2n ** 64n, /64 bits/], [[undefined], /undefined/], [{ a: undefined }, /undefined/],
   [new Array(1), /undefined/], ["\ud800", /surrogate/], [cycle, /itself/], [extension(128), /extType/],
 ];
