@@ -83,8 +83,8 @@ class Control {
     checkDuration(lease);
     if (lease >= 0 && lease <= DAY) return Math.max(1, Math.ceil(lease / 1000)) * 1000;
     if (!(lease > DAY && lease < Infinity)) return lease;
-    this.members.warn(`a lease lasts at most one day, so that of ${lease} ms is shortened`);
-    return DAY;
+    const text = `a lease lasts at most one day, not ${lease} ms: the client renews it anyway`;
+    throw new Rs2pError("usage", text);
   }
 
   /** @param {string} [reason] */

@@ -142,12 +142,10 @@ describe("nodes", suite, () => {
     await fails(a.send("closed"), "unreachable");
   });
 
-  it("shorten the lease of a lock to a day, and refuse a longer one for a write", async (t) => {
-    const [warnings, day] = [[], 86_400_000];
-    const node = await rs2p.sync({ timeout: LONG, onWarning: (it) => warnings.push(it) });
-    t.after(() => node.close());
-    const left = await node.withLock("job", (lock) => lock.remaining, { lease: 40 * day });
-    assert.ok(left <= day && warnings.some((it) => it.includes("at most one day")));
+  it("refuse a lease of over a day", async (t) => {
+    const [node, day] = [await start(t, rs2p.sync), 86_400_000];
+    await fails(node.lock("job", { lease: day + 1 }), "usage", { message: /one day/ });
+    await node.withLock("job", () => {}, { lease: day });
     await node.set("a", 1, { lease: day });
     await fails(node.set("a", 2, { lease: day + 1 }), "usage", { message: /1day/ });
   });

@@ -149,13 +149,13 @@ def test_a_release_leaves_the_hold_of_another_task(start):
         asyncio.run(main())
 
 
-def test_the_log_has_shortened_leases_and_no_raw_keys(start, caplog):
+def test_a_lease_of_over_a_day_is_refused_and_the_log_has_no_raw_keys(start, caplog):
     node = start()
-    with node.lock("job", lease=40 * 86_400) as guard:
-        assert 0 < guard.remaining <= 86_400
+    with pytest.raises(rs2p.Usage, match="one day"):
+        node.lock("job", lease=86_401).acquire()
     with pytest.raises(rs2p.Usage, match="1day"):
         node.set("a", 1, lease=86_401)
     registration = node.register("two\nlines", 1, expire=2)
     node["two\nlines"] = 2
     assert registration.lost.wait(LIMIT)
-    assert "at most one day" in caplog.text and "two\\nlines" in caplog.text
+    assert "two\\nlines" in caplog.text

@@ -342,6 +342,14 @@ def test_times_are_rounded_up_to_whole_seconds(client, member):
             assert "too late" in failure.args[0]["text"]
 
 
+def test_a_lease_of_over_a_day_is_refused(client, member):
+    node = member()
+    client.attach(node.url)
+    with fails("usage"):
+        client.lock("job", 24 * HOUR + 1, LIMIT)
+    assert client.lock("job", 24 * HOUR, LIMIT) is not None
+
+
 def test_one_url_gets_one_dial_at_a_time_and_a_silent_one_is_ended(client, member, relay):
     node = member()
     line = relay(node.url)

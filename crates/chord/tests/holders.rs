@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
+const DAY: Duration = Duration::from_secs(86_400);
 
 /// A member and two clients.
 async fn nodes(sim: &Sim) -> [ChordSocket; 3] {
@@ -45,6 +46,18 @@ fn any_node_renews_and_releases_a_lock_and_is_then_named_as_its_holder() {
         assert!(two.try_lock("job", MINUTE).await.unwrap().is_some());
         member.close().await.unwrap();
         assert!(matches!(two.renew_lock("job", token).await, Err(ChordError::Lock(_))));
+    });
+}
+
+#[test]
+fn an_ephemeral_key_gets_a_time_to_live_of_over_a_day() {
+    sim::run(1, async |sim| {
+        let [member, one, _] = nodes(&sim).await;
+        let _entry = one.set_ephemeral("web/1", 1, 7 * DAY).await.unwrap();
+        let expiry = member.entry("web/1").await.unwrap().unwrap().expiry.unwrap();
+        let left = expiry.since(member.network_time().unwrap());
+        assert!((7 * DAY - MINUTE..7 * DAY + MINUTE).contains(&left), "{left:?}");
+        assert!(one.set_ephemeral("web/2", 1, Duration::MAX).await.is_ok());
     });
 }
 

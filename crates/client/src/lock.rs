@@ -53,9 +53,12 @@ impl Client {
         end: Option<Instant>,
     ) -> Result<(LockGuard, Option<String>), Error> {
         if lease > Lease::LONGEST {
-            tracing::warn!("a lease lasts at most one day, so that of {lease:?} is shortened");
+            let text = format!(
+                "a lease lasts at most one day, not {lease:?}: the client renews it anyway"
+            );
+            return Err(Error::new(ErrorKind::Usage, text));
         }
-        let lease = lease.clamp(Duration::from_secs(1), Lease::LONGEST);
+        let lease = lease.max(Duration::from_secs(1));
         let (guard, (token, warning)) =
             self.hold(key, |holder, begun| run(holder, lease, end, begun)).await?;
         Ok((LockGuard { guard, token }, warning))

@@ -46,6 +46,9 @@ pub enum WriteError {
     /// The key begins with the bytes `c1 ff 72 73 32 70`, under which nodes keep the entries of maps.
     #[error("keys that begin with hex:c1ff72733270 are reserved: choose another one")]
     ReservedKey,
+    /// The lease is over [one day](crate::SyncConfig::LONGEST_LEASE).
+    #[error("a lease lasts at most one day: choose a shorter one, and renew it")]
+    LeaseTooLong,
     /// The value is too large.
     #[error(
         "the value takes {length} bytes, the limit is {limit}: split it, or raise \

@@ -28,7 +28,7 @@ pub(crate) fn renew(
     let (held, time) = leasable(writer, cx, key, false)?;
     let (me, (choice, ttl)) = (writer.store.me(cx), restart(cx, Some(&held)));
     let write =
-        Write { owner: &me, time, lease: writer.lease_of(key, Some(lease), clock(cx)), ttl };
+        Write { owner: &me, time, lease: writer.lease_of(key, Some(lease), clock(cx))?, ttl };
     if held.overlay.is_none() {
         return restamp(writer, cx, key, &held, &write);
     }
@@ -46,7 +46,7 @@ pub(crate) fn expire(
 ) -> Result<(), WriteError> {
     let (held, time) = leasable(writer, cx, key, options.force)?;
     let ttl = options.expiry.map_or(0, |expiry| ttl_of(cx, expiry, time, Some(&held)));
-    let (me, lease) = (writer.store.me(cx), writer.lease_of(key, options.lease, clock(cx)));
+    let (me, lease) = (writer.store.me(cx), writer.lease_of(key, options.lease, clock(cx))?);
     let write = Write { owner: &me, time, lease, ttl };
     if held.overlay.is_none() && held.size(key) + OVERLAY > Store::largest_record(cx) {
         // The value fills a frame, and leaves no room for a second stamp.

@@ -17,6 +17,7 @@ impl Retryable for WriteError {
             | Self::NotAMap { .. }
             | Self::KeyTooLong { .. }
             | Self::ReservedKey
+            | Self::LeaseTooLong
             | Self::ValueTooLarge { .. }
             | Self::TooManyItems { .. }
             | Self::TooManyKeys { .. }

@@ -19,6 +19,7 @@ use rs2p_base::{Signature, Time};
 use rs2p_mesh::SendError;
 use rs2p_wire::{MessageWriter, RawValue, Value};
 
+use crate::config::SyncConfig;
 use crate::context::{Cx, check_peers_read, clock, is_revoked, limits};
 use crate::error::WriteError;
 use crate::fit;
@@ -204,7 +205,7 @@ impl Writer<'_> {
         };
         let (me, clock) = (self.store.me(cx), clock(cx));
         let write =
-            Write { owner: &me, time, lease: self.lease_of(key, options.lease, clock), ttl };
+            Write { owner: &me, time, lease: self.lease_of(key, options.lease, clock)?, ttl };
         let is_of_lock = match &value {
             Some(value) => placeholder::is(value),
             None => live.is_some_and(Record::is_placeholder),
@@ -265,14 +266,22 @@ impl Writer<'_> {
 
     /// The lease of a write, in seconds. If this node has locked the key, it lasts at least as long as the lock. By
     /// default it ends with the lock, so that it does not outlast a holder that crashes.
-    pub(crate) fn lease_of(&self, key: &[u8], asked: Option<Duration>, clock: u64) -> u32 {
+    pub(crate) fn lease_of(
+        &self,
+        key: &[u8],
+        asked: Option<Duration>,
+        clock: u64,
+    ) -> Result<u32, WriteError> {
         let Store { config, locked, .. } = &*self.store;
+        if config.leasing && asked.unwrap_or(config.lease) > SyncConfig::LONGEST_LEASE {
+            return Err(WriteError::LeaseTooLong);
+        }
         // The position is a hash, and most nodes hold no lock.
         let end = if locked.is_empty() { None } else { locked.get(&position(key)) };
         // A lease ends one second after its duration: see `Stamp::lease_end`.
         let of_lock = end.and_then(|end| end.checked_sub(clock + 1)).map(Duration::from_secs);
         let lease = asked.max(of_lock).unwrap_or(config.lease);
-        if config.leasing { seconds(lease).min(LONGEST_LEASE) } else { 0 }
+        Ok(if config.leasing { seconds(lease).min(LONGEST_LEASE) } else { 0 })
     }
 
     /// Sends a record to all nodes, under the signature that it then has.

@@ -12,7 +12,6 @@ from datetime import timedelta
 from typing import Any, Optional, Union
 
 from ._errors import Incomplete, Unsupported, Usage
-from ._tasks import log
 
 Key = Union[str, bytes]
 Object = dict[str, Any]
@@ -123,11 +122,10 @@ def whole_seconds(duration: Duration) -> float:
 
 
 def lease_of(lease: Duration) -> float:
-    """The lease of a lock, in seconds. A shorter one only means more renewals."""
-    if not _DAY < (seconds := whole_seconds(lease) or 1) < math.inf:
-        return seconds
-    log.warning("a lease lasts at most one day, so that of %g s is shortened", seconds)
-    return _DAY
+    """The lease of a lock, in seconds."""
+    if _DAY < (seconds := whole_seconds(lease) or 1) < math.inf:
+        raise Usage(f"a lease lasts at most one day, not {seconds} s: the client renews it anyway")
+    return seconds
 
 
 def as_json(line: Object) -> Object:

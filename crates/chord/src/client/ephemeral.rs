@@ -278,6 +278,7 @@ impl Request {
 }
 
 const SHORTEST_TTL: Duration = Duration::from_secs(1);
-const LONGEST_TTL: Duration = Duration::from_secs(86_400);
+/// 136 years, which keeps the deadlines from overflowing.
+const LONGEST_TTL: Duration = Duration::from_secs(u32::MAX as u64);
 const MAX_LATE_SETS: u32 = 3;
 const MAX_REQUESTS: usize = 4_096;

@@ -71,8 +71,8 @@ impl ChordSocket {
 
     /// Sets a key that ends with this node, such as an entry in a registry of services. The node
     /// [renews](Self::expire_if) it in the background, and deletes it when the guard is dropped or the socket is
-    /// [closed](Self::close). If the node crashes or is cut off, the key expires after `ttl`, which counts from one
-    /// second to one day. Choose at least ten seconds to keep it while its owner is replaced.
+    /// [closed](Self::close). If the node crashes or is cut off, the key expires after `ttl`, which is at least one
+    /// second. Choose at least ten seconds to keep it while its owner is replaced.
     ///
     /// The key belongs to the guard while it has this value. The guard neither renews nor deletes any other, so holders
     /// that compete for a key need different values. Cancel safe: the key is deleted again.

@@ -27,6 +27,7 @@ use self::queue::Queue;
 use self::waves::Waves;
 use crate::config::SyncConfig;
 use crate::context::{Cx, Timer, limits};
+use crate::error::WriteError;
 use crate::event::SyncEvent;
 use crate::key::position;
 use crate::lock_state::{LockRefusal, LockState};
@@ -73,6 +74,9 @@ impl Locks {
         lease: Duration,
         wait: Option<Duration>,
     ) -> Result<RequestId, LockRefusal> {
+        if lease > SyncConfig::LONGEST_LEASE {
+            return Err(LockRefusal::Write(WriteError::LeaseTooLong));
+        }
         let lock = position(key);
         let is_full = match self.queues.get(&lock) {
             Some(queue) => queue.len() >= MAX_PER_LOCK,
@@ -87,7 +91,7 @@ impl Locks {
         let turn = known
             .map(|number| number.saturating_add(1))
             .fold(cx.network_time().as_millis(), u64::max);
-        let lease = Duration::from_secs(lease.as_secs().max(1)).min(SyncConfig::LONGEST_LEASE);
+        let lease = Duration::from_secs(lease.as_secs().max(1));
         let (request, key) = (cx.request_id(), Bytes::copy_from_slice(key));
         queue.push(cx.now(), Waiter { request, key, lock, lease, turn, wait });
         self.requests.insert(request, (lock, LockState::Waiting));

@@ -40,7 +40,7 @@ impl Writer<'_> {
         }
         let (me, limits) = (self.store.me(cx), limits(cx));
         let (lease, (choice, ttl)) =
-            (self.lease_of(key, options.lease, clock(cx)), restart(cx, live));
+            (self.lease_of(key, options.lease, clock(cx))?, restart(cx, live));
         let editor = &mut self.store.table.editor;
         let changes = fit::encode_changes(editor, map, entries, removed, &limits)?;
         let stamp = self.store.stamp(cx, key, &Write { owner: &me, time, lease, ttl }, true);

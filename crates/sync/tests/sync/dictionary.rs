@@ -150,13 +150,28 @@ fn without_leases_everyone_writes_and_the_latest_stays() {
 fn a_lease_is_as_long_as_was_asked_within_a_second_and_a_day() {
     let mut bench = alone();
     bench.set("k", 1);
-    for (asked, given) in [(0, 1), (1, 1), (77, 77), (86_400, 86_400), (u64::MAX, 86_400)] {
+    for (asked, given) in [(0, 1), (1, 1), (77, 77), (86_400, 86_400)] {
         bench.call(|sync, cx| sync.renew(cx, "k", Duration::from_secs(asked))).unwrap();
         let end = bench.sync().entry("k").unwrap().meta.lease_end.unwrap();
         assert_eq!(end.as_secs(), BEGIN + given + 1);
         bench.call(|sync, cx| sync.set_with(cx, "l", 1, &leased(asked))).unwrap();
         let end = bench.sync().entry("l").unwrap().meta.lease_end.unwrap();
         assert_eq!(end.as_secs(), BEGIN + given + 1);
+    }
+    assert_eq!(bench.value("k").as_deref(), Some("1"));
+}
+
+#[test]
+fn a_lease_of_over_a_day_is_refused() {
+    let mut bench = alone();
+    bench.set("k", 1);
+    for asked in [86_401, u64::MAX] {
+        let lease = Duration::from_secs(asked);
+        let refused = Some(WriteError::LeaseTooLong);
+        assert_eq!(bench.call(|sync, cx| sync.renew(cx, "k", lease)).err(), refused);
+        assert_eq!(bench.call(|sync, cx| sync.set_with(cx, "k", 2, &leased(asked))).err(), refused);
+        let lock = bench.call(|sync, cx| sync.lock(cx, "job", lease, None));
+        assert_eq!(lock.err(), refused.map(rs2p_sync::LockRefusal::Write));
     }
     assert_eq!(bench.value("k").as_deref(), Some("1"));
 }
