@@ -45,9 +45,11 @@ def test_a_time_to_live_is_read_renewed_and_removed(keys):
 
 def test_arguments_are_applied_or_reported(start):
     node = start(lease=60)
-    with pytest.warns(UserWarning, match="set_many") as warned:
+    with pytest.raises(rs2p.Usage, match="set_many"):
         node.update({"a": 1}, expire=1)
-    assert warned[0].filename == __file__ and node == {"a": 1, "expire": 1}
+    assert node == {}
+    node.update({"a": 1, "expire": 1})
+    assert node == {"a": 1, "expire": 1}
     with pytest.raises(rs2p.Usage):
         node["k"] = 2**70
     assert isinstance(rs2p.__version__, str)

@@ -114,6 +114,15 @@ def test_a_shared_node_is_started_again_and_its_watches_continue(shared, caplog)
         assert next_of(changes, "update", "delete") == rs2p.Event("update", "k", 2)
 
 
+def test_a_worker_refuses_a_shared_node_of_another_network_or_store(shared):
+    with shared() as first:
+        for option, value in [("subnet", "other"), ("key", "team.key"), ("memory", True)]:
+            with pytest.raises(rs2p.Usage, match=f"--{option}.*rs2p stop -n app"):
+                shared(**{option: value})
+        with shared() as second:
+            assert second.id == first.id
+
+
 def test_a_shared_node_that_cannot_start_gives_its_reason(shared):
     with pytest.raises(rs2p.Usage, match="--colour"):
         shared(colour="green")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any
@@ -153,8 +152,7 @@ def setdefault(self: Client, key: Key, default: Any = None) -> Steps[Any]:
 def update(self: Client, other: Any = (), /, **more: Any) -> Steps[None]:
     """Sets several keys: all or none on `sync`. In a ring, an error can leave some of them set."""
     if other and "expire" in more:
-        text = "as for a dict, `update` writes a key `expire`: `set_many` takes an expiry"
-        warnings.warn(text, stacklevel=4)
+        raise Usage("as for a dict, the keywords of `update` are keys: `set_many` takes an expiry")
     yield from set_many(self, dict(other, **more))
 
 

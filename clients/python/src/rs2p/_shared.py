@@ -58,13 +58,41 @@ class Shared:
                     text = "\n".join([f"the program has ended with status {status}", *logs])
                     raise Usage(text) if status == 2 else Unreachable(text)
             time.sleep(POLL)
-        if not self._has_compared and self._read_log()[:1] != [self._command_line()]:
-            log.warning("the node %s was not started with these options: stop it to use them", self)
+        if not self._has_compared:
+            try:
+                self._compare_options()
+            except Usage:
+                wire.socket.close()
+                raise
         self._has_compared = True
         return wire
 
     def close(self) -> None:
         self._users.close()
+
+    def _compare_options(self) -> None:
+        """Refuses a running node that would send or store this worker's data elsewhere."""
+        theirs = self._running_arguments()
+        if theirs == self._arguments:
+            return
+        if theirs and (differing := _destination(theirs) ^ _destination(self._arguments)):
+            raise Usage(
+                f"the node {self} runs with another network or store, and differs in "
+                f"{', '.join(sorted(differing))}: choose another `name`, or end the other workers "
+                f"and run `rs2p stop -n {self._named.name}`"
+            )
+        log.warning("the node %s was not started with these options: stop it to use them", self)
+
+    def _running_arguments(self) -> list[str]:
+        """Empty unless a worker has started the node, which then has the lock of the log."""
+        import fcntl  # Windows lacks it.
+
+        with suppress(OSError, ValueError), self._users_path.with_suffix(".log").open("rb") as logs:
+            try:
+                fcntl.flock(logs, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            except BlockingIOError:
+                return shlex.split(os.fsdecode(logs.readline()))[1:]
+        return []
 
     def _make_pipe(self) -> Path:
         for directory in self._named.directories:
@@ -116,6 +144,17 @@ class Shared:
             return file.read(65536).splitlines()
         return []
 
+
+def _destination(arguments: list[str]) -> set[str]:
+    """The kind of node, and the options that decide who gets its data and where it is kept."""
+    kind, *options = arguments
+    return {kind, *(it for it in options if it.partition("=")[0] in _DESTINATION)}
+
+
+_DESTINATION = frozenset(
+    f"--{name}"
+    for name in ("config", "insecure", "key", "memory", "partition", "store", "subnet", "transport")
+)
 
 #: A process that comes during the pause has written a line, so `read` succeeds.
 _KEEPER = "while cat >/dev/null; sleep 10; read -r line; do :; done"
