@@ -114,27 +114,31 @@ impl<'a> File<'a> {
         })?;
         let is_path = arg.get_value_parser().type_id() == value_parser!(PathBuf).type_id()
             || arg.get_id() == "share";
-        let locate =
-            |value: OsString| if is_path { self.locate(value.into()).into() } else { value };
-        let values = values.into_iter().map(locate).collect();
+        let locate = |value: OsString| match is_path {
+            true => self.locate(value.into(), &place).map(OsString::from),
+            false => Ok(value),
+        };
+        let values = values.into_iter().map(locate).collect::<Result<_, _>>()?;
         Setting::new(command, arg, values, (source, place))
     }
 
     /// A relative path starts at the directory of this file if it, or else its directory, exists only
-    /// there. All others start at the working directory, on which services rely.
-    fn locate(&self, path: PathBuf) -> PathBuf {
+    /// there. All others start at the working directory, on which services rely. A path that exists
+    /// in both places is refused: it could select the key or the store of another network.
+    fn locate(&self, path: PathBuf, place: &str) -> Result<PathBuf, Error> {
         let base = self.path.parent().unwrap_or(self.path);
         if let [Ok(here), Ok(there)] = [&path, &base.join(&path)].map(std::fs::canonicalize)
             && here != there
         {
-            let [file, path, here, there] = [self.path, &path, &here, &there].map(Path::display);
-            crate::term::stdout::warn(&format!(
-                "{file}: `{path}` means {here}, and not {there}, which exists too: write an absolute path"
-            ));
+            let [path, here, there] = [&path, &here, &there].map(|path| path.display());
+            return Err(wrong(format!(
+                "{place}: `{path}` could mean {here} or {there}: write an absolute path"
+            )));
         }
         let is_here = |part: &Path| part.as_os_str().is_empty() || part.exists();
         let mut absent = path.ancestors().take(2).take_while(|part| !is_here(part));
-        if absent.any(|part| base.join(part).exists()) { base.join(&path) } else { path.clone() }
+        let is_beside = absent.any(|part| base.join(part).exists());
+        Ok(if is_beside { base.join(&path) } else { path })
     }
 
     fn syntax_error(&self, error: &toml::de::Error) -> Error {

@@ -43,7 +43,7 @@ pub(crate) fn parse(
     else {
         return Cli::from_arg_matches(&matches);
     };
-    let variables = variables(declared, plain, environment)?;
+    let variables = variables(declared, plain, &environment)?;
     let config = match flags.try_get_raw(CONFIG) {
         Ok(Some(mut path)) => path.next(),
         _ => variables
@@ -57,6 +57,7 @@ pub(crate) fn parse(
         None => Default::default(),
     };
     let sources = [variables, table, common];
+    protection::check_ignored(declared, flags, &sources.iter().flatten(), environment)?;
     if name == "kad" {
         protection::check_kad(flags, &sources.iter().flatten())?;
     }

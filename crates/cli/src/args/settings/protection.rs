@@ -1,10 +1,41 @@
 //! Options that protect data. A node that would ignore one does not start, wherever it is set.
 
+use std::ffi::{OsStr, OsString};
+
 use clap::parser::ValueSource;
-use clap::{ArgMatches, Error, Id};
+use clap::{ArgMatches, Command, Error, Id};
 use rs2p_host::config::options::REFUSED_BY_KAD;
 
-use super::{Setting, Source, wrong};
+use super::{CONFIG, Setting, Source, wrong};
+
+/// Refuses variables that look like an option of this node, and set none. Others with the prefix
+/// pass: Kubernetes sets `RS2P_PORT` and more for a service of that name.
+pub(super) fn check_ignored<'a>(
+    node: &Command,
+    flags: &ArgMatches,
+    settings: &(impl Iterator<Item = &'a Setting> + Clone),
+    environment: impl Fn(&OsStr) -> Option<OsString>,
+) -> Result<(), Error> {
+    if !node.get_arguments().any(|arg| arg.get_id() == CONFIG) {
+        return Ok(());
+    }
+    let is_set = |name: &str| environment(name.as_ref()).is_some_and(|value| !value.is_empty());
+    let refuse = |name: &str, remedy: &str| {
+        Err(wrong(format!("environment variable {name}: there is no such option: {remedy}")))
+    };
+    for arg in node.get_arguments() {
+        let Some(variable) = arg.get_env().map(OsStr::display) else { continue };
+        // Clients have RS2P_TOKEN_FILE, and many container images have such twins.
+        let (twin, id) = (format!("{variable}_FILE"), arg.get_id());
+        let has_value = flags.value_source(id.as_str()) == Some(ValueSource::CommandLine)
+            || settings.clone().any(|setting| setting.id == *id);
+        let takes_file = arg.get_value_names().is_some_and(|names| names == ["FILE"]);
+        if takes_file && !has_value && is_set(&twin) {
+            return refuse(&twin, &format!("name the file in {variable}"));
+        }
+    }
+    if is_set("RS2P_NO_ANNOUNCE") { refuse("RS2P_NO_ANNOUNCE", "unset it") } else { Ok(()) }
+}
 
 /// Refuses a Kademlia node that is configured for a private network. `settings` are in the order of
 /// their precedence.

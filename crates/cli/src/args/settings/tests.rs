@@ -274,7 +274,6 @@ fn a_path_in_the_file_starts_at_the_file_unless_the_working_directory_has_it() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("node.toml");
     std::fs::write(&file, "key = 'Cargo.toml'\nstore = 'kept/new.store'\n").unwrap();
-    std::fs::write(directory.path().join("Cargo.toml"), "").unwrap();
     std::fs::create_dir(directory.path().join("kept")).unwrap();
     let words = ["rs2p".into(), "sync".into(), "--config".into(), file.into_os_string()];
     let crate::args::Command::Sync(options) = super::parse(words, |_| None).unwrap().command else {
@@ -282,6 +281,22 @@ fn a_path_in_the_file_starts_at_the_file_unless_the_working_directory_has_it() {
     };
     assert_eq!(options.mesh.key, Some("Cargo.toml".into()));
     assert_eq!(options.store.file, Some(directory.path().join("kept/new.store")));
+}
+
+#[test]
+fn a_variable_that_would_be_ignored_unawares_is_refused() {
+    for (name, meant) in [
+        ("RS2P_KEY_FILE", "RS2P_KEY"),
+        ("RS2P_CONFIG_FILE", "RS2P_CONFIG"),
+        ("RS2P_HTTP_TOKEN_FILE", "RS2P_HTTP_TOKEN"),
+        ("RS2P_NO_ANNOUNCE", "unset it"),
+    ] {
+        let error = parsed("chord", &[(name, "1")], b"").unwrap_err();
+        assert!(error.contains(name) && error.trim_end().ends_with(meant), "{error}");
+    }
+    // A script can have a variable of that name for its flag.
+    assert!(parsed("chord --key a", &[("RS2P_KEY_FILE", "a")], b"").is_ok());
+    assert!(parsed("get k", &[("RS2P_KEY_FILE", "a"), ("RS2P_NO_ANNOUNCE", "1")], b"").is_ok());
 }
 
 #[test]

@@ -114,15 +114,16 @@ fn a_node_that_gets_a_new_folder_for_its_addresses_names_the_stopped_one() {
 }
 
 #[test]
-fn a_path_of_a_configuration_that_has_two_meanings_causes_a_warning() {
+fn a_path_of_a_configuration_that_has_two_meanings_is_refused() {
     let home = home();
     std::fs::create_dir(home.path().join("etc")).unwrap();
     for (name, text) in [("etc/node.toml", "store = 'file'"), ("etc/file", ""), ("file", "")] {
         std::fs::write(home.path().join(name), text).unwrap();
     }
-    assert!(
-        log(Node::run_in(home, &["chord", "--config", "etc/node.toml"])).contains("exists too")
-    );
+    let mut node = crate::node::rs2p(&home, &["chord", "--config", "etc/node.toml"]);
+    let done = rs2p_testkit::feed(&mut node, "");
+    let error = String::from_utf8(done.stderr).unwrap();
+    assert!(done.status.code() == Some(2) && error.contains("absolute path"), "{error}");
 }
 
 #[test]
