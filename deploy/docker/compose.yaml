@@ -5,12 +5,12 @@ x-node: &node
   build:
     context: ../..
     dockerfile: deploy/docker/Dockerfile
-  # The token is not encrypted on its way: only this machine and these containers reach port 4480.
   command: >-
     sync -q --name config --key /run/secrets/key
     --listen 0.0.0.0:4445 --connect one:4445,two:4445,three:4445
-    --http 0.0.0.0:4480 --http-token /run/secrets/token --http-insecure --http-host one,two,three
-  secrets: [key, token]
+    --http 0.0.0.0:4480 --http-token /run/secrets/token
+    --http-cert /run/secrets/tls.crt --http-key /run/secrets/tls.key
+  secrets: [key, token, tls.crt, tls.key]
   restart: unless-stopped
   stop_grace_period: 1m
   read_only: true
@@ -41,3 +41,7 @@ secrets:
     file: ./network.key
   token:
     file: ./http.token
+  tls.crt:
+    file: ./tls.crt
+  tls.key:
+    file: ./tls.key

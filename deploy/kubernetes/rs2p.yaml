@@ -136,9 +136,9 @@ spec:
             - --connect=rs2p-0.$(DOMAIN):4446,rs2p-1.$(DOMAIN):4446,rs2p-2.$(DOMAIN):4446
             - --http=[::]:4480
             - --http-token=/run/secrets/rs2p/token
-            - --http-host=rs2p-api,rs2p-api.$(NAMESPACE),*.$(NAMESPACE).svc,*.$(NAMESPACE).svc.cluster.local
-            # The token and the values of HTTP requests cross the cluster's network unencrypted.
-            - --http-insecure
+            # Applications use the names in this certificate.
+            - --http-cert=/run/secrets/rs2p/tls.crt
+            - --http-key=/run/secrets/rs2p/tls.key
           ports:
             - name: peers
               containerPort: 4446
@@ -149,6 +149,7 @@ spec:
             httpGet:
               path: /healthz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 300
@@ -157,6 +158,7 @@ spec:
             httpGet:
               path: /healthz
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -166,6 +168,7 @@ spec:
             httpGet:
               path: /readyz?rollout=true
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3

@@ -7,6 +7,7 @@ use std::process::Command;
 use rs2p_testkit::{Http, run};
 use serde_json::Value;
 
+use crate::https::Https;
 use crate::image::Image;
 use crate::machine::{Machine, Mount, Network, User, set_owner};
 use crate::sandbox::{
@@ -38,11 +39,15 @@ fn the_services_become_healthy_share_their_data_and_keep_it() {
     let published = &project["services"]["one"]["ports"][0];
     assert_eq!(published["host_ip"], "127.0.0.1");
     for (name, container) in &containers {
-        let server = Http::at(&format!("{}:{}", container.ip, published["target"]));
+        let address = format!("{}:{}", container.ip, published["target"]);
         for host in [name, "localhost"] {
-            let server = server.clone().named(host).with_token(&token);
+            let server = Https::new(&address, host, &secrets, &token);
             assert_eq!(until("a read", || server.read("/v1/kv/colour")), "green");
         }
+        assert!(
+            Http::at(&address).with_token(&token).read("/v1/kv/colour").is_err(),
+            "without TLS"
+        );
     }
 }
 
@@ -75,7 +80,9 @@ fn up(network: &mut Network, project: &Value, secrets: &Path) -> BTreeMap<String
             let name = text(&secret["source"]);
             let file = Path::new(text(&project["secrets"][name]["file"]));
             let file = secrets.join(file.file_name().unwrap());
-            set_owner(&file, User { gid: 0, ..image.user }, 0o600);
+            if commands_of_manual("sudo chown 900 ")[0].iter().any(|given| file.ends_with(given)) {
+                set_owner(&file, User { gid: 0, ..image.user }, 0o600);
+            }
             mounts.push(Mount::read_only(file, &format!("/run/secrets/{name}")));
         }
         let command = [image.entrypoint.clone(), texts(&service["command"])].concat();

@@ -9,6 +9,7 @@
 
 mod compose;
 mod etcd;
+mod https;
 mod image;
 mod kubernetes;
 mod machine;

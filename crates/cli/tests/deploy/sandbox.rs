@@ -62,11 +62,14 @@ pub(crate) fn commands_of_manual(prefix: &str) -> Vec<Vec<String>> {
     commands
 }
 
-/// Creates `network.key` and `http.token` as the manual does, and returns the token.
+/// Creates `network.key`, `http.token`, `tls.crt` and `tls.key` as the manual does, and returns the token.
 pub(crate) fn create_secrets(directory: &Path) -> String {
     run(Command::new(PROGRAM).args(["network", "new", "network.key"]).current_dir(directory));
     let script = commands_of_manual("(umask ").remove(0).join(" ");
     run(Command::new("sh").args(["-ec", &format!("(umask {script}")]).current_dir(directory));
+    let page = read("docs/operations/service.md").replace("\\\n", "");
+    let openssl = page.lines().find(|line| line.starts_with("openssl req ")).unwrap();
+    run(Command::new("sh").args(["-ec", openssl]).current_dir(directory));
     fs::read_to_string(directory.join("http.token")).unwrap().replace(" no-backup\n", "")
 }
 

@@ -7,8 +7,9 @@ use std::process::Command;
 use std::sync::mpsc;
 use std::{fs, thread};
 
-use rs2p_testkit::{Http, Process, run, try_run};
+use rs2p_testkit::{Process, run, try_run};
 
+use crate::https::Https;
 use crate::machine::{Mount, Network, Setup, User, set_owner};
 use crate::sandbox::{PROGRAM, ROOT, create_secrets, is_inside, read, until, words};
 
@@ -64,10 +65,14 @@ fn the_service_reads_its_credentials_notifies_and_keeps_its_data() {
         let http = setup.variables.get_mut("RS2P_HTTP").unwrap();
         let port = http.strip_prefix("127.0.0.1:").unwrap().to_owned();
         *http = format!("0.0.0.0:{port}");
-        setup.variables.insert("RS2P_HTTP_INSECURE".into(), "1".into());
+        for (variable, file) in [("RS2P_HTTP_CERT", "tls.crt"), ("RS2P_HTTP_KEY", "tls.key")] {
+            set_owner(&etc.join(file), setup.user, 0o400);
+            setup.mounts.push(Mount::read_only(etc.join(file), &format!("/etc/{file}")));
+            setup.variables.insert(variable.into(), format!("/etc/{file}"));
+        }
         let service = network.start(setup, &words(&settings("ExecStart")[0]));
         await_message("READY=1");
-        let server = Http::at(&format!("{}:{port}", service.ip)).with_token(&token);
+        let server = Https::new(&format!("{}:{port}", service.ip), "localhost", &etc, &token);
         if is_first {
             until("a write", || service.exec(&words("rs2p set colour green")));
         }

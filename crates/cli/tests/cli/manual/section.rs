@@ -20,6 +20,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("rs2p demo", "runs until the reader ends it; `demo::` tests it"),
     ("sudo install ", "changes the machine"),
     ("rs2p recover ", "needs a ring that has lost members; `stores::procedures` runs it"),
+    ("openssl req ", "creates a certificate; `cargo xtask ci deploy` runs it"),
     ("sudo chown ", "needs a second user"),
     ("/var/lib/rs2p", "copies files of the service; `stores::procedures` tests the procedure"),
     ("docker ", "needs Docker; `cargo xtask ci deploy` runs the commands in the containers"),
@@ -34,6 +35,7 @@ const REPLACED: &[(&str, &str)] = &[
     ("/usr/local/bin/rs2p ", "rs2p "),
     ("sudo rs2p ", "rs2p "),
     ("%d/key", KEY),
+    ("%d/tls.", "ring/member/tls."),
     ("seed.example.org", "10.0.0.7"),
     ("node.example.org", "10.0.0.7"),
     ("one:", "10.0.0.11:"),
@@ -89,6 +91,9 @@ impl Section {
             }
         } else if command.contains(KEY) && !self.home.path().join(KEY).exists() {
             shell(&self.home, &format!("rs2p network new {KEY}"), false);
+        }
+        if command.contains("ring/member/tls.") {
+            shell(&self.home, "rs2p network ring ring 10.0.0.7 10.0.0.8 10.0.0.9", false);
         }
         match (&step.place, &words[..]) {
             (Place::Prompt, _) => self.prompt(&command, step.fails),

@@ -9,9 +9,10 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use nix::sys::signal::Signal;
-use rs2p_testkit::{Http, run};
+use rs2p_testkit::run;
 use serde_json::Value;
 
+use crate::https::Https;
 use crate::image::Image;
 use crate::machine::{Machine, Mount, Network, User, set_owner};
 use crate::sandbox::{commands_of_manual, create_secrets, items, read_yaml, text, texts, until};
@@ -20,7 +21,7 @@ pub(super) const MANIFEST: &str = "deploy/kubernetes/rs2p.yaml";
 const NAMESPACE: &str = "shop";
 
 /// The pods to which the service `rs2p-api` leads, by their ordinals.
-pub(super) type Endpoints = Arc<Mutex<BTreeMap<usize, Http>>>;
+pub(super) type Endpoints = Arc<Mutex<BTreeMap<usize, Https>>>;
 
 /// The field `spec` of a resource.
 pub(super) fn resource<'a>(resources: &'a [Value], kind: &str, name: &str) -> &'a Value {
@@ -136,22 +137,18 @@ impl Cluster {
             self.await_probe(ordinal, probe, 200);
         }
         self.publish(ordinal);
-        let names = ["", ".shop", ".shop.svc", ".shop.svc.cluster.local"];
-        let server =
-            self.server(ordinal, &self.api["ports"][0]["targetPort"]).with_token(&self.token);
-        for name in names {
-            let server = server.clone().named(&format!("rs2p-api{name}"));
-            until("an answer by each name of the service", || server.read("/v1/status"));
-        }
-        self.endpoints.lock().unwrap().insert(ordinal, server.named("rs2p-api"));
+        let server = self.server(ordinal, &self.api["ports"][0]["targetPort"], &self.token);
+        until("an answer by the name of the service", || server.read("/v1/status"));
+        self.endpoints.lock().unwrap().insert(ordinal, server);
     }
 
     pub(super) fn await_probe(&mut self, ordinal: usize, probe: &str, status: u16) {
         let request = self.container()[probe]["httpGet"].clone();
-        let server = self.server(ordinal, &request["port"]);
+        assert_eq!(request["scheme"], "HTTPS");
+        let server = self.server(ordinal, &request["port"], "");
         until(&format!("status {status} from the {probe} of pod {ordinal}"), || {
             self.pods.values_mut().for_each(Machine::assert_runs);
-            server.expect(status, "GET", text(&request["path"]), "")
+            server.expect(status, &format!("GET {}", text(&request["path"])), "")
         });
     }
 
@@ -189,9 +186,10 @@ impl Cluster {
         &self.set["template"]["spec"]["containers"][0]
     }
 
-    fn server(&self, ordinal: usize, port: &Value) -> Http {
+    fn server(&self, ordinal: usize, port: &Value, token: &str) -> Https {
         let port = items(&self.container()["ports"]).find(|it| it["name"] == *port).unwrap();
-        Http::at(&format!("{}:{}", self.pods[&ordinal].ip, port["containerPort"]))
+        let address = format!("{}:{}", self.pods[&ordinal].ip, port["containerPort"]);
+        Https::new(&address, "rs2p-api", &self.secrets, token)
     }
 
     fn publish(&mut self, ordinal: usize) {
@@ -227,8 +225,8 @@ impl Cluster {
         symlink("..version", directory.join("..data")).unwrap();
         let create = format!("kubectl create secret generic {} ", text(&secret["secretName"]));
         for option in &commands_of_manual(&create)[0] {
-            let (name, file) =
-                option.strip_prefix("--from-file=").unwrap().split_once('=').unwrap();
+            let source = option.strip_prefix("--from-file=").unwrap();
+            let (name, file) = source.split_once('=').unwrap_or((source, source));
             fs::copy(self.secrets.join(file), data.join(name)).unwrap();
             set_owner(&data.join(name), owner, number(&secret["defaultMode"]) | 0o440);
             symlink(format!("..data/{name}"), directory.join(name)).unwrap();

@@ -5,9 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use rs2p_testkit::Http;
-
 use super::cluster::Endpoints;
+use crate::https::Https;
 use crate::sandbox::until;
 
 const WRITERS: usize = 4;
@@ -66,8 +65,8 @@ impl Writers {
 impl Shared {
     fn read(&self, turn: usize, key: &str) {
         let server = self.server(turn).unwrap();
-        let answer = until(key, || match server.probe("GET", &format!("/v1/kv/{key}"), "") {
-            Ok((status, body)) if status < 500 => Ok((status, body)),
+        let answer = until(key, || match server.send(&format!("GET /v1/kv/{key}"), &[], "") {
+            Ok(response) if response.status < 500 => Ok((response.status, response.text())),
             other => Err(format!("{other:?}")),
         });
         assert_eq!(answer, (200, format!("value of {key}")), "an acknowledged write is lost");
@@ -76,18 +75,15 @@ impl Shared {
     fn write(&self, writer: usize) {
         for turn in (0..).take_while(|_| !self.stop.load(Ordering::Relaxed)) {
             let key = format!("{writer}/{turn}");
-            let (path, value) = (format!("/v1/kv/{key}"), format!("value of {key}"));
-            if self
-                .server(writer + turn)
-                .is_some_and(|it| it.expect(200, "PUT", &path, &value).is_ok())
-            {
+            let (put, value) = (format!("PUT /v1/kv/{key}"), format!("value of {key}"));
+            if self.server(writer + turn).is_some_and(|it| it.expect(200, &put, &value).is_ok()) {
                 self.acknowledged.lock().unwrap().push(key);
             }
             thread::sleep(PAUSE);
         }
     }
 
-    fn server(&self, turn: usize) -> Option<Http> {
+    fn server(&self, turn: usize) -> Option<Https> {
         self.endpoints.lock().unwrap().values().cycle().nth(turn % 12).cloned()
     }
 }
