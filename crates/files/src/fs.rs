@@ -8,6 +8,7 @@ mod file;
 mod name;
 mod places;
 mod real_path;
+mod secret;
 mod space;
 mod status;
 mod unique;
@@ -21,6 +22,7 @@ pub use places::{
     rename_new, with_suffix,
 };
 pub use real_path::real_path;
+pub use secret::Secret;
 pub use space::Space;
 pub use status::{Kind, Status, UnixTime, unix_time};
 pub use unique::{Folding, Taken, safe_paths};

@@ -94,6 +94,9 @@ impl FilesSocket {
     /// Hashes a file or a directory, and serves it until [`unshare`](Self::unshare) or the end of the node. Nothing
     /// is sent until a node fetches the link. The files must not change meanwhile.
     ///
+    /// The hidden files and the secrets of a directory are left out, and named in [`Shared::skipped`].
+    /// [`Selection::hidden`] includes hidden files.
+    ///
     /// It ends an earlier share of the same path. `progress` runs on another thread. Dropping the future stops the
     /// scan.
     ///

@@ -5,6 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use rs2p_base::net::sim;
+use rs2p_files::disk::{Selection, SkipReason};
 use rs2p_files::{FetchError, Files, FilesEvent, FilesSocket, ShareError};
 use rs2p_mesh::{MeshSocket, NetworkKey};
 use tokio::time::timeout;
@@ -40,6 +41,29 @@ async fn a_folder_arrives_and_both_nodes_serve_it_until_they_unshare_it() {
     sharer.fetch(&shared.link, top.path().join("back"), |_| {}).await.unwrap();
     assert!(fs::read(top.path().join("back/numbers")).unwrap() == content);
     assert!(receiver.unshare(&copy).await.unwrap() && !receiver.unshare(&copy).await.unwrap());
+}
+
+#[tokio::test]
+async fn hidden_files_and_secrets_are_named_to_the_sharer_alone() {
+    let ([sharer, receiver], top) = (pair().await, tempfile::tempdir().unwrap());
+    let folder = top.path().join("folder");
+    fs::create_dir(&folder).unwrap();
+    let hidden = Vec::from_iter((0..25).map(|number| format!(".{number}")));
+    for name in hidden.iter().map(String::as_str).chain(["main.py"]) {
+        fs::write(folder.join(name), "text").unwrap();
+    }
+    fs::write(folder.join("settings"), NetworkKey::generate().unwrap().to_text()).unwrap();
+
+    let shared = sharer.share(&folder, |_| {}).await.unwrap();
+    let counts = Vec::from_iter(shared.skipped.counts());
+    assert_eq!(counts, [(SkipReason::Hidden, 25), (SkipReason::Secret, 1)]);
+    let (path, reason) = shared.skipped.paths().last().unwrap();
+    assert!(path.ends_with("settings") && reason == SkipReason::Secret, "{path:?}");
+    let fetched = receiver.fetch(&shared.link, top.path().join("copy"), |_| {}).await.unwrap();
+    assert_eq!((fetched.files, fetched.skipped.count, fetched.missing.count), (1, 0, 0));
+
+    let shared = sharer.share_all(Selection::new([&folder]).hidden(true), |_| {}).await.unwrap();
+    assert_eq!((shared.files, shared.skipped.total()), (26, 1));
 }
 
 #[test]

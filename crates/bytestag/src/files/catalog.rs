@@ -8,8 +8,9 @@ use bytes::Bytes;
 use rs2p_kad::Key;
 
 use super::part_source::{PartSource, ReadError};
-use super::scan::{Known, Scan};
+use super::scan::Scan;
 use super::shared_file::{Piece, SharedFile};
+use super::walk::Known;
 use crate::codec::value::ValueId;
 
 /// An index of the shared files and the values that they provide: descriptions and parts.

@@ -29,7 +29,7 @@ pub use parts::{HashedFile, PART_SIZE, PartHasher};
 pub use record::RecordError;
 #[cfg(feature = "net")]
 pub(crate) use record::is_listed;
-pub use scan::{Known, Scan, ScanPreview, ScanProgress};
+pub use scan::{Scan, ScanPreview, ScanProgress};
 pub use shared_file::{Mark, Modified, SharedFile};
 pub use torrent::{TorrentDocument, TorrentError};
-pub use walk::{ScanConfig, ScanNote, ScanRoot, SkipReason};
+pub use walk::{Known, ScanConfig, ScanNote, ScanRoot, SkipReason};

@@ -1,6 +1,6 @@
 //! The scan of shared directories.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::num::NonZeroU32;
@@ -13,12 +13,10 @@ use rs2p_files::fs::{Status, open_file};
 use super::parts::{PART_SIZE, PartHasher};
 use super::shared_file::{Mark, SharedFile, Timestamps};
 use super::torrent::TorrentDocument;
-use super::walk::{Candidate, Notes, ScanConfig, ScanNote, ScanRoot, SkipReason, candidates};
+use super::walk::{
+    Candidate, Known, Notes, ScanConfig, ScanNote, ScanRoot, SkipReason, candidates,
+};
 use crate::codec::info::CollectionInfo;
-
-/// Already hashed files, by path, from [`Catalog::known`](crate::Catalog::known). A scan does not
-/// hash them again while their size and timestamps are unchanged.
-pub type Known = BTreeMap<PathBuf, Arc<SharedFile>>;
 
 /// The result of a scan. Pass it to [`Catalog::apply`](crate::Catalog::apply).
 #[derive(Clone, Debug, Default)]
@@ -68,11 +66,20 @@ pub struct ScanProgress<'a> {
 
 impl Scan {
     /// Lists and counts the files that [`run`](Self::run) would find. This blocks while it reads
-    /// directories, but reads no files.
+    /// directories, and the beginning of each file.
     #[must_use]
     pub fn preview(roots: &[ScanRoot], config: &ScanConfig) -> ScanPreview {
+        Self::preview_known(roots, &Known::new(), config)
+    }
+
+    /// As [`preview`](Self::preview), for a run with these `known` files.
+    pub(crate) fn preview_known(
+        roots: &[ScanRoot],
+        known: &Known,
+        config: &ScanConfig,
+    ) -> ScanPreview {
         let mut notes = Notes::new(config.max_notes);
-        let found = candidates(roots, config, &mut notes, |_, _| true).unwrap_or_default();
+        let found = candidates(roots, known, config, &mut notes, |_, _| true).unwrap_or_default();
         ScanPreview {
             files: found.len() as u64,
             size: found.iter().map(|candidate| candidate.size).sum(),
@@ -87,8 +94,8 @@ impl Scan {
     /// current directory.
     ///
     /// The scan only follows symbolic links that stay within their root. It skips names that end in
-    /// `.bytestag-incomplete`, and hidden files unless [`ScanRoot::hidden`] is set. Each skipped
-    /// path gets a note.
+    /// `.bytestag-incomplete`, hidden files unless [`ScanRoot::hidden`] is set, and
+    /// [secrets](SkipReason::Secret) unless they are `known` and unchanged. Each skipped path gets a note.
     ///
     /// This blocks, possibly for a long time. It calls `on_progress` for each directory and about
     /// every [`PART_SIZE`] bytes. Return [`ControlFlow::Break`] to stop the scan.
@@ -115,7 +122,8 @@ impl Scan {
             on_progress(ScanProgress { path, files, files_done: 0, bytes: 0, bytes_done: 0 })
                 .is_continue()
         };
-        let Some(mut candidates) = candidates(roots, config, &mut notes, on_directory) else {
+        let Some(mut candidates) = candidates(roots, known, config, &mut notes, on_directory)
+        else {
             return Self::new(notes, Vec::new(), false);
         };
         if let Some(listed) = listed.map(BTreeSet::from_iter) {

@@ -1,16 +1,21 @@
 //! Selects the files of shared directories that can be shared.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf, absolute};
+use std::sync::Arc;
 use std::{fs, io};
 
-use rs2p_files::fs::{Found, Kind, Skip, Status, Visitor, Walk};
+use rs2p_files::fs::{Found, Kind, Secret, Skip, Status, Visitor, Walk};
 use thiserror::Error;
 
 use super::parts::PART_SIZE;
-use super::shared_file::Timestamps;
+use super::shared_file::{SharedFile, Timestamps};
 use crate::codec::info::FileInfo;
+
+/// Already hashed files, by path, from [`Catalog::known`](crate::Catalog::known). A scan does not
+/// hash them again while their size and timestamps are unchanged.
+pub type Known = BTreeMap<PathBuf, Arc<SharedFile>>;
 
 /// A file or directory that is shared.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,6 +82,10 @@ pub enum SkipReason {
     /// A hidden file or directory, or a symbolic link to one: see [`ScanRoot::hidden`].
     #[error("hidden")]
     Hidden,
+    /// A file that is recognised as a network key, an administrator's key, an HTTP token, the store or
+    /// backup of a node, or a private key in PEM. It is skipped even if it is the root.
+    #[error("a secret, such as a key, a token or the store of a node")]
+    Secret,
     /// A symbolic link that points outside the shared directory.
     #[error("a link that leads out of the shared directory")]
     Outside,
@@ -129,6 +138,7 @@ impl SkipReason {
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Hidden => "hidden",
+            Self::Secret => "secret",
             Self::Outside => "link_outside",
             Self::Repeated => "link_repeated",
             Self::EmptyDirectory => "empty_directory",
@@ -179,15 +189,18 @@ pub(super) struct Candidate {
 
 /// The files in the order of Bytestag: those of a directory, sorted, then those of its
 /// subdirectories, sorted. `on_directory` is called for each directory, and may end the walk.
+///
+/// A `known` file that is unchanged is public already, so it is not examined for secrets.
 pub(super) fn candidates(
     roots: &[ScanRoot],
+    known: &Known,
     config: &ScanConfig,
     notes: &mut Notes,
     mut on_directory: impl FnMut(&Path, usize) -> bool,
 ) -> Option<Vec<Candidate>> {
     let (candidates, paths) = (Vec::new(), BTreeSet::new());
     let mut selection =
-        Selection { config, notes, on_directory: &mut on_directory, candidates, paths };
+        Selection { known, config, notes, on_directory: &mut on_directory, candidates, paths };
     for root in roots {
         let mut walk = Walk::default();
         walk.follows_links = true;
@@ -207,6 +220,7 @@ pub(super) fn candidates(
 }
 
 struct Selection<'a> {
+    known: &'a Known,
     config: &'a ScanConfig,
     notes: &'a mut Notes,
     on_directory: &'a mut dyn FnMut(&Path, usize) -> bool,
@@ -218,6 +232,11 @@ struct Selection<'a> {
 struct Cancelled;
 
 impl Selection<'_> {
+    fn is_known(&self, path: &Path, status: &Status) -> bool {
+        let state = (status.size, Timestamps::of(status));
+        self.known.get(path).is_some_and(|file| (file.size(), file.times()) == state)
+    }
+
     fn file(&mut self, path: PathBuf, status: &Status) {
         let (size, limit) = (status.size, self.config.max_size());
         if self.paths.contains(&path) {
@@ -226,6 +245,8 @@ impl Selection<'_> {
         }
         if status.kind != Kind::File {
             self.notes.add(path, SkipReason::NotAFile);
+        } else if !self.is_known(&path, status) && Secret::is_at(&path) {
+            self.notes.add(path, SkipReason::Secret);
         } else if size > limit {
             self.notes.add(path, SkipReason::TooLarge { size, limit });
         } else if self.candidates.len() >= self.config.max_files {

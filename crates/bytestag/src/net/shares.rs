@@ -183,7 +183,8 @@ impl Shares {
         let overlaps =
             |other: &ScanRoot| other.path.starts_with(path) || path.starts_with(&other.path);
         let others: Vec<_> = self.roots().filter(overlaps).collect();
-        let mut of_others = Scan::preview(&others, &ScanConfig::default()).paths;
+        let known = self.catalog.known();
+        let mut of_others = Scan::preview_known(&others, &known, &ScanConfig::default()).paths;
         of_others.sort_unstable();
         let stays = |file: &&Arc<SharedFile>| {
             !file.path().starts_with(path)

@@ -139,7 +139,8 @@ impl DhtNode {
     /// Other shared paths are not rescanned.
     ///
     /// [`Scan::run`] describes which files are shared. Hidden files are skipped, unless you pass a
-    /// [`ScanRoot`] that includes them. To show the files to a user before publishing them, use
+    /// [`ScanRoot`] that includes them. [Secrets](crate::SkipReason::Secret) are always skipped.
+    /// To show the files to a user before publishing them, use
     /// [`preview`](Self::preview).
     ///
     /// `progress` is called during hashing, and can stop it by returning [`ControlFlow::Break`]. If
@@ -157,7 +158,7 @@ impl DhtNode {
             .await
     }
 
-    /// Lists the files that [`share`](Self::share) would publish, without reading them.
+    /// Lists the files that [`share`](Self::share) would publish, without hashing them.
     /// [`share_previewed`](Self::share_previewed) then publishes these and no others.
     ///
     /// # Errors
@@ -166,7 +167,8 @@ impl DhtNode {
         let root = self.on_runtime(real_root(root.into())).await?;
         let catalog = Arc::clone(self.lock_shares().catalog());
         let preview = blocking(move || {
-            let found = Scan::preview(std::slice::from_ref(&root), &ScanConfig::default());
+            let roots = std::slice::from_ref(&root);
+            let found = Scan::preview_known(roots, &catalog.known(), &ScanConfig::default());
             let new = found.paths.iter().filter(|path| catalog.file(path).is_none());
             SharePreview { root, new: new.cloned().collect(), found }
         });

@@ -58,6 +58,34 @@ fn assert_shared(node: &DhtNode, top: &Path, names: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_stored_share_keeps_a_secret_that_it_has_published_until_that_changes() {
+    let (_directory, top) = directory(&["a/one"]);
+    let (root, secret) = (top.join("a"), top.join("a/test.key"));
+    // Earlier releases have stored records of secrets. This one comes from another name of the file.
+    fs::write(&secret, "1f".repeat(32)).unwrap();
+    fs::hard_link(&secret, top.join("a/test.sum")).unwrap();
+    let scan = Scan::run(&[root.clone().into()], &Known::new(), &ScanConfig::default(), go_on);
+    let mut changes = Changes::new();
+    changes.put(format!("d{}", root.display()), root.to_str().unwrap());
+    for file in &scan.files {
+        let [name, record] = [format!("s{}", file.path().display()), file.to_record().unwrap()];
+        changes.put(name.replace("test.sum", "test.key"), record.replace("test.sum", "test.key"));
+    }
+    Store::open(top.join("node.store"), DiskContents::KIND).unwrap().write(&changes).unwrap();
+
+    let node = start(&top).await;
+    assert_shared(&node, &top, &["a/one", "a/test.key"]);
+    let preview = within(node.preview(&root)).await.unwrap();
+    within(node.share_previewed(preview, go_on)).await.unwrap();
+    assert_shared(&node, &top, &["a/one", "a/test.key", "a/test.sum"]);
+
+    fs::write(&secret, "2f".repeat(32) + "\n").unwrap();
+    let notes = within(node.rescan(go_on)).await.unwrap();
+    assert_eq!(notes[0].reason, SkipReason::Secret);
+    assert_shared(&node, &top, &["a/one", "a/test.sum"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn new_files_of_a_shared_directory_are_published_only_when_it_is_shared_again() {
     let (_directory, top) = directory(&["a/one", "a/sub/two", "b"]);
     let node = start(&top).await;

@@ -291,6 +291,18 @@ fn a_stopped_scan_adds_and_removes_nothing() {
 }
 
 #[test]
+fn a_secret_is_skipped_even_as_a_root_or_through_the_option_for_hidden_files() {
+    let directory = Directory::new();
+    directory.write("share/a", b"text");
+    directory.write("share/.id", b"-----BEGIN OPENSSH PRIVATE KEY-----\n");
+    for root in ["share", "share/.id"] {
+        let scan = directory.scan_roots(&[root], true, &Known::new(), &ScanConfig::default());
+        assert!(!directory.files(&scan).contains(&"share/.id".to_owned()));
+        assert_eq!(directory.notes(&scan), [("share/.id".to_owned(), SkipReason::Secret)]);
+    }
+}
+
+#[test]
 fn hidden_files_are_shared_only_if_the_root_asks_for_them() {
     let directory = Directory::new();
     for name in ["a", ".env", "sub/.git/config", "sub/b"] {

@@ -30,11 +30,11 @@ pub(crate) struct ShareOptions {
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
 
-    /// On a node of `rs2p kad`: share hidden files and folders as well, as all other nodes do
+    /// Share hidden files and folders as well, such as .git and .env; recognised secrets stay out
     #[arg(long)]
     hidden: bool,
 
-    /// Leave out all paths that end with these names, such as .git, '*.{log,key}' or build/cache; separate several by commas
+    /// Leave out all paths that end with these names, such as target, '*.{log,tmp}' or build/cache; separate several by commas
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<String>,
 

@@ -131,7 +131,7 @@ pub(super) async fn share(
                 );
             }
             let (paths, spool) = pipes::spool(paths).await?;
-            let selection = files::selection(&paths, &request.sharing.exclude);
+            let selection = files::selection(&paths, &request.sharing);
             Ok::<_, Error>((hash(target, &node, mapping.as_ref(), selection, path).await?, spool))
         };
         let (shared, _spool) = tokio::select! {

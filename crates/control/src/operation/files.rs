@@ -9,7 +9,7 @@ use crate::values::byte_size;
 pub struct Sharing {
     pub exclude: Vec<String>,
     pub once: bool,
-    /// Only `kad` leaves hidden files out without it.
+    /// Whether the hidden files of folders are included.
     pub hidden: bool,
     /// Whether the link stays the same when the files change. Only `kad` has such links.
     pub stable: bool,

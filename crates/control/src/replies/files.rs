@@ -119,7 +119,7 @@ pub struct Audience {
     pub addresses: Vec<String>,
 }
 
-/// Of a private `share`: the first entries that it leaves out.
+/// Of `share`: the first entries that it leaves out.
 #[derive(Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SkippedPaths {

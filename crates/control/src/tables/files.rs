@@ -10,7 +10,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     CommandSpec::new(
         "share",
         &[PATH.repeated()],
-        "share privately; takes --exclude PATTERN, --once and --limit-rate RATE",
+        "share privately; takes --hidden, --exclude PATTERN, --once and --limit-rate RATE",
     )
     .parses(|it| FileOperation::parse_share(it).map(Into::into))
     .in_background(),

@@ -12,7 +12,7 @@ use super::skipped::{SkipReason, Skipped};
 use super::source::{Stamp, cannot_read};
 use crate::error::ShareError;
 use crate::fs::{
-    Found, Kind, Order, Skip, Status, Visitor, Walk, next_data, open_unfollowed, read_at,
+    Found, Kind, Order, Secret, Skip, Status, Visitor, Walk, next_data, open_unfollowed, read_at,
 };
 use crate::manifest::{Builder, Header, Manifest, ManifestError};
 use crate::paths::Paths;
@@ -23,12 +23,10 @@ pub(super) type Listed = (Manifest, Vec<Stamp>);
 /// Lists the paths of one share.
 pub(super) struct Lister<'a> {
     pub(super) selection: &'a Selection,
-    /// Files that have failed an earlier attempt.
+    /// Files that have failed an earlier attempt, and the secrets among the selected paths.
     pub(super) failed: BTreeMap<PathBuf, SkipReason>,
     /// The patterns that have excluded nothing so far.
     pub(super) unused: BTreeSet<&'a String>,
-    /// The warnings of the selection's inspector.
-    pub(super) findings: Vec<String>,
     pub(super) skipped: Skipped,
     /// Those of the skipped paths that a receiver would expect.
     pub(super) missing: Paths,
@@ -52,21 +50,11 @@ impl Lister<'_> {
         Ok((listing.builder.finish(part_size)?, listing.stamps))
     }
 
-    fn inspect(&mut self, path: &Path, file: &File, size: u64) {
-        let Some(inspector) = self.selection.inspector else { return };
-        if size > MAX_INSPECTED || self.findings.len() >= Paths::NAMED {
-            return;
-        }
-        let mut beginning = vec![0; size.min(BEGINNING) as usize];
-        // Hashing reports a file that cannot be read.
-        if read_at(file, 0, &mut beginning).is_ok() {
-            self.findings.extend(inspector(path, &beginning));
-        }
-    }
-
     pub(super) fn skip(&mut self, path: &Path, in_share: &Path, reason: SkipReason) {
         self.skipped.add(path, reason);
         let paths = match reason {
+            // Receivers do not learn these names.
+            SkipReason::Hidden | SkipReason::Secret => return,
             SkipReason::Outside | SkipReason::NotAFile | SkipReason::Incomplete => {
                 &mut self.special
             }
@@ -100,7 +88,7 @@ impl Listing<'_, '_> {
             }
             Kind::Directory => {
                 self.builder.directory(header)?;
-                WALK.run(root, root, self)
+                Walk { hidden: self.lister.selection.has_hidden, ..WALK }.run(root, root, self)
             }
             _ => Err(failed(io::Error::new(
                 io::ErrorKind::NotSeekable,
@@ -139,7 +127,6 @@ impl Listing<'_, '_> {
         file: &File,
         status: &Status,
     ) -> Result<usize, ShareError> {
-        self.lister.inspect(path, file, status.size);
         let mut holes = Vec::new();
         if status.allocated < status.size {
             holes = find_holes(file, status.size, self.holes_left);
@@ -170,6 +157,7 @@ impl Listing<'_, '_> {
         Ok(match status.kind {
             Kind::Directory => Ok(self.builder.directory(header)?),
             Kind::File => match open(path, &status) {
+                Ok(_) if Secret::is_at(path) => Err(SkipReason::Secret),
                 Ok(file) => Ok(self.file(header, path, &file, &status)?),
                 Err(error) if error.kind() == io::ErrorKind::InvalidFilename => {
                     Err(SkipReason::TooLong)
@@ -213,8 +201,9 @@ impl Visitor for Listing<'_, '_> {
 
     fn skip(&mut self, path: PathBuf, reason: Skip) -> Result<(), ShareError> {
         let reason = match reason {
-            // An empty directory is an entry. This walk includes hidden files, and follows no links.
-            Skip::Empty | Skip::Hidden | Skip::Outside | Skip::Repeated => return Ok(()),
+            // An empty directory is an entry. This walk follows no links.
+            Skip::Empty | Skip::Outside | Skip::Repeated => return Ok(()),
+            Skip::Hidden => SkipReason::Hidden,
             Skip::TooMany => return Err(ManifestError::TOO_MANY.into()),
             Skip::Unreadable(error) if path == self.root => return Err(cannot_read(&path, error)),
             Skip::Unreadable(_) => SkipReason::Unreadable,
@@ -264,14 +253,10 @@ fn find_holes(file: &File, size: u64, limit: usize) -> Vec<Range<u64>> {
 const WALK: Walk = Walk {
     order: Order::BreadthFirst,
     follows_links: false,
-    hidden: true,
+    hidden: false,
     max_names: Manifest::MAX_ENTRIES,
     max_depth: Manifest::MAX_DEPTH - 1,
 };
 
 /// In all files; a quarter of the largest manifest. Further holes count as data.
 const MAX_HOLES: usize = 1 << 20;
-
-/// The largest file that an inspector gets, and how many of its bytes.
-const MAX_INSPECTED: u64 = 64 << 10;
-const BEGINNING: u64 = 4 << 10;

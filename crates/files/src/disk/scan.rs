@@ -12,7 +12,7 @@ use super::selection::Selection;
 use super::skipped::{SkipReason, Skipped};
 use super::source::{DiskSource, Stamp, cannot_read};
 use crate::error::ShareError;
-use crate::fs::real_path;
+use crate::fs::{Secret, real_path};
 use crate::manifest::{Builder, FileHashes, Header, Manifest};
 use crate::paths::Paths;
 use crate::storage::{Progress, Source};
@@ -40,7 +40,7 @@ pub(crate) struct Details {
     pub(crate) warnings: Vec<String>,
 }
 
-/// Lists a file or folder, with its hidden files, and hashes its data.
+/// Lists a file or folder, and hashes its data. It leaves out the hidden files and the secrets of a folder.
 ///
 /// Links in `path` are followed, and the share has the name in `path`.
 /// Links below it are shared as links, if they stay inside. Each name
@@ -75,9 +75,8 @@ pub(crate) fn scan_all(
     };
     let mut lister = Lister {
         selection,
-        failed: BTreeMap::new(),
+        failed: secrets_among(&roots)?,
         unused: selection.patterns.iter().map(|it| &it.text).collect(),
-        findings: Vec::new(),
         skipped: Skipped::default(),
         missing: Paths::default(),
         special: Paths::default(),
@@ -119,12 +118,27 @@ fn roots(selection: &Selection) -> Result<Vec<(String, PathBuf)>, ShareError> {
     Ok(roots.into_iter().collect())
 }
 
+/// A secret that is shared alone is meant: that is how a key gets to another machine. Among several
+/// paths, it can come from a pattern such as `*`.
+fn secrets_among(roots: &[(String, PathBuf)]) -> Result<BTreeMap<PathBuf, SkipReason>, ShareError> {
+    if roots.len() == 1 {
+        return Ok(BTreeMap::new());
+    }
+    let secrets = roots.iter().map(|(_, path)| path).filter(|path| Secret::is_at(path));
+    let secrets = BTreeMap::from_iter(secrets.map(|path| (path.clone(), SkipReason::Secret)));
+    if roots.iter().all(|(_, path)| secrets.contains_key(path)) {
+        let text = "it is a secret, as all other paths are: share each of them alone";
+        return Err(cannot_read(&roots[0].1, io::Error::other(text)));
+    }
+    Ok(secrets)
+}
+
 fn attempt(
     lister: &mut Lister<'_>,
     roots: &[(String, PathBuf)],
     is_tolerant: bool,
 ) -> Result<(Scanned, Details), ShareError> {
-    (lister.skipped, lister.missing, lister.special, lister.findings) = Default::default();
+    (lister.skipped, lister.missing, lister.special) = Default::default();
     let (path, mut tops) = (roots[0].1.clone(), Vec::new());
     let (blank, stamps) = if let [(name, root)] = roots {
         lister.list(name, root)?
@@ -159,12 +173,14 @@ fn attempt(
     }
     hashed?;
     let mut warnings = lister.selection.warnings();
-    warnings.append(&mut lister.findings);
     for pattern in &lister.unused {
         warnings.push(format!("the pattern {pattern:?} excludes nothing; its only wildcard is *"));
     }
     for warning in &warnings {
         tracing::warn!("{warning}");
+    }
+    for (path, reason) in lister.skipped.paths() {
+        tracing::info!("{} is not shared: {reason}", path.display());
     }
     let file_hashes = FileHashes(table.into());
     (source.file_hashes, source.skipped) = (file_hashes.clone(), lister.special.clone());

@@ -7,16 +7,17 @@ use super::pattern::Pattern;
 use crate::fs::real_path;
 
 /// Files and folders to share under one link. Several arrive side by side, in a folder named `files`.
+///
+/// A share leaves out the hidden entries of its folders, unless you call [`hidden`](Self::hidden). It also
+/// leaves out each [secret](super::SkipReason::Secret), unless that file is the only selected path.
 #[derive(Clone, Debug)]
 pub struct Selection {
     pub(super) paths: Vec<PathBuf>,
     pub(super) patterns: Vec<Pattern>,
-    pub(super) inspector: Option<Inspector>,
+    pub(super) has_hidden: bool,
     #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only the handle reads it"))]
     pub(crate) is_once: bool,
 }
-
-type Inspector = fn(&Path, &[u8]) -> Option<String>;
 
 impl Selection {
     /// Selects these paths. Their last names have to differ.
@@ -24,12 +25,12 @@ impl Selection {
         Self {
             paths: paths.into_iter().map(Into::into).collect(),
             patterns: Vec::new(),
-            inspector: None,
+            has_hidden: false,
             is_once: false,
         }
     }
 
-    /// Leaves out what is in a selected folder, and whose path ends with these names: `.git`, `*.log` or
+    /// Leaves out what is in a selected folder, and whose path ends with these names: `target`, `*.log` or
     /// `build/cache`. `*` stands for any part of a name.
     #[must_use]
     pub fn exclude(mut self, pattern: impl Into<String>) -> Self {
@@ -37,7 +38,7 @@ impl Selection {
         self
     }
 
-    /// As [`exclude`](Self::exclude), for what a user types: `.git,*.{key,pem}`. Commas separate patterns, and
+    /// As [`exclude`](Self::exclude), for what a user types: `target,*.{log,tmp}`. Commas separate patterns, and
     /// alternatives in braces. A name that contains these characters is left out, too.
     #[must_use]
     pub fn exclude_list(mut self, list: &str) -> Self {
@@ -45,11 +46,10 @@ impl Selection {
         self
     }
 
-    /// Passes the path and the first 4 KiB of each selected file of up to 64 KiB to a function, for example to
-    /// find secrets. Its first 20 results become warnings of the share.
+    /// Sets whether the hidden entries of folders are included, such as `.git` and `.env`. Default: `false`.
     #[must_use]
-    pub fn inspect(self, inspector: fn(&Path, &[u8]) -> Option<String>) -> Self {
-        Self { inspector: Some(inspector), ..self }
+    pub fn hidden(self, has_hidden: bool) -> Self {
+        Self { has_hidden, ..self }
     }
 
     /// Ends the share when one receiver has its copy. Within a network, that receiver can still serve the link.

@@ -23,14 +23,15 @@ impl Skipped {
         self.counts.iter().map(|(reason, count)| (*reason, *count))
     }
 
-    /// Returns the first 20 paths.
+    /// Returns the first 20 paths for each reason.
     pub fn paths(&self) -> impl Iterator<Item = (&Path, SkipReason)> {
         self.paths.iter().map(|(path, reason)| (path.as_path(), *reason))
     }
 
     pub(super) fn add(&mut self, path: &Path, reason: SkipReason) {
-        *self.counts.entry(reason).or_default() += 1;
-        if self.paths.len() < MAX_PATHS {
+        let count = self.counts.entry(reason).or_default();
+        *count += 1;
+        if *count <= MAX_PATHS {
             self.paths.push((path.to_owned(), reason));
         }
     }
@@ -55,6 +56,12 @@ pub enum SkipReason {
     InvalidName,
     /// A file that has changed during the scan.
     Changed,
+    /// Its name begins with a dot, or it has the hidden attribute of Windows: see
+    /// [`Selection::hidden`](super::Selection::hidden).
+    Hidden,
+    /// A file that is recognised as a network key, an administrator's key, an HTTP token, the store or
+    /// backup of a node, or a private key in PEM. Passwords and other secrets are not recognised.
+    Secret,
 }
 
 impl SkipReason {
@@ -69,6 +76,8 @@ impl SkipReason {
             Self::TooLong => "too_long",
             Self::InvalidName => "invalid_name",
             Self::Changed => "changed",
+            Self::Hidden => "hidden",
+            Self::Secret => "secret",
         }
     }
 }
@@ -83,8 +92,10 @@ impl fmt::Display for SkipReason {
             Self::TooLong => "a path that is too long or too deep",
             Self::InvalidName => "a name that is not valid Unicode",
             Self::Changed => "changed while it was read",
+            Self::Hidden => "hidden",
+            Self::Secret => "a secret, such as a key, a token or the store of a node",
         })
     }
 }
 
-const MAX_PATHS: usize = 20;
+const MAX_PATHS: u64 = 20;

@@ -169,7 +169,7 @@ fn noise(seed: u8, length: usize) -> Vec<u8> {
 
 /// A read-only folder `app` with one entry of each sort, and three parts.
 fn sample(place: &Place) -> Scanned {
-    place.write("app/.hidden", "h");
+    place.write("app/brief", "h");
     place.write("app/empty", "");
     chmod(&place.write("app/run.sh", "#!/bin/sh\n"), 0o755);
     chmod(&place.write("app/fixed/large", noise(1, 600_000)), 0o444);

@@ -1,11 +1,11 @@
 //! How the secrets of the program are labelled, so that none is used in the role of another.
 
 use std::fs::{File, TryLockError};
-use std::io::Read as _;
 use std::path::Path;
 
 use rs2p_base::{Identity, NetworkKey};
 use rs2p_control::text;
+pub use rs2p_files::fs::Secret;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
@@ -59,78 +59,6 @@ impl Role {
     }
 }
 
-/// A file that must not be replaced or shared by mistake.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Secret {
-    NetworkKey,
-    Admin,
-    Token,
-    Store,
-    Pem,
-    /// A secret without a label, or merely a checksum.
-    Digits,
-}
-
-impl Secret {
-    /// Reads the beginning of a regular file.
-    pub fn at(path: &Path) -> Option<Self> {
-        let (file, mut beginning) = (path.is_file().then(|| File::open(path))?.ok()?, Vec::new());
-        file.take(4 << 10).read_to_end(&mut beginning).ok()?;
-        Self::of(path, &beginning)
-    }
-
-    /// A text that only mentions a label is no secret.
-    pub fn of(path: &Path, beginning: &[u8]) -> Option<Self> {
-        if beginning.starts_with(STORE_LABEL) {
-            return Some(Self::Store);
-        }
-        let text = text::read(beginning, MAX_BYTES).ok()?;
-        let text = text.lossy();
-        let lines = || text::lines(text).filter(|it| !it.is_empty() && !it.starts_with('#'));
-        let is_digits = |it: &str| it.len() == 64 && it.bytes().all(|it| it.is_ascii_hexdigit());
-        let has = |label: &str| {
-            text.contains(label)
-                && lines()
-                    .filter_map(|it| it.strip_prefix(label)?.split_whitespace().next())
-                    .any(is_digits)
-        };
-        let first = lines().next()?;
-        if has(ADMIN_LABEL) {
-            Some(Self::Admin)
-        } else if has(TOKEN_LABEL) || path.ends_with(TOKEN_FILE) {
-            Some(Self::Token)
-        } else if !is_digits(first) {
-            (first.starts_with("-----BEGIN ") && text.contains("PRIVATE KEY-----"))
-                .then_some(Self::Pem)
-        } else if lines().any(|it| it.starts_with("members ") || it.starts_with("admin ")) {
-            Some(Self::NetworkKey)
-        } else if path.extension().is_some_and(|it| it == "admin") {
-            Some(Self::Admin)
-        } else {
-            Some(Self::Digits)
-        }
-    }
-
-    /// The warning for a file of a share.
-    pub fn when_shared(self, path: &Path) -> Option<String> {
-        let what = self.description();
-        (self != Self::Digits).then(|| {
-            format!("the share includes {path:?}, which contains {what}: leave it out, unless all receivers may have it")
-        })
-    }
-
-    pub fn description(self) -> &'static str {
-        match self {
-            Self::NetworkKey => "a network key",
-            Self::Admin => "the key of an administrator",
-            Self::Token => "an HTTP token",
-            Self::Store => "the store of a node",
-            Self::Pem => "a private key",
-            Self::Digits => "digits that may be a key or a token",
-        }
-    }
-}
-
 /// Whether a process has locked a regular file, as a node locks its store.
 pub fn is_in_use(path: &Path) -> bool {
     File::open(path).is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock)))
@@ -157,13 +85,10 @@ pub(crate) fn parse_admin(text: &str) -> Option<Identity> {
     Some(Identity::from_secret(hex::decode(digits).ok()?.try_into().ok()?))
 }
 
-const KEY_LABEL: &str = "# This is the secret key of an rs2p network, for --key.";
-const STORE_LABEL: &[u8] = b"rs2p-store file";
-const ADMIN_LABEL: &str = "rs2p-admin-2 ";
-
-/// It is a part of the token, because scripts send the whole file.
-pub const TOKEN_LABEL: &str = "rs2p-token-";
-pub const TOKEN_FILE: &str = "http-token";
+const KEY_LABEL: &str = Secret::KEY_LABEL;
+const ADMIN_LABEL: &str = Secret::ADMIN_LABEL;
+pub const TOKEN_LABEL: &str = Secret::TOKEN_LABEL;
+pub const TOKEN_FILE: &str = Secret::TOKEN_FILE;
 
 /// Far more than the longest list of revocations, or all certificate authorities, take.
 pub const MAX_BYTES: usize = 16 << 20;

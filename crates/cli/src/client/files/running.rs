@@ -13,7 +13,7 @@ use rs2p_control::replies::files::{FetchedCopy, Identity, PrivateShare, SharedPa
 use rs2p_host::node::files::{MEMBERS, PIPE_IT, identity};
 use rs2p_host::streams::signals::Signals;
 
-use super::notices::{secrets_in, warnings_of};
+use super::notices::{left_out_of, warnings_of};
 use crate::client::ask::{answer_of, finish};
 use crate::client::pipes::{self, is_dash};
 use crate::client::target::Target;
@@ -46,7 +46,6 @@ pub(super) async fn share(
                         privately: use --temporary in place of --node";
             return Err(Error::usage(text));
         }
-        secrets_in(&paths[0], sharing.hidden);
         let public = "this node is in the public network, where everybody can read the share";
         remark(target, &Output::note(public));
     }
@@ -93,9 +92,12 @@ async fn share_paths(
         words.push(path_word(path)?);
     }
     let (answer, printed) = answer_of(node, target, &words).await?;
-    // The text of the reply has both.
+    // The text of the reply has all of these.
     if target.json || target.quiet {
         warnings_of(&answer);
+        if !target.json {
+            left_out_of(&answer);
+        }
         if answer.read::<PrivateShare>().is_ok() {
             remark(target, &Output::note(MEMBERS));
         }

@@ -39,7 +39,7 @@ fn a_file_that_changes_or_vanishes_fails_without_its_neighbours_or_its_twin() {
         let (status, reply) = fetch(&top, &[&link, copy]);
         assert_eq!((status, &reply["missing_paths"]), (Some(1), &json!(["beach.jpg", "film"])));
         assert_eq!(fs::read_dir(at(copy)).unwrap().count(), 2);
-        assert_eq!(fs::read(at(copy).join(".index")).unwrap(), b"beach");
+        assert_eq!(fs::read(at(copy).join("index")).unwrap(), b"beach");
         assert!(fs::read(at(copy).join("twin")).unwrap() == film());
     }
     let (status, _, remarks) = sharer.stop("SIGTERM");
@@ -141,5 +141,5 @@ fn a_kad_node_publishes_only_if_it_is_named() {
 
     let done = node.command(&["share", "--node", "kad", "photos"]).output().unwrap();
     assert!(String::from_utf8_lossy(&done.stderr).contains("everybody can read"), "{done:?}");
-    assert_eq!(node.ask("status")["shared_files"], 1);
+    assert_eq!(node.ask("status")["shared_files"], 2);
 }

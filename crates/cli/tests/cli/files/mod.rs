@@ -12,17 +12,17 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// Creates the folder `photos`, with two files of nine bytes in all. One of them is hidden.
+/// Creates the folder `photos`, with two files of nine bytes in all.
 pub(crate) fn photos(directory: &Path) {
     fs::create_dir(directory.join("photos")).unwrap();
     fs::write(directory.join("photos/beach.jpg"), "sand").unwrap();
-    fs::write(directory.join("photos/.index"), "beach").unwrap();
+    fs::write(directory.join("photos/index"), "beach").unwrap();
 }
 
 #[track_caller]
 fn assert_photos(copy: &Path) {
     let read = |name| fs::read_to_string(copy.join(name)).unwrap();
-    assert_eq!([read("beach.jpg"), read(".index")], ["sand", "beach"]);
+    assert_eq!([read("beach.jpg"), read("index")], ["sand", "beach"]);
 }
 
 /// The standard output of a command that succeeds, without the last line ending.

@@ -122,7 +122,7 @@ fn a_changed_file_fails_alone_and_its_share_goes_on() {
         (&json!("incomplete"), &json!(["beach.jpg"]))
     );
     assert!(one.event("left_out")["reason"].as_str().unwrap().contains("beach.jpg"));
-    assert_eq!(fs::read(two.directory().join("photos/.index")).unwrap(), b"beach");
+    assert_eq!(fs::read(two.directory().join("photos/index")).unwrap(), b"beach");
     assert!(!two.directory().join("photos/beach.jpg").exists());
     assert_eq!(one.ask("shared")["files"][0]["link"], link);
 }

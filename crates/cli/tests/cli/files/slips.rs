@@ -14,19 +14,22 @@ use crate::node::{Node, rs2p};
 fn a_path_inside_another_one_is_refused() {
     let top = machine();
     symlink("../outside", top.path().join("photos/link")).unwrap();
-    for inner in ["./photos/.index", "photos/link"] {
+    for inner in ["./photos/index", "photos/link"] {
         let mut command = rs2p(&top, &["share", "--listen", "0", inner, "photos", "absent"]);
         assert_fails(&mut command, 2, &format!("{inner:?} is inside"));
     }
 }
 
 #[test]
-fn even_a_quiet_script_is_warned_of_the_secrets_that_it_publishes() {
+fn a_kad_node_publishes_no_secret_and_names_it_even_to_a_quiet_script() {
     let node = Node::start_as("kad", &[]);
     super::photos(node.directory());
     stdout(&mut node.command(&["network", "new", "photos/k"]));
-    let remarks = remarks(node.command(&["share", "-n", "kad", "--quiet", "photos"]));
-    assert!(remarks.contains("a network key"), "{remarks}");
+    let remarks = remarks(node.command(&["share", "-n", "kad", "--quiet", "--hidden", "photos"]));
+    assert!(remarks.contains("photos/k\n") && remarks.contains("photos/k.admin"), "{remarks}");
+    assert_fails(&mut node.command(&["share", "-n", "kad", "photos/k"]), 1, "a secret");
+    let shared = stdout(&mut node.command(&["shared", "--json"]));
+    assert!(shared.contains("beach.jpg") && !shared.contains("photos/k"), "{shared}");
     assert_fails(
         &mut node.command(&["share", "-n", "kad", "--exclude", "a", "photos"]),
         2,
@@ -38,7 +41,7 @@ fn even_a_quiet_script_is_warned_of_the_secrets_that_it_publishes() {
 fn no_option_of_a_share_passes_over_the_running_node() {
     let (node, _other) = super::nodes::pair("mesh");
     for variable in ["", "mesh"] {
-        let mut command = node.command(&["share", "--exclude", ".index", "photos"]);
+        let mut command = node.command(&["share", "--exclude", "index", "photos"]);
         let link: rs2p_files::Link =
             stdout(command.env("RS2P_NODE", variable)).trim().parse().unwrap();
         assert!(link.invitation().is_none(), "only members can fetch");
@@ -53,16 +56,16 @@ fn only_force_updates_another_folder() {
     let top = machine();
     let home = top.path().join("other");
     fs::create_dir(&home).unwrap();
-    for name in [".index", "tax", "letter"] {
+    for name in ["index", "tax", "letter"] {
         fs::write(home.join(name), "mine").unwrap();
     }
     let sharer = share(&top, &["photos"]);
     let link = sharer.line();
-    assert_fails(&mut rs2p(&top, &["fetch", "--update", &link, "other"]), 1, ".index");
-    assert_eq!(fs::read(home.join(".index")).unwrap(), b"mine");
+    assert_fails(&mut rs2p(&top, &["fetch", "--update", &link, "other"]), 1, "index");
+    assert_eq!(fs::read(home.join("index")).unwrap(), b"mine");
     assert_eq!(fs::read_dir(&home).unwrap().count(), 3);
     let (status, reply) = fetch(&top, &["--update", "--force", &link, "other"]);
-    assert_eq!((status, &reply["replaced_paths"]), (Some(0), &json!([".index"])));
+    assert_eq!((status, &reply["replaced_paths"]), (Some(0), &json!(["index"])));
     assert_photos(&home);
 }
 
@@ -137,13 +140,54 @@ fn commas_and_braces_exclude_and_the_remaining_secrets_are_named() {
     }
     let sharer =
         share(&top, &["-q", "photos", "--exclude", "Doe, J.pdf", "--exclude", "*.{key,key.admin}"]);
-    assert_eq!(fetch(&top, &[&sharer.line(), "copy"]).1["files"], 6);
+    assert_eq!(fetch(&top, &[&sharer.line(), "copy"]).1["files"], 3);
+    assert!(top.path().join("copy/sum").exists(), "a checksum is not a secret");
     let remarks = sharer.stop("SIGTERM").2;
-    assert_eq!(remarks.lines().count(), 3, "{remarks}");
-    assert!(
-        ["network key", "administrator", "token"].iter().all(|it| remarks.contains(it)),
-        "{remarks}"
+    assert_eq!(remarks.lines().count(), 1, "{remarks}");
+    assert!(remarks.starts_with("not shared: k, k.admin, t: a secret"), "{remarks}");
+}
+
+#[test]
+fn hidden_files_need_their_option_and_secrets_a_share_of_their_own() {
+    let top = machine();
+    fs::create_dir(top.path().join("photos/.git")).unwrap();
+    for name in ["photos/.env", "photos/.git/config"] {
+        fs::write(top.path().join(name), "PASSWORD=1").unwrap();
+    }
+    stdout(&mut rs2p(&top, &["network", "new", "photos/.git/k"]));
+    let arrives = |args: &[&str], copy: &str| {
+        let sharer = share(&top, args);
+        let (status, reply) = fetch(&top, &[&sharer.line(), copy]);
+        assert_eq!((status, reply.get("skipped_paths")), (Some(0), None), "{reply}");
+        (reply["files"].clone(), sharer.stop("SIGTERM").2)
+    };
+    let (files, remarks) = arrives(&["photos"], "one");
+    assert!(files == 2 && remarks.contains("not shared: .env, .git: hidden"), "{remarks}");
+    let (files, remarks) = arrives(&["--hidden", "photos"], "two");
+    assert!(files == 4 && remarks.contains("not shared: k, k.admin: a secret"), "{remarks}");
+    let (files, remarks) = arrives(&["photos/.env", "photos/.git/k"], "three");
+    assert!(files == 1 && remarks.contains("not shared: k: a secret"), "{remarks}");
+    assert_eq!(arrives(&["photos/.git/k"], "four").0, 1);
+    let both = ["share", "--listen", "0", "photos/.git/k", "photos/.git/k.admin"];
+    assert_fails(&mut rs2p(&top, &both), 1, "alone");
+}
+
+#[test]
+fn a_running_node_leaves_out_hidden_files_and_stores_of_any_size() {
+    let (mut node, _other) = super::nodes::pair("mesh");
+    fs::write(node.directory().join("photos/.env"), "PASSWORD=1").unwrap();
+    let store = [&b"rs2p-store file"[..], &[0; 200_000]].concat();
+    fs::write(node.directory().join("photos/backup"), store).unwrap();
+    let reply = node.ask("share photos");
+    assert_eq!(reply["skipped_by"], json!({ "hidden": 1, "secret": 1 }));
+    assert_eq!(
+        (&reply["files"], &node.ask("share --hidden photos")["files"]),
+        (&json!(2), &json!(3))
     );
+    for args in [&["share", "photos"][..], &["share", "--quiet", "photos"]] {
+        let remarks = remarks(node.command(args));
+        assert!(remarks.contains(".env") && remarks.contains("backup"), "{remarks}");
+    }
 }
 
 #[test]

@@ -78,7 +78,7 @@ impl FilesPart {
             Vec::from_iter(words.iter().map(|it| place(it))),
         );
         refuse_nested(&paths)?;
-        let selection = selection(&paths, &sharing.exclude).once(sharing.once);
+        let selection = selection(&paths, sharing).once(sharing.once);
         let hashing = Hashing::new(progress);
         let shared = socket
             .share_all(selection, hashing.of_bytes(&paths[0]))

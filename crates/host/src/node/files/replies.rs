@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rs2p_control::error::Error;
 use rs2p_control::output::{Answer, Output, Style};
@@ -36,12 +36,10 @@ pub fn shared(paths: &[String], shared: &Shared) -> Output {
     }
     let mut skipped = Skipped::new(shared.skipped.total());
     for (reason, count) in shared.skipped.counts() {
-        let first = shared.skipped.paths().find(|(_, it)| it.kind() == reason.kind());
-        skipped.add(reason.kind(), count, first.map(|(path, _)| path), &reason);
+        let paths = shared.skipped.paths().filter(|(_, it)| *it == reason);
+        skipped.add(reason.kind(), count, paths.map(|(path, _)| path), &reason);
     }
-    let skipped_paths =
-        shared.skipped.paths().map(|(path, _)| path.to_string_lossy().into_owned()).collect();
-    let output = skipped.conclude(output.with(SkippedPaths { skipped_paths }), &Skipped::default());
+    let output = skipped.conclude(output, &Skipped::default());
     let failed = shared.skipped.paths().filter(|(_, it)| !ON_PURPOSE.contains(&it.kind()));
     failed.fold(output, |output, (path, _)| {
         output.line([(Style::Faint, format!("missing: {}", path.display()))])
@@ -156,8 +154,9 @@ pub(crate) struct Skipped {
 
 struct Kind {
     count: u64,
-    /// The name and the reason of the first entry.
-    name: Option<String>,
+    /// The first entries.
+    paths: Vec<PathBuf>,
+    /// That of the first entry.
     reason: String,
 }
 
@@ -166,18 +165,18 @@ impl Skipped {
         Self { total, kinds: BTreeMap::new() }
     }
 
-    pub(crate) fn add(
+    pub(crate) fn add<'a>(
         &mut self,
         kind: &'static str,
         count: u64,
-        first: Option<&Path>,
+        paths: impl IntoIterator<Item = &'a Path>,
         reason: &dyn Display,
     ) {
-        let name = |path: &Path| {
-            path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned()
-        };
-        let new = || Kind { count: 0, name: first.map(name), reason: reason.to_string() };
-        self.kinds.entry(kind).or_insert_with(new).count += count;
+        let new = || Kind { count: 0, paths: Vec::new(), reason: reason.to_string() };
+        let kind = self.kinds.entry(kind).or_insert_with(new);
+        kind.count += count;
+        let room = NAMED - kind.paths.len();
+        kind.paths.extend(paths.into_iter().take(room).map(Path::to_owned));
     }
 
     /// Adds the numbers, and a line for each kind that was not described before.
@@ -186,20 +185,23 @@ impl Skipped {
             self.kinds.iter().map(|(kind, it)| ((*kind).to_owned(), it.count)).collect();
         let output = output.with(SkippedCounts { skipped: self.total, skipped_by });
         let new = self.kinds.iter().filter(|(kind, _)| !before.kinds.contains_key(*kind));
-        new.fold(output, |output, (kind, Kind { count, name, reason })| {
-            let entries = match (name, count) {
-                (Some(name), 1) => name.clone(),
-                (Some(name), _) => format!("{name} and {} more", count - 1),
-                (None, _) => format!("{count} of the entries"),
+        new.fold(output, |output, (kind, Kind { count, paths, reason })| {
+            // The user may have wanted these in the share, so each is named.
+            let (named, hint) = match *kind {
+                "hidden" => (NAMED, " (`share --hidden PATH` includes them)"),
+                "secret" => (NAMED, " (only a private share of that one file sends it)"),
+                _ => (1, ""),
             };
-            let hint =
-                if *kind == "hidden" { " (`share --hidden PATH` includes them)" } else { "" };
+            let entries = names(&paths[..named.min(paths.len())], *count);
             output.line([(Style::Faint, format!("not shared: {entries}: {reason}{hint}"))])
         })
     }
 
     /// As [`describe`](Self::describe), for the reply: it is incomplete if an entry should have been shared.
     pub(crate) fn conclude(&self, output: Output, before: &Self) -> Output {
+        let paths = self.kinds.values().flat_map(|kind| &kind.paths);
+        let skipped_paths = paths.map(|path| path.to_string_lossy().into_owned()).collect();
+        let output = output.with(SkippedPaths { skipped_paths });
         let failed = self.kinds.iter().filter(|(kind, _)| !ON_PURPOSE.contains(kind));
         match (self.describe(output, before), failed.map(|(_, it)| it.count).sum::<u64>()) {
             (output, 0) => output,
@@ -207,6 +209,16 @@ impl Skipped {
                 "the link lacks {count} of the entries: they are unreadable, have changed, or exceed a limit"
             )),
         }
+    }
+}
+
+/// Lists the last names of the first of `count` paths.
+fn names(first: &[PathBuf], count: u64) -> String {
+    let names = first.iter().map(|path| path.file_name().unwrap_or(path.as_os_str()));
+    let names = Vec::from_iter(names.map(|name| name.to_string_lossy())).join(", ");
+    match count - first.len() as u64 {
+        0 => names,
+        more => format!("{names} and {more} more"),
     }
 }
 
@@ -219,9 +231,13 @@ const OUTDATED: Note = |outdated, outdated_paths| Noted::Outdated { outdated, ou
 const EXTRA: Note = |extra, extra_paths| Noted::Extra { extra, extra_paths };
 pub(super) const MISSING: Note = |missing, missing_paths| Noted::Missing { missing, missing_paths };
 
-/// The kinds of entries that no share contains.
-const ON_PURPOSE: [&str; 7] = [
+/// How many entries of one kind a reply names.
+const NAMED: usize = 20;
+
+/// The kinds of entries that are left out on purpose.
+const ON_PURPOSE: [&str; 8] = [
     "hidden",
+    "secret",
     "link_outside",
     "link_repeated",
     "empty_directory",

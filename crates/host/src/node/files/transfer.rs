@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rs2p_control::error::Error;
-use rs2p_control::operation::FetchMode;
+use rs2p_control::operation::{FetchMode, Sharing};
 use rs2p_control::output::Answer;
 use rs2p_files::disk::{self, Selection};
 use rs2p_files::fs::Status;
@@ -14,15 +14,10 @@ use rs2p_files::{Destination, EntryKind, FetchError, Fetched, Manifest, Opened, 
 use super::replies;
 use super::update::Update;
 use crate::classify::classify;
-use crate::config::secret::Secret;
 
-pub fn selection(paths: &[PathBuf], exclude: &[String]) -> Selection {
-    let selection = exclude.iter().fold(Selection::new(paths), |all, it| all.exclude_list(it));
-    match paths {
-        // This is how a key gets to another machine.
-        [path] if path.is_file() => selection,
-        _ => selection.inspect(|path, beginning| Secret::of(path, beginning)?.when_shared(path)),
-    }
+pub fn selection(paths: &[PathBuf], sharing: &Sharing) -> Selection {
+    let selection = Selection::new(paths).hidden(sharing.hidden);
+    sharing.exclude.iter().fold(selection, |all, patterns| all.exclude_list(patterns))
 }
 
 /// A path inside another one usually comes from a pattern that the shell has expanded.

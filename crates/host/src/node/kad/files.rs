@@ -260,7 +260,7 @@ impl KadNode {
 fn skipped(notes: &[ScanNote], more: u64) -> Skipped {
     let mut skipped = Skipped::new(notes.len() as u64 + more);
     for note in notes {
-        skipped.add(note.reason.kind(), 1, Some(&note.path), &note.reason);
+        skipped.add(note.reason.kind(), 1, [&*note.path], &note.reason);
     }
     skipped
 }
