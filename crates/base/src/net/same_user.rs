@@ -103,7 +103,6 @@ pub(super) enum End {
 pub(super) enum Admission {
     Use,
     /// The peer has closed its socket, which then has no owner. Its bytes must not be read.
-    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux reports owners"))]
     Discard,
 }
 
@@ -146,7 +145,6 @@ fn check_owner(local: SocketAddr, remote: SocketAddr, end: End) -> io::Result<Ad
 }
 
 #[cfg(not(target_os = "linux"))]
-#[expect(clippy::unnecessary_wraps, reason = "it fails on Linux")]
 const fn check_owner(_: SocketAddr, _: SocketAddr, _: End) -> io::Result<Admission> {
     Ok(Admission::Use)
 }
