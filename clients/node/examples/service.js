@@ -85,7 +85,7 @@ async function main() {
   await Promise.race([once(process, "SIGTERM"), once(process, "SIGINT")]);
   stop.abort();
   await once(server.close(), "close");
-  await ring.close(); // frees the lock and the registration at once
+  await ring.close(); // ends `lead`, and frees the lock and the registration
 }
 
 main();

@@ -291,15 +291,8 @@ class Dictionary extends Mesh {
    * @template T
    * @param {Key} key @param {(lock: Lock) => T | Promise<T>} work @param {LockOptions} [options]
    */
-  async withLock(key, work, options) {
-    const lock = await this.lock(key, options);
-    try {
-      const result = await work(lock);
-      await lock.release();
-      return result;
-    } finally {
-      await lock.release().catch(allow("lock_lost"));
-    }
+  withLock(key, work, options) {
+    return Lock.during(this.control, key, work, options);
   }
 
   /** All pages. @param {"ls" | "items"} listing @param {Key} prefix @param {CallOptions} [options] */

@@ -1,7 +1,7 @@
 "use strict";
 
 const { keyWord, timeWord } = require("./codec.js");
-const { Rs2pError, closed } = require("./error.js");
+const { Rs2pError, allow, closed } = require("./error.js");
 const { Holder, LATE_RELEASE, PAUSE, awaitBegin } = require("./holder.js");
 const { checkDuration, only } = require("./options.js");
 const { lateness } = require("./platform.js");
@@ -32,6 +32,8 @@ class Lock {
   #bond;
   /** Why the latest renewal has failed. */
   #problem = "";
+  /** Settles when the work under the lock has ended. @type {Promise<unknown> | undefined} */
+  #work;
   #holder;
   #control;
   #key;
@@ -72,6 +74,25 @@ class Lock {
     lock.#check();
     lock.#keepRenewing();
     return lock;
+  }
+
+  /**
+   * Runs `work` under a lock.
+   * @template T
+   * @param {Control} control @param {Key} key @param {(lock: Lock) => T | Promise<T>} work
+   * @param {LockOptions} [options]
+   */
+  static async during(control, key, work, options) {
+    const lock = await Lock.acquire(control, key, options);
+    const running = Promise.resolve(lock).then(work);
+    lock.#work = Promise.allSettled([running]).then(() => (lock.#work = undefined));
+    try {
+      const result = await running;
+      await lock.release();
+      return result;
+    } finally {
+      await lock.release().catch(allow("lock_lost"));
+    }
   }
 
   /** Milliseconds that the lock is certain to last, also in code that blocks the event loop. */
@@ -160,9 +181,16 @@ class Lock {
     if (this.#isGranted) this.#holder.attend(link, link === this.#bond);
   }
 
-  /** @param {string} [reason] */
-  #onClose = (reason = "the client is closed") => {
-    if (!this.#release) this.#lose(reason);
+  /** @param {string} [reason] Given if the page ends, and all work with it. */
+  #onClose = async (reason) => {
+    if (!this.#release) this.#lose(reason ?? "the client is closed");
+    if (this.#work && !reason) {
+      await this.#control.members.pause(STOP_OF_WORK, this.#work);
+      if (this.#work !== undefined && !this.#release) {
+        this.#isGranted = false; // Another holder must not begin yet.
+        this.#control.members.warn("a lock stays until it expires: its work still runs");
+      }
+    }
     return this.release();
   };
 
@@ -219,5 +247,8 @@ class Lock {
 
 /** After so many grants that have arrived too late to be of use, the lease counts as too short. */
 const MAX_LATE_GRANTS = 3;
+
+/** Milliseconds for which a client that closes waits for the work under a lock to end. */
+const STOP_OF_WORK = 2000;
 
 exports.Lock = Lock;

@@ -142,6 +142,26 @@ describe("nodes", suite, () => {
     await fails(a.send("closed"), "unreachable");
   });
 
+  for (const stops of [true, false])
+    it(`${stops ? "free" : "keep"} a lock at close if its work ${stops ? "stops" : "goes on"}`, async (t) => {
+      const name = unique();
+      const node = await start(t, rs2p.sync, { name });
+      const client = await rs2p.attach(name, { timeout: LONG, onWarning() {} });
+      const steps = new EventTarget();
+      const work = (lock) => {
+        steps.dispatchEvent(new Event("begun"));
+        return stops ? once(lock.signal, "abort") : once(steps, "end");
+      };
+      const begun = once(steps, "begun");
+      const ended = fails(client.withLock("job", work, { lease: 3_600_000 }), "lock_lost");
+      await begun;
+      await client.close();
+      const next = node.withLock("job", () => {}, { wait: 0 });
+      await (stops ? next : fails(next, "conflict"));
+      steps.dispatchEvent(new Event("end"));
+      await ended;
+    });
+
   it("refuse a lease of over a day", async (t) => {
     const [node, day] = [await start(t, rs2p.sync), 86_400_000];
     await fails(node.lock("job", { lease: day + 1 }), "usage", { message: /one day/ });

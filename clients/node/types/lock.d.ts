@@ -40,6 +40,13 @@ declare class Lock {
     private constructor();
     /** @param {Control} control @param {Key} key @param {LockOptions} [options] */
     static acquire(control: Control, key: Key, options?: LockOptions): Promise<Lock>;
+    /**
+     * Runs `work` under a lock.
+     * @template T
+     * @param {Control} control @param {Key} key @param {(lock: Lock) => T | Promise<T>} work
+     * @param {LockOptions} [options]
+     */
+    static during<T>(control: Control, key: Key, work: (lock: Lock) => T | Promise<T>, options?: LockOptions): Promise<T>;
     /** Milliseconds that the lock is certain to last, also in code that blocks the event loop. */
     get remaining(): number;
     /** Once false, it stays false, and `release` rejects: the work may have stopped early. */

@@ -20,7 +20,7 @@ class Service:
         self.name = f"python-{os.getpid()}"
         self.settings: dict[str, Any] = {}
         self.ring = rs2p.attach(lazy=True)  # A worker can start while no member answers.
-        atexit.register(self.ring.close)  # This frees the lock and the registration at once.
+        atexit.register(self.ring.close)  # This frees the lock and the registration.
         for work in (self.register, self.follow_settings, self.lead):
             threading.Thread(target=self.persist, args=[work], daemon=True).start()
 

@@ -5,7 +5,9 @@ import logging
 import os
 import pickle
 import signal
+import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from datetime import timedelta
 
 import pytest
@@ -53,6 +55,27 @@ def test_arguments_are_applied_or_reported(start):
     with pytest.raises(rs2p.Usage):
         node["k"] = 2**70
     assert isinstance(rs2p.__version__, str)
+
+
+@pytest.mark.parametrize("stops", [True, False])
+def test_close_frees_a_lock_only_after_its_block_has_ended(start, stops):
+    node = start(name="app")
+    client = rs2p.attach("app", client_timeout=LIMIT)
+    has_begun, may_end = threading.Event(), threading.Event()
+
+    def work():
+        with pytest.raises(rs2p.LockLost), client.lock("job", lease=3600) as guard:
+            has_begun.set()
+            assert (guard.lost if stops else may_end).wait(LIMIT)
+
+    with ThreadPoolExecutor() as threads:
+        worker = threads.submit(work)
+        assert has_begun.wait(LIMIT)
+        client.close()
+        with nullcontext() if stops else pytest.raises(rs2p.Conflict), node.lock("job", wait=0):
+            pass
+        may_end.set()
+        worker.result()
 
 
 def test_true_is_no_duration_and_false_means_zero(start):

@@ -153,7 +153,7 @@ def test_locks_and_registrations_end_with_their_holder(client, member, way):
     lock = client.lock("job", HOUR, LIMIT)
     assert client.held(lock) and client.lock("job", HOUR, 0) is None
     client.release(lock)
-    assert client.held(client.lock("job", 5 * 24 * HOUR, 0))
+    assert client.held(client.lock("job", 24 * HOUR, 0))
     for key in ("one", "two"):
         client.register(key, {"port": 1}, HOUR)
     client.unregister("one")

@@ -164,6 +164,8 @@ class Hold(Holder):
         super().__init__(client, on_loss)
         self._loss: str | None = None
         self._lease = 0.0
+        #: Whether a `with` block works under it.
+        self._is_block = False
         self._deadlines = (0.0, 0.0)
         #: The only link that can renew the lock, unless any member can.
         self._bond: Link | None = None
@@ -233,12 +235,25 @@ class Hold(Holder):
         except Error as error:
             self._loss = self._loss or str(error)
         is_lost = bool(self._loss) and not self._pool.is_closed
+        if self._pool.is_closed and not (yield from self._await_block()):
+            log.warning("%s stays until it expires: its block still runs", shown(self._key))
+            is_lost = True
         self._is_released = True
         if self._loss:
             self._on_loss()
         if not is_lost and not (yield from self._give_back(self._unlock)):
             self._loss = self._loss or "it has ended before its release"
             self._on_loss()
+
+    def _await_block(self) -> Steps[bool]:
+        """Asks the work to stop. Returns whether it has, so that another holder may begin."""
+        deadline = monotonic() + _STOP_OF_WORK
+        while self._is_block and not (self._is_released or self._has_left_block()):
+            self._on_loss()
+            if monotonic() >= deadline:
+                return False
+            yield from self._bell.take(deadline)
+        return True
 
     def _take(self, end: float) -> Steps[None]:
         for _ in range(_MAX_LATE_GRANTS):
@@ -344,6 +359,7 @@ class Locker(Generic[G]):
         self._guards: dict[object, G] = {}
 
     def _acquire(self, owner: object, guard: G, is_block: bool = False) -> Steps[G]:
+        guard._is_block = is_block
         if (former := self._guards.get(owner)) and former._has_left_block():
             self._abandon(owner, former)
         if owner in self._guards:
@@ -458,6 +474,8 @@ class Kept(Holder):
 _ABSENT = value_word(None)
 #: After so many grants that have arrived too late to be of use, the lease counts as too short.
 _MAX_LATE_GRANTS = 3
+#: Seconds for which a client that closes waits for the work under a lock to end.
+_STOP_OF_WORK = 2.0
 #: Seconds for which a lock looks for a member, however short its wait is.
 _SHORTEST_SEARCH = 1.0
 #: Seconds without the confirmation of a release, after which the client looks for another member.
