@@ -248,9 +248,16 @@ async fn a_shared_file_is_refused_without_its_key() {
     node.close().await.unwrap();
     let refused = both().store(&path).start().await;
     assert!(matches!(refused, Err(StartError::Store(StoreError::OtherKey { .. }))));
-    for builder in [both().store(&path).adopt_store(true), keyed()] {
+    let open = async |builder: NodeBuilder| {
         let node = builder.start().await.unwrap();
         assert_eq!(node.sync().unwrap().get("key").unwrap(), Some(1.into()));
         node.close().await.unwrap();
-    }
+    };
+    open(both().store(&path).adopt_store(true)).await;
+
+    // Its data now belongs to a network without a key.
+    let refused = keyed().start().await;
+    assert!(matches!(refused, Err(StartError::Store(StoreError::FirstKey { .. }))));
+    open(keyed().adopt_store(true)).await;
+    open(keyed()).await;
 }

@@ -47,6 +47,15 @@ pub enum StoreError {
         /// Whether it was opened with a key.
         has_key: bool,
     },
+    /// The file has data from a run without a key, and was opened with one. Nothing was changed.
+    #[error(
+        "{} has data from a run without a key, which would reach the network of this key: choose another file, or adopt the store",
+        path.display()
+    )]
+    FirstKey {
+        /// The path of the file.
+        path: PathBuf,
+    },
     /// The file was written by a later version of this crate. Nothing was changed.
     #[error("{} has format {found}, this program knows {known}: use a newer one, or choose another file", path.display())]
     NewerFormat {

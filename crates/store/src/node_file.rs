@@ -29,7 +29,7 @@ pub struct NodeFile {
     /// See [`carry`](Self::carry).
     carried: Vec<(Vec<u8>, Vec<u8>)>,
     /// The fingerprints of the node's key, and those that the file has.
-    fingerprints: (Vec<u8>, Vec<u8>),
+    fingerprints: (Vec<u8>, Option<Vec<u8>>),
     /// [`id`](Self::id), as the file has it.
     saved_id: Option<NodeId>,
     /// Whether the file has [`known_peers`](Self::known_peers).
@@ -80,14 +80,14 @@ impl NodeFile {
     ///
     /// # Errors
     ///
-    /// [`StoreError::OtherKey`], and those of [`Store::open`]. A damaged file has been set aside then.
+    /// [`StoreError::OtherKey`], [`StoreError::FirstKey`], and those of [`Store::open`]. A damaged file has been set aside then.
     pub async fn open_for(path: impl Into<PathBuf>, purpose: Purpose) -> Result<Self, StoreError> {
         let path = path.into();
         unblock(move || {
             let (store, is_outdated) = purpose.open(&path)?;
             let is_streamed = purpose.streamed.iter().any(|kind| kind == store.kind());
             let mut file = Self::read(store, is_streamed)?;
-            purpose.check(&path, &file.fingerprints.1)?;
+            purpose.check(&file.store, file.fingerprints.1.as_deref())?;
             file.fingerprints.0 = purpose.fingerprints();
             file.new_kind = is_outdated.then_some(purpose.kind);
             Ok(file)
@@ -157,7 +157,7 @@ impl NodeFile {
             self;
         let revocations = node.revocations()?.unwrap_or_else(|| self.revocations.clone());
         let has_changed = self.identity.as_ref().map(Identity::id) != Some(identity.id())
-            || fingerprints.0 != fingerprints.1
+            || fingerprints.0 != fingerprints.1.unwrap_or_default()
             || revocations != self.revocations
             || id != saved_id;
         let mut label = Changes::new();
@@ -203,13 +203,13 @@ impl NodeFile {
         }
         let secret = meta(SECRET)?.and_then(|secret| secret.try_into().ok());
         let id = meta(ID)?.filter(|id| !id.is_empty()).and_then(|id| NodeId::from_text(&id).ok());
-        let fingerprints = meta(FINGERPRINTS)?.unwrap_or_default();
+        let fingerprints = meta(FINGERPRINTS)?;
         let known_peers = meta(PEERS)?.filter(|peers| !peers.is_empty());
         Ok(Self {
             new_kind: None,
             has_saved_peers: known_peers.is_some(),
             carried: Vec::new(),
-            fingerprints: (fingerprints.clone(), fingerprints),
+            fingerprints: (fingerprints.clone().unwrap_or_default(), fingerprints),
             saved_id: id,
             is_streamed,
             records,

@@ -11,7 +11,8 @@ use crate::store::Store;
 ///
 /// A file records the [fingerprints](NetworkKey::fingerprints) of the key with which its node last ran. It is
 /// refused without a key that [continues](NetworkKey::continues) those, because the node would send its data to
-/// another network. A file without fingerprints accepts any key.
+/// another network. For the same reason, a file that has run without a key accepts one only while it has no records.
+/// The first release recorded neither case, so its files accept any key.
 #[derive(Clone, Debug)]
 pub struct Purpose {
     pub(crate) kind: String,
@@ -43,7 +44,7 @@ impl Purpose {
         self
     }
 
-    /// Whether a file that was used with another key is accepted. Its data then moves to this network.
+    /// Whether a file that was used with another key, or with none, is accepted. Its data then moves to this network.
     #[must_use]
     pub fn adopts(mut self, adopts: bool) -> Self {
         self.adopts = adopts;
@@ -84,11 +85,18 @@ impl Purpose {
     }
 
     /// Checks the key against the [`fingerprints`](Self::fingerprints) that a file has recorded.
-    pub(crate) fn check(&self, path: &Path, recorded: &[u8]) -> Result<(), StoreError> {
+    pub(crate) fn check(&self, store: &Store, recorded: Option<&[u8]>) -> Result<(), StoreError> {
+        let (Some(recorded), path) = (recorded, store.path()) else { return Ok(()) };
+        if recorded.is_empty() {
+            if self.key.is_some() && !self.adopts && !store.is_empty()? {
+                return Err(StoreError::FirstKey { path: path.to_owned() });
+            }
+            return Ok(());
+        }
         let text = String::from_utf8_lossy(recorded);
         let earlier: Vec<_> = text.split(' ').filter_map(Fingerprint::from_text).collect();
         let continues = self.key.as_ref().is_some_and(|key| key.continues(&earlier));
-        if recorded.is_empty() || continues {
+        if continues {
             Ok(())
         } else if self.adopts {
             tracing::warn!("{} had another key: its data moves to this network", path.display());

@@ -2,10 +2,9 @@
 
 use std::fs;
 
-use rs2p_testkit::{feed, run};
-use tempfile::TempDir;
+use rs2p_testkit::feed;
 
-use super::node::{Node, output, reserved_address, rs2p, script};
+use super::node::{Node, output, reserved_address, script};
 
 #[test]
 fn sending_the_name_of_a_file_sends_the_name_and_suggests_a_share() {
@@ -43,20 +42,6 @@ fn options_of_etcdctl_and_redis_lead_to_ours() {
         let error = String::from_utf8(done.stderr).unwrap();
         assert!(done.status.code() == Some(2) && error.contains(tip), "{line}: {error}");
     }
-}
-
-#[test]
-fn a_first_key_takes_over_the_store_and_warns_once() {
-    let home = TempDir::new().unwrap();
-    let warns = |args: &[&str], script: &str| {
-        let done = feed(&mut rs2p(&home, args), format!("{script}get colour\nquit\n"));
-        assert_eq!(done.stdout, b"green\n", "{done:?}");
-        String::from_utf8(done.stderr).unwrap().contains("takes over the store of `sync`")
-    };
-    run(&mut rs2p(&home, &["network", "new", "friends.key"]));
-    assert!(!warns(&["sync"], "set colour green\n"));
-    assert!(warns(&["sync", "--key", "friends.key"], ""));
-    assert!(!warns(&["sync", "--key", "friends.key"], ""));
 }
 
 #[test]

@@ -37,8 +37,6 @@ pub struct Host {
     pub socket: Option<PathBuf>,
     pub http: Option<HttpAccess>,
     pub(super) has_store: bool,
-    /// Whether it runs in memory, although its options ask for a store.
-    pub(crate) lacks_store: bool,
     pub(super) watchers: Watchers,
     pub(super) grants: Grants,
     pub(super) issued: tokio::sync::Mutex<Issued>,
@@ -111,7 +109,6 @@ impl Host {
             grants: Grants::default(),
             issued: tokio::sync::Mutex::default(),
             has_store: store.is_some(),
-            lacks_store: false,
             store: store.into(),
             http_warnings: watch::Sender::default(),
             key_warning: watch::Sender::default(),

@@ -40,12 +40,6 @@ impl Host {
         if let Some(warning) = descriptors::shortage() {
             health.warn(warning);
         }
-        if self.lacks_store {
-            health.warn(
-                "this node keeps its data only in memory, because it has no data directory: set XDG_DATA_HOME, \
-                 or give --store FILE",
-            );
-        }
         self.layer.network_problems().borrow().iter().for_each(|problem| health.warn(problem));
         health
     }

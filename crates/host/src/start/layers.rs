@@ -50,6 +50,7 @@ pub fn kad(options: &KadOptions) -> Result<Plan<'_>, Error> {
         node: &options.node,
         connect: &options.join,
         bootstrap: &[],
+        lan: false,
         origins: &[],
         network: "kad",
         key: None,

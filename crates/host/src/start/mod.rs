@@ -27,7 +27,6 @@ pub fn host(
     let mut host = Host::new(layer, home.name.clone(), home.store.clone(), http, watchers);
     host.socket = home.presence.as_ref().and_then(|it| it.socket());
     host.network = network::identity(settings.kind, settings.network, settings.key.as_ref());
-    host.lacks_store = home.store.is_none() && !settings.node.memory;
     // Before the first request, which has to wait for the network.
     if !(settings.connect.is_empty() && settings.bootstrap.is_empty()) {
         host.set_entry(Entry::First);

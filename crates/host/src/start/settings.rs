@@ -19,6 +19,8 @@ pub struct Settings<'a> {
     pub connect: &'a [Endpoint],
     /// Seeds of the bootstrap network.
     pub(crate) bootstrap: &'a [Endpoint],
+    /// Whether it looks for nodes in the local network.
+    pub(crate) lan: bool,
     /// The web pages that may connect.
     pub origins: &'a [WebOrigin],
     /// The network's name.
@@ -48,6 +50,7 @@ impl<'a> Settings<'a> {
             node,
             connect,
             bootstrap,
+            lan: options.lan,
             origins: &options.allow_origin,
             network: subnet,
             key,
@@ -70,7 +73,8 @@ impl<'a> Settings<'a> {
         let addresses = format!("{} {connect:?} {bootstrap:?}", node.listen);
         let arguments =
             std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()).collect();
-        let start = Start { network, key: key.as_ref(), adopts, kind, addresses, arguments };
+        let start =
+            Start { network, key: key.as_ref(), adopts, kind, addresses, lan: self.lan, arguments };
         Request { name: node.name.as_deref(), start, keep }
     }
 }

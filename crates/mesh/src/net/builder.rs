@@ -278,8 +278,8 @@ impl MeshBuilder {
         self
     }
 
-    /// Sets whether the [file](Self::store) is accepted although it was last used with another [key](Self::key). Its
-    /// data then moves to this network. Default `false`: the start fails.
+    /// Sets whether the [file](Self::store) is accepted although it was last used with another [key](Self::key), or
+    /// has data from a run without one. Its data then moves to this network. Default `false`: the start fails.
     #[cfg(feature = "store")]
     #[must_use]
     pub fn adopt_store(mut self, adopts: bool) -> Self {

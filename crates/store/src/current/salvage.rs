@@ -119,6 +119,12 @@ impl Salvage {
         self.load(&tagged(NAME, crate::node_file::MEMORY.as_bytes()))
     }
 
+    /// Whether a [named value](crate::Store::meta) is present, and not empty.
+    #[must_use]
+    pub fn has_meta(&self, name: &str) -> bool {
+        self.load(&tagged(NAME, name.as_bytes())).iter().any(|value| !value.is_empty())
+    }
+
     fn load(&self, key: &[u8]) -> BTreeSet<Vec<u8>> {
         let copies = self.entries.get(key).into_iter().flat_map(|it| &it.copies);
         let stored = copies.map(|copy| self.image.excerpt(copy.clone()).bytes);

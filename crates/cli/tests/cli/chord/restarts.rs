@@ -125,12 +125,3 @@ fn a_path_of_a_configuration_that_has_two_meanings_is_refused() {
     let error = String::from_utf8(done.stderr).unwrap();
     assert!(done.status.code() == Some(2) && error.contains("absolute path"), "{error}");
 }
-
-#[test]
-#[cfg(target_os = "linux")]
-fn a_node_without_its_data_directory_says_so_in_its_health() {
-    for layer in ["chord", "sync"] {
-        let mut node = Node::run_with(home(), &[layer], &[("XDG_DATA_HOME", "/dev/null/data")]);
-        assert!(node.ask("health")["warnings"].to_string().contains("no data directory"));
-    }
-}

@@ -75,17 +75,6 @@ fn a_node_without_a_name_has_a_folder_for_each_key() {
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn a_named_node_that_changes_its_kind_reports_the_store_that_it_leaves() {
-    let (mut machine, _) = at_work(&["sync", "--name", "node"]);
-    start_with(&mut machine, &["--key", "work", "--no-leasing"]);
-    machine.stop();
-    start_with(&mut machine, &["--key", "work"]);
-    assert_eq!(machine.run(&["get", "password"]), "secret\n");
-    assert_eq!(machine.log().matches("begins without data").count(), 1, "{}", machine.log());
-}
-
-#[test]
-#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_store_keeps_its_data_when_its_network_stops_or_starts_signing() {
     let mut one = Machine::new(&["sync", "--key", "key"]);
     one.run(&["network", "new", "key"]);
@@ -135,7 +124,7 @@ fn a_network_keeps_its_latest_data_when_it_gets_a_key() {
         two.fetch(&one, "key");
         new.fetch(&one, "key");
         for machine in [&mut two, &mut one, &mut new] {
-            machine.add(&["--key", "key"]);
+            machine.add(&["--key", "key", "--adopt-store"]);
             machine.start();
         }
         expected.extend(records(&[("changed", "new")]));

@@ -11,18 +11,22 @@ use rs2p_base::{Fingerprint, NetworkKey};
 use rs2p_control::values::node_name;
 use sha2::{Digest as _, Sha256};
 
+use super::contents::Contents;
+
 /// What distinguishes a node from others on its machine.
 #[derive(Clone, Debug)]
 pub struct Start<'a> {
     /// The network's name.
     pub network: &'a str,
     pub key: Option<&'a NetworkKey>,
-    /// Whether it accepts a store that was used with another key.
+    /// Whether it accepts a store that was used with another key, or with none.
     pub(crate) adopts: bool,
     /// The kind of store: a file of this name, so that no layer opens the file of another.
     pub kind: &'a str,
     /// The address on which it listens, a space, and the lists of nodes and seeds that it dials.
     pub addresses: String,
+    /// Whether it looks for nodes in the local network.
+    pub lan: bool,
     /// Its command line, in any order.
     pub arguments: Vec<String>,
 }
@@ -35,6 +39,8 @@ struct Record {
     network: Option<String>,
     keys: Vec<Fingerprint>,
     arguments: String,
+    /// Whether it has ever looked for nodes in the local network. Folders before 0.2 lack it.
+    lan: Option<bool>,
     /// Of its latest starts, beginning with the last one.
     addresses: Vec<String>,
 }
@@ -56,6 +62,10 @@ pub(super) struct Choice {
     pub(super) own: Vec<String>,
     /// Those that were used with another key.
     pub(super) of_other_key: Vec<String>,
+    /// Those with data that must not reach its network unasked.
+    pub(super) trials: Vec<String>,
+    /// Those of a dictionary that differs only in `--no-leasing`.
+    pub(super) of_other_leasing: Vec<String>,
     /// All that it could open with `--name`.
     pub(super) of_network: Vec<String>,
 }
@@ -64,13 +74,22 @@ impl Start<'_> {
     /// Looks for the node's folder below `data`.
     pub(super) fn choose(&self, data: &Path) -> Choice {
         let network = file_name(self.network);
-        let is_alike = |(_, record): &(String, Record)| {
-            record.kind == self.kind && record.network.as_ref().is_none_or(|it| *it == network)
+        let is_of_network = |(_, record): &(String, Record)| {
+            record.network.as_ref().is_none_or(|it| *it == network)
         };
-        let mut folders: Vec<_> = recorded(data, &network).filter(is_alike).collect();
+        let (mut folders, of_other_kind): (Vec<_>, Vec<_>) = recorded(data, &network)
+            .filter(is_of_network)
+            .partition(|(_, record)| record.kind == self.kind);
+        let of_other_leasing = of_other_kind
+            .into_iter()
+            .filter(|(_, record)| record.kind.starts_with("sync") && self.kind.starts_with("sync"))
+            .map(|(name, _)| name)
+            .collect();
         let others = folders.iter().filter(|(_, it)| self.lacks_key_of(it));
         let of_other_key = others.map(|(name, _)| name.clone()).collect();
         folders.retain(|(_, it)| self.adopts || !self.lacks_key_of(it));
+        let trials = self.trials(data, &folders);
+        folders.retain(|(name, _)| !trials.contains(name));
         folders.sort_by_key(|(_, it)| Reverse((self.likeness(it), self.has_key_of(it))));
         let is_known = |record: &Record| self.likeness(record) > Likeness::Nothing;
         let is_own = |(index, (_, record)): &(usize, &(String, Record))| {
@@ -78,33 +97,74 @@ impl Start<'_> {
         };
         let own = folders.iter().enumerate().filter(is_own).map(|(_, (name, _))| name.clone());
         let of_network = folders.iter().map(|(name, _)| name.clone()).collect();
-        Choice { own: own.collect(), of_other_key, of_network }
+        Choice { own: own.collect(), of_other_key, trials, of_other_leasing, of_network }
     }
 
     /// Records this start in the node's folder.
     pub(super) fn record(&self, folder: &Path) -> io::Result<()> {
         let keys =
             self.key.iter().flat_map(|key| key.fingerprints()).map(|it| format!("key {it}\n"));
-        let earlier = Record::read(folder).unwrap_or_default().addresses.into_iter();
+        let before = Record::read(folder).unwrap_or_default();
+        let lan = self.lan || before.lan == Some(true);
+        let earlier = before.addresses.into_iter();
         let earlier = earlier.filter(|it| *it != self.addresses).take(MAX_EARLIER);
         let lines: String = keys.chain(earlier.map(|it| format!("earlier {it}\n"))).collect();
         let (network, arguments) = (file_name(self.network), self.digest_of_arguments());
-        update(&folder.join(NETWORK), &format!("name {network}\narguments {arguments}\n{lines}"))?;
+        update(
+            &folder.join(NETWORK),
+            &format!("name {network}\narguments {arguments}\nlan {lan}\n{lines}"),
+        )?;
         update(&folder.join(OPTIONS), &format!("{}\n{}\n", self.kind, self.addresses))
     }
 
-    /// The kind of the folder's last node, if it has left a store there and this kind has none.
-    pub(super) fn other_kind_in(&self, folder: &Path) -> Option<String> {
+    /// The kind of another store in the folder, if this kind has none there.
+    pub(super) fn other_kind_in(&self, folder: &Path) -> Option<&'static str> {
         let has_store = |kind: &str| folder.join(kind).exists();
-        Some(Record::read(folder)?.kind).filter(|kind| has_store(kind) && !has_store(self.kind))
+        if has_store(self.kind) {
+            return None;
+        }
+        KINDS.into_iter().find(|kind| has_store(kind))
     }
 
-    /// Whether this start brings the first key to a store in the folder.
-    pub(super) fn adds_key_in(&self, folder: &Path) -> bool {
-        let was_open = |record: Record| record.network.is_some() && record.keys.is_empty();
-        self.key.is_some()
-            && folder.join(self.kind).exists()
-            && Record::read(folder).is_some_and(was_open)
+    /// The folders without a key whose data this start would send to a network that has never had it.
+    ///
+    /// A start that only adds a key to the options of a folder can mean either. It gets that folder, whose store
+    /// then asks for `--adopt-store`.
+    fn trials(&self, data: &Path, folders: &[(String, Record)]) -> Vec<String> {
+        if self.adopts {
+            return Vec::new();
+        }
+        let with_key = || folders.iter().filter(|(_, record)| self.has_key_of(record));
+        let is_restart = with_key().any(|(_, record)| {
+            self.likeness(record) == Likeness::CommandLine && !self.dials_anew(record)
+        });
+        let has_joined = self.key.is_some() && with_key().next().is_some();
+        let is_trial = |(name, record): &&(String, Record)| {
+            let is_unrelated = self.likeness(record) == Likeness::Nothing;
+            // The first release recorded no keys. A restart takes no unrelated folder, so it need not read one.
+            if !record.keys.is_empty() || record.network.is_none() || (is_restart && is_unrelated) {
+                return false;
+            }
+            let avoids_data = self.key.is_some() && is_unrelated;
+            let avoids_lone_data = has_joined || self.dials_anew(record);
+            if !avoids_data && !avoids_lone_data {
+                return false;
+            }
+            Contents::of(&data.join(name).join(self.kind))
+                .is_some_and(|store| store.has_records && (avoids_data || !store.has_had_peer))
+        };
+        folders.iter().filter(is_trial).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Whether this start looks for peers where the folder's node never has.
+    fn dials_anew(&self, record: &Record) -> bool {
+        let has_searched_lan =
+            record.lan.unwrap_or_else(|| record.arguments == self.digest_of_arguments());
+        if self.lan && !has_searched_lan {
+            return true;
+        }
+        let Some(nodes) = dialled(&self.addresses) else { return false };
+        !record.addresses.iter().any(|earlier| dialled(earlier) == Some(nodes))
     }
 
     fn lacks_key_of(&self, record: &Record) -> bool {
@@ -131,7 +191,7 @@ impl Start<'_> {
     fn may_replace(&self, record: &Record) -> bool {
         let has_port = fixed_address(&self.addresses).is_some();
         let adds_key = self.key.is_some() && record.keys.is_empty();
-        (!has_port && self.addresses.ends_with(" [] []"))
+        (!has_port && dialled(&self.addresses).is_none())
             || (adds_key && !(has_port && record.fixed_address().is_some()))
     }
 
@@ -154,6 +214,7 @@ impl Record {
             match name {
                 "name" => record.network = Some(value.to_owned()),
                 "arguments" => value.clone_into(&mut record.arguments),
+                "lan" => record.lan = value.parse().ok(),
                 "key" => record.keys.extend(Fingerprint::from_text(value)),
                 "earlier" => record.addresses.push(value.to_owned()),
                 _ => {}
@@ -210,6 +271,11 @@ fn fixed_address(addresses: &str) -> Option<&str> {
     addresses.split(' ').next().filter(|listen| !listen.ends_with(":0"))
 }
 
+/// The lists of the nodes and seeds that a node dials, unless both are empty.
+fn dialled(addresses: &str) -> Option<&str> {
+    addresses.split_once(' ').map(|(_, lists)| lists).filter(|lists| *lists != "[] []")
+}
+
 /// Replaces a file in one step, so that a full disk or a crash leaves the old text.
 pub fn update(path: &Path, text: &str) -> io::Result<()> {
     if fs::read_to_string(path).is_ok_and(|old| old == text) {
@@ -226,6 +292,9 @@ pub fn update(path: &Path, text: &str) -> io::Result<()> {
     }
     Ok(())
 }
+
+/// The names of stores.
+const KINDS: [&str; 5] = ["sync", "sync-no-leasing", "chord", "kad", "mesh"];
 
 /// The file with the kind of a node and its addresses, on two lines.
 const OPTIONS: &str = "options";

@@ -3,7 +3,9 @@
 use std::fs;
 
 use rs2p_base::NetworkKey;
+use rs2p_store::{Changes, Store};
 
+use super::folders::file_name;
 use super::*;
 
 struct Machine(tempfile::TempDir);
@@ -21,13 +23,25 @@ impl Machine {
         let runtime = self.0.path().join("run");
         fs::create_dir_all(self.data()).unwrap();
         fs::create_dir_all(&runtime).unwrap();
-        let home = claim(&Places { data: Some(self.data()), runtime }, request).unwrap()?;
+        let places = Places { data: Some(self.data()), runtime };
+        let site = Site { sockets: Some(places.socket_directories()), places };
+        let home = claim(&site, request).unwrap()?;
         home.record(&request.start);
         Some(home)
     }
 
     fn start(&self, start: Start<'_>) -> Home {
         self.claim(&Request { name: None, start, keep: Keep::Folder }).unwrap()
+    }
+
+    /// Runs a node that writes a record, with or without a peer.
+    fn write(&self, start: Start<'_>, has_peer: bool) {
+        let mut changes = Changes::new();
+        changes.put(b"colour".to_vec(), b"green".to_vec());
+        if has_peer {
+            changes.set_meta("peers", b"a peer".to_vec());
+        }
+        Store::open(self.start(start).store.unwrap(), "test").unwrap().write(&changes).unwrap();
     }
 
     /// Starts nodes that run at the same time, and returns their names.
@@ -39,7 +53,15 @@ impl Machine {
 
 fn on(port: u16) -> Start<'static> {
     let addresses = format!("localhost:{port} [] []");
-    Start { network: "lab", key: None, adopts: false, kind: "sync", addresses, arguments: vec![] }
+    Start {
+        network: "lab",
+        key: None,
+        adopts: false,
+        kind: "sync",
+        addresses,
+        lan: false,
+        arguments: vec![],
+    }
 }
 
 fn dialling(own: u16, other: u16) -> Start<'static> {
@@ -84,6 +106,50 @@ fn a_start_without_addresses_or_with_a_first_key_means_the_first_node() {
     assert_eq!(machine.run([on(0)]), ["lab"]);
     assert_eq!(machine.run([dialling(0, 1), on(1)]), ["lab-2", "lab"]);
     assert_eq!(machine.run([Start { key: Some(&key), ..dialling(0, 9) }]), ["lab"]);
+}
+
+#[test]
+fn the_data_of_a_lone_node_stays_in_its_folder_when_a_start_looks_for_other_nodes() {
+    let key = key("1");
+    for joining in [
+        dialling(0, 7),
+        Start { lan: true, ..on(0) },
+        Start { addresses: "localhost:0 [] [seed:1]".to_owned(), ..on(0) },
+        Start { key: Some(&key), ..dialling(0, 7) },
+        Start { key: Some(&key), ..on(4445) },
+    ] {
+        let machine = Machine::new();
+        machine.write(on(0), false);
+        assert_eq!(machine.run([joining.clone()]), ["lab-2"], "{joining:?}");
+        assert_eq!(machine.run([joining.clone(), joining.clone()]), ["lab-2", "lab-3"]);
+        assert_eq!(machine.run([on(0)]), ["lab"]);
+    }
+}
+
+#[test]
+fn a_node_that_has_joined_beside_a_trial_keeps_its_folder_whatever_its_addresses() {
+    let (machine, key) = (Machine::new(), key("1"));
+    machine.write(on(0), false);
+    for start in [dialling(0, 7), dialling(0, 8), on(0)] {
+        assert_eq!(machine.run([Start { key: Some(&key), ..start }]), ["lab-2"]);
+    }
+}
+
+#[test]
+fn a_node_keeps_its_data_if_it_has_had_a_peer_or_a_key_or_dials_as_before_or_adopts() {
+    let key = key("1");
+    let keyed = |start| Start { key: Some(&key), ..start };
+    for (before, has_peer, after) in [
+        (on(1), true, dialling(1, 2)),
+        (keyed(on(0)), false, keyed(dialling(0, 7))),
+        (dialling(0, 7), false, dialling(1, 7)),
+        (Start { lan: true, ..on(0) }, false, Start { lan: true, ..on(1) }),
+        (on(0), false, Start { adopts: true, ..keyed(dialling(0, 7)) }),
+    ] {
+        let machine = Machine::new();
+        machine.write(before, has_peer);
+        assert_eq!(machine.run([after.clone()]), ["lab"], "{after:?}");
+    }
 }
 
 #[test]

@@ -13,6 +13,12 @@ pub(super) fn store_failure(error: &StoreError) -> Error {
             path.display()
         ),
         StoreError::OtherKey { path, has_key: false } => format!("{} {NEEDS_KEY}", path.display()),
+        StoreError::FirstKey { path } => format!(
+            "{} has data from a run without --key, which would reach the network of this key, and could \
+             replace its values. To move the data there, add --adopt-store. To begin without it, choose \
+             {ANOTHER}",
+            path.display()
+        ),
         StoreError::OtherKind { path, found, expected } => match difference(found, expected) {
             Some(difference) => format!("{} {difference}", path.display()),
             None => error.to_string(),
