@@ -7,7 +7,13 @@ use percent_encoding::percent_decode_str;
 
 use crate::reply::Problem;
 
-pub(crate) struct Query(BTreeMap<&'static str, Vec<u8>>);
+pub(crate) struct Query(BTreeMap<&'static str, Parameter>);
+
+struct Parameter {
+    value: Vec<u8>,
+    /// Whether it is only a name, without `=`.
+    is_bare: bool,
+}
 
 impl Query {
     /// Rejects parameters that are not `known`: a misspelled `expire` must not store a value for ever.
@@ -20,11 +26,8 @@ impl Query {
                 let text = format!("unknown parameter `{name:.64}`: this request has {known}");
                 return Err(Problem::usage(text));
             };
-            // An unset variable of a script must not switch these on.
-            if ["all=", "values=", "verbatim="].contains(&pair) {
-                return Err(no_switch(name));
-            }
-            if values.insert(*name, decode(&value.replace('+', " "))?).is_some() {
+            let value = decode(&value.replace('+', " "))?;
+            if values.insert(*name, Parameter { value, is_bare: !pair.contains('=') }).is_some() {
                 return Err(Problem::usage(format!("the parameter `{name}` is given twice")));
             }
         }
@@ -32,7 +35,7 @@ impl Query {
     }
 
     pub(crate) fn bytes(&self, name: &str) -> Option<&[u8]> {
-        self.0.get(name).map(Vec::as_slice)
+        self.0.get(name).map(|parameter| &parameter.value[..])
     }
 
     pub(crate) fn text(&self, name: &str) -> Result<Option<&str>, Problem> {
@@ -49,12 +52,14 @@ impl Query {
         value.map_err(|reason| Problem::usage(format!("{name}: {reason}")))
     }
 
-    /// A parameter without a value is on.
+    /// A name alone is on. An empty value is refused, because an unset variable of a script looks like that.
     pub(crate) fn switch(&self, name: &str) -> Result<bool, Problem> {
-        match self.bytes(name) {
-            None | Some(b"false") => Ok(false),
-            Some(b"" | b"true") => Ok(true),
-            Some(_) => Err(no_switch(name)),
+        let Some(parameter) = self.0.get(name) else { return Ok(false) };
+        match &parameter.value[..] {
+            b"false" => Ok(false),
+            b"true" => Ok(true),
+            _ if parameter.is_bare => Ok(true),
+            _ => Err(Problem::usage(format!("the parameter `{name}` is true or false"))),
         }
     }
 }
@@ -79,10 +84,6 @@ pub(crate) fn missing(name: &str) -> Problem {
     Problem::usage(format!("the parameter `{name}` is missing"))
 }
 
-fn no_switch(name: &str) -> Problem {
-    Problem::usage(format!("the parameter `{name}` is true or false"))
-}
-
 /// Decodes percent escapes. A stray `%` is an error, because the client has not encoded its text.
 fn decode(text: &str) -> Result<Vec<u8>, Problem> {
     let is_escape = |rest: &str| {
@@ -94,4 +95,18 @@ fn decode(text: &str) -> Result<Vec<u8>, Problem> {
         ));
     }
     Ok(percent_decode_str(text).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_switch_is_a_name_alone_or_true_or_false_and_never_empty() {
+        let switch =
+            |uri| Query::parse(&Uri::from_static(uri), &["force"]).ok()?.switch("force").ok();
+        assert_eq!(["/?force", "/?force=true"].map(switch), [Some(true); 2]);
+        assert_eq!(["/", "/?force=false"].map(switch), [Some(false); 2]);
+        assert_eq!(["/?force=", "/?force=+", "/?force=0"].map(switch), [None; 3]);
+    }
 }

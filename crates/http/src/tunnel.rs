@@ -208,7 +208,8 @@ fn authorize(caller: &Caller, command: &str) -> Result<(), &'static str> {
 const ONLY_AS_CALL: &str =
     "by URL, this command works only as a call: begin the connection with `hello`";
 
-const NO_BACKUP: &str = "this token is marked no-backup: use another one, or `rs2p export`";
+const NO_BACKUP: &str = "a backup contains the node's secret identity, so it needs a token with the mark \
+                         `backup` in the node's token file. `rs2p export` works with any token";
 
 /// How long calls have to send their last lines when the node has stopped.
 const LAST_LINES: Duration = Duration::from_millis(50);

@@ -266,6 +266,9 @@ fn exports_imports_and_backups_pass_through_the_client() {
     let export = run(&mut by_url(&from, "export")).1;
     assert!(feed(&mut by_url(&to, "import -"), export).status.success());
     assert!(from.ask("items") == to.ask("items"));
+    assert_fails(&mut by_url(&from, "backup -"), 2, "the mark `backup`");
+    fs::write(token_file(&from), format!("{TOKEN} backup\n")).unwrap();
+    until("the new token", || run(&mut by_url(&from, "len")).0 == Some(0));
     fs::write(from.directory().join("piped"), run(&mut by_url(&from, "backup -")).1).unwrap();
     assert_eq!(run(&mut by_url(&from, "backup named")).0, Some(0));
     for file in ["piped", "named"] {
@@ -302,16 +305,16 @@ fn tokens_follow_their_file_and_a_read_only_one_changes_nothing() {
 }
 
 #[test]
-fn a_token_that_is_marked_no_backup_writes_and_gets_no_copy_of_the_store() {
+fn a_token_without_the_mark_backup_writes_and_gets_no_copy_of_the_store() {
     let (mut node, directory) = (Node::start_sync(&HTTP), TempDir::new().unwrap());
     let full = Http::of(&node);
     let writer = full.clone().with_token(TOKEN);
-    fs::write(token_file(&node), format!("{}\n{TOKEN}\n{TOKEN} no-backup\n", full.token)).unwrap();
+    fs::write(token_file(&node), format!("{} backup\n{TOKEN}\n", full.token)).unwrap();
     until("the new token", || writer.put("/v1/kv/a", "1").status == 200);
     let command = |line| at(&directory, url(&node), line);
     assert!(command("set a 2").output().unwrap().status.success());
     for line in ["backup -", "backup copy"] {
-        assert_fails(&mut command(line), 2, "no-backup");
+        assert_fails(&mut command(line), 2, "the mark `backup`");
     }
     assert!(!directory.path().join("copy").exists());
     assert!(

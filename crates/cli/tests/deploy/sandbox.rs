@@ -70,7 +70,7 @@ pub(crate) fn create_secrets(directory: &Path) -> String {
     let page = read("docs/operations/service.md").replace("\\\n", "");
     let openssl = page.lines().find(|line| line.starts_with("openssl req ")).unwrap();
     run(Command::new("sh").args(["-ec", openssl]).current_dir(directory));
-    fs::read_to_string(directory.join("http.token")).unwrap().replace(" no-backup\n", "")
+    fs::read_to_string(directory.join("http.token")).unwrap().trim_end().to_owned()
 }
 
 pub(crate) fn words(line: &str) -> Vec<String> {

@@ -74,7 +74,7 @@ impl List {
         let problem = problem.map(|problem| {
             format!(
                 "{problem}: a token is one line of {SHORTEST} to {LONGEST} visible ASCII characters, \
-                 such as the output of `openssl rand -hex 32`, which ` read-only` or ` no-backup` may \
+                 such as the output of `openssl rand -hex 32`, which ` read-only` or ` backup` may \
                  follow"
             )
         });
@@ -86,8 +86,10 @@ impl Entry {
     fn parse(text: &str, line: usize) -> Option<Self> {
         let (secret, access) = match text.rsplit_once([' ', '\t']) {
             Some((secret, "read-only")) => (secret.trim_end(), Access::Read),
+            Some((secret, "backup")) => (secret.trim_end(), Access::Backup),
+            // It changes nothing, but users have it in their files.
             Some((secret, "no-backup")) => (secret.trim_end(), Access::Write),
-            _ => (text, Access::Backup),
+            _ => (text, Access::Write),
         };
         let is_valid = (SHORTEST..=LONGEST).contains(&secret.len())
             && secret.bytes().all(|it| it.is_ascii_graphic());
@@ -127,6 +129,19 @@ mod tests {
             &format!("#{}", super::super::generate().unwrap()),
         ] {
             assert_eq!(count(comment), 0, "{comment}");
+        }
+    }
+
+    #[test]
+    fn only_the_mark_backup_permits_backups() {
+        for (mark, access) in [
+            ("", Access::Write),
+            (" no-backup", Access::Write),
+            (" read-only", Access::Read),
+            (" \tbackup", Access::Backup),
+        ] {
+            let entry = Entry::parse(&format!("a-token-that-ends-in-backup{mark}"), 1).unwrap();
+            assert_eq!((&*entry.secret, entry.access), ("a-token-that-ends-in-backup", access));
         }
     }
 

@@ -22,7 +22,7 @@ use rs2p_host::config::options;
 use crate::args::{self, Cli};
 use crate::client::argument;
 
-/// Parses the command line. `environment` looks up a variable; an empty one counts as not set.
+/// Parses the command line. `environment` looks up a variable; an empty one counts as not set, unless it is a switch.
 ///
 /// # Errors
 /// The command line, a variable or the configuration file is wrong, or the user asks for help:
@@ -108,6 +108,9 @@ impl Setting {
     ) -> Result<Self, Error> {
         let id = arg.get_id().clone();
         let flag = arg.get_long().unwrap_or_default();
+        if values.is_empty() && arg.get_default_values() == ["false"] {
+            return Err(wrong(format!("{origin}: `{id}` is true or false, and not an empty list")));
+        }
         let words = values.iter().map(|value| {
             let mut word = OsString::from(format!("--{flag}="));
             word.push(value);
@@ -160,7 +163,17 @@ fn variables(
     let mut settings = Vec::new();
     for arg in declared.get_arguments() {
         let Some(name) = arg.get_env() else { continue };
-        let Some(value) = environment(name).filter(|value| !value.is_empty()) else { continue };
+        let Some(value) = environment(name) else { continue };
+        let origin = format!("environment variable {}", name.display());
+        if value.is_empty() {
+            // The unset variable of a script must not turn off a switch such as RS2P_MEMORY.
+            if matches!(arg.get_action(), ArgAction::SetTrue) {
+                return Err(wrong(format!(
+                    "{origin} is empty: set it to true or false, or unset it"
+                )));
+            }
+            continue;
+        }
         let values = match (arg.get_value_delimiter(), value.to_str()) {
             (Some(delimiter), Some(list)) => {
                 let items = list.split(delimiter).map(str::trim).filter(|item| !item.is_empty());
@@ -168,7 +181,6 @@ fn variables(
             }
             _ => vec![value],
         };
-        let origin = format!("environment variable {}", name.display());
         settings.push(Setting::new(plain, arg, values, (Source::Variable, origin))?);
     }
     Ok(settings)

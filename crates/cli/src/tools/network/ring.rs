@@ -86,7 +86,7 @@ fn fill(folder: &Path, hosts: &[String]) -> Result<String, Error> {
     KeyPaths::in_ring(folder)?.keep_one_copy()?;
 
     let mut files = Files::new(folder);
-    let writer = format!("{} no-backup\n", crate::http::new_token()?);
+    let writer = format!("{}\n", crate::http::new_token()?);
     let reader = format!("{} read-only\n", crate::http::new_token()?);
     let authority = Authority::generate().map_err(Error::failed)?;
     for (file, text) in [
