@@ -218,11 +218,7 @@ impl Client {
         key: &[u8],
         change: Option<Change>,
     ) -> Result<RequestId, WriteError> {
-        let key = checked(cx, key)?;
-        // Only the operations on locks may give their keys a value.
-        if key.starts_with(LOCK_PREFIX) && change.as_ref().is_some_and(Change::may_leave_value) {
-            return Err(Refusal::Invalid.into());
-        }
+        let key = writable(cx, key, change.as_ref().is_some_and(Change::may_leave_value))?;
         let (kind, op) = match change {
             Some(change) => (Kind::Write(key.clone()), write(key.clone(), change)),
             None => (Kind::Pop(key.clone()), get(key.clone())),
@@ -548,6 +544,15 @@ fn signed(op: &Op) -> Option<(Bytes, Option<RawValue>)> {
         _ => return None,
     };
     Signed::is_key(key).then(|| (key.clone(), written.cloned()))
+}
+
+/// The key of a write, if a user may make it. Only the operations on locks may give their keys a value.
+pub(crate) fn writable(cx: &Cx<'_>, key: &[u8], leaves_value: bool) -> Result<Bytes, WriteError> {
+    let key = checked(cx, key)?;
+    if key.starts_with(LOCK_PREFIX) && leaves_value {
+        return Err(Refusal::Invalid.into());
+    }
+    Ok(key)
 }
 
 fn checked(cx: &Cx<'_>, key: &[u8]) -> Result<Bytes, KeyTooLong> {

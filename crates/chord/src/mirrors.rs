@@ -37,7 +37,7 @@ use crate::context::{Cx, Timer};
 use crate::replica::{Notice, REPLICA, Replica};
 use crate::ring::Peers;
 use crate::route::{Answer, Calls, Completed, Op};
-use crate::space::{Range, Signed, Slot, lock_key};
+use crate::space::{Range, Signed, Slot, Table, lock_key};
 use crate::storage::MIRRORS;
 
 #[derive(Debug, Default)]
@@ -318,6 +318,11 @@ impl Mirrors {
     fn vacate(&mut self, cx: &mut Cx<'_>, range: Range) {
         let losses = Loss::of(cx, range);
         self.on_message(cx, LossMessage::Vacated { losses });
+    }
+
+    /// The records that the ring stores for a key.
+    pub(crate) fn records_of(&self, cx: &Cx<'_>, key: &[u8]) -> usize {
+        if self.mode(cx).has_mirrors(key) { Table::ALL.len() } else { 1 }
     }
 
     fn mode(&self, cx: &Cx<'_>) -> Mode {

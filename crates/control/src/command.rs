@@ -13,6 +13,7 @@ use crate::key::parse_key;
 use crate::names::{ALL, DROP_EXPIRY, FORCE, INCR};
 use crate::operation::{FileOperation, KadOperation, MeshOperation, Operation, RingOperation};
 use crate::parameter::EXPIRY;
+use crate::replies::Growth;
 use crate::values::{Lease, amount, expiry, lock_wait, time_to_live};
 use crate::words;
 
@@ -56,6 +57,8 @@ pub enum Command {
     Lock(Key, LockStep),
     Export(Option<Key>, Flags),
     Import(Vec<Record>, Flags),
+    /// With what the earlier records of the import add.
+    CheckImport(Vec<Record>, Flags, Growth),
     Help(Option<String>),
     Health,
     Members,
@@ -193,11 +196,15 @@ impl Command {
 
     pub fn parse_import(given: Arguments<'_>) -> Result<Self, Error> {
         let (flags, lines) = split_flags(given.words);
-        let record = |line| match Line::parse(line).map_err(Error::usage)? {
-            Line::Record(record) => Ok(record),
-            _ => Err(Error::usage("this line is not a record")),
+        Ok(Self::Import(parse_records(&lines)?, flags))
+    }
+
+    pub fn parse_import_check(given: Arguments<'_>) -> Result<Self, Error> {
+        let (Ok(keys), Ok(bytes)) = (given.word(0).parse(), given.word(1).parse()) else {
+            return Err(Error::usage("KEYS and BYTES are the numbers of the last reply, or 0"));
         };
-        Ok(Self::Import(lines.into_iter().map(record).collect::<Result<_, _>>()?, flags))
+        let (flags, lines) = split_flags(given.rest(2));
+        Ok(Self::CheckImport(parse_records(&lines)?, flags, Growth { keys, bytes }))
     }
 
     /// An unset variable of a script must not delete everything, so that needs `all`.
@@ -337,6 +344,14 @@ fn pairs(words: &[String]) -> Result<Vec<(Key, Value)>, Error> {
 }
 
 /// The flags among some words, and the other words.
+fn parse_records(lines: &[&str]) -> Result<Vec<Record>, Error> {
+    let record = |line: &&str| match Line::parse(line).map_err(Error::usage)? {
+        Line::Record(record) => Ok(record),
+        _ => Err(Error::usage("this line is not a record")),
+    };
+    lines.iter().map(record).collect()
+}
+
 fn split_flags(words: &[String]) -> (Flags, Vec<&str>) {
     let (flags, rest): (Vec<_>, _) =
         words.iter().map(String::as_str).partition(|word| [FORCE, DROP_EXPIRY].contains(word));

@@ -42,6 +42,23 @@ pub struct ImportCounts {
     pub expired: u64,
 }
 
+/// Of `import_check`: what the records so far would add.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Growth {
+    /// In a ring, each mirror of a key counts.
+    pub keys: usize,
+    /// Negative if they replace larger values.
+    pub bytes: isize,
+}
+
+/// Of `import_check`, when it fails.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct RefusedRecord {
+    pub index: Option<usize>,
+}
+
 /// Of `hold`.
 #[derive(Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

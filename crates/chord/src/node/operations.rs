@@ -8,7 +8,7 @@ use rs2p_wire::{RawValue, Value};
 
 use super::chord::Chord;
 use super::creation::Creates;
-use crate::client::Taking;
+use crate::client::{Taking, writable};
 use crate::context::Cx;
 use crate::error::{NotReachable, ReadError, Refusal, WriteError};
 use crate::options::{When, WriteOptions};
@@ -151,6 +151,26 @@ impl Chord {
         };
         self.write(cx, key.as_ref(), |cx| {
             Ok(Change::SetExpiring { value: encode(cx, value)?, millis, is_relative })
+        })
+    }
+
+    /// Checks the arguments of [`set_with`](Self::set_with), and writes nothing. Returns the records that the key
+    /// takes with its mirrors, and the bytes of key and value.
+    #[doc(hidden)]
+    pub fn check_set(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: &[u8],
+        value: &Value,
+        options: WriteOptions,
+    ) -> Result<(usize, usize), WriteError> {
+        expiry(key, options)?;
+        self.enter(cx, |node, cx| {
+            let (key, value) = (writable(cx, key, true)?, encode(cx, value)?);
+            if !Signed::permits(&key, Some(&value)) {
+                return Err(Refusal::Invalid.into());
+            }
+            Ok((node.mirrors.records_of(cx, &key), key.len() + value.len()))
         })
     }
 

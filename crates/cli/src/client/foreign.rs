@@ -36,8 +36,6 @@ pub(super) struct Summary {
     pub(super) flags: u64,
     /// Records that were left out for their lease.
     pub(super) leased: u64,
-    /// The bytes of the largest value, and its line.
-    pub(super) largest: (usize, String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -211,14 +209,10 @@ impl Converter<'_> {
         self.records += 1;
         self.summary.flags += u64::from(pair.flags.is_some_and(Number::is_set));
         let bytes = value.unwrap_or_default();
-        let size = bytes.len();
         let value = String::from_utf8(bytes).map_or_else(|it| it.into_bytes().into(), Into::into);
         let line = Line::Record(Record { key: key.into(), value, expiry: None }).to_text();
         writeln!(self.out, "{line}")
             .map_err(|it| format!("cannot write a temporary file: {it}"))?;
-        if size > self.summary.largest.0 {
-            self.summary.largest = (size, line);
-        }
         Ok(())
     }
 }

@@ -1,26 +1,32 @@
 //! `rs2p import`: the records of a file, into a running node.
+//!
+//! It reads the records twice. The first pass writes nothing, and fails if the second could not be complete.
 
+mod input;
+
+use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{self, Read, Seek as _};
+use std::hash::{BuildHasher as _, RandomState};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use rs2p_chord::Coverage;
 use rs2p_control::connection::Connection;
-use rs2p_control::error::Error;
+use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::export::Line;
 use rs2p_control::key;
-use rs2p_control::names::{DROP_EXPIRY, FORCE, IMPORT_LINES};
+use rs2p_control::names::{DROP_EXPIRY, FORCE, IMPORT_CHECK, IMPORT_LINES};
 use rs2p_control::output::{Output, printable};
-use rs2p_control::replies::ImportCounts;
+use rs2p_control::replies::{Growth, ImportCounts, RefusedRecord};
 use rs2p_host::config::secret::Secret;
 use rs2p_host::node::render::{count_of_keys, remark};
 use serde::Serialize;
-use tokio::sync::mpsc;
 
+use self::input::{Input, Reader};
 use super::ask::report;
-use super::batches::{Batch, Batches};
+use super::batches::Batch;
 use super::foreign;
-use super::progress::{Meter, meter};
+use super::progress::meter;
 use super::stores::{self, Backups};
 use super::target::Target;
 use crate::term::stdout::warn;
@@ -28,7 +34,8 @@ use crate::term::stdout::warn;
 // No doc comment: clap would show it as the description of the command.
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub(crate) struct Options {
-    /// Override the leases of other nodes, also before this node has reached them
+    /// Write even if the import cannot be complete, and override the leases of other nodes, also before
+    /// this node has reached them
     #[arg(long)]
     force: bool,
     /// Store values permanently that would expire
@@ -51,18 +58,14 @@ pub(super) async fn run(target: &Target, paths: &[PathBuf], options: Options) ->
     };
     let counts = ImportCounts::default();
     let mut import = Import { node, options, counts, records: 0, converted: None, backups: None };
-    let result = async {
-        let (input, size) = import.open(paths, !target.quiet)?;
-        import.all(input, size, &meter(!target.quiet, "importing", "bytes")).await
-    };
-    let result = result.await;
+    let result = import.run(paths, !target.quiet).await;
     let mut text = summary(import.counts);
     let announced = result
         .map_err(|failure| failure.map_text(|why| printable(&format!("{name}: {why} ({text})"))))?;
     let mut output = Output::reply("import").with(import.counts);
     // An export of rs2p states that it is empty.
     let is_suspect = import.converted.is_some() || announced.is_none();
-    let foreign::Summary { flags, leased, .. } = import.converted.unwrap_or_default();
+    let foreign::Summary { flags, leased } = import.converted.unwrap_or_default();
     if let Some(backups) = &import.backups {
         output = warn_of_gaps(output, backups, import.records);
     } else if import.records == 0 && leased == 0 && is_suspect {
@@ -85,36 +88,47 @@ pub(super) async fn run(target: &Target, paths: &[PathBuf], options: Options) ->
     report(target, &output.line([remark(text)]), is_notable)
 }
 
-/// Says what backups may lack. The keys that they have are imported all the same.
+/// Reports what backups lack, of which `--force` has imported the rest.
 fn warn_of_gaps(output: Output, backups: &stores::Summary, records: u64) -> Output {
     if records == 0 {
         warn("the backup has no keys");
     }
-    if backups.withheld > 0 {
-        let count = backups.withheld;
-        warn(&format!(
-            "withheld records left out because the network may have deleted them: {count}"
-        ));
-    }
-    let remedy = "name the backups of all members in one command, or import an export";
+    gaps(backups).iter().for_each(|gap| warn(gap));
     let coverage = match backups.coverage {
         None => return output,
         Some(Coverage::Majority) => "majority",
-        Some(Coverage::Minority) => {
-            warn(&format!(
-                "writes and deletions can be missing, because this is a minority of the ring's \
-                 replicas: {remedy}"
-            ));
-            "minority"
-        }
-        Some(_) => {
-            warn(&format!(
-                "keys can be missing, because a member has only its share of a ring: {remedy}"
-            ));
-            "partial"
-        }
+        Some(Coverage::Minority) => "minority",
+        Some(_) => "partial",
     };
     output.with(Covered { coverage })
+}
+
+/// Why backups do not have all data of their network.
+fn gaps(backups: &stores::Summary) -> Vec<String> {
+    let remedy = "name the backups of all members in one command, or import an export";
+    let mut gaps = Vec::new();
+    match backups.coverage {
+        None | Some(Coverage::Majority) => {}
+        Some(Coverage::Minority) => gaps.push(format!(
+            "writes and deletions can be missing, because this is a minority of the ring's \
+             replicas: {remedy}"
+        )),
+        Some(_) => gaps.push(format!(
+            "keys can be missing, because a member has only its share of a ring: {remedy}"
+        )),
+    }
+    if backups.withheld > 0 {
+        gaps.push(format!(
+            "withheld records are left out, because the network may have deleted them: {}",
+            backups.withheld
+        ));
+    }
+    gaps
+}
+
+/// The error of an import that only `--force` permits.
+fn incomplete(why: &str) -> Error {
+    Error::new(ErrorKind::Incomplete, format!("{why}. To import what is there, add {FORCE}"))
 }
 
 struct Import {
@@ -128,14 +142,27 @@ struct Import {
 }
 
 impl Import {
-    /// Opens the input. If it can be read twice, all lines are checked first, and its size is known.
-    fn open(&mut self, paths: &[PathBuf], shows_progress: bool) -> Result<Input, Error> {
+    /// Returns how many records the file announces, if it is an export.
+    async fn run(&mut self, paths: &[PathBuf], shows_progress: bool) -> Result<Option<u64>, Error> {
+        let input = match self.open(paths)? {
+            Opened::Pipe(pipe) if self.options.force => {
+                return self.write(Reader::new(pipe, None), shows_progress).await;
+            }
+            Opened::Pipe(pipe) => Input::spool(pipe)?,
+            Opened::File(file) => Input::File(file),
+        };
+        self.check(input.read()?, shows_progress).await?;
+        self.write(input.read()?, shows_progress).await
+    }
+
+    /// Opens the input, and converts it to the lines of an export.
+    fn open(&mut self, paths: &[PathBuf]) -> Result<Opened, Error> {
         let mut backups = Backups::default();
         if let [path] = paths {
             let source = Source::open(path)?;
             if !source.is_store {
                 let regular = source.file.is_some().then_some(path.as_path());
-                let opened = self.open_text(source, shows_progress);
+                let opened = self.open_text(source);
                 return opened
                     .map_err(|failure| regular.and_then(stores::without_label).unwrap_or(failure));
             }
@@ -147,15 +174,16 @@ impl Import {
                 added.map_err(|failure| failure.map_text(|why| format!("{name}: {why}")))?;
             }
         }
-        let (file, mut summary) = backups.convert()?;
-        let line = std::mem::take(&mut summary.longest);
-        self.converted =
-            Some(foreign::Summary { largest: (line.len(), line), ..Default::default() });
+        let (file, summary) = backups.convert()?;
+        if let Some(gap) = gaps(&summary).first().filter(|_| !self.options.force) {
+            return Err(incomplete(gap));
+        }
+        self.converted = Some(foreign::Summary::default());
         self.backups = Some(summary);
-        checked(file, shows_progress)
+        Ok(Opened::File(file))
     }
 
-    fn open_text(&mut self, source: Source<'_>, shows_progress: bool) -> Result<Input, Error> {
+    fn open_text(&mut self, source: Source<'_>) -> Result<Opened, Error> {
         let Source { content: mut input, file, .. } = source;
         let (format, beginning) = foreign::detect(&mut input)?;
         let input = io::Cursor::new(beginning).chain(input);
@@ -171,47 +199,82 @@ impl Import {
                 file
             }
             (None, Some(file)) => file,
-            (None, None) => return Ok((Box::new(input), None)),
+            (None, None) => return Ok(Opened::Pipe(Box::new(input))),
         };
-        checked(file, shows_progress)
+        Ok(Opened::File(file))
     }
 
-    /// Sends all records. Returns how many the file announces, if it is an export.
-    async fn all(
-        &mut self,
-        input: Box<dyn Read + Send>,
-        size: Option<u64>,
-        bar: &Meter,
-    ) -> Result<Option<u64>, Error> {
-        let repeated = self.send_largest().await?;
-        // The next batch is read while the node writes this one.
-        let (queue, mut batches) = mpsc::channel(1);
-        std::thread::spawn(move || {
-            Batches::new(input).try_for_each(|it| queue.blocking_send(it).ok())
-        });
+    /// Checks all lines. Without `--force`, none may be missing, and the node has to accept them all.
+    async fn check(&mut self, mut reader: Reader, shows_progress: bool) -> Result<(), Error> {
+        let bar = meter(shows_progress, "checking", "bytes");
+        let (mut records, mut growth) = (0, Growth::default());
+        let (hasher, mut keys) = (RandomState::new(), BTreeSet::new());
         loop {
-            let batch = batches.recv().await.ok_or_else(|| Error::failed("reading has failed"))?;
-            let batch = batch.map_err(Error::failed)?;
-            self.send(&batch).await?;
-            self.records += batch.records.len() as u64;
-            bar.show(batch.position, size);
-            if batch.is_last {
-                // The repetition is a write, too, if the file has another value for that key.
-                let unchanged = repeated.min(self.counts.unchanged);
-                self.counts.unchanged -= unchanged;
-                self.counts.written = self.counts.written.saturating_sub(repeated - unchanged);
-                return Ok(batch.announced);
+            let batch = reader.next().await?;
+            records += batch.records.len() as u64;
+            if !self.options.force {
+                // A key that occurs again needs no further room.
+                let is_new = |(_, line): &(u64, String)| match Line::parse(line) {
+                    Ok(Line::Record(record)) => keys.insert(hasher.hash_one(&record.key)),
+                    _ => true,
+                };
+                let (new, repeated): (Vec<_>, Vec<_>) = batch.records.into_iter().partition(is_new);
+                growth = self.ask_check(&new, growth).await?;
+                self.ask_check(&repeated, Growth::default()).await?;
             }
+            bar.show(batch.position, reader.size);
+            if !batch.is_last {
+                continue;
+            }
+            return match batch.announced {
+                Some(announced) if records < announced && !self.options.force => Err(incomplete(
+                    &format!("it has {records} records, but its export had {announced}"),
+                )),
+                _ => Ok(()),
+            };
         }
     }
 
-    /// The source can allow larger values than a node does, and only the node knows its limit. If it refuses this
-    /// record, nothing has been written. Returns the number of records that will be sent again.
-    async fn send_largest(&mut self) -> Result<u64, Error> {
-        let largest = self.converted.as_mut().map(|it| std::mem::take(&mut it.largest));
-        let Some((LARGE.., line)) = largest else { return Ok(0) };
-        self.send(&Batch { records: vec![(0, line)], ..Batch::default() }).await?;
-        Ok(1)
+    /// Asks the node whether it would accept records. Returns what they add together with the `earlier` ones.
+    async fn ask_check(
+        &mut self,
+        records: &[(u64, String)],
+        earlier: Growth,
+    ) -> Result<Growth, Error> {
+        if records.is_empty() {
+            return Ok(earlier);
+        }
+        let [keys, bytes] = [earlier.keys.to_string(), earlier.bytes.to_string()];
+        let mut words = vec![IMPORT_CHECK, &keys, &bytes];
+        words.extend(self.options.drop_expiry.then_some(DROP_EXPIRY));
+        words.extend(records.iter().map(|(_, line)| line.as_str()));
+        let answer = self.node.ask_again(&words).await?;
+        let Err(failure) = answer.check() else { return answer.read() };
+        let RefusedRecord { index } = answer.read()?;
+        match index.and_then(|index| records.get(index)) {
+            Some(record) => Err(failure.map_text(|text| format!("{}: {text}", self.place(record)))),
+            // A node of 0.1.4 lacks the command, and checks each record when it writes it.
+            None if answer.kind() == Some(ErrorKind::Usage) => Ok(earlier),
+            None => Err(failure),
+        }
+    }
+
+    /// Sends all records. Returns how many the file announces, if it is an export.
+    async fn write(
+        &mut self,
+        mut reader: Reader,
+        shows_progress: bool,
+    ) -> Result<Option<u64>, Error> {
+        let bar = meter(shows_progress, "importing", "bytes");
+        loop {
+            let batch = reader.next().await?;
+            self.send(&batch).await?;
+            self.records += batch.records.len() as u64;
+            bar.show(batch.position, reader.size);
+            if batch.is_last {
+                return Ok(batch.announced);
+            }
+        }
     }
 
     /// Where the user finds a record.
@@ -247,8 +310,12 @@ impl Import {
     }
 }
 
-/// The lines to import, and their size if it is known.
-type Input = (Box<dyn Read + Send>, Option<u64>);
+/// The lines to import.
+enum Opened {
+    File(File),
+    /// It can be read only once.
+    Pipe(Box<dyn Read + Send>),
+}
 
 /// A file or standard input, of which the first bytes are known.
 struct Source<'a> {
@@ -282,18 +349,6 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Checks all lines of a file.
-fn checked(mut file: File, shows_progress: bool) -> Result<Input, Error> {
-    file.rewind()?;
-    let size = file.metadata()?.len();
-    let bar = meter(shows_progress, "checking", "bytes");
-    for batch in Batches::new(&file) {
-        bar.show(batch.map_err(Error::failed)?.position, Some(size));
-    }
-    file.rewind()?;
-    Ok((Box::new(file), Some(size)))
-}
-
 fn name_of(path: &Path) -> String {
     if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() }
 }
@@ -307,9 +362,6 @@ fn summary(counts: ImportCounts) -> String {
     }
     text
 }
-
-/// Bytes from which a value may be over the limit of a node.
-const LARGE: usize = 1_000;
 
 /// Enough to recognise a store. Each record is longer, so a stream of records is not held up.
 const LABEL_BYTES: u64 = 16;

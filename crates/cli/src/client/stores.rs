@@ -76,8 +76,6 @@ pub(super) struct Summary {
     /// `None` for a dictionary.
     pub(super) coverage: Option<Coverage>,
     pub(super) withheld: u64,
-    /// The longest line of a record that does not expire.
-    pub(super) longest: String,
 }
 
 impl Backups {
@@ -137,13 +135,7 @@ impl Backups {
         let mut out = BufWriter::new(tempfile::tempfile().map_err(no_room)?);
         // The node decides what has expired, by the time of its network.
         let omitted = layer.read(&self.stores, Time::default(), |record, _| {
-            let is_permanent = record.expiry.is_none();
-            let line = Line::Record(record).to_text();
-            writeln!(out, "{line}").map_err(no_room)?;
-            if is_permanent && line.len() > summary.longest.len() {
-                summary.longest = line;
-            }
-            Ok(())
+            writeln!(out, "{}", Line::Record(record).to_text()).map_err(no_room)
         })?;
         if omitted.unreadable > 0 {
             return Err(damaged("some records are corrupt, or from a later version of rs2p"));
@@ -218,7 +210,7 @@ fn damaged(why: &str) -> Error {
     ))
 }
 
-fn no_room(error: io::Error) -> Error {
+pub(super) fn no_room(error: io::Error) -> Error {
     let directory = std::env::temp_dir();
     Error::failed(format!(
         "cannot copy the records to {} ({error}): set TMPDIR to a directory with room for them",

@@ -40,8 +40,11 @@ Exit status: 0 complete, 1 incomplete, 3 no node runs, or it ended.")]
     /// Set the keys of a file that `rs2p export` or `rs2p backup` wrote (`rs2p sync`, `rs2p chord`).
     #[command(after_help = "\
 Each line is a record such as {\"key\":\"colour\",\"value\":\"green\"}. Other keys stay as they are. The
-import stops at the first error, and can be repeated. The output of `etcdctl get --prefix -w json` and
-of `consul kv export` is read as well, and so are pages of etcd that follow each other.
+output of `etcdctl get --prefix -w json` and of `consul kv export` is read as well, and so are pages of
+etcd that follow each other.
+
+All records are checked first: an import that cannot be complete writes nothing, unless it has --force.
+An import that fails later can be repeated.
 
 The backup of a ring's member has only that member's share. Name the backups of all members in one
 command: the latest record of each key wins.
@@ -51,7 +54,7 @@ Examples:
   rs2p import a.backup b.backup c.backup
   jq -c 'to_entries[]' settings.json | rs2p import -
 
-Exit status: 0 imported, 1 the file is invalid or truncated, or a record was refused, 3 no node
+Exit status: 0 imported, 1 the file is invalid or incomplete, or a record was refused, 3 no node
 runs, or it ended, 7 another node has the lease of a key.")]
     Import {
         /// The file to read, or several backups of one ring; - for standard input

@@ -3,8 +3,8 @@
 use crate::command::{Command, Listing, LockStep, Range};
 use crate::key::parse_key;
 use crate::names::{
-    ALL, EXPIRE, EXPORT_PAGE, FORCE, GET_MANY, IMPORT_LINES, ITEMS_PAGE, LOCK_ACQUIRE, LOCK_HOLDER,
-    LOCK_RELEASE, LOCK_RENEW, LS_PAGE, SET_IF, TTL,
+    ALL, EXPIRE, EXPORT_PAGE, FORCE, GET_MANY, IMPORT_CHECK, IMPORT_LINES, ITEMS_PAGE,
+    LOCK_ACQUIRE, LOCK_HOLDER, LOCK_RELEASE, LOCK_RENEW, LS_PAGE, SET_IF, TTL,
 };
 use crate::operation::{Decision, Operation};
 use crate::parameter::{
@@ -149,6 +149,16 @@ pub(super) const TRANSFER: &[CommandSpec] = &[
     .no_subcommand()
     .parses(Command::parse_export)
     .reads()
+    .needs_network(),
+    CommandSpec::new(
+        IMPORT_CHECK,
+        &[word("KEYS"), word("BYTES"), word("LINE").repeated()],
+        "check records before `rs2p import` writes them, for programs",
+    )
+    .with_arity(2, None)
+    .no_subcommand()
+    .parses(Command::parse_import_check)
+    .writes()
     .needs_network(),
     CommandSpec::new(
         IMPORT_LINES,

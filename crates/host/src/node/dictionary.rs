@@ -12,6 +12,7 @@ use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::export::Record;
 use rs2p_control::names::SET_IF;
 use rs2p_control::output::{Answer, Output};
+use rs2p_control::replies::Growth;
 use rs2p_control::replies::dictionary::Tagged;
 use rs2p_wire::Value;
 use tokio::time::Instant;
@@ -173,6 +174,15 @@ pub trait SharedLocks: Sync {
 pub trait Transfer: Sync {
     /// The records that follow a key, in an order of the layer's choice. With `force`, unknown keys are left out.
     async fn page(&self, after: Option<&[u8]>, force: bool) -> Result<Page, Error>;
+
+    /// Checks without writing that an import could write the records, after earlier ones that add `growth`.
+    /// Adds them to `growth`, up to the first that would be refused. Returns the index of that one, and its error.
+    async fn check_import(
+        &self,
+        records: &[Record],
+        flags: Flags,
+        growth: &mut Growth,
+    ) -> Result<Option<(usize, Error)>, Error>;
 
     /// Writes records up to the first that is refused, and waits until they are stored. Returns the
     /// outcomes in the order of the records; those that were not tried have none.

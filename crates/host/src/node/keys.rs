@@ -163,6 +163,9 @@ async fn apply(
         }
         Command::Export(after, flags) => transfer::export(node, after, flags, cut_off).await?,
         Command::Import(records, flags) => transfer::import(node, &records, flags, cut_off).await?,
+        Command::CheckImport(records, flags, before) => {
+            transfer::check_import(node, &records, flags, before, cut_off).await?
+        }
         command => node.run_own(command, cut_off).await?,
     }))
 }

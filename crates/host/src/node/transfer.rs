@@ -8,9 +8,9 @@ use rs2p_control::command::Flags;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::export::{Line, Record};
 use rs2p_control::key;
-use rs2p_control::names::{EXPORT_PAGE, FORCE, IMPORT_LINES};
+use rs2p_control::names::{EXPORT_PAGE, FORCE, IMPORT_CHECK, IMPORT_LINES};
 use rs2p_control::output::{Answer, Output, printable};
-use rs2p_control::replies::{Backup, ExportPage, ImportCounts};
+use rs2p_control::replies::{Backup, ExportPage, Growth, ImportCounts, RefusedRecord};
 
 use crate::budget::{self, LISTINGS, Share};
 use crate::cost;
@@ -70,19 +70,29 @@ pub(super) async fn export(
     Ok(Output::reply(EXPORT_PAGE).with(page).holding(share).line([remark(text)]))
 }
 
+pub(super) async fn check_import(
+    node: &dyn Dictionary,
+    records: &[Record],
+    flags: Flags,
+    mut growth: Growth,
+    cut_off: Option<&'static str>,
+) -> Answer {
+    require_network(cut_off, flags)?;
+    Ok(match node.check_import(records, flags, &mut growth).await? {
+        Some((index, error)) => {
+            error.to_output(IMPORT_CHECK).with(RefusedRecord { index: Some(index) })
+        }
+        None => Output::reply(IMPORT_CHECK).with(growth).line([remark("checked".to_owned())]),
+    })
+}
+
 pub(super) async fn import(
     node: &dyn Dictionary,
     records: &[Record],
     flags: Flags,
     cut_off: Option<&'static str>,
 ) -> Answer {
-    if let Some(why) = cut_off
-        && !flags.force
-    {
-        return Err(Error::failed(format!(
-            "{why}. Wait, use another node, or import with {FORCE}"
-        )));
-    }
+    require_network(cut_off, flags)?;
     let outcomes = node.import(records, flags).await?;
     let count = |outcome| outcomes.iter().flatten().filter(|it| **it == outcome).count() as u64;
     let [written, unchanged, expired] =
@@ -93,4 +103,13 @@ pub(super) async fn import(
         None => Output::reply(IMPORT_LINES).line([remark("imported".to_owned())]),
     };
     Ok(output.with(ImportCounts { index, written, unchanged, expired }))
+}
+
+fn require_network(cut_off: Option<&str>, flags: Flags) -> Result<(), Error> {
+    match cut_off {
+        Some(why) if !flags.force => {
+            Err(Error::failed(format!("{why}. Wait, use another node, or import with {FORCE}")))
+        }
+        _ => Ok(()),
+    }
 }

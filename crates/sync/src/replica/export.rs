@@ -127,7 +127,44 @@ impl Replica {
         self.writer().write(cx, key, &edit, &options)?;
         Ok(Imported::Written)
     }
+
+    /// Checks that [`import`](Self::import) would accept a record after earlier ones, which add so many keys and
+    /// bytes. Returns these numbers with the record, and writes nothing.
+    #[doc(hidden)]
+    pub fn check_import(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: &[u8],
+        value: &Value,
+        expiry: Option<Time>,
+        force: bool,
+        (keys, bytes): (usize, isize),
+    ) -> Result<(usize, isize), WriteError> {
+        let expiry = expiry.map(Time::as_secs);
+        if expiry.is_some_and(|expiry| expiry <= clock(cx)) {
+            return Ok((keys, bytes));
+        }
+        let edit = edit_to(cx, value)?;
+        let held = self.store.table.get(key).filter(|held| held.live().is_some());
+        if held.as_ref().is_some_and(|it| it.live() == edit.value() && it.expiry() == expiry) {
+            return Ok((keys, bytes));
+        }
+        let options = WriteOptions { lease: None, expiry: expiry.map(Expiry::At), force };
+        let size = self.writer().prepare(cx, key, &edit, &options)?.size(key);
+        let (keys, replaced) = match held {
+            Some(held) => (keys, held.size(key)),
+            None => (keys.saturating_add(1), 0),
+        };
+        let bytes = bytes.saturating_add_unsigned(size).saturating_sub_unsigned(replaced);
+        if size > replaced {
+            // The caller's numbers must not overflow the sums.
+            self.store.check_own_room(keys.min(MAX_CHECKED_KEYS), bytes.try_into().unwrap_or(0))?;
+        }
+        Ok((keys, bytes))
+    }
 }
 
+/// More keys than fit into memory.
+const MAX_CHECKED_KEYS: usize = usize::MAX >> 10;
 const PAGE_RECORDS: usize = 1_024;
 const PAGE_BYTES: usize = 256 << 10;

@@ -172,9 +172,9 @@ fn an_import_respects_leases_and_limits_and_takes_no_long_leases() {
     let mut owner = network.start("sync", &[]);
     owner.ask("update key/0 x key/2 mine");
     let mut node = network.start("sync", &["--connect", &owner.address, "--max-value", "1K"]);
-    let causes = ["line 3", "leased", "imported 1 key", "1 as up to date"];
+    let causes = ["line 3", "leased", "imported 0 keys"];
     fails(&node, &["import", "-"], &numbered(4, "x"), 7, &causes);
-    assert_eq!(import(&node, &["--force"], &numbered(4, "x")), [2, 2, 0]);
+    assert_eq!(import(&node, &["--force"], &numbered(4, "x")), [3, 1, 0]);
     let mut lease = |key: &str| {
         node.ask("set own 1 10m");
         import(&node, &[], r#"{"key":"own","value":2}"#);
@@ -197,7 +197,8 @@ fn import_reads_saved_files_and_names_the_line_of_an_error() {
     fs::write(&file, numbered(2, "é") + "\n{\"key\":\"a\",}\n").unwrap();
     fails(&node, &["import", "data.jsonl"], "", 1, &["line 4", "column 12", "imported 0 keys"]);
     assert_eq!(node.ask("len")["len"], 0, "a file is checked before anything is written");
-    fails(&node, &["import", "-"], &text, 1, &["truncated", "imported 2 keys"]);
+    fails(&node, &["import", "-"], &text, 1, &["truncated", "imported 0 keys"]);
+    fails(&node, &["import", "-", "--force"], &text, 1, &["truncated", "imported 2 keys"]);
     fails(&node, &["import", "-"], "", 1, &["empty"]);
     fails(&node, &["import", "absent"], "", 1, &["absent"]);
 
@@ -206,7 +207,14 @@ fn import_reads_saved_files_and_names_the_line_of_an_error() {
     let utf16 =
         text.replace('\n', "\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
     fs::write(&file, utf16).unwrap();
-    fails(&node, &["import", "data.jsonl"], "", 0, &["imported 2 keys", "its export had 3"]);
+    fails(&node, &["import", "data.jsonl"], "", 1, &["imported 0 keys", "its export had 3"]);
+    fails(
+        &node,
+        &["import", "data.jsonl", "--force"],
+        "",
+        0,
+        &["imported 2 keys", "its export had 3"],
+    );
     assert_eq!(node.ask("copy")["copy"], json!({ "key/0": "ü", "key/1": "ü" }));
 }
 
@@ -335,7 +343,7 @@ fn a_script_ends_with_the_status_of_its_first_failed_command() {
     assert_eq!(status("-q", "del a\nnonsense\nset a 1\nquit\n"), 4);
     assert_eq!(status("-q", "nonsense\nstop\n"), 2);
     assert_eq!(status("-q", "get absent\nquit\n"), 0);
-    assert_eq!(status("--json", "del a\nquit\n"), 0, "programs get errors as objects");
+    assert_eq!(status("--json", "del a\nquit\n"), 4);
 }
 
 #[test]
@@ -388,15 +396,12 @@ fn leased_keys_can_be_left_out_and_too_large_a_value_stops_an_import_before_it_w
 }
 
 #[test]
-fn a_script_with_json_is_warned_of_what_its_status_does_not_show() {
+fn a_forced_import_of_an_edited_export_reports_the_missing_records() {
     let node = Node::start_sync(&["--memory"]);
     let edited = numbered(1, "x") + r#"{"export":"end","records":2}"#;
-    fails(&node, &["import", "-", "--json"], &edited, 0, &["warning", "its export had 2"]);
-    assert!(succeeds(&node, &["import", "-", "--json"], &edited).contains(r#""announced":2"#));
-    for args in [&["attach", "--json"][..], &["sync", "--memory", "--json"]] {
-        fails(&node, args, "set a\nquit\n", 0, &["warning: a command has failed"]);
-        assert_eq!(pipe(node.command(args), b"set a 1\nquit\n").2, "");
-    }
+    let args = ["import", "-", "--json", "--force"];
+    fails(&node, &args, &edited, 0, &["warning", "its export had 2"]);
+    assert!(succeeds(&node, &args, &edited).contains(r#""announced":2"#));
 }
 
 #[cfg(target_os = "linux")]

@@ -41,13 +41,17 @@ fn stores_of_each_format_fill_a_new_ring_and_stay_unchanged() {
         "443efffe/sync-killed",
     ] {
         let (sample, mut node) = (Sample::unpack(name), new_ring());
-        let (status, reply, error) = run(&node, &["import", &sample.path("store")], b"");
+        // The rings of these releases did not record their ranges.
+        let is_partial = ["0dac5b3/seed", "97e3e5a/chord-key"].contains(&name);
+        let flags = if is_partial { &["--force"][..] } else { &[] };
+        let (status, reply, error) =
+            run(&node, &[&["import", &sample.path("store")], flags].concat(), b"");
         assert_eq!(status, 0, "{name}: {error}");
         sample.assert_data(&mut node);
         let bytes = fs::read(sample.path("store")).unwrap();
         assert!(bytes == unzip(name, "store.gz"), "{name}");
         let count = |reply: &Value| ["written", "unchanged"].map(|it| reply[it].as_u64().unwrap());
-        let (status, piped, _) = run(&node, &["import", "-"], &bytes);
+        let (status, piped, _) = run(&node, &[&["import", "-"], flags].concat(), &bytes);
         assert_eq!((status, count(&piped).iter().sum()), (0, count(&reply)[0]), "{name}");
     }
 }
@@ -67,7 +71,11 @@ fn the_latest_record_of_several_backups_wins_in_any_order() {
             sample.assert_data(&mut node);
         }
         // One member is no majority, however often it is named.
-        let (_, reply, error) = run(&new_ring(), &["import", &outdated, &outdated], b"");
+        let mut node = new_ring();
+        let (status, _, error) = run(&node, &["import", &outdated, &outdated], b"");
+        assert!(status == 1 && error.contains("minority") && error.contains("--force"), "{error}");
+        assert_eq!(node.ask("len")["len"], 0);
+        let (_, reply, error) = run(&node, &["import", &outdated, &outdated, "--force"], b"");
         assert!(reply["coverage"] == "minority" && error.contains("can be missing"), "{error}");
     }
 }

@@ -12,3 +12,5 @@ mod rehearsal;
 mod released;
 mod salvage;
 mod size;
+mod trials;
+mod whole_imports;

@@ -65,7 +65,7 @@ fn backup_rehearsal_and_restore_leave_a_live_ring_alone_and_fill_new_ones() {
 
         // Each of four members lacks a range.
         let from_stores = ring(&operator, "rehearsal.key", "consistency", 1);
-        let reply = import(&operator, &from_stores[0], &[&backups[0]]);
+        let reply = import(&operator, &from_stores[0], &[&backups[0], "--force"]);
         assert_eq!(reply["coverage"], "partial");
         let all = Vec::from_iter(backups.iter().map(String::as_str));
         assert_eq!(import(&operator, &from_stores[0], &all)["coverage"], "majority");

@@ -38,7 +38,8 @@ fn fill(cases: &[(usize, &[&str])]) {
             |number| json!({ "key": key(number), "value": "x".repeat(size) }).to_string() + "\n";
         fs::write(machine.path("records"), (0..=LIMIT / size).map(line).collect::<String>())
             .unwrap();
-        let error = String::from_utf8(machine.try_run(&["import", "records"]).stderr).unwrap();
+        let error =
+            String::from_utf8(machine.try_run(&["import", "records", "--force"]).stderr).unwrap();
         assert!(error.contains("max_bytes") || error.contains("max-bytes"), "{error}");
 
         let keys = machine.status()["sync"]["keys"].as_u64().unwrap() as usize;

@@ -99,6 +99,7 @@ fn reply(name: &str) -> Vec<Json> {
         "lock_acquire" => vec![key(), of::<all::Renewal>(), of::<dictionary::LockHolder>()],
         "hold" => vec![key(), of::<all::Grant>(), of::<all::LockDeadline>()],
         "export_page" => vec![of::<all::ExportPage>()],
+        "import_check" => vec![of::<all::Growth>()],
         "import_lines" => vec![of::<all::ImportCounts>()],
         "backup" => vec![of::<all::Backup>()],
         "incr" => vec![key(), of::<ring::Counter>()],

@@ -4,15 +4,16 @@ use std::path::Path;
 
 use async_trait::async_trait;
 use rs2p_base::Time;
-use rs2p_chord::WriteOptions;
+use rs2p_chord::{ChordStatus, Partition, WriteOptions};
 use rs2p_control::command::Flags;
-use rs2p_control::error::Error;
+use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::export::Record;
+use rs2p_control::replies::Growth;
 
 use super::ChordNode;
 use crate::budget;
 use crate::classify::classify;
-use crate::node::dictionary::{Outcome, Page, Transfer};
+use crate::node::dictionary::{Dictionary as _, Outcome, Page, Transfer};
 
 #[async_trait]
 impl Transfer for ChordNode {
@@ -29,6 +30,39 @@ impl Transfer for ChordNode {
         Ok(Page { records: records.collect(), next: page.next, total: None })
     }
 
+    async fn check_import(
+        &self,
+        records: &[Record],
+        flags: Flags,
+        growth: &mut Growth,
+    ) -> Result<Option<(usize, Error)>, Error> {
+        if *growth == Growth::default() {
+            self.require_all_ranges().await?;
+        }
+        let chord = self.chord().ok_or_else(|| Error::failed("the node has stopped"))?;
+        let now = chord.with(|_, cx| cx.network_time()).map_err(classify)?;
+        let status = self.socket.status().map_err(classify)?;
+        for (index, record) in records.iter().enumerate() {
+            if record.expiry.is_some_and(|expiry| expiry <= now) {
+                continue;
+            }
+            let options = options_of(record, flags);
+            let checked =
+                chord.with(|chord, cx| chord.check_set(cx, &record.key, &record.value, options));
+            let (copies, size) = match checked.map_err(classify)? {
+                Ok(cost) => cost,
+                Err(error) => return Ok(Some((index, self.refused(error.into())))),
+            };
+            if let Err(error) = check_room(&status, *growth) {
+                return Ok(Some((index, error)));
+            }
+            growth.keys = growth.keys.saturating_add(copies);
+            growth.bytes = growth.bytes.saturating_add_unsigned(size);
+            tokio::task::coop::consume_budget().await;
+        }
+        Ok(None)
+    }
+
     async fn import(
         &self,
         records: &[Record],
@@ -37,13 +71,8 @@ impl Transfer for ChordNode {
         let chord = self.chord().ok_or_else(|| Error::failed("the node has stopped"))?;
         let now = chord.with(|_, cx| cx.network_time()).map_err(classify)?;
         let is_expired = |record: &Record| record.expiry.is_some_and(|expiry| expiry <= now);
-        let items = records.iter().filter(|record| !is_expired(record)).map(|record| {
-            let options = match record.expiry {
-                Some(expiry) if !flags.drop_expiry => WriteOptions::new().expire_at(expiry),
-                _ => WriteOptions::new(),
-            };
-            (record.key.clone(), record.value.clone(), options)
-        });
+        let items = records.iter().filter(|record| !is_expired(record));
+        let items = items.map(|it| (it.key.clone(), it.value.clone(), options_of(it, flags)));
         let mut results = self.socket.import_all(items.collect()).await.into_iter();
         let mut outcomes = Vec::new();
         for record in records {
@@ -63,5 +92,42 @@ impl Transfer for ChordNode {
 
     async fn backup(&self, path: &Path) -> Result<u64, Error> {
         self.socket.backup(path).await.map_err(classify)
+    }
+}
+
+impl ChordNode {
+    /// Fails if a part of a consistent ring does not answer. An available ring takes writes in any case.
+    async fn require_all_ranges(&self) -> Result<(), Error> {
+        if self.socket.status().map_err(classify)?.partition == Partition::Consistency {
+            // Each owner is asked for the keys with a prefix, and none has to send any.
+            self.keys_from(b"rs2p:import/", None, 1).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Fails if the earlier records of an import alone fill a member that has to store all keys. In a larger ring, and for
+/// keys that may only replace others, a member cannot know that.
+fn check_room(status: &ChordStatus, earlier: Growth) -> Result<(), Error> {
+    if status.storing_peers >= status.replicas.len() {
+        return Ok(());
+    }
+    let (limit, unit, option) = if earlier.keys >= status.max_records {
+        (status.max_records, "records", "--max-records")
+    } else if usize::try_from(earlier.bytes).is_ok_and(|bytes| bytes >= status.max_bytes) {
+        (status.max_bytes, "bytes", "--max-bytes")
+    } else {
+        return Ok(());
+    };
+    let text = format!(
+        "the import is over this member's limit of {limit} {unit}: raise {option}, or add members"
+    );
+    Err(Error::new(ErrorKind::Full, text))
+}
+
+fn options_of(record: &Record, flags: Flags) -> WriteOptions {
+    match record.expiry {
+        Some(expiry) if !flags.drop_expiry => WriteOptions::new().expire_at(expiry),
+        _ => WriteOptions::new(),
     }
 }

@@ -3,11 +3,13 @@
 use std::path::Path;
 
 use async_trait::async_trait;
+use rs2p_base::Time;
 use rs2p_control::command::Flags;
-use rs2p_control::error::Error;
+use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::export::Record;
 use rs2p_control::names::FORCE;
-use rs2p_sync::{Imported, SyncSocket};
+use rs2p_control::replies::Growth;
+use rs2p_sync::{Imported, Replica, SyncSocket};
 
 use super::SyncNode;
 use crate::classify::classify;
@@ -29,24 +31,44 @@ impl Transfer for SyncNode {
         })
     }
 
+    async fn check_import(
+        &self,
+        records: &[Record],
+        flags: Flags,
+        growth: &mut Growth,
+    ) -> Result<Option<(usize, Error)>, Error> {
+        self.require_leases(flags).await?;
+        if let Some(problem) = &*self.socket.store_problems().borrow() {
+            return Err(Error::new(ErrorKind::NotSaved, format!("data is not saved: {problem}")));
+        }
+        let replica = self.socket.mesh().protocol::<Replica>();
+        let replica = replica.ok_or_else(|| Error::failed("the node has stopped"))?;
+        for (index, record) in records.iter().enumerate() {
+            let (expiry, before) = (self.expiry_of(record, flags)?, (growth.keys, growth.bytes));
+            let checked = replica.with(|replica, cx| {
+                replica.check_import(cx, &record.key, &record.value, expiry, flags.force, before)
+            });
+            match checked.map_err(classify)? {
+                Ok((keys, bytes)) => *growth = Growth { keys, bytes },
+                Err(error) => return Ok(Some((index, self.refused_without_force(error.into())))),
+            }
+            tokio::task::coop::consume_budget().await;
+        }
+        Ok(None)
+    }
+
     async fn import(
         &self,
         records: &[Record],
         flags: Flags,
     ) -> Result<Vec<Result<Outcome, Error>>, Error> {
-        if !flags.force && !self.catches_up().await {
-            let text = "this node has not received the dictionary from its peers yet, so it does \
-                        not know their leases";
-            return Err(Error::failed(format!("{text}. Wait, or import with {FORCE}")));
-        }
+        self.require_leases(flags).await?;
         let socket =
             if flags.force { self.socket.force() } else { SyncSocket::clone(&self.socket) };
         let mut outcomes = Vec::new();
-        for Record { key, value, expiry } in records {
-            // A record that has expired stays so, with or without the flag.
-            let now = socket.network_time().map_err(classify)?;
-            let expiry = expiry.filter(|expiry| !flags.drop_expiry || *expiry <= now);
-            outcomes.push(match socket.import(key, value, expiry).await {
+        for record in records {
+            let expiry = self.expiry_of(record, flags)?;
+            outcomes.push(match socket.import(&record.key, &record.value, expiry).await {
                 Ok(Imported::Unchanged) => Ok(Outcome::Unchanged),
                 Ok(Imported::Expired) => Ok(Outcome::Expired),
                 Ok(_) => Ok(Outcome::Written),
@@ -62,5 +84,23 @@ impl Transfer for SyncNode {
 
     async fn backup(&self, path: &Path) -> Result<u64, Error> {
         self.socket.backup(path).await.map_err(classify)
+    }
+}
+
+impl SyncNode {
+    /// Fails unless the node knows the leases of its peers, or may override them.
+    async fn require_leases(&self, flags: Flags) -> Result<(), Error> {
+        if flags.force || self.catches_up().await {
+            return Ok(());
+        }
+        let text = "this node has not received the dictionary from its peers yet, so it does not \
+                    know their leases";
+        Err(Error::failed(format!("{text}. Wait, or import with {FORCE}")))
+    }
+
+    /// A record that has expired stays so, with or without the flag.
+    fn expiry_of(&self, record: &Record, flags: Flags) -> Result<Option<Time>, Error> {
+        let now = self.socket.network_time().map_err(classify)?;
+        Ok(record.expiry.filter(|expiry| !flags.drop_expiry || *expiry <= now))
     }
 }

@@ -1,0 +1,88 @@
+//! An import that cannot be complete writes nothing, unless it is forced.
+
+use rs2p_testkit::feed;
+use serde_json::json;
+
+use crate::node::Node;
+
+/// More records than one batch has.
+fn records(count: usize) -> String {
+    (0..count)
+        .map(|it| format!("{}\n", json!({ "key": format!("key/{it}"), "value": it })))
+        .collect()
+}
+
+fn import(node: &Node, flags: &[&str], input: &str) -> (i32, String) {
+    let done = feed(node.command(&["import", "-"]).args(flags), input);
+    (done.status.code().unwrap(), String::from_utf8(done.stderr).unwrap())
+}
+
+#[track_caller]
+fn assert_writes_nothing(node: &mut Node, input: &str, cause: &str) {
+    let before = node.ask("copy");
+    let (status, error) = import(node, &[], input);
+    assert!(status != 0 && error.contains(cause), "{cause}: {status}: {error}");
+    assert!(node.ask("copy") == before && error.contains("imported 0 keys"), "{error}");
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_fault_in_the_last_line_of_a_pipe_stops_an_import_before_it_writes() {
+    let line = |key: &str, value: &str| format!("{}\n", json!({ "key": key, "value": value }));
+    for layer in ["sync", "chord"] {
+        let mut node = Node::start_as(layer, &["--memory"]);
+        node.ask("set own 1");
+        for (last, cause) in [
+            (r#"{"key":"a","val"#.to_owned(), "line 1101"),
+            (r#"{"export":"begin","format":1}"#.to_owned(), "truncated"),
+            (r#"{"export":"end","records":1101}"#.to_owned(), "its export had 1101"),
+            (line("large", &"x".repeat(1_100_000)), "line 1101"),
+            (line(&"k".repeat(70_000), "x"), "line 1101"),
+        ] {
+            assert_writes_nothing(&mut node, &(records(1_100) + &last), cause);
+        }
+        if layer == "chord" {
+            let forged = line("rs2p:signed/author/name", "x");
+            assert_writes_nothing(&mut node, &(records(3) + &forged), "line 4");
+        }
+        let edited = records(3) + r#"{"export":"end","records":4}"#;
+        assert_eq!(import(&node, &["--force"], &edited).0, 0);
+        assert_eq!(node.ask("len")["len"], 4);
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn an_import_that_has_no_room_writes_nothing_and_keys_that_exist_need_none() {
+    // A key of a cache takes five records.
+    let cache = ["chord", "--partition", "availability"];
+    let ring = ["chord", "--partition", "consistency"];
+    for (command, option, limit, fitting) in [
+        (&["sync"][..], "--max-keys", "1050", 1_050),
+        (&["sync"], "--max-bytes", "10K", 900),
+        (&ring, "--max-records", "1050", 1_050),
+        (&ring, "--max-bytes", "10K", 900),
+        (&cache, "--max-records", "5250", 1_050),
+    ] {
+        let layer = command[0];
+        let mut node =
+            Node::start_as(layer, &[&command[1..], &["--memory", option, limit]].concat());
+        node.ask_until("health", |health| health["ready"] == true);
+        assert_writes_nothing(&mut node, &records(1_200), option);
+        for _ in 0..2 {
+            let (status, error) = import(&node, &[], &records(fitting).repeat(2));
+            assert_eq!(status, 0, "{layer} {option}: {error}");
+        }
+        assert_eq!(node.ask("len")["len"], fitting);
+    }
+}
+
+#[test]
+fn the_lease_of_another_node_stops_an_import_before_it_writes() {
+    let (mut owner, mut node) = Node::sync_pair();
+    owner.ask("set key/2 mine");
+    node.event("update");
+    assert_writes_nothing(&mut node, &records(4), "leased");
+    assert_eq!(import(&node, &["--force"], &records(4)).0, 0);
+    assert_eq!(node.ask("get key/2")["value"], 2);
+}
