@@ -233,7 +233,7 @@ one answers.
 
 Exit status: 0 after `quit`, `rs2p stop` or SIGTERM; 130 after SIGINT or Ctrl-C; 1 failed, for
 example because the port is in use; 2 wrong usage; 3 none of the given nodes was reached; 8 the given
-nodes belong to another network.";
+nodes belong to another network. A piped script exits with the status of its first failed command.";
 
 const MESH_HELP: &str = "\
 TEXT is one or more words; a word that begins with `json:` is any JSON value, in which

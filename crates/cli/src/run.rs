@@ -7,6 +7,7 @@ use futures_util::future::OptionFuture;
 use rs2p_control::error::Error;
 use rs2p_control::replies::events::NodeName;
 use rs2p_host::config::home::Home;
+use rs2p_host::node::forward::Shown;
 use rs2p_host::node::host::Host;
 use rs2p_host::serve::LAST_WORDS;
 use rs2p_host::serve::server::serve;
@@ -22,7 +23,7 @@ use tokio::time::timeout;
 
 use crate::http;
 use crate::term::editor::{Editor, Terminal};
-use crate::term::stdin::{is_batch, is_interactive, read_input, read_input_then};
+use crate::term::stdin::{is_interactive, is_script, read_input, read_input_then};
 use crate::term::stdout::shows_colours;
 use crate::term::{logs, screen};
 
@@ -41,6 +42,13 @@ pub(crate) fn run(Plan { settings, start }: Plan<'_>) -> Result<(), Error> {
             (false, true) => Format::Terminal { coloured: shows_colours(&std::io::stdout()) },
             (false, false) => Format::Data { events: !options.quiet },
         };
+        let shown = match format {
+            _ if options.no_events => Shown::Nothing,
+            Format::Data { events: false } => Shown::Nothing,
+            // This output is the log of a service.
+            Format::Data { events: true } => Shown::State,
+            _ => Shown::All,
+        };
         let printer = screen::printer(format, above);
         logs::start(options.log(), editor.is_some().then(|| printer.clone()));
         #[cfg(unix)]
@@ -52,15 +60,14 @@ pub(crate) fn run(Plan { settings, start }: Plan<'_>) -> Result<(), Error> {
         #[cfg(unix)]
         drop(opening);
         home.record(&request.start);
-        let _interest = (format != Format::Data { events: false } && !options.no_events)
-            .then(|| layer.subscribe());
+        let _interest = (shown == Shown::All).then(|| layer.subscribe());
         let access = listener.as_ref().map(http::Listener::access);
         let host = rs2p_host::start::host(settings, layer, &home, access);
         let http = listener.map(|listener| listener.serve(host.clone(), settings.origins));
         rs2p_host::start::reports(settings, &host);
         // A node without one runs all the same.
         let control = home.presence.take().map(|presence| serve(presence, host.clone()));
-        let session = Session { host, printer, settings, http: http.as_ref() };
+        let session = Session { host, printer, shown, settings, http: http.as_ref() };
         let result = session.run(signals, editor).await;
         if let Some(http) = http {
             http.stop().await;
@@ -87,6 +94,7 @@ fn runtime(kind: &str) -> std::io::Result<Runtime> {
 struct Session<'a> {
     host: Arc<Host>,
     printer: Printer,
+    shown: Shown,
     settings: &'a Settings<'a>,
     http: Option<&'a http::Server>,
 }
@@ -98,7 +106,7 @@ impl Session<'_> {
         self.printer.print(ready.line(entry::invitation(&self.host))).await;
         // Scripts read the address from the first line, which the warning of a command could overtake.
         let _ = tokio::time::timeout(FIRST_LINE, self.printer.flush()).await;
-        let events = self.host.print_events(self.printer.clone(), self.settings.node.no_events);
+        let events = self.host.print_events(self.printer.clone(), self.shown);
         // Kept to the end: it restores the terminal.
         let _terminal = editor.as_ref().map(|_| Terminal::remember());
         let kind = if editor.is_some() { Kind::Terminal(signals) } else { Kind::Pipe(signals) };
@@ -119,18 +127,9 @@ impl Session<'_> {
             Err(failure) = entry::enter(&self.host, &self.printer, self.settings) => Err(failure),
             end = client.serve(&mut inputs) => Ok(end),
         };
-        // People see errors, and programs get them as objects. A script has only the exit status.
-        let is_script =
-            !self.settings.node.json && !std::io::IsTerminal::is_terminal(&std::io::stdin());
-        let script = (is_script && matches!(end, Ok(End::Quit))).then(|| self.printer.clone());
-        if self.settings.node.json && matches!(end, Ok(End::Quit)) && is_batch() {
-            screen::warn_of_failure(&self.printer);
-        }
-        let limit = match end {
-            Ok(End::Quit) if self.settings.node.json => Some(LAST_ANSWERS),
-            Ok(End::Quit) => None,
-            _ => Some(LAST_WORDS),
-        };
+        let has_quit = matches!(end, Ok(End::Quit));
+        let script = (has_quit && is_script()).then(|| self.printer.clone());
+        let limit = if has_quit { None } else { Some(LAST_WORDS) };
         let result = match end {
             Ok(End::Quit | End::Stop | End::NoInput) => {
                 self.host.never_entered().map_or(Ok(()), Err)
@@ -184,9 +183,6 @@ impl Session<'_> {
 fn is_terminal() -> bool {
     std::io::IsTerminal::is_terminal(&std::io::stdout())
 }
-
-/// How long a program may take to read the output after its `quit`.
-const LAST_ANSWERS: Duration = Duration::from_secs(30);
 
 /// How long a node waits until its first line is written.
 const FIRST_LINE: Duration = Duration::from_secs(1);

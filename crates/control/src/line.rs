@@ -33,6 +33,19 @@ pub fn words_of(
     Ok(words)
 }
 
+/// Checks the last line of a connection or a pipe, if no newline follows it.
+///
+/// # Errors
+/// The line can be the beginning of another command, as `clear users/` is of `clear users/old/`.
+pub fn check_unterminated(line: &str) -> Result<(), &'static str> {
+    let line = line.trim();
+    // An array shows its own end, and the other lines have no arguments to lose.
+    if line.starts_with(['[', '#']) || matches!(line, "" | "quit" | "exit" | "stop") {
+        return Ok(());
+    }
+    Err("the last line may be cut off, so it was not run: end each command with a newline")
+}
+
 fn of_array(line: &str) -> Result<Vec<String>, serde_json::Error> {
     serde_json::from_str(line).map(|Words(words)| words)
 }
@@ -85,6 +98,16 @@ mod tests {
     fn a_line_that_begins_with_a_number_sign_is_a_comment() {
         assert!(words_of("  # don't run this", false, &[]).unwrap().is_empty());
         assert_eq!(words_of("send #1", false, &[]).unwrap(), ["send", "#1"]);
+    }
+
+    #[test]
+    fn a_line_without_a_newline_passes_only_if_it_cannot_have_lost_anything() {
+        for line in ["", "# a comment", "quit", "stop\r", r#"["clear","users/"]"#] {
+            assert_eq!(check_unterminated(line), Ok(()), "{line}");
+        }
+        for line in ["clear users/", "set limit 25", "set note 'quoted'", "popitem"] {
+            assert!(check_unterminated(line).is_err(), "{line}");
+        }
     }
 
     #[test]

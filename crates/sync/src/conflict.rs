@@ -76,22 +76,8 @@ pub(crate) fn find(
     })
 }
 
-/// Logs a conflict with the value that this node held, or the beginning of a long one.
-pub(crate) fn log(key: &Bytes, lost: Option<&RawValue>, winner: &Owner, is_certain: bool) {
-    const SHOWN: usize = 1_000;
-    let text = |value: &RawValue| {
-        let mut text = value.to_string();
-        if let Some((end, _)) = text.char_indices().nth(SHOWN) {
-            text.replace_range(end.., &format!("… ({} B)", value.len()));
-        }
-        text
-    };
+/// Logs a conflict. Only its event has the lost value, because a log must not.
+pub(crate) fn log(key: &Bytes, winner: &Owner, is_certain: bool) {
     let verb = if is_certain { "has" } else { "may have" };
-    // The fields are only evaluated if the log has this level.
-    tracing::info!(
-        ?key,
-        lost = %lost.map_or_else(|| "a deletion".to_owned(), text),
-        %winner,
-        "a write of this node {verb} lost a conflict"
-    );
+    tracing::info!(?key, %winner, "a write of this node {verb} lost a conflict");
 }

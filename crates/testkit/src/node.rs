@@ -40,6 +40,8 @@ pub struct Node {
     pub ready: Value,
     /// The lines that no wait has taken yet.
     unread: Vec<Value>,
+    /// Whether a command has failed, which the exit status then shows.
+    has_failed: bool,
 }
 
 impl Node {
@@ -47,7 +49,7 @@ impl Node {
     pub fn start(command: &mut Command) -> Self {
         let process = Process::with_input(command.arg("--json"));
         let (id, address, ready, unread) = Default::default();
-        let mut node = Self { process, id, address, ready, unread };
+        let mut node = Self { process, id, address, ready, unread, has_failed: false };
         node.ready = node.event("ready");
         node.id = node.ready["id"].as_str().unwrap().to_owned();
         node.address = node.ready["listen"].as_str().unwrap().to_owned();
@@ -84,6 +86,7 @@ impl Node {
         while let Ok(text) = self.process.line_within(DEADLINE) {
             let line = serde_json::from_str(&text).ok().filter(Value::is_object);
             let Some(line) = line else { panic!("no JSON object: {text}") };
+            self.has_failed |= line["error"].is_string() || line["incomplete"].is_string();
             if is(&line) {
                 return line;
             }
@@ -109,11 +112,14 @@ impl Node {
         self.process.finish()
     }
 
-    /// Ends it with `quit`. It must not have logged anything.
+    /// Ends it with `quit`. It must not have logged anything, and succeeds unless a command has failed.
     #[track_caller]
     pub fn quit(mut self) {
         assert_eq!(self.ask("quit"), json!({ "reply": "quit" }));
+        let has_failed = self.has_failed;
         let (status, errors) = self.end();
-        assert_eq!((status.code(), errors.as_str()), (Some(0), ""));
+        assert_eq!(status.success(), !has_failed, "{status}: {errors}");
+        // An incomplete reply is the only failure whose reason is repeated at the end.
+        assert!(errors.is_empty() || (has_failed && errors.starts_with("error: ")), "{errors}");
     }
 }

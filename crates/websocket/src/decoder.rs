@@ -33,6 +33,11 @@ impl Decoder {
         }
     }
 
+    /// Whether the bytes so far end within a frame, or between the fragments of a message.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        !self.header.is_empty() || self.frame.is_some() || self.is_within_message
+    }
+
     /// Moves the data in `bytes` to their beginning, and counts it in `length`.
     pub(crate) fn decode(&mut self, bytes: &mut [u8], length: &mut usize) -> Result<(), Violation> {
         let mut at = 0;

@@ -10,7 +10,7 @@ use crate::decoder::Decoder;
 use crate::frame::Violation;
 use crate::writer::Writer;
 
-/// Reads the payloads of data frames, up to a close frame.
+/// Reads the payloads of data frames, up to a close frame. An end within a frame or a message is an error.
 pub struct Reader<R, W> {
     reader: R,
     decoder: Decoder,
@@ -36,6 +36,15 @@ impl<R, W: AsyncWrite + Unpin> Reader<R, W> {
         }
     }
 
+    /// The result of a read after the peer's last byte.
+    fn end(&self) -> io::Result<()> {
+        if self.decoder.is_incomplete() {
+            let text = "the WebSocket has ended within a message";
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text));
+        }
+        Ok(())
+    }
+
     fn on_violation(&mut self, Violation { what, status }: Violation) {
         let text = format!("the WebSocket has received {what}");
         self.error = Some(io::Error::new(io::ErrorKind::InvalidData, text));
@@ -58,12 +67,12 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> AsyncRead for Reader<R, W> {
                 return Poll::Ready(Err(error));
             }
             if this.decoder.is_closed {
-                break;
+                return Poll::Ready(this.end());
             }
             ready!(Pin::new(&mut this.reader).poll_read(cx, out))?;
             if out.filled().len() == start {
                 // Many peers leave without a close frame.
-                break;
+                return Poll::Ready(this.end());
             }
             let mut length = 0;
             let decoded = this.decoder.decode(&mut out.filled_mut()[start..], &mut length);

@@ -47,6 +47,23 @@ async fn a_ping_between_fragments_is_answered_and_a_close_ends_the_data() {
 }
 
 #[tokio::test]
+async fn an_end_is_an_error_unless_it_follows_a_whole_message() {
+    let first = frame(0x01, b"clear users/");
+    let whole = [first.clone(), frame(0x80, b"old/\n")].concat();
+    let cuts = (1..whole.len()).map(|length| (whole[..length].to_vec(), false));
+    let closed = |bytes: &[u8]| [bytes, &frame(0x88, b"")].concat();
+    for (bytes, is_whole) in
+        cuts.chain([(closed(&first), false), (closed(&whole), true), (whole.clone(), true)])
+    {
+        let (mut client, server) = duplex(1_024);
+        let (mut reader, _writer) = open(server, Side::Server, Messages::Short);
+        client.write_all(&bytes).await.unwrap();
+        client.shutdown().await.unwrap();
+        assert_eq!(reader.read_to_end(&mut Vec::new()).await.is_ok(), is_whole, "{bytes:x?}");
+    }
+}
+
+#[tokio::test]
 async fn a_character_can_be_split_between_fragments() {
     let text = "成".as_bytes();
     let frames = [frame(0x01, &text[..1]), frame(0x80, &text[1..]), frame(0x82, b"\xff")];

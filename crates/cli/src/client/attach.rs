@@ -18,7 +18,7 @@ use tokio::sync::Mutex;
 use super::target::Target;
 use crate::term::editor::{Editor, Terminal};
 use crate::term::screen;
-use crate::term::stdin::{is_interactive, read_input};
+use crate::term::stdin::{is_interactive, is_script, read_input};
 use crate::term::stdout::shows_colours;
 
 /// Reads commands and prints answers and events until the input or the node ends.
@@ -54,17 +54,16 @@ pub(super) async fn run(target: &Target) -> Result<(), Error> {
         }
         None => read_input(),
     };
-    node.ask(&[WATCH], |_| {}).await?;
+    // Other output may be a log, which gets values only if the script asks for them.
+    if target.json || io::stdout().is_terminal() {
+        node.ask(&[WATCH], |_| {}).await?;
+    }
     let text = format!("attached to `{}`; quit leaves it running, stop ends it", node.node);
     printer.print(Output::note(&text)).await;
     let result = converse(&mut node, &mut inputs, &printer, is_terminal).await;
     // The node is not held up by a slow reader, so all output is waited for.
     let written = printer.finish(None).await;
-    if target.json && !target.quiet && !io::stdin().is_terminal() {
-        screen::warn_of_failure(&printer);
-    }
-    let is_script = !target.json && !io::stdin().is_terminal();
-    result.and(written).and(printer.failure().filter(|_| is_script).map_or(Ok(()), Err))
+    result.and(written).and(printer.failure().filter(|_| is_script()).map_or(Ok(()), Err))
 }
 
 async fn converse(
@@ -77,6 +76,7 @@ async fn converse(
     // The editor shows its prompt again once this is dropped.
     let mut waiting = None;
     let (mut unanswered, mut has_input, mut stops) = (0, true, false);
+    let mut result = Ok(());
     while has_input || unanswered > 0 {
         let typed = tokio::select! {
             output = node.next() => {
@@ -96,7 +96,11 @@ async fn converse(
         };
         let line = match typed.input {
             Input::Line(line) => line,
-            Input::Wrong(reason) => return Err(Error::failed(reason)),
+            Input::Wrong(reason) => {
+                // The earlier commands get their answers first.
+                (result, has_input) = (Err(Error::failed(reason)), false);
+                continue;
+            }
             Input::Interrupt => return Ok(()),
             Input::End => {
                 has_input = false;
@@ -123,12 +127,15 @@ async fn converse(
             printer.print(Output::note(&advice)).await;
         }
         let goes_on = commands.iter().any(|spec| spec.name == name && spec.in_background);
+        if name == WATCH {
+            printer.watch();
+        }
         stops |= name == "stop";
         node.send(&words).await?;
         unanswered += 1;
         waiting = typed.done.filter(|_| !goes_on);
     }
-    Ok(())
+    result
 }
 
 /// How long completion may wait for the node.

@@ -194,8 +194,14 @@ fn print_conflict(target: &Target, event: &Output, is_wanted: bool) -> Result<bo
         return print(target, event);
     }
     if !target.quiet {
+        // Standard error may be a log, so the lost value is left out.
+        let key = event.get("key").and_then(key::from_json).unwrap_or_default();
+        let Winner { winner, certain } = event.read()?;
+        let [line @ .., _value] = conflict_line(&key, None, &winner, certain);
+        let line = Output::default().line(line).to_text(false);
         // Nobody may read remarks.
-        let _ = write!(io::stderr(), "warning: {}", event.to_text(false));
+        let _ =
+            writeln!(io::stderr(), "warning: {}; --conflicts prints the value", line.trim_end());
     }
     Ok(true)
 }

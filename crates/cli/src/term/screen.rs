@@ -16,16 +16,6 @@ pub(crate) fn printer(format: Format, above: Option<Above>) -> Printer {
     })
 }
 
-/// For a script with `--json`, whose exit status does not show a [failure](Printer::failure).
-pub(crate) fn warn_of_failure(printer: &Printer) {
-    if printer.failure().is_some() {
-        super::stdout::warn(
-            "a command has failed, or events were dropped. With --json, only the output shows \
-             that, and not the exit status",
-        );
-    }
-}
-
 fn write_all(lines: &mut mpsc::Receiver<Line>, mut above: Option<Above>) -> io::Result<()> {
     let mut out = io::BufWriter::new(io::stdout());
     let mut bars = Bars::default();

@@ -1,10 +1,10 @@
 //! Lines of standard input.
 
+use std::fs::File;
 use std::io::{self, IsTerminal as _};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc as blocking;
 
-use rs2p_control::line::MAX_LINE;
+use rs2p_control::line::{MAX_LINE, check_unterminated};
 use rs2p_control::text::{Fault, LineError, Lines};
 use rs2p_host::streams::input::{Input, Inputs, Typed};
 use tokio::sync::mpsc;
@@ -14,13 +14,10 @@ pub(crate) fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stdout().is_terminal()
 }
 
-/// Whether the last line of standard input came together with the one before, as in a script. A program
-/// that reads each answer sends them apart.
-pub(crate) fn is_batch() -> bool {
-    IS_BATCH.load(Ordering::Relaxed)
+/// Whether a script gives the commands, whose exit status has to show a failed one.
+pub(crate) fn is_script() -> bool {
+    !io::stdin().is_terminal()
 }
-
-static IS_BATCH: AtomicBool = AtomicBool::new(false);
 
 /// Reads standard input in a thread of its own, which ends with the program.
 pub(crate) fn read_input() -> Inputs {
@@ -33,8 +30,14 @@ pub(crate) fn read_input_then(last: fn() -> Input) -> Inputs {
     std::thread::spawn(move || {
         let mut lines = Lines::of_script(io::stdin().lock(), MAX_LINE);
         loop {
-            let has_arrived = !lines.is_drained();
             let (input, goes_on) = match lines.next() {
+                // Editors save files without a last newline, but the writer of a pipe may have died.
+                Ok(Some(line)) if lines.is_unterminated() && !is_file() => {
+                    match check_unterminated(&line) {
+                        Ok(()) => (Input::Line(line), true),
+                        Err(reason) => (Input::Wrong(reason.to_owned()), true),
+                    }
+                }
                 Ok(Some(line)) => (Input::Line(line), true),
                 Ok(None) => (last(), false),
                 Err(LineError::Io(error)) => {
@@ -47,15 +50,21 @@ pub(crate) fn read_input_then(last: fn() -> Input) -> Inputs {
                 }
                 Err(error) => (Input::Wrong(error.to_string()), true),
             };
-            if goes_on {
-                IS_BATCH.store(has_arrived, Ordering::Relaxed);
-            }
             if !pass_on(&queue, input) || !goes_on {
                 return;
             }
         }
     });
     Inputs::new(typed)
+}
+
+/// Whether standard input is a regular file.
+fn is_file() -> bool {
+    #[cfg(unix)]
+    let input = std::os::fd::AsFd::as_fd(&io::stdin()).try_clone_to_owned();
+    #[cfg(windows)]
+    let input = std::os::windows::io::AsHandle::as_handle(&io::stdin()).try_clone_to_owned();
+    input.and_then(|input| File::from(input).metadata()).is_ok_and(|it| it.is_file())
 }
 
 /// Queues a line; `false` if nobody takes any more. It waits until a long one has been dealt with,

@@ -54,6 +54,7 @@ mod sync;
 #[cfg(unix)]
 mod terminal;
 #[cfg(all(unix, feature = "http"))]
+mod unattended;
 mod upgrade;
 #[cfg(feature = "http")]
 mod url;

@@ -107,6 +107,8 @@ fn a_script_whose_events_are_read_after_quit_gets_all_or_fails() {
     let run = |args: &[&str]| rs2p(&directory, args).output().unwrap().status.success();
     let mut input = script.stdin.take().unwrap();
     until("the node", || run(&["-n", "slow", "health"]));
+    input.write_all(b"watch\nset watching 1\n").unwrap();
+    until("the watch", || run(&["-n", "slow", "get", "watching"]));
     // More than the pipe and the queues hold.
     let line = |number| format!("{}\n", json!({"key": format!("{number:0100}"), "value": 1}));
     let file = directory.path().join("keys");
@@ -116,7 +118,7 @@ fn a_script_whose_events_are_read_after_quit_gets_all_or_fails() {
     let done = script.wait_with_output().unwrap();
     assert!(is_imported);
     let events = String::from_utf8(done.stderr).unwrap();
-    let is_whole = events.matches("is a new key").count() == KEYS;
+    let is_whole = events.matches("is a new key").count() > KEYS;
     assert_eq!(done.status.success(), is_whole, "{:?}", events.lines().last());
 }
 

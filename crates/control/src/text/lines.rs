@@ -60,6 +60,11 @@ impl<R: Read> Lines<R> {
         self.input.is_drained()
     }
 
+    /// Whether the line that [`next`](Self::next) has returned is the last one, and has no newline.
+    pub fn is_unterminated(&self) -> bool {
+        self.is_skipping
+    }
+
     /// The next line, without its ending; `None` at the end of the file.
     #[expect(clippy::should_implement_trait, reason = "callers pass its error on with `?`")]
     pub fn next(&mut self) -> Result<Option<String>, LineError> {

@@ -17,6 +17,32 @@ use crate::cost;
 use crate::node::host::Host;
 use crate::streams::printer::Printer;
 
+/// Which events a node prints without being asked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shown {
+    Nothing,
+    /// Those about the node and its peers, which are fit for a log.
+    State,
+    /// Also those about keys and messages.
+    All,
+}
+
+impl Shown {
+    fn includes(self, event: &Output) -> bool {
+        match self {
+            Self::Nothing => false,
+            Self::State => !is_about_data(event),
+            Self::All => true,
+        }
+    }
+}
+
+/// Whether an event shows keys, values or messages, or reports a gap in such events.
+fn is_about_data(event: &Output) -> bool {
+    let is_gap = event.is("missed") && event.get("broadcasts").is_none();
+    is_gap || ["update", "add", "delete", CONFLICT, "message"].iter().any(|name| event.is(name))
+}
+
 /// The events that subscribers have got, and the output has not.
 #[derive(Default)]
 struct Backlog {
@@ -27,8 +53,8 @@ struct Backlog {
 
 impl Host {
     /// Prints the node's events, and passes them to those who subscribe, until the node has stopped
-    /// or nobody reads. If they `are_hidden`, only subscribers get them.
-    pub fn print_events(self: &Arc<Self>, printer: Printer, are_hidden: bool) -> JoinHandle<()> {
+    /// or nobody reads. Subscribers also get those that are not `shown`.
+    pub fn print_events(self: &Arc<Self>, printer: Printer, shown: Shown) -> JoinHandle<()> {
         let host = self.clone();
         tokio::spawn(async move {
             let problems = async {
@@ -37,24 +63,27 @@ impl Host {
                 std::future::pending().await
             };
             tokio::select! {
-                () = host.forward_events(&printer, are_hidden) => {}
+                () = host.forward_events(&printer, shown) => {}
                 () = problems => {}
             }
         })
     }
 
-    async fn forward_events(&self, printer: &Printer, are_hidden: bool) {
-        let prints_fields = !are_hidden && printer.prints_fields();
+    async fn forward_events(&self, printer: &Printer, shown: Shown) {
+        let shown = || if printer.is_watched() { Shown::All } else { shown };
+        let prints_fields = || shown() == Shown::All && printer.prints_fields();
         let mut backlog = Backlog::default();
         loop {
             let output = match backlog.pop() {
                 Some(output) => output,
-                None => match self.next_event(prints_fields).await {
-                    Some(_) if are_hidden => continue,
+                None => match self.next_event(&prints_fields).await {
                     Some(output) => output,
                     None => return,
                 },
             };
+            if !shown().includes(&output) {
+                continue;
+            }
             tokio::select! {
                 biased;
                 is_read = printer.print(output.brief()) => if !is_read { return },
@@ -70,7 +99,7 @@ impl Host {
             while [&self.events, &self.messages, &self.conflicts]
                 .iter()
                 .any(|events| events.has_subscribers())
-                && let Some(output) = self.next_event(true).await
+                && let Some(output) = self.next_event(&|| true).await
             {
                 backlog.push(output);
             }
@@ -78,11 +107,11 @@ impl Host {
     }
 
     /// The next event, which the subscribers have got. Cancel safe.
-    async fn next_event(&self, prints_fields: bool) -> Option<Output> {
+    async fn next_event(&self, prints_fields: &(dyn Fn() -> bool + Sync)) -> Option<Output> {
         // Somebody who subscribes after an event was made without its fields must not get it.
         let is_whole = AtomicBool::new(true);
         let reads = || {
-            is_whole.store(prints_fields || self.events.has_subscribers(), Relaxed);
+            is_whole.store(prints_fields() || self.events.has_subscribers(), Relaxed);
             is_whole.load(Relaxed)
         };
         let output = self.layer.next_event_for(&reads).await?;

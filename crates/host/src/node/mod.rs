@@ -9,7 +9,7 @@ pub mod dictionary;
 pub(crate) mod entries;
 pub(crate) mod execute;
 pub mod files;
-mod forward;
+pub mod forward;
 pub(crate) mod grants;
 mod keys;
 mod listing;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use rs2p_base::net::fit_memory;
-use rs2p_control::line::MAX_LINE;
+use rs2p_control::line::{MAX_LINE, check_unterminated};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -72,11 +72,15 @@ impl Lines {
             reader.set_limit((longest + 1 - short) as u64);
             timeout(ARRIVAL, reader.read_until(b'\n', &mut line)).await??;
         }
-        if line.pop_if(|byte| *byte == b'\n').is_none() && line.len() > longest {
+        let is_unterminated = line.pop_if(|byte| *byte == b'\n').is_none();
+        if is_unterminated && line.len() > longest {
             return Err(io::Error::other(format!("it is over the limit of {longest} bytes")));
         }
         line.pop_if(|byte| *byte == b'\r');
         let line = String::from_utf8(line).map_err(|_| io::Error::other("it is not UTF-8"))?;
+        if is_unterminated && let Err(reason) = check_unterminated(&line) {
+            return Ok(Input::Wrong(reason.to_owned()).into());
+        }
         Ok(Typed { input: Input::Line(line), done: None, turn })
     }
 }

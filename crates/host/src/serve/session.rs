@@ -28,6 +28,7 @@ use crate::budget::Share;
 use crate::cost;
 use crate::node::dictionary::Reply;
 use crate::node::host::Host;
+use crate::node::layer::Interest;
 use crate::streams::input::{Input, Inputs, Typed};
 use crate::streams::printer::{Format, Printer};
 use crate::streams::progress::Progress;
@@ -46,6 +47,7 @@ pub struct Client {
     answers: FuturesOrdered<BoxFuture<'static, Output>>,
     /// Events that were asked for.
     watching: JoinSet<()>,
+    interest: Interest,
     /// Whether commands can rely on the network by now.
     is_ready: bool,
     /// Whether a script has got its one warning of a [slip](slips).
@@ -93,6 +95,7 @@ impl Client {
             background: Background::default(),
             answers: FuturesOrdered::new(),
             watching: JoinSet::new(),
+            interest: None,
             is_ready: false,
             is_advised: false,
         }
@@ -394,6 +397,9 @@ impl Client {
                 {}
             });
         } else {
+            // The node's own output has all events from now on.
+            self.printer.watch();
+            self.interest = self.host.layer.subscribe();
             let text = "changes are shown here as they happen".to_owned();
             self.reply(Output::reply(WATCH).line([(Style::Faint, text)])).await;
         }

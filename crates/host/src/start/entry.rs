@@ -110,23 +110,27 @@ async fn attempt(
                 host.set_entry(Entry::Done);
             }
             Err((command, error)) => {
-                if is_first && settings.node.json {
-                    let output = if settings.node.fail_fast {
-                        error.to_output(&command)
-                    } else {
-                        // An error would look like the answer to a command.
-                        Output::event("unreachable").with(Unreachable {
-                            command: command.clone(),
-                            reason: error.text.clone(),
-                        })
-                    };
-                    printer.print(output).await;
+                if is_first && settings.node.json && !settings.node.fail_fast {
+                    printer.print(unreachable(&command, &error)).await;
                 }
                 failures.push((command, error));
             }
         }
     }
+    if is_first && settings.node.json && settings.node.fail_fast {
+        for (command, error) in &failures {
+            // An error would look like the answer to a command, unless the node ends with it.
+            let output =
+                if is_reached { unreachable(command, error) } else { error.to_output(command) };
+            printer.print(output).await;
+        }
+    }
     (failures, is_reached)
+}
+
+fn unreachable(command: &str, error: &Error) -> Output {
+    let fields = Unreachable { command: command.to_owned(), reason: error.text.clone() };
+    Output::event("unreachable").with(fields)
 }
 
 impl Host {

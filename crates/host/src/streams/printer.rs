@@ -1,6 +1,7 @@
 //! Where output goes: standard output, the terminal above the editor's line, or the connection of
 //! another process.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ pub struct Printer {
     columns: Option<u16>,
     /// The first answer that reported a failure.
     failure: Arc<OnceLock<Error>>,
+    /// See [`watch`](Self::watch).
+    is_watched: Arc<AtomicBool>,
     /// Why standard output has failed.
     write_error: Arc<OnceLock<Error>>,
 }
@@ -117,14 +120,23 @@ impl Printer {
         let (queue, lines) = mpsc::channel(QUEUE);
         let (end, ended) = watch::channel(false);
         let queue = Arc::new(Mutex::new(Some(queue)));
-        let (failure, write_error) = (Arc::default(), Arc::default());
+        let (failure, is_watched, write_error) = Default::default();
         let room = (Arc::new(Semaphore::new(bytes)), bytes);
-        (Self { queue, room, ended, format, columns, failure, write_error }, lines, end)
+        (Self { queue, room, ended, format, columns, failure, is_watched, write_error }, lines, end)
     }
 
     /// The same place, in another format.
     pub(crate) fn with_format(&self, format: Format) -> Self {
         Self { format, ..self.clone() }
+    }
+
+    /// A command has asked for all events. From now on, they are printed, and a gap in them is a failure.
+    pub fn watch(&self) {
+        self.is_watched.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_watched(&self) -> bool {
+        self.is_watched.load(Ordering::Relaxed)
     }
 
     /// Queues output; `false` when nobody reads any more.
@@ -138,7 +150,7 @@ impl Printer {
         }
         if output.get("event").is_some_and(|event| event == "missed")
             && output.get("broadcasts").is_none()
-            && self.format != (Format::Data { events: false })
+            && self.is_watched()
         {
             let text = "events were dropped: they came faster than they were read";
             self.failure.get_or_init(|| Error::new(ErrorKind::Incomplete, text));
@@ -169,7 +181,7 @@ impl Printer {
         permits.next().map(|permit| permit.send(Line::Text(text))).is_some()
     }
 
-    /// The first command that has failed, or the first gap in the events.
+    /// The first command that has failed, or the first gap in the events of a `watch`.
     pub fn failure(&self) -> Option<Error> {
         self.failure.get().cloned()
     }
@@ -189,7 +201,7 @@ impl Printer {
             Format::Records => output.to_record(),
             Format::Terminal { coloured } => output.to_text(coloured),
             Format::Data { events } => {
-                if output.is_event() && !events {
+                if output.is_event() && !events && !self.is_watched() {
                     return None;
                 }
                 let (data, remarks) = output.to_data();

@@ -212,7 +212,7 @@ impl Store {
             conflict::find(self.id?, &mut self.table, (key, &held), joined, self.applies_fetch)?;
         let key = to_bytes(key);
         self.counts.conflicts += 1;
-        conflict::log(&key, held.value.as_ref(), &winner, is_certain);
+        conflict::log(&key, &winner, is_certain);
         Some(SyncEvent::Conflict { key, lost: held.value, winner, is_certain })
     }
 }

@@ -19,7 +19,7 @@ use super::replies::{Access, Ended, Listed, Roster, Settled};
 use super::{Kind, Options};
 use crate::term::editor::{Editor, Terminal};
 use crate::term::screen;
-use crate::term::stdin::{is_interactive, read_input};
+use crate::term::stdin::{is_interactive, is_script, read_input};
 use crate::term::stdout::shows_colours;
 
 /// Runs a demo until the user or a signal ends it.
@@ -59,8 +59,7 @@ pub(super) async fn run(options: &Options) -> Result<(), Error> {
         printer.print(error.to_output("")).await;
     }
     let written = printer.finish(Some(LAST_WORDS)).await;
-    let is_script = !options.json && !io::stdin().is_terminal();
-    result.and(written).and(printer.failure().filter(|_| is_script).map_or(Ok(()), Err))
+    result.and(written).and(printer.failure().filter(|_| is_script()).map_or(Ok(()), Err))
 }
 
 struct Demo<'a> {

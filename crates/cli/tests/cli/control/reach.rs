@@ -119,7 +119,7 @@ fn against_mock(args: &[&str], answers: &[&str]) -> std::process::Output {
             (&stream).write_all(answer.as_bytes()).unwrap();
         }
     });
-    fs::write(home.path().join("script"), "id\n").unwrap();
+    fs::write(home.path().join("script"), "watch\nid\n").unwrap();
     let script = fs::File::open(home.path().join("script")).unwrap();
     rs2p(&home, &[&["-n", "mock"], args].concat()).stdin(script).output().unwrap()
 }

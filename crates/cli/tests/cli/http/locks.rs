@@ -35,7 +35,7 @@ fn a_lock_ends_unless_its_client_renews_it_and_tokens_rise() {
         until("a free lock", || client.get("/v1/locks/a").status == 404);
         assert!(acquire("1h") > second);
         node.say("quit");
-        assert!(node.end().0.success());
+        assert_eq!(node.end().0.code(), Some(7), "the status of the first conflict");
     }
 }
 

@@ -52,10 +52,7 @@ fn a_watch_shows_conflicts_but_gives_a_script_only_those_that_it_has_asked_for()
     assert_eq!(read("plain"), "set\tcolour\tgreen\nset\tcolour\tred\n");
     assert!(!read("json").contains("conflict"));
     let warning = read("plain.err");
-    assert!(
-        warning.starts_with("warning: colour: ") && warning.ends_with("was \"green\"\n"),
-        "{warning}"
-    );
+    assert!(warning.starts_with("warning: colour: ") && !warning.contains("green"), "{warning}");
     assert!(read("asked").contains("conflict\tcolour\tgreen\n"));
     assert!(!read("asked").contains("size") && read("asked.err").is_empty());
 }

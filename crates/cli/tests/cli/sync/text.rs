@@ -59,7 +59,7 @@ c = {\"n\":1}
 }
 
 #[test]
-fn a_quiet_node_prints_no_values_that_nobody_asked_for() {
+fn a_script_prints_no_values_that_nobody_asked_for() {
     let (data, remarks) = script(&["sync"], "set password secret\n");
     assert_eq!(data, "");
     assert!(!remarks.contains("secret"), "its own write is no news: {remarks}");
@@ -71,7 +71,8 @@ fn a_quiet_node_prints_no_values_that_nobody_asked_for() {
         let done = feed(&mut rs2p(&directory, &args), "len\nquit\n");
         assert_eq!(done.stdout, b"1\n");
         let remarks = String::from_utf8(done.stderr).unwrap();
-        assert_eq!(remarks.contains("secret"), is_shown, "{remarks}");
+        assert!(!remarks.contains("secret"), "{remarks}");
+        assert_eq!(remarks.contains("listens on"), is_shown, "{remarks}");
     }
 }
 
@@ -91,11 +92,13 @@ fn entry_and_status_are_tables() {
 #[test]
 fn what_others_write_is_told_with_its_author_and_cannot_steer_the_terminal() {
     let mut other = Node::start_sync(&[]);
-    other.ask("set hex:1b5b324a 'json:\"\\u001b[2J\"'");
     let directory = TempDir::new().unwrap();
     let mut node =
         Process::with_input(&mut rs2p(&directory, &["sync", "--connect", &other.address]));
-    other.event("connect");
+    node.say("watch");
+    node.say("id");
+    node.line();
+    other.ask("set hex:1b5b324a 'json:\"\\u001b[2J\"'");
     other.ask(&format!("set long {}", "x".repeat(1_000)));
     until("both remarks", || ["hex:1b5b324a", "long"].iter().all(|it| node.errors().contains(it)));
     node.say("quit");

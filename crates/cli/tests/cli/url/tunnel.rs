@@ -21,6 +21,11 @@ impl Tunnel {
         let (socket, _) = tungstenite::client(request, http.connect()).unwrap();
         Self { socket, received: VecDeque::new() }
     }
+
+    /// Sends nothing more, not even a close frame.
+    pub(crate) fn end_input(&self) {
+        self.socket.get_ref().shutdown(std::net::Shutdown::Write).unwrap();
+    }
 }
 
 impl Read for Tunnel {
