@@ -11,6 +11,7 @@ use rs2p_control::names::{CANDIDATES, WATCH};
 use rs2p_control::output::Output;
 use rs2p_control::replies::Candidates;
 use rs2p_control::slips;
+use rs2p_control::words::quote;
 use rs2p_host::streams::input::{Input, Inputs};
 use rs2p_host::streams::printer::{Format, Printer};
 use tokio::sync::Mutex;
@@ -60,7 +61,7 @@ pub(super) async fn run(target: &Target) -> Result<(), Error> {
     }
     let text = format!("attached to `{}`; quit leaves it running, stop ends it", node.node);
     printer.print(Output::note(&text)).await;
-    let result = converse(&mut node, &mut inputs, &printer, is_terminal).await;
+    let result = converse(&mut node, target, &mut inputs, &printer, is_terminal).await;
     // The node is not held up by a slow reader, so all output is waited for.
     let written = printer.finish(None).await;
     result.and(written).and(printer.failure().filter(|_| is_script()).map_or(Ok(()), Err))
@@ -68,6 +69,7 @@ pub(super) async fn run(target: &Target) -> Result<(), Error> {
 
 async fn converse(
     node: &mut Connection,
+    target: &Target,
     inputs: &mut Inputs,
     printer: &Printer,
     is_terminal: bool,
@@ -121,6 +123,15 @@ async fn converse(
                 return Ok(());
             }
             has_input = false;
+            continue;
+        }
+        if name == "share" && node.layer == "kad" && target.node.is_none() {
+            let text = format!(
+                "nothing was shared: this `kad` node would publish it to everybody. To do that, \
+                 name the node: rs2p attach --node {}",
+                quote(&node.node)
+            );
+            printer.print(Output::error(&text, ErrorKind::Usage, &line)).await;
             continue;
         }
         if is_terminal && let Some(advice) = slips::advice(&words) {

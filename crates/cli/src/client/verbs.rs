@@ -137,10 +137,12 @@ A running node shares within its network, and the command returns at once. `sync
 nodes need a network key, and serve only members with the link. A `kad` node publishes to everybody,
 and is used only if --node names it.
 
+A share leaves out hidden files and recognised secrets, and names them. To send a key, share it alone.
+
 Examples:
   rs2p share photos
   rs2p share --transport iroh photos                    # to another home, through routers
-  rs2p share --once --exclude .git notes.txt src
+  rs2p share --once --exclude target notes.txt src
   rs2p share --temporary photos                         # although a node runs
   rs2p share --port-forwarding photos                   # behind a router that opens ports on request
   rs2p share --advertise home.example.org:4448 photos   # behind one that forwards this port

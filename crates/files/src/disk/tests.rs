@@ -13,7 +13,8 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _, sym
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::{Scanned, destination, scan};
+use super::scan::scan_all;
+use super::{Scanned, Selection, destination, scan};
 use crate::error::{FetchError, ShareError};
 use crate::manifest::{Builder, Header, Manifest, ManifestError};
 use crate::storage::{Opened, Sink, Source, Stored};
@@ -92,7 +93,8 @@ fn chmod(path: &Path, mode: u32) {
 }
 
 fn scanned(path: &Path) -> Scanned {
-    scan(path, &mut |_| ControlFlow::Continue(())).unwrap()
+    let selection = Selection::new([path]).hidden(true);
+    scan_all(&selection, false, &mut |_| ControlFlow::Continue(())).unwrap().0
 }
 
 fn read(source: &dyn Source, offset: u64, length: usize) -> Result<Vec<u8>, ShareError> {

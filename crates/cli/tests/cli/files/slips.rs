@@ -38,6 +38,18 @@ fn a_kad_node_publishes_no_secret_and_names_it_even_to_a_quiet_script() {
 }
 
 #[test]
+fn an_attached_script_publishes_only_through_a_kad_node_that_it_has_named() {
+    let mut node = Node::start_as("kad", &[]);
+    super::photos(node.directory());
+    let done = rs2p_testkit::feed(&mut node.command(&["attach"]), "share photos\n");
+    assert_eq!(done.status.code(), Some(2), "{done:?}");
+    assert!(String::from_utf8_lossy(&done.stdout).contains("--node kad"), "{done:?}");
+    assert_eq!(node.ask("status")["shared_files"], 0);
+    rs2p_testkit::feed(&mut node.command(&["attach", "--node", "kad"]), "share photos\n");
+    assert_eq!(node.ask("status")["shared_files"], 2);
+}
+
+#[test]
 fn no_option_of_a_share_passes_over_the_running_node() {
     let (node, _other) = super::nodes::pair("mesh");
     for variable in ["", "mesh"] {

@@ -144,6 +144,7 @@ fn kad_reply(name: &str) -> Vec<Json> {
             of::<files::PublicShare>(),
             of::<kad::Unpublished>(),
             of::<kad::Confirmed>(),
+            of::<files::SkippedPaths>(),
             of::<files::SkippedCounts>(),
         ],
         "shared" => [reply(name), vec![of::<kad::StableLinks>()]].concat(),
