@@ -22,8 +22,8 @@ pub enum Secret {
 }
 
 impl Secret {
-    /// The comment in a key file.
-    pub const KEY_LABEL: &str = "# This is the secret key of an rs2p network, for --key.";
+    /// Begins the comment in a key file.
+    pub const KEY_LABEL: &str = "# This is the secret key of an rs2p network";
     /// Precedes the digits of an administrator's key.
     pub const ADMIN_LABEL: &str = "rs2p-admin-2 ";
     /// It is a part of the token, because scripts send the whole file.

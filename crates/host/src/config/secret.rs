@@ -66,7 +66,7 @@ pub fn is_in_use(path: &Path) -> bool {
 
 /// The label is a comment, so that nodes of all releases read the file.
 pub fn key_text(key: &NetworkKey) -> String {
-    format!("{}{KEY_LABEL}\n", key.to_text())
+    format!("{}{KEY_LABEL}, for --key.\n", key.to_text())
 }
 
 /// The label is no comment, so that libraries and earlier releases refuse the file as a key, too.
